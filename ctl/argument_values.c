@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/config.h"
 #include "common/object/policy.h"
+#include "common/tls/join_token.h"
 #include "proto/validate.h"
 
 int argument_parse_address(const char *what,
@@ -282,4 +284,146 @@ int argument_clean_token(const char *text, char **ret_token)
     }
     *ret_token = token;
     return 0;
+}
+
+/* ---------------------------------------------------------- hosts and disks */
+
+/* Put `what` in front of the reason why a value is invalid. */
+static int label(int rc,
+                 const char *what,
+                 const struct errmsg *why,
+                 struct errmsg *msg)
+{
+    if (rc != 0) {
+        errmsg_set(msg, "%s %s", what, why->text);
+    }
+    return rc;
+}
+
+int argument_parse_zone(const char *what,
+                        const char *text,
+                        struct zone *ret_zone,
+                        struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+
+    return label(zone_parse(text, ret_zone, &why), what, &why, msg);
+}
+
+int argument_parse_weight(const char *what,
+                          const char *text,
+                          struct weight *ret_weight,
+                          struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+
+    return label(weight_parse(text, ret_weight, &why), what, &why, msg);
+}
+
+int argument_parse_node_range(const char *text,
+                              struct arguments *arguments,
+                              struct errmsg *msg)
+{
+    const char *dash = text[0] != '\0' ? strchrnul(text + 1, '-') : text;
+    char *first = strndup(text, (size_t)(dash - text));
+    uint32_t last;
+    int rc = first != NULL
+                 ? argument_parse_number("node id", first, 1, UINT16_MAX,
+                                         &arguments->node, msg)
+                 : -ENOMEM;
+
+    free(first);
+    last = arguments->node;
+    if (rc == 0 && *dash != '\0') {
+        uint32_t most = arguments->node + JOIN_TOKEN_NODES_MAX - 1;
+
+        rc = argument_parse_number("last node id", dash + 1, arguments->node,
+                                   most < UINT16_MAX ? most : UINT16_MAX, &last,
+                                   msg);
+    }
+    arguments->n_disks = last - arguments->node + 1;
+    return rc;
+}
+
+/* Give the seeds that have no host yet a copy of `host`. */
+static int extend_hosts(struct arguments *arguments, struct create_host host)
+{
+    while (arguments->n_hosts < arguments->n_seeds) {
+        if (ARRAY_GROW(&arguments->hosts, arguments->n_hosts) != 0) {
+            return -ENOMEM;
+        }
+        host.address = arguments->seeds[arguments->n_hosts];
+        arguments->hosts[arguments->n_hosts++] = host;
+    }
+    return 0;
+}
+
+static int take_host_word(struct arguments *arguments,
+                          char *word,
+                          struct create_host *host,
+                          struct errmsg *msg)
+{
+    char *value = strchr(word, '=');
+
+    if (value == NULL) {
+        return argument_add_seeds(arguments, "cluster create", word, msg);
+    }
+    *value++ = '\0';
+    if (config_is_word(word, "disks")) {
+        return argument_parse_number("number of disks", value, 1,
+                                     HOST_DISKS_MAX, &host->n_disks, msg);
+    }
+    if (config_is_word(word, "zone")) {
+        return argument_parse_zone("zone", value, &host->zone, msg);
+    }
+    errmsg_set(msg,
+               "unknown property '%s' of a host: expected disks=N or zone=NAME",
+               word);
+    return -EINVAL;
+}
+
+int argument_add_hosts(struct arguments *arguments,
+                       const char *text,
+                       struct errmsg *msg)
+{
+    struct create_host host = { 0 };
+    char *copy = strdup(text);
+    char *rest = copy;
+    int rc = copy != NULL ? extend_hosts(arguments, host) : -ENOMEM;
+
+    if (rc == 0 && strchr(text, '=') == NULL) {
+        rc = argument_add_seeds(arguments, "cluster create", text, msg);
+        rest = NULL;
+    }
+    while (rc == 0 && rest != NULL) {
+        rc = take_host_word(arguments, strsep(&rest, ","), &host, msg);
+    }
+    free(copy);
+    if (rc == 0 && arguments->n_hosts == arguments->n_seeds) {
+        errmsg_set(msg, "'%s' has no address: write it as host1,%s", text,
+                   text);
+        rc = -EINVAL;
+    }
+    return rc == 0 ? extend_hosts(arguments, host) : rc;
+}
+
+int argument_complete_hosts(struct arguments *arguments)
+{
+    uint32_t n_local = (uint32_t)arguments->disks.n;
+    uint32_t n_usual = arguments->n_disks != 0 ? arguments->n_disks
+                       : n_local != 0          ? n_local
+                                               : 1;
+    int rc = extend_hosts(arguments, (struct create_host){ 0 });
+
+    for (size_t i = 0; i < arguments->n_hosts; i++) {
+        struct create_host *host = &arguments->hosts[i];
+
+        if (host->n_disks == 0) {
+            host->n_disks = i == 0 && n_local != 0 ? n_local : n_usual;
+        }
+        if (host->zone.number == 0) {
+            host->zone = arguments->zone;
+        }
+    }
+    return rc;
 }

@@ -80,3 +80,27 @@ MUST_CHECK int argument_check_policy(const char *text, struct errmsg *msg);
 /* Copy a pasted token without quotes and white space, such as the line break
  * that a mail program has inserted. The caller frees it. */
 MUST_CHECK int argument_clean_token(const char *text, char **ret_token);
+
+MUST_CHECK int argument_parse_zone(const char *what,
+                                   const char *text,
+                                   struct zone *ret_zone,
+                                   struct errmsg *msg);
+
+MUST_CHECK int argument_parse_weight(const char *what,
+                                     const char *text,
+                                     struct weight *ret_weight,
+                                     struct errmsg *msg);
+
+/* Set the node and the number of disks to "ID" or "FIRST-LAST". */
+MUST_CHECK int argument_parse_node_range(const char *text,
+                                         struct arguments *arguments,
+                                         struct errmsg *msg);
+
+/* Add "ADDRESS[,ADDRESS...][,disks=N][,zone=NAME]" to the seeds and the hosts.
+ */
+MUST_CHECK int argument_add_hosts(struct arguments *arguments,
+                                  const char *text,
+                                  struct errmsg *msg);
+
+/* Give every seed a host, and every host its number of disks and its zone. */
+MUST_CHECK int argument_complete_hosts(struct arguments *arguments);

@@ -14,9 +14,6 @@
 #include "ctl/local_cluster.h"
 #include "proto/cluster_settings.h"
 
-#define WEIGHT_DEFAULT 100u
-#define WEIGHT_MAX     1000000u
-
 /* A longer operand without a dot is not a host name. */
 #define LABEL_LENGTH_MAX 63u
 
@@ -32,7 +29,11 @@ enum operand {
     ARG_ROLE,
     ARG_ADDRESS,
     ARG_NODE,
+    ARG_NODE_RANGE,
     ARG_WEIGHT,
+    ARG_DISK,
+    ARG_DISKS,     /* any number */
+    ARG_NEW_DISK,  /* optional */
     ARG_POLICY,    /* optional */
     ARG_ADDRESSES, /* one or more */
     ARG_JOIN,      /* a token and addresses, in any order */
@@ -40,6 +41,7 @@ enum operand {
     ARG_NODES,  /* ids or hosts */
     ARG_MOUNTS, /* ids or hosts */
     ARG_SETTING,
+    ARG_OLD_DISK,
     ARG_WORDS, /* any number */
 };
 
@@ -53,6 +55,9 @@ static const char *const operand_names[] = {
     [ARG_ROLE] = "the role, node/ID or admin/NAME",
     [ARG_ADDRESS] = "the address of the new node",
     [ARG_NODE] = "the node id",
+    [ARG_NODE_RANGE] = "the node id, or a range such as 5-8",
+    [ARG_DISK] = "the data directory on the new disk",
+    [ARG_OLD_DISK] = "the id or the data directory of the node",
     [ARG_WEIGHT] = "the weight",
     [ARG_ADDRESSES] = "the addresses of all nodes",
     [ARG_JOIN] = "a join token and the address of a node",
@@ -103,7 +108,7 @@ static const struct syntax commands[] = {
     { "client", "limit", COMMAND_CLIENT_LIMIT, { ARG_CLIENT } },
     { "client", "remove", COMMAND_CLIENT_REMOVE, { ARG_CLIENT } },
     { "node", "list", COMMAND_NODE_LIST, { ARG_NONE } },
-    { "node", "token", COMMAND_NODE_TOKEN, { ARG_NODE } },
+    { "node", "token", COMMAND_NODE_TOKEN, { ARG_NODE_RANGE } },
     { "node", "join", COMMAND_NODE_JOIN, { ARG_JOIN, ARG_JOIN } },
     { "node", "add", COMMAND_NODE_ADD, { ARG_ADDRESS } },
     { "node", "dead", COMMAND_NODE_DEAD, { ARG_NODE } },
@@ -114,6 +119,9 @@ static const struct syntax commands[] = {
       { ARG_NODES, ARG_WORDS } },
     { "node", "remove", COMMAND_NODE_REMOVE, { ARG_NODE } },
     { "node", "weight", COMMAND_NODE_WEIGHT, { ARG_NODE, ARG_WEIGHT } },
+    { "node", "zone", COMMAND_NODE_ZONE, { ARG_NODES, ARG_WORDS } },
+    { "disk", "add", COMMAND_DISK_ADD, { ARG_DISK, ARG_DISKS } },
+    { "disk", "replace", COMMAND_DISK_REPLACE, { ARG_OLD_DISK, ARG_NEW_DISK } },
     { S3_GROUP, "list", COMMAND_S3_USER_LIST, { ARG_NONE } },
     { S3_GROUP, "add", COMMAND_S3_USER_ADD, { ARG_USER } },
     { S3_GROUP, "show", COMMAND_S3_USER_SHOW, { ARG_USER } },
@@ -245,11 +253,13 @@ static int parse_help(int argc,
 #define IN(name)    (UINT64_C(1) << COMMAND_##name)
 #define IN_ALL      UINT64_MAX
 #define ADD_CLIENTS (IN(CLIENT_ADD) | IN(S3_USER_ADD))
+#define ON_DISKS    (IN(DISK_ADD) | IN(DISK_REPLACE))
+#define SET_UP_HOST (IN(CLUSTER_CREATE) | IN(NODE_JOIN))
 #define NEED_AUTHORITY \
     (IN(IDENTITY) | IN(NODE_TOKEN) | IN(CLIENT_ADD) | IN(CLIENT_RENEW))
-#define NEED_NO_CLUSTER                                         \
-    (IN(VERSION) | IN(POLICY) | IN(IDENTITY) | IN(NODE_TOKEN) | \
-     IN(NODE_JOIN) | IN(CLUSTER_CREATE))
+#define NEED_NO_CLUSTER                                                       \
+    (IN(VERSION) | IN(POLICY) | IN(IDENTITY) | IN(NODE_TOKEN) | SET_UP_HOST | \
+     ON_DISKS)
 
 static bool is_in(enum command command, uint64_t set)
 {
@@ -264,22 +274,28 @@ static const struct {
     bool has_value;
     uint64_t commands;
 } options[] = {
-    { "cluster", 'c', true, IN_ALL },
-    { "identity", 'i', true, IN_ALL },
-    { "json", 'j', false, IN_ALL & ~(IN(TOP) | IN(DASHBOARD) | IN(BACKUP)) },
-    { "authority", 'a', true, NEED_AUTHORITY },
+    { "cluster", 'c', true, IN_ALL & ~ON_DISKS },
+    { "identity", 'i', true, IN_ALL & ~ON_DISKS },
+    { "json", 'j', false,
+      IN_ALL & ~(IN(TOP) | IN(DASHBOARD) | IN(BACKUP) | ON_DISKS) },
+    { "authority", 'a', true, NEED_AUTHORITY | IN(NODE_ADD) },
     { "verbose", 'v', false, IN(STATUS) },
     { "once", '1', false, IN(TOP) },
     { "metadata", 'M', false, IN(FSCK) },
     { "quick", 'q', false, IN(FSCK) },
     { "now", 'n', false, IN(SCRUB) | IN(REPAIR) },
     { "allow-deletion", 'D', false, IN(SCRUB) },
-    { "zone", 'z', true, IN(NODE_ADD) },
+    { "zone", 'z', true, IN(NODE_ADD) | IN(CLUSTER_CREATE) },
+    { "disks", 'N', true, IN(NODE_ADD) | IN(CLUSTER_CREATE) },
+    { "policy", 'P', true, IN(CLUSTER_CREATE) },
+    { "data", 'A', true, SET_UP_HOST },
+    { "metadata", 'E', true, SET_UP_HOST | IN(DISK_ADD) },
+    { "no-start", 'S', false, SET_UP_HOST | ON_DISKS },
     { "weight", 'w', true, IN(NODE_ADD) },
     { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
     { "for", 'f', true, IN(NODE_MAINTENANCE) },
     { "valid", 'V', true, IN(NODE_TOKEN) },
-    { "dir", 'd', true, IN(NODE_JOIN) },
+    { "dir", 'd', true, IN(NODE_JOIN) | ON_DISKS },
     { "path", 'p', true, ADD_CLIENTS },
     { "owner", 'O', true, ADD_CLIENTS },
     { "mode", 'm', true, ADD_CLIENTS },
@@ -325,6 +341,7 @@ static void take_plain(struct arguments *arguments, int key, const char *value)
     arguments->now |= key == 'n';
     arguments->allow_deletion |= key == 'D';
     arguments->cancel |= key == 'C';
+    arguments->no_start |= key == 'S';
     arguments->recursive |= key == 'R';
 }
 
@@ -337,11 +354,22 @@ static int take_option(struct arguments *arguments,
     case 'c':
         return argument_add_seeds(arguments, "--cluster", value, msg);
     case 'z':
-        return argument_parse_number("--zone", value, 0, UINT32_MAX,
-                                     &arguments->zone, msg);
+        return argument_parse_zone("--zone", value, &arguments->zone, msg);
+    case 'N':
+        return argument_parse_number("--disks", value, 1, HOST_DISKS_MAX,
+                                     &arguments->n_disks, msg);
+    case 'P':
+        arguments->policy = value;
+        return argument_check_policy(value, msg);
+    case 'A':
+        return host_disks_add(&arguments->disks, value, msg);
+    case 'E':
+        free(arguments->disks.metadata);
+        arguments->disks.metadata = strdup(value);
+        return arguments->disks.metadata != NULL ? 0 : -ENOMEM;
     case 'w':
-        return argument_parse_number("--weight", value, 1, WEIGHT_MAX,
-                                     &arguments->weight, msg);
+        return argument_parse_weight("--weight", value, &arguments->weight,
+                                     msg);
     case 'V':
         return argument_parse_seconds("--valid", value, JOIN_TOKEN_VALID_S_MAX,
                                       &arguments->valid_s, msg);
@@ -378,7 +406,8 @@ static enum operand operand_at(const struct syntax *syntax, size_t index)
     if (index < OPERANDS_MAX) {
         return syntax->operands[index];
     }
-    return last == ARG_ADDRESSES || last == ARG_JOIN || last == ARG_WORDS
+    return last == ARG_ADDRESSES || last == ARG_JOIN || last == ARG_DISKS ||
+                   last == ARG_WORDS
                ? last
                : ARG_NONE;
 }
@@ -440,18 +469,24 @@ static int take_operand(struct arguments *arguments,
         return argument_parse_number("node id", word, 1, UINT16_MAX,
                                      &arguments->node, msg);
     case ARG_WEIGHT:
-        return argument_parse_number("weight", word, 1, WEIGHT_MAX,
-                                     &arguments->weight, msg);
+        return argument_parse_weight("weight", word, &arguments->weight, msg);
+    case ARG_NODE_RANGE:
+        return argument_parse_node_range(word, arguments, msg);
+    case ARG_DISK:
+    case ARG_DISKS:
+    case ARG_NEW_DISK:
+        return host_disks_add(&arguments->disks, word, msg);
     case ARG_POLICY:
         arguments->policy = word;
         return argument_check_policy(word, msg);
     case ARG_ADDRESSES:
-        return argument_add_seeds(arguments, "cluster create", word, msg);
+        return argument_add_hosts(arguments, word, msg);
     case ARG_JOIN:
         return take_join_operand(arguments, word, msg);
     case ARG_NODES:
     case ARG_MOUNTS:
     case ARG_SETTING:
+    case ARG_OLD_DISK:
     case ARG_WORDS:
         return add_word(arguments, word);
     default:
@@ -468,7 +503,9 @@ static bool is_optional(const struct arguments *arguments, enum operand operand)
         return arguments->n_seeds > 0 &&
                (operand == ARG_ADDRESSES || arguments->token != NULL);
     }
-    return operand == ARG_NONE || operand == ARG_POLICY || operand == ARG_WORDS;
+    return operand == ARG_NONE || operand == ARG_POLICY ||
+           operand == ARG_WORDS || operand == ARG_DISKS ||
+           operand == ARG_NEW_DISK;
 }
 
 /* --------------------------------------------------------- the command line */
@@ -535,6 +572,11 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
         error = "-R needs a policy to set";
     } else if (arguments->cancel && arguments->duration_s != 0) {
         error = "--for and --cancel cannot be combined";
+    } else if (arguments->command == COMMAND_NODE_ZONE &&
+               arguments->n_words < 2) {
+        error = "missing argument: the zone, or none";
+    } else if (arguments->disks.metadata != NULL && arguments->disks.n == 0) {
+        error = "--metadata needs --data with the data directories";
     } else {
         return 0;
     }
@@ -581,15 +623,16 @@ int arguments_parse(int argc,
         return -EINVAL;
     }
     ret_arguments->command = syntax->command;
-    ret_arguments->weight =
-        syntax->command == COMMAND_NODE_ADD ? WEIGHT_DEFAULT : 0;
     if (is_in(syntax->command, IN(RECOVER) | IN(EXTRACT) | IN(RESTORE))) {
         return 0; /* gabion-storaged parses the rest */
     }
     n_words = count_words(syntax->group) + 1;
     rc =
         parse_words(syntax, argc - n_words, argv + n_words, ret_arguments, msg);
-    if (is_in(syntax->command, NEED_AUTHORITY)) {
+    if (rc == 0 && syntax->command == COMMAND_CLUSTER_CREATE) {
+        rc = argument_complete_hosts(ret_arguments);
+    }
+    if (is_in(syntax->command, NEED_AUTHORITY | IN(NODE_ADD))) {
         local_cluster_find_authority(ret_arguments);
     }
     if (rc == 0) {
@@ -614,6 +657,8 @@ void arguments_clear(struct arguments *arguments)
     free(arguments->subtree);
     free(arguments->token);
     free(arguments->words);
+    free(arguments->hosts);
+    host_disks_clear(&arguments->disks);
     free(arguments->local_identity);
     free(arguments->local_authority);
     memset(arguments, 0, sizeof *arguments);

@@ -7,6 +7,10 @@
 
 #include "common/err.h"
 #include "common/tls/role.h"
+#include "ctl/create.h"
+#include "ctl/host/host_disks.h"
+#include "proto/weight.h"
+#include "proto/zone.h"
 
 enum command {
     COMMAND_HELP,
@@ -31,6 +35,9 @@ enum command {
     COMMAND_NODE_LIST,
     COMMAND_NODE_TOKEN,
     COMMAND_NODE_JOIN,
+    COMMAND_NODE_ZONE,
+    COMMAND_DISK_ADD,
+    COMMAND_DISK_REPLACE,
     COMMAND_POLICY,
     COMMAND_CLIENT_ADD,
     COMMAND_CLIENT_LIST,
@@ -62,7 +69,8 @@ struct arguments {
     char **seeds;
     size_t n_seeds;
     /* policy: the file or directory. backup, identity, client add, cluster
-     * create: the path to create. node join: the target directory. */
+     * create: the path to create. node join, disk: the directory of the nodes'
+     * files. */
     const char *path;
     const char *identity;  /* path of the identity file */
     const char *authority; /* path of authority.pem */
@@ -70,27 +78,35 @@ struct arguments {
     char *local_authority; /* owned: `authority`, if it is a default */
     char *token;           /* owned: node join */
     const char *client;    /* client and s3 commands; validated */
-    const char *policy;    /* policy; validated; NULL: show it */
+    const char *policy;    /* policy, cluster create; validated */
     char *address;         /* owned: node add */
     char *subtree;         /* owned: --path; like "/home/ann" */
     struct role role;      /* identity */
 
-    /* config, mounts evict, node maintenance: the operands. The array is owned.
+    /* config, mounts evict, node maintenance, node zone, disk replace: the
+     * operands. The array is owned.
      */
     const char **words;
     size_t n_words;
 
+    /* cluster create: owned, one for each seed, of which it borrows the address
+     */
+    struct create_host *hosts;
+    size_t n_hosts;
+    struct host_disks disks; /* owned: cluster create, node join, disk */
+    struct zone zone;        /* node add; cluster create: the default */
+    struct weight weight;    /* node add, node weight */
+
     /* dashboard */
     const char *listen, *tls_certificate, *tls_key, *login, *history;
 
-    uint64_t bytes;      /* client limit */
-    uint32_t ops;        /* client limit */
-    uint32_t squash;     /* client add, s3 user add: as in cluster.proto */
-    uint32_t uid, gid;   /* client add, s3 user add */
-    uint32_t node;       /* node commands other than add and join */
-    uint32_t zone;       /* node add */
-    uint32_t weight;     /* node add, node weight */
-    uint32_t valid_s;    /* node token */
+    uint64_t bytes;    /* client limit */
+    uint32_t ops;      /* client limit */
+    uint32_t squash;   /* client add, s3 user add: as in cluster.proto */
+    uint32_t uid, gid; /* client add, s3 user add */
+    uint32_t node;     /* node commands other than add and join */
+    uint32_t n_disks;  /* cluster create, node add, node token; 0: not given */
+    uint32_t valid_s;  /* node token */
     uint32_t duration_s; /* node maintenance; 0: not given */
 
     bool json;                 /* print JSON */
@@ -101,6 +117,7 @@ struct arguments {
     bool now;                  /* scrub, repair: start a pass now */
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain, node maintenance: end it */
+    bool no_start;             /* cluster create, node join, disk */
     bool recursive;            /* policy: apply recursively */
     bool read_only;            /* client add, s3 user add */
     bool has_owner;            /* uid and gid were given */

@@ -3,13 +3,19 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "common/crypto/key_file.h"
+#include "common/object/policy.h"
 #include "common/tls/authority.h"
 #include "ctl/join.h"
+#include "ctl/node.h"
 #include "ctl/node_files.h"
+#include "ctl/status/forecast.h"
 #include "proto/cluster_map.h"
 
 /* The default policy, ec:4+2, needs this many nodes. */
@@ -18,50 +24,98 @@
 
 /* ------------------------------------------------------------ cluster.conf */
 
-static void print_conf(FILE *file, char *const *addresses, size_t n)
+static int choose_policy(const struct create_plan *plan,
+                         char ret_text[POLICY_TEXT_SIZE],
+                         struct errmsg *msg)
 {
-    uint64_t id = 0;
+    uint32_t n = 0;
+    uint32_t k = 4;
+    uint32_t m = 2;
+    int rc = 0;
 
-    while (id == 0) {
-        (void)getrandom(&id, sizeof id, 0);
+    for (size_t i = 0; i < plan->n_hosts; i++) {
+        n += plan->hosts[i].n_disks;
     }
-    (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\n", id);
-    if (n >= CODED_NODES_MIN) {
-        (void)fprintf(file, "policy = ec:4+2\n");
-    } else {
-        (void)fprintf(file, "policy = copies:%zu\n",
-                      n < COPIES_MAX ? n : (size_t)COPIES_MAX);
+    if (plan->policy != NULL) {
+        rc = policy_parse(plan->policy, &k, &m, msg);
+    } else if (n < CODED_NODES_MIN) {
+        k = 1;
+        m = (n < COPIES_MAX ? n : COPIES_MAX) - 1;
     }
-    for (size_t i = 0; i < n; i++) {
-        (void)fprintf(file, "\n[node %zu]\naddress = %s\n", i + 1,
-                      addresses[i]);
+    if (rc != 0) {
+        return rc;
     }
+    policy_print(k, m, ret_text);
+    if (k + m > n) {
+        errmsg_set(msg,
+                   "%s needs %" PRIu32 " disks, and the cluster has %" PRIu32
+                   ": add hosts or disks, or choose another --policy",
+                   ret_text, k + m, n);
+        return -EINVAL;
+    }
+    return 0;
 }
 
-static int write_conf(const char *dir,
-                      char *const *addresses,
-                      size_t n,
+static int print_nodes(FILE *file,
+                       const struct create_plan *plan,
+                       struct errmsg *msg)
+{
+    uint32_t id = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < plan->n_hosts; i++) {
+        const struct create_host *host = &plan->hosts[i];
+        uint32_t port = rpc_address_port(host->address);
+        char zone[ZONE_NAME_SIZE];
+
+        (void)zone_print(host->zone.number, host->zone.name, zone);
+        for (uint32_t j = 0; j < host->n_disks && rc == 0; j++) {
+            char address[RPC_TARGET_SIZE_MAX];
+
+            rc = node_address_at(host->address, port + j, address, msg);
+            (void)fprintf(file, "\n[node %" PRIu32 "]\naddress = %s\n", ++id,
+                          address);
+            if (zone[0] != '\0') {
+                (void)fprintf(file, "zone = %s\n", zone);
+            }
+        }
+    }
+    return rc;
+}
+
+/* Write and load cluster.conf. An invalid file is removed again. */
+static int write_conf(const char *path,
+                      const struct create_plan *plan,
+                      struct cluster_map **ret_map,
                       struct errmsg *msg)
 {
-    struct cluster_map *map = NULL;
-    char path[NODE_FILES_PATH_SIZE];
+    char policy[POLICY_TEXT_SIZE];
+    uint64_t id = 0;
     FILE *file;
-    int rc = node_files_path(dir, "cluster.conf", path, msg);
+    int rc = choose_policy(plan, policy, msg);
 
     if (rc != 0) {
         return rc;
     }
+    while (id == 0) {
+        (void)getrandom(&id, sizeof id, 0);
+    }
     file = fopen(path, "wxe");
     if (file != NULL) {
-        print_conf(file, addresses, n);
+        (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", id,
+                      policy);
+        rc = print_nodes(file, plan, msg);
     }
     if (file == NULL || fclose(file) != 0) {
         rc = -errno;
         errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
-        return rc;
     }
-    rc = cluster_map_load(path, &map, msg);
-    cluster_map_unref(map);
+    if (rc == 0) {
+        rc = cluster_map_load(path, ret_map, msg);
+    }
+    if (rc != 0 && file != NULL) {
+        (void)unlink(path);
+    }
     return rc;
 }
 
@@ -97,12 +151,14 @@ static int create_keys(const char *dir, struct errmsg *msg)
     return rc == 0 ? node_files_chown(path, msg) : rc;
 }
 
-/* Create the authority and the identities of an administrator and of node 1.
- */
-static int issue_first(const char *dir, const char *path, struct errmsg *msg)
+/* Create the authority, an administrator's identity, and the files of the
+ * first `n` nodes. */
+static int issue_first(const struct host_setup *setup,
+                       const char *path,
+                       uint32_t n,
+                       struct errmsg *msg)
 {
     const struct role admin = { .kind = ROLE_ADMIN, .name = "root" };
-    const struct role node = { .kind = ROLE_NODE, .id = 1 };
     struct authority *authority = NULL;
     int rc = authority_create(path, msg);
 
@@ -113,89 +169,154 @@ static int issue_first(const char *dir, const char *path, struct errmsg *msg)
         rc = authority_load(path, &authority, msg);
     }
     if (rc == 0) {
-        rc = issue(authority, &admin, dir, "admin.pem", false, msg);
+        rc = issue(authority, &admin, setup->dir, "admin.pem", false, msg);
     }
-    if (rc == 0) {
-        rc = issue(authority, &node, dir, "node-1.pem", true, msg);
+    for (uint32_t id = 1; id <= n && rc == 0; id++) {
+        const struct role node = { .kind = ROLE_NODE, .id = id };
+        char name[32];
+
+        (void)snprintf(name, sizeof name, "node-%" PRIu32 ".pem", id);
+        rc = issue(authority, &node, setup->dir, name, true, msg);
+        if (rc == 0) {
+            rc = host_setup_put_node(setup, id, id - 1, id == 1, msg);
+        }
     }
     authority_free(authority);
-    return rc == 0 ? node_files_put_conf(dir, 1, true, msg) : rc;
-}
-
-/* Print a join command for each other node. */
-static int print_joins(const char *authority,
-                       char *const *addresses,
-                       size_t n,
-                       FILE *file,
-                       struct errmsg *msg)
-{
-    char token[JOIN_TOKEN_SIZE];
-    int rc = 0;
-
-    if (n > 1) {
-        (void)fprintf(file, "\nWithin a day, run the command shown below on "
-                            "each of the other machines:\n");
-    }
-    for (size_t i = 1; i < n && rc == 0; i++) {
-        rc = join_make_token(authority, (uint32_t)i + 1, JOIN_VALID_S, token,
-                             msg);
-        (void)fprintf(file, "\n%s\n    gabion node join %s %s\n", addresses[i],
-                      rc == 0 ? token : "", addresses[0]);
-    }
     return rc;
 }
 
-static int print_next_steps(const char *dir,
-                            const char *authority,
-                            char *const *addresses,
-                            size_t n,
-                            FILE *file,
+/* ------------------------------------------------------------------ report */
+
+/* Measure the filesystem of `path`, or that of its nearest existing parent. */
+static struct node_space measure(const char *path)
+{
+    char parent[NODE_FILES_PATH_SIZE];
+    struct statvfs space;
+    struct stat status;
+
+    (void)snprintf(parent, sizeof parent, "%s/", path);
+    while (stat(parent, &status) != 0 || statvfs(parent, &space) != 0) {
+        char *slash = strrchr(parent, '/');
+
+        if (slash == NULL || parent[1] == '\0') {
+            return (struct node_space){ .is_known = false };
+        }
+        slash[slash == parent] = '\0';
+    }
+    return (struct node_space){
+        .is_known = true,
+        .filesystem = status.st_dev,
+        .total = (uint64_t)space.f_bavail * space.f_frsize,
+    };
+}
+
+static int print_forecast(const struct host_setup *setup,
+                          const struct cluster_map *map,
+                          uint32_t n_local)
+{
+    struct node_space disks[HOST_DISKS_MAX];
+
+    for (uint32_t i = 0; i < n_local; i++) {
+        char path[64];
+
+        (void)snprintf(path, sizeof path, NODE_FILES_DATA "/%" PRIu32, i + 1);
+        disks[i] = measure(setup->disks->n > 0 ? setup->disks->data[i] : path);
+    }
+    return forecast_print(map, disks, n_local, setup->file);
+}
+
+/* Print a join command for each other host. */
+static int print_joins(const char *authority,
+                       const struct create_plan *plan,
+                       const struct host_setup *setup,
+                       struct errmsg *msg)
+{
+    uint32_t node = 1 + plan->hosts[0].n_disks;
+    char token[JOIN_TOKEN_SIZE];
+
+    if (plan->n_hosts > 1) {
+        (void)fputs(
+            "\nWithin a day, run the command shown below on each of the "
+            "other machines:\n",
+            setup->file);
+    }
+    for (size_t i = 1; i < plan->n_hosts; i++) {
+        uint32_t n = plan->hosts[i].n_disks;
+        int rc = join_make_token(authority, node, n, JOIN_VALID_S, token, msg);
+
+        if (rc != 0) {
+            return rc;
+        }
+        (void)fprintf(setup->file, "\n%s\n", plan->hosts[i].address);
+        join_print_command(token, plan->hosts[0].address, n,
+                           n > 1 || setup->disks->n > 0, setup->file);
+        node += n;
+    }
+    return 0;
+}
+
+/* The nodes start last, so that a failure to start hides no token. */
+static int report_and_start(const char *authority,
+                            const struct create_plan *plan,
+                            const struct host_setup *setup,
+                            const struct cluster_map *map,
                             struct errmsg *msg)
 {
     int rc;
 
-    (void)fprintf(file,
-                  "Created a cluster in %s. This machine is node 1. Start it:\n"
-                  "\n"
-                  "    systemctl enable --now gabion-storaged@1\n",
-                  dir);
-    rc = print_joins(authority, addresses, n, file, msg);
-    (void)fprintf(
-        file,
-        "\n"
-        "To administer the cluster, set GABION_IDENTITY=%s/admin.pem.\n"
-        "Back up these files and keep them secret:\n\n"
-        "    %s can issue any identity\n"
-        "    %s/" NODE_FILES_KEYS " is needed to read encrypted data\n",
-        dir, authority, dir);
-    return rc;
-}
-
-int create_cluster(const char *dir,
-                   char *const *addresses,
-                   size_t n,
-                   FILE *file,
-                   struct errmsg *msg)
-{
-    char authority[NODE_FILES_PATH_SIZE];
-    int rc = mkdir(dir, 0755) == 0 || errno == EEXIST ? 0 : -errno;
-
+    (void)fprintf(setup->file, "Created a cluster in %s.\n\n", setup->dir);
+    rc = print_forecast(setup, map, plan->hosts[0].n_disks);
+    if (rc == 0) {
+        rc = print_joins(authority, plan, setup, msg);
+    }
     if (rc != 0) {
-        errmsg_set(msg, "cannot create %s: %s", dir, err_text(rc));
         return rc;
     }
-    rc = node_files_path(dir, "authority.pem", authority, msg);
+    (void)fprintf(setup->file,
+                  "\n"
+                  "The administrator's identity is %s/admin.pem.\n"
+                  "Back up these files and keep them secret:\n\n"
+                  "    %s can issue any identity\n"
+                  "    %s/" NODE_FILES_KEYS
+                  " is needed to read encrypted data\n",
+                  setup->dir, authority, setup->dir);
+    return host_setup_start(setup, 1, plan->hosts[0].n_disks, msg);
+}
+
+int create_cluster(const struct create_plan *plan,
+                   const struct host_setup *setup,
+                   struct errmsg *msg)
+{
+    const char *dir = setup->dir;
+    char authority[NODE_FILES_PATH_SIZE];
+    char conf[NODE_FILES_PATH_SIZE];
+    struct cluster_map *map = NULL;
+    int rc = host_setup_check(setup, 1, plan->hosts[0].n_disks, msg);
+
+    if (rc == 0 && mkdir(dir, 0755) != 0 && errno != EEXIST) {
+        rc = -errno;
+        errmsg_set(msg, "cannot create %s: %s", dir, err_text(rc));
+    }
     if (rc == 0) {
-        rc = write_conf(dir, addresses, n, msg);
+        rc = node_files_path(dir, "authority.pem", authority, msg);
+    }
+    if (rc == 0) {
+        rc = node_files_path(dir, "cluster.conf", conf, msg);
+    }
+    if (rc == 0) {
+        rc = write_conf(conf, plan, &map, msg);
     }
     if (rc == 0) {
         rc = create_keys(dir, msg);
     }
     if (rc == 0) {
-        rc = issue_first(dir, authority, msg);
+        rc = issue_first(setup, authority, plan->hosts[0].n_disks, msg);
     }
-    return rc == 0 ? print_next_steps(dir, authority, addresses, n, file, msg)
-                   : rc;
+    if (rc == 0) {
+        rc = report_and_start(authority, plan, setup, map, msg);
+    }
+    cluster_map_unref(map);
+    return rc;
 }
 
 int create_identity(const char *path,

@@ -8,19 +8,33 @@
 
 #include "common/err.h"
 #include "common/tls/role.h"
+#include "ctl/host_setup.h"
+#include "proto/zone.h"
 
-/* Create a cluster of nodes at `addresses`, the first of which is this machine.
- * Writes to `dir`, which may already exist: cluster.conf, an authority, the
- * identities of an administrator and of node 1, and the configuration of node 1
- * (node_files.h). Prints the next steps to `file`, with join tokens for the
- * other nodes.
+/* A host of a new cluster. */
+struct create_host {
+    const char *address; /* borrowed: of its first node; the others follow */
+    uint32_t n_disks;    /* 1..HOST_DISKS_MAX */
+    struct zone zone;
+};
+
+struct create_plan {
+    const struct create_host *hosts; /* borrowed: the first is this machine */
+    size_t n_hosts;
+    const char *policy; /* borrowed; NULL: chosen by the number of nodes */
+};
+
+/* Create a cluster with a node for each disk. Writes to the directory of
+ * `setup`, which may already exist: cluster.conf, an authority, the identity of
+ * an administrator, and the files of this machine's nodes (node_files.h), which
+ * it then starts as `setup` specifies. Prints what the cluster stores and
+ * survives, and a join token for each other host.
  *
  * Errors, described in `msg`: -EEXIST a cluster.conf or an identity already
- * exists; write errors */
-MUST_CHECK int create_cluster(const char *dir,
-                              char *const *addresses,
-                              size_t n,
-                              FILE *file,
+ * exists; -EINVAL the plan is not a valid cluster; those of host_setup.h; write
+ * errors */
+MUST_CHECK int create_cluster(const struct create_plan *plan,
+                              const struct host_setup *setup,
                               struct errmsg *msg);
 
 /* Issue an identity for `role` to the new file `path`, signed by the authority

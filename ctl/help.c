@@ -13,6 +13,17 @@
 #define JSON_OPTION \
     "  --json           print the result as JSON\n"
 
+#define METADATA_OPTION \
+    "  --metadata DIR   keep the metadata of these nodes in DIR, such as on an SSD\n"
+
+#define NO_START_OPTION \
+    "  --no-start       do not start the nodes; print the command that does\n"
+
+#define DATA_OPTIONS \
+    "  --data DIR,...   this machine's disks: an empty directory for each node. The\n" \
+    "                   nodes are started (default: /var/lib/gabion/ID, not started)\n" \
+    METADATA_OPTION NO_START_OPTION
+
 #define AUTHORITY_OPTION \
     "  --authority FILE\n" \
     "                   the cluster's certificate authority (default:\n" \
@@ -33,6 +44,7 @@ static const char overview[] =
     "  config     show or change the cluster's settings\n"
     "  cluster    create a cluster, or spread its data over hosts\n"
     "  node       list, add, drain and remove storage nodes\n"
+    "  disk       add or replace a disk of this machine\n"
     "  client     list, add, limit and remove the clients that may mount\n"
     "  s3         list, add, rotate and remove the users of the S3 gateway\n"
     "  identity   create a certificate for an administrator or a node\n"
@@ -74,6 +86,16 @@ static const char status_page[] =
     "  healthy   all data and metadata have full redundancy\n"
     "  degraded  redundancy is reduced, but another failure is tolerated\n"
     "  at risk   no further failure is tolerated, or data may be unavailable\n"
+    "\n"
+    "Node states:\n"
+    "  up        running and reachable\n"
+    "  down      unreachable; its data is read from other nodes\n"
+    "  maintenance\n"
+    "            down, and not declared dead before its maintenance ends\n"
+    "  dead      declared dead; its data is rebuilt on other nodes\n"
+    "  draining  its data is moving to other nodes\n"
+    "  empty     drained, and ready to be removed\n"
+    "  new       added, but not started yet\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --verbose        list all metadata shards, not only those with a problem\n" JSON_OPTION
@@ -274,7 +296,8 @@ static const char repair_page[] =
     "  gabion node drain 3 --cluster host1 && gabion rebalance --cluster host1\n";
 
 static const char create_page[] =
-    "gabion cluster create DIR ADDRESS...\n"
+    "gabion cluster create DIR HOST... [--data DIR,...] [--metadata DIR]\n"
+    "                      [--policy POLICY] [--disks N] [--zone ZONE]\n"
     "gabion cluster spread --cluster HOST [--json]\n"
     "gabion identity node/ID|admin/NAME FILE --authority FILE\n"
     "\n"
@@ -283,15 +306,24 @@ static const char create_page[] =
     "cluster's certificate authority, authority.pem.\n"
     "\n"
     "Commands:\n"
-    "  cluster create  create a cluster of nodes at these addresses, of which the\n"
-    "                  first is this machine. Writes cluster.conf, authority.pem,\n"
-    "                  admin.pem, data.key, node-1.pem and storaged-1.conf to DIR,\n"
-    "                  usually /etc/gabion, and prints a join command for each other\n"
-    "                  node\n"
+    "  cluster create  create a cluster with a node for each disk of these hosts, of\n"
+    "                  which the first is this machine. A HOST is written as\n"
+    "                  NAME[:PORT][,disks=N][,zone=ZONE], and its disks get the ports\n"
+    "                  from PORT (7700) on. Writes cluster.conf, authority.pem,\n"
+    "                  admin.pem, data.key and the nodes' files to DIR, usually\n"
+    "                  /etc/gabion. Prints the capacity, the failures that the\n"
+    "                  cluster survives, and a join command for each other host\n"
     "  cluster spread  spread blocks and metadata replicas over the hosts, online.\n"
     "                  This is needed only if gabion status warns about it\n"
     "  identity        create an identity, valid for ten years, for an administrator\n"
     "                  or for a node that does not join with a token\n"
+    "\n"
+    "Options of cluster create:\n"
+    DATA_OPTIONS
+    "  --policy POLICY  ec:K+M or copies:N: see gabion policy (default: ec:4+2 with\n"
+    "                   six disks or more, otherwise up to three copies)\n"
+    "  --disks N        the disks of each other host (default: as many as --data has)\n"
+    "  --zone ZONE      the zone of hosts that name none: see gabion node\n"
     "\n"
     "Keep authority.pem secret: it can issue any identity. Node 1 uses it to admit\n"
     "nodes and to renew certificates. To keep it offline instead, move it away,\n"
@@ -301,6 +333,8 @@ static const char create_page[] =
     "\n"
     "Examples:\n"
     "  gabion cluster create /etc/gabion host1 host2 host3 host4 host5 host6\n"
+    "  gabion cluster create /etc/gabion host1 host2 host3,disks=3 \\\n"
+    "      --data /srv/disk1,/srv/disk2\n"
     "  gabion identity admin/ann ann.pem --authority /etc/gabion/authority.pem\n";
 
 static const char client_page[] =
@@ -422,30 +456,64 @@ static const char backup_page[] =
     "Example:\n"
     "  gabion backup /backup/gabion-$(date +%F) --cluster host1,host2\n";
 
+static const char disk_page[] =
+    "gabion disk add DIR... [--metadata DIR] [--no-start] [--dir DIR]\n"
+    "gabion disk replace ID|OLD [NEW] [--no-start] [--dir DIR]\n"
+    "\n"
+    "Change the disks of this machine, as root, while the cluster stays online. The\n"
+    "machine must already have a node, whose identity the commands use. Mount the new\n"
+    "disk first, and list it in /etc/fstab.\n"
+    "\n"
+    "Commands:\n"
+    "  add      make a node for each empty directory, in the zone of this host and on\n"
+    "           its next free port, and start it. The node with authority.pem must\n"
+    "           be up. Data then moves to the disk, in proportion to its size\n"
+    "  replace  restart the node ID, or the one whose data directory is OLD, on the\n"
+    "           empty directory NEW, by default the same path. The cluster rebuilds\n"
+    "           its data. Refused if the node is up and no disk may fail now\n"
+    "\n"
+    "Options:\n"
+    METADATA_OPTION
+    "                   (default: as for the machine's last node)\n"
+    NO_START_OPTION
+    "  --dir DIR        the directory of the nodes' files (default: /etc/gabion)\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion disk add /srv/disk5\n"
+    "  gabion disk replace /srv/disk2 && gabion repair\n";
+
 static const char node_page[] =
     "gabion node list --cluster HOST [--json]\n"
-    "gabion node add ADDRESS [--zone Z] [--weight W] --cluster HOST [--json]\n"
-    "gabion node token ID --authority FILE [--valid TIME]\n"
-    "gabion node join TOKEN HOST... [--dir DIR]\n"
+    "gabion node add ADDRESS [--disks N] [--zone ZONE] [--weight W] --cluster HOST\n"
+    "gabion node token ID[-LAST] --authority FILE [--valid TIME]\n"
+    "gabion node join TOKEN HOST... [--data DIR,...] [--metadata DIR] [--dir DIR]\n"
+    "gabion node zone ID|HOST... ZONE --cluster HOST [--json]\n"
     "gabion node weight ID W --cluster HOST [--json]\n"
     "gabion node drain ID [--cancel] --cluster HOST [--json]\n"
     "gabion node remove ID --cluster HOST [--json]\n"
     "gabion node dead ID --cluster HOST [--json]\n"
     "gabion node maintenance ID|HOST... [--for TIME | --cancel] --cluster HOST\n"
     "\n"
-    "Manage the storage nodes while the cluster stays online. Data moves in the\n"
-    "background, and gabion rebalance waits for it. Nodes renew their certificates\n"
-    "automatically, as long as one of them has authority.pem.\n"
+    "Manage the storage nodes while the cluster stays online. Each disk is a node.\n"
+    "Data moves in the background, and gabion rebalance waits for it. Nodes renew\n"
+    "their certificates automatically, as long as one of them has authority.pem.\n"
     "\n"
     "Commands:\n"
-    "  list    list the nodes with their state and usage\n"
-    "  add     add a node to the cluster, and print how to start it\n"
-    "  token   create a single-use token with which a machine joins as node ID. Using\n"
-    "          it invalidates the node's older tokens\n"
-    "  join    set up this machine as a node, or renew its certificate. HOST is the\n"
+    "  list    list the nodes with their usage and state: see gabion status --help\n"
+    "  add     add a host's nodes to the cluster, and print how it joins, with a\n"
+    "          token if authority.pem is at hand. See also gabion disk add\n"
+    "  token   create a single-use token with which a machine joins as node ID, or as\n"
+    "          the nodes ID to LAST. Using it invalidates their older tokens\n"
+    "  join    set up this machine's nodes, or renew their certificates. HOST is the\n"
     "          node with authority.pem, usually node 1. It accepts joins on its port\n"
-    "          plus 20000 (27700). The private key never leaves this machine\n"
-    "  weight  set a node's weight, which determines its proportion of the data\n"
+    "          plus 20000 (27700). The private keys never leave this machine\n"
+    "  zone    put whole hosts into a zone, such as a rack: a name, a number, or none.\n"
+    "          Blocks and replicas are spread over the zones, then over their hosts.\n"
+    "          In a cluster on one host, it applies to single nodes\n"
+    "  weight  set a node's proportion of the data: auto, which follows the size of\n"
+    "          its disk; a size such as 4T; or a number, 100 for a typical disk\n"
     "  drain   move all data and metadata off a node, which keeps serving meanwhile.\n"
     "          Refused if the other nodes are too few or too full\n"
     "  remove  remove a node that is empty, or dead and replaced. Ids are not reused\n"
@@ -455,32 +523,24 @@ static const char node_page[] =
     "          do not declare these nodes, or all nodes of these hosts, dead while\n"
     "          they are down for a planned reboot, so that nothing is rebuilt\n"
     "\n"
-    "Node states:\n"
-    "  up        running and reachable\n"
-    "  down      unreachable; its data is read from other nodes\n"
-    "  maintenance\n"
-    "            down, and not declared dead before its maintenance ends\n"
-    "  dead      declared dead; its data is rebuilt on other nodes\n"
-    "  draining  its data is moving to other nodes\n"
-    "  empty     drained, and ready to be removed\n"
-    "  new       added, but not started yet\n"
-    "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION AUTHORITY_OPTION
-    "  --zone Z         add: the node's failure domain, a number. The blocks of an\n"
-    "                   object go to different zones, if there are enough (default:\n"
-    "                   one zone per host)\n"
-    "  --weight W       add: the node's weight (default: 100)\n"
+    "  --disks N        add: this many nodes, on consecutive ports (default: 1)\n"
+    "  --zone ZONE      add: their zone (default: that of their host, if it has one)\n"
+    "  --weight W       add: their weight (default: auto)\n"
     "  --valid TIME     token: its lifetime (default: 1d)\n"
     "  --dir DIR        join: where to write the node's files (default: /etc/gabion)\n"
     "  --cancel         drain: stop draining, and move data back to the node.\n"
     "                   maintenance: end it now\n"
     "  --for TIME       maintenance: its time limit, at most 30d (default: 1h)\n"
     "\n"
+    "Options of join:\n" DATA_OPTIONS
+    "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Examples:\n"
-    "  gabion node add host7 --cluster host1,host2\n"
-    "  gabion node token 7 --authority /etc/gabion/authority.pem\n"
+    "  gabion node add host4 --disks 4 --zone rack2\n"
+    "  gabion node token 13-16 --authority /etc/gabion/authority.pem\n"
+    "  gabion node zone host1 host2 rack1\n"
     "  gabion node drain 3 --cluster host1 && gabion node list --cluster host1\n";
 /* clang-format on */
 
@@ -525,6 +585,9 @@ const char *help_text(enum command help_topic)
     case COMMAND_CLUSTER_SPREAD:
     case COMMAND_IDENTITY:
         return create_page;
+    case COMMAND_DISK_ADD:
+    case COMMAND_DISK_REPLACE:
+        return disk_page;
     case COMMAND_NODE_ADD:
     case COMMAND_NODE_DEAD:
     case COMMAND_NODE_DRAIN:
@@ -534,6 +597,7 @@ const char *help_text(enum command help_topic)
     case COMMAND_NODE_LIST:
     case COMMAND_NODE_TOKEN:
     case COMMAND_NODE_JOIN:
+    case COMMAND_NODE_ZONE:
         return node_page;
     default:
         return overview;

@@ -21,6 +21,7 @@
 
 int join_make_token(const char *authority,
                     uint32_t node,
+                    uint32_t n_nodes,
                     uint32_t valid_s,
                     char text[JOIN_TOKEN_SIZE],
                     struct errmsg *msg)
@@ -29,21 +30,41 @@ int join_make_token(const char *authority,
     int rc = authority_load(authority, &loaded, msg);
 
     if (rc == 0) {
-        rc = join_token_issue(loaded, node, clock_real_ns() / 1000000, valid_s,
-                              text);
+        rc = join_token_issue(loaded, node, n_nodes, clock_real_ns() / 1000000,
+                              valid_s, text);
     }
     authority_free(loaded);
     return rc;
 }
 
+void join_print_command(const char *token,
+                        const char *address,
+                        uint32_t n_nodes,
+                        bool has_data,
+                        FILE *file)
+{
+    (void)fprintf(file, "    gabion node join %s %s", token, address);
+    for (uint32_t i = 1; i <= n_nodes && has_data; i++) {
+        (void)fprintf(file, "%sDIR%" PRIu32, i == 1 ? " --data " : ",", i);
+    }
+    (void)fputc('\n', file);
+}
+
 /* ----------------------------------------------------------------- request */
+
+/* The join of one node. */
+struct attempt {
+    const char *text;        /* borrowed: the token */
+    struct join_token token; /* parsed */
+    uint32_t offset;         /* of the node among those of the token */
+    struct key_request *key; /* owned */
+};
 
 /* Send the join request. `rpc` trusts the cluster's authority. The caller frees
  * `*ret_reply`. Errors: those of the call and of the reply */
 static int send_request(struct rpc_client *rpc,
                         const char *address,
-                        const char *token,
-                        const struct key_request *key,
+                        const struct attempt *attempt,
                         Gabion__JoinReply **ret_reply,
                         struct errmsg *msg)
 {
@@ -62,8 +83,9 @@ static int send_request(struct rpc_client *rpc,
     }
     gabion__join_request__init(&request);
     request.protocol = CLUSTER_PROTOCOL;
-    request.token = strdup(token);
-    request.certificate = strdup(key_request_text(key));
+    request.token = strdup(attempt->text);
+    request.offset = attempt->offset;
+    request.certificate = strdup(key_request_text(attempt->key));
     rc = request.token != NULL && request.certificate != NULL
              ? rpc_call_sync(rpc, peer, &call)
              : -ENOMEM;
@@ -89,9 +111,7 @@ static int send_request(struct rpc_client *rpc,
 
 /* Verify the host's authority against the token, then send the request. */
 static int join_host(const char *host,
-                     const struct join_token *token,
-                     const char *text,
-                     const struct key_request *key,
+                     const struct attempt *attempt,
                      Gabion__JoinReply **ret_reply,
                      struct errmsg *msg)
 {
@@ -101,7 +121,8 @@ static int join_host(const char *host,
     int rc = join_address(host, &address);
 
     if (rc == 0) {
-        rc = trust_bootstrap(address, token->fingerprint, &anonymous, msg);
+        rc = trust_bootstrap(address, attempt->token.fingerprint, &anonymous,
+                             msg);
     }
     if (rc == 0) {
         rc = rpc_client_new(true, &rpc);
@@ -110,7 +131,7 @@ static int join_host(const char *host,
         rc = rpc_client_set_identity(rpc, anonymous);
     }
     if (rc == 0) {
-        rc = send_request(rpc, address, text, key, ret_reply, msg);
+        rc = send_request(rpc, address, attempt, ret_reply, msg);
     }
     rpc_client_free(rpc);
     identity_unref(anonymous);
@@ -120,7 +141,7 @@ static int join_host(const char *host,
 
 /* -------------------------------------------------------------------- write */
 
-/* Write cluster.conf, unless there is one that has the node. */
+/* Write cluster.conf, or add the node to the one that other nodes use. */
 static int put_cluster_conf(const char *dir,
                             uint32_t node,
                             const Gabion__JoinReply *reply,
@@ -147,6 +168,9 @@ static int put_cluster_conf(const char *dir,
             return rc;
         }
         cluster_map_unref(map);
+        if (reply->address[0] != '\0') {
+            return node_files_add_node(dir, node, reply->address, msg);
+        }
     }
     return node_files_put(path, reply->conf, msg);
 }
@@ -174,85 +198,96 @@ static int put_keys(const char *dir,
     return rc == 0 ? node_files_chown(path, msg) : rc;
 }
 
-static int put_files(const char *dir,
-                     uint32_t node,
-                     const struct key_request *key,
+static int put_files(const struct host_setup *setup,
+                     const struct attempt *attempt,
                      const Gabion__JoinReply *reply,
                      struct errmsg *msg)
 {
-    char path[NODE_FILES_PATH_SIZE];
-    char name[32];
-    int rc = put_cluster_conf(dir, node, reply, msg);
+    uint32_t node = attempt->token.node + attempt->offset;
+    int rc = put_cluster_conf(setup->dir, node, reply, msg);
 
-    (void)snprintf(name, sizeof name, "node-%" PRIu32 ".pem", node);
     if (rc == 0) {
-        rc = put_keys(dir, reply, msg);
+        rc = put_keys(setup->dir, reply, msg);
     }
     if (rc == 0) {
-        rc = node_files_path(dir, name, path, msg);
+        rc = node_files_put_identity(setup->dir, node, attempt->key,
+                                     reply->certificates, msg);
     }
-    if (rc == 0) {
-        rc = key_request_save(key, reply->certificates, path, msg);
-    }
-    if (rc == 0) {
-        rc = node_files_chown(path, msg);
-    }
-    return rc == 0 ? node_files_put_conf(dir, node, false, msg) : rc;
+    return rc == 0
+               ? host_setup_put_node(setup, node, attempt->offset, false, msg)
+               : rc;
 }
 
 /* -------------------------------------------------------------------- join */
 
 /* Check what can fail locally, before the token is used up. */
-static int check(const char *text,
-                 const char *dir,
-                 struct join_token *ret_token,
+static int check(struct attempt *attempt,
+                 const struct host_setup *setup,
                  struct errmsg *msg)
 {
-    int rc = join_token_parse(text, ret_token, msg);
+    int rc = join_token_parse(attempt->text, &attempt->token, msg);
 
-    if (rc == 0 && access(dir, W_OK) != 0) {
+    if (rc == 0 && access(setup->dir, W_OK) != 0) {
         rc = -errno;
-        errmsg_set(msg, "cannot write to %s: %s", dir, err_text(rc));
+        errmsg_set(msg, "cannot write to %s: %s", setup->dir, err_text(rc));
     }
+    return rc == 0 ? host_setup_check(setup, attempt->token.node,
+                                      attempt->token.n_nodes, msg)
+                   : rc;
+}
+
+/* Whether this machine has the identity of the attempt's node. */
+static bool has_identity(const char *dir, const struct attempt *attempt)
+{
+    char path[NODE_FILES_PATH_SIZE];
+
+    return node_files_identity(dir, attempt->token.node + attempt->offset, path,
+                               NULL) == 0 &&
+           access(path, F_OK) == 0;
+}
+
+static int join_node(struct attempt *attempt,
+                     char *const *hosts,
+                     size_t n_hosts,
+                     const struct host_setup *setup,
+                     struct errmsg *msg)
+{
+    Gabion__JoinReply *reply = NULL;
+    int rc = key_request_new(&attempt->key);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -EHOSTUNREACH;
+    for (size_t i = 0; i < n_hosts && rc == -EHOSTUNREACH; i++) {
+        rc = join_host(hosts[i], attempt, &reply, msg);
+    }
+    if (reply != NULL) {
+        rc = put_files(setup, attempt, reply, msg);
+        explicit_bzero(reply->keys, strlen(reply->keys));
+        gabion__join_reply__free_unpacked(reply, NULL);
+    } else if (rc == -EEXIST && attempt->offset + 1 < attempt->token.n_nodes &&
+               has_identity(setup->dir, attempt)) {
+        rc = 0; /* an earlier run has failed at a later node */
+    }
+    key_request_free(attempt->key);
     return rc;
 }
 
 int join_cluster(const char *text,
                  char *const *hosts,
                  size_t n_hosts,
-                 const char *dir,
-                 FILE *file,
+                 const struct host_setup *setup,
                  struct errmsg *msg)
 {
-    Gabion__JoinReply *reply = NULL;
-    struct key_request *key = NULL;
-    struct join_token token;
-    int rc = check(text, dir, &token, msg);
+    struct attempt attempt = { .text = text };
+    int rc = check(&attempt, setup, msg);
 
-    if (rc == 0) {
-        rc = key_request_new(&key);
+    for (; rc == 0 && attempt.offset < attempt.token.n_nodes;
+         attempt.offset++) {
+        rc = join_node(&attempt, hosts, n_hosts, setup, msg);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    rc = -EHOSTUNREACH;
-    for (size_t i = 0; i < n_hosts && rc == -EHOSTUNREACH; i++) {
-        rc = join_host(hosts[i], &token, text, key, &reply, msg);
-    }
-    if (reply != NULL) {
-        rc = put_files(dir, token.node, key, reply, msg);
-        explicit_bzero(reply->keys, strlen(reply->keys));
-        gabion__join_reply__free_unpacked(reply, NULL);
-    }
-    key_request_free(key);
-    if (rc == 0) {
-        (void)fprintf(file,
-                      "This machine is now node %" PRIu32
-                      ", with its files in %s. Start it:\n"
-                      "\n"
-                      "    systemctl enable --now gabion-storaged@%" PRIu32
-                      "\n",
-                      token.node, dir, token.node);
-    }
-    return rc;
+    return rc == 0 ? host_setup_start(setup, attempt.token.node,
+                                      attempt.token.n_nodes, msg)
+                   : rc;
 }

@@ -10,6 +10,7 @@
 #include "ctl/arguments.h"
 #include "ctl/client.h"
 #include "ctl/create.h"
+#include "ctl/disk.h"
 #include "ctl/fsck/fsck.h"
 #include "ctl/help.h"
 #include "ctl/join.h"
@@ -193,13 +194,6 @@ static int run_node(struct rpc_client *rpc,
     int rc;
 
     switch (arguments->command) {
-    case COMMAND_NODE_ADD:
-        rc = node_add(rpc, map,
-                      &(struct node_new){ .address = arguments->address,
-                                          .zone = arguments->zone,
-                                          .weight = arguments->weight },
-                      arguments->json, stdout, &msg);
-        break;
     case COMMAND_NODE_DEAD:
         rc =
             node_dead(rpc, map, arguments->node, arguments->json, stdout, &msg);
@@ -301,6 +295,8 @@ static int run_with_operands(struct rpc_client *rpc,
         [COMMAND_CONFIG_GET] = settings_get,
         [COMMAND_CONFIG_SET] = settings_set,
         [COMMAND_NODE_MAINTENANCE] = maintenance_set,
+        [COMMAND_NODE_ADD] = node_add,
+        [COMMAND_NODE_ZONE] = node_zone,
     };
     const struct invocation invocation = { rpc, map, arguments, stdout };
     struct errmsg msg = { "out of memory" };
@@ -355,6 +351,8 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_CONFIG_GET:
     case COMMAND_CONFIG_SET:
     case COMMAND_NODE_MAINTENANCE:
+    case COMMAND_NODE_ADD:
+    case COMMAND_NODE_ZONE:
         return run_with_operands(rpc, map, arguments);
     case COMMAND_DF:
         return finish(df_show(rpc, map, arguments->json, stdout, &msg), &msg);
@@ -412,7 +410,7 @@ static int run_with_rpc(const struct arguments *arguments)
     return rc;
 }
 
-/* Run a command that only creates local files or a token. */
+/* Run a command that only creates an identity or a token. */
 static int run_creation(const struct arguments *arguments)
 {
     struct errmsg msg = { "out of memory" };
@@ -422,28 +420,42 @@ static int run_creation(const struct arguments *arguments)
     if (arguments->command == COMMAND_IDENTITY) {
         rc = create_identity(arguments->authority, &arguments->role,
                              arguments->path, &msg);
-    } else if (arguments->command == COMMAND_NODE_TOKEN) {
+    } else {
         rc = join_make_token(arguments->authority, arguments->node,
-                             arguments->valid_s, token, &msg);
+                             arguments->n_disks, arguments->valid_s, token,
+                             &msg);
         if (rc == 0) {
             (void)puts(token);
         }
-    } else {
-        rc = create_cluster(arguments->path, arguments->seeds,
-                            arguments->n_seeds, stdout, &msg);
     }
     return finish(rc, &msg);
 }
 
-static int run_join(const struct arguments *arguments)
+/* Run a command that makes directories of this machine into nodes. */
+static int run_host_setup(struct arguments *arguments)
 {
+    const struct host_setup setup = {
+        .dir = arguments->path != NULL ? arguments->path : NODE_FILES_DIR,
+        .disks = &arguments->disks,
+        .is_manual = arguments->no_start,
+        .file = stdout,
+    };
+    const struct create_plan plan = { arguments->hosts, arguments->n_hosts,
+                                      arguments->policy };
     struct errmsg msg = { "out of memory" };
 
-    return finish(
-        join_cluster(arguments->token, arguments->seeds, arguments->n_seeds,
-                     arguments->path != NULL ? arguments->path : NODE_FILES_DIR,
-                     stdout, &msg),
-        &msg);
+    switch (arguments->command) {
+    case COMMAND_CLUSTER_CREATE:
+        return finish(create_cluster(&plan, &setup, &msg), &msg);
+    case COMMAND_NODE_JOIN:
+        return finish(join_cluster(arguments->token, arguments->seeds,
+                                   arguments->n_seeds, &setup, &msg),
+                      &msg);
+    case COMMAND_DISK_ADD:
+        return finish(disk_add(&setup, &msg), &msg);
+    default:
+        return finish(disk_replace(&setup, arguments->words[0], &msg), &msg);
+    }
 }
 
 /* Execute gabion-storaged, which implements the commands that work on
@@ -527,12 +539,14 @@ int main(int argc, char **argv)
         status = run_backup(&arguments);
     } else if (arguments.command == COMMAND_POLICY) {
         status = run_policy(&arguments);
-    } else if (arguments.command == COMMAND_CLUSTER_CREATE ||
-               arguments.command == COMMAND_NODE_TOKEN ||
+    } else if (arguments.command == COMMAND_NODE_TOKEN ||
                arguments.command == COMMAND_IDENTITY) {
         status = run_creation(&arguments);
-    } else if (arguments.command == COMMAND_NODE_JOIN) {
-        status = run_join(&arguments);
+    } else if (arguments.command == COMMAND_CLUSTER_CREATE ||
+               arguments.command == COMMAND_NODE_JOIN ||
+               arguments.command == COMMAND_DISK_ADD ||
+               arguments.command == COMMAND_DISK_REPLACE) {
+        status = run_host_setup(&arguments);
     } else if (arguments.command == COMMAND_HELP) {
         status = show_help(arguments.help_topic);
     } else if (arguments.command == COMMAND_VERSION) {

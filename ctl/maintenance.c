@@ -6,27 +6,11 @@
 #include <string.h>
 
 #include "common/config.h"
-#include "common/rpc_address.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
+#include "ctl/util/node_name.h"
 
 #define DURATION_S_DEFAULT 3600u
-
-/* Whether the word is the node's id, its address or its host. */
-static bool names_node(const char *word, const struct cluster_node *node)
-{
-    char address[RPC_TARGET_SIZE_MAX];
-    uint64_t id;
-
-    if (config_parse_uint(word, 0, UINT64_MAX, &id) == 0) {
-        return id == node->id;
-    }
-    (void)snprintf(
-        address, sizeof address,
-        strchr(word, ':') != NULL && word[0] != '[' ? "[%s]:1" : "%s:1", word);
-    return strcasecmp(word, node->address) == 0 ||
-           rpc_address_host_key(address) == rpc_address_host_key(node->address);
-}
 
 /* Mark the nodes that the word names, by their index in the map. */
 static int choose(const struct cluster_map *map,
@@ -34,27 +18,24 @@ static int choose(const struct cluster_map *map,
                   bool *is_chosen,
                   struct errmsg *msg)
 {
-    size_t n_named = 0;
-    size_t n_dead = 0;
+    bool is_named[PLACEMENT_NODES_MAX] = { false };
+    bool has_live = false;
+    int rc = node_name_mark(map, word, is_named, msg);
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (names_node(word, &map->nodes[i])) {
-            is_chosen[i] = !map->nodes[i].is_dead;
-            n_dead += map->nodes[i].is_dead;
-            n_named++;
+        if (is_named[i] && !map->nodes[i].is_dead) {
+            is_chosen[i] = true;
+            has_live = true;
         }
     }
-    if (n_named == 0) {
-        errmsg_set(msg,
-                   "the cluster has no node or host '%s': see gabion node list",
-                   word);
-    } else if (n_dead == n_named) {
+    if (rc == 0 && !has_live) {
         errmsg_set(msg,
                    "'%s' is already declared dead, and its data is rebuilt on "
                    "other nodes: it rejoins when it starts",
                    word);
+        rc = -ENOENT;
     }
-    return n_dead < n_named ? 0 : -ENOENT;
+    return rc;
 }
 
 static void print_json(const Gabion__SetMaintenance *change, FILE *file)

@@ -3,7 +3,9 @@ ctl_sources = files(
   'arguments.c',
   'client.c',
   'create.c',
+  'disk.c',
   'help.c',
+  'host_setup.c',
   'join.c',
   'local_cluster.c',
   'maintenance.c',
@@ -18,6 +20,7 @@ ctl_sources = files(
   'settings.c',
 )
 subdir('util')
+subdir('host')
 subdir('status')
 subdir('fsck')
 

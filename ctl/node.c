@@ -2,9 +2,12 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 
+#include "ctl/join.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
+#include "ctl/util/node_name.h"
 #include "proto/cluster_space.h"
 
 static void print_json(uint32_t node, FILE *file)
@@ -12,37 +15,86 @@ static void print_json(uint32_t node, FILE *file)
     json_print(json_pack("{s:o}", "node", json_uint(node)), file);
 }
 
-/* -------------------------------------------------------------------- add */
-
-static void print_next_steps(const struct cluster_map *map,
-                             uint32_t node,
-                             const char *address,
-                             FILE *file)
+static int query_space(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       struct cluster_space *space,
+                       struct errmsg *msg)
 {
-    (void)fprintf(
-        file,
-        "node %" PRIu32
-        " added. On the machine that has authority.pem, create a token:\n"
-        "\n"
-        "    gabion node token %" PRIu32
-        " --authority /etc/gabion/authority.pem\n"
-        "\n"
-        "Then, on %s, run:\n"
-        "\n"
-        "    gabion node join TOKEN %s\n"
-        "    systemctl enable --now gabion-storaged@%" PRIu32 "\n"
-        "\n"
-        "Once the node is up, data moves to it, and it takes over any missing "
-        "metadata\nreplicas.\n",
-        node, node, address, map->nodes[0].address, node);
+    int rc = cluster_space_query(rpc, map, space);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot get the free space of any node: %s",
+                   err_text(rc));
+    }
+    return rc;
 }
 
-int node_add(struct rpc_client *rpc,
-             const struct cluster_map *map,
-             const struct node_new *node,
-             bool json,
-             FILE *file,
-             struct errmsg *msg)
+/* Convert a size to the weight that a disk of that size would get.
+ * `*ret_number` is 0 if the disk itself decides. */
+static int resolve_weight(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          const struct weight *weight,
+                          uint32_t *ret_number,
+                          struct errmsg *msg)
+{
+    struct cluster_space space = { 0 };
+    int rc = weight->bytes != 0 ? query_space(rpc, map, &space, msg) : 0;
+
+    *ret_number = rc == 0 && weight->bytes != 0
+                      ? cluster_space_weigh(&space, map, weight->bytes)
+                      : weight->number;
+    cluster_space_clear(&space);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- add */
+
+int node_address_at(const char *address,
+                    uint32_t port,
+                    char ret_address[RPC_TARGET_SIZE_MAX],
+                    struct errmsg *msg)
+{
+    size_t length;
+
+    if (port == rpc_address_port(address)) {
+        (void)snprintf(ret_address, RPC_TARGET_SIZE_MAX, "%s", address);
+        return 0;
+    }
+    rpc_address_host(address, ret_address);
+    length = strlen(ret_address);
+    (void)snprintf(ret_address + length, RPC_TARGET_SIZE_MAX - length,
+                   ":%" PRIu32, port);
+    if (port > UINT16_MAX) {
+        errmsg_set(msg,
+                   "the ports after %s are too few for its disks: start "
+                   "from a lower port",
+                   address);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+/* The weight of a node until its disk has been measured. Sizes in cluster.conf
+ * give weights far from the default. */
+static uint32_t usual_weight(const struct cluster_map *map)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (map->nodes[i].weight == CLUSTER_WEIGHT_DEFAULT) {
+            return CLUSTER_WEIGHT_DEFAULT;
+        }
+        sum += map->nodes[i].weight;
+    }
+    return map->n_nodes > 0 ? (uint32_t)(sum / map->n_nodes)
+                            : CLUSTER_WEIGHT_DEFAULT;
+}
+
+int node_add_one(struct rpc_client *rpc,
+                 const struct cluster_map *map,
+                 const struct node_new *node,
+                 uint32_t *ret_id,
+                 struct errmsg *msg)
 {
     Gabion__AddNodeRequest request;
     struct leader_call call = { .rpc = rpc,
@@ -52,27 +104,117 @@ int node_add(struct rpc_client *rpc,
                                 .reply_type =
                                     &gabion__add_node_reply__descriptor };
     ProtobufCMessage *reply = NULL;
-    char copy[256];
+    struct zone zone = node->zone;
+    char copy[RPC_TARGET_SIZE_MAX];
     int rc;
 
     gabion__add_node_request__init(&request);
     (void)snprintf(copy, sizeof copy, "%s", node->address);
     request.cluster = map->id;
     request.address = copy;
-    request.zone = node->zone;
-    request.weight = node->weight;
+    request.zone = zone.number;
+    request.zone_name = zone.name;
+    request.weighs_disk = node->weight == 0;
+    request.weight = node->weight != 0 ? node->weight : usual_weight(map);
     rc = map_change(&call, &reply, msg);
     if (rc == 0) {
-        uint32_t id = ((const Gabion__AddNodeReply *)reply)->node;
-
-        if (json) {
-            print_json(id, file);
-        } else {
-            print_next_steps(map, id, node->address, file);
-        }
+        *ret_id = ((const Gabion__AddNodeReply *)reply)->node;
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;
+}
+
+/* `token` is NULL if the authority is elsewhere. */
+static void print_next_steps(const struct invocation *invocation,
+                             uint32_t first,
+                             uint32_t n,
+                             const char *token)
+{
+    FILE *file = invocation->file;
+    char ids[32];
+
+    (void)snprintf(ids, sizeof ids, "%" PRIu32, first);
+    if (n > 1) {
+        (void)snprintf(ids, sizeof ids, "%" PRIu32 "-%" PRIu32, first,
+                       first + n - 1);
+    }
+    (void)fprintf(file, "node%s %s added. ", n > 1 ? "s" : "", ids);
+    if (token == NULL) {
+        (void)fprintf(file,
+                      "On the machine that has authority.pem, create a token:\n"
+                      "\n"
+                      "    gabion node token %s\n"
+                      "\n",
+                      ids);
+    }
+    (void)fprintf(file, "%s, on %s, run:\n\n",
+                  token != NULL ? "Within a day" : "Then",
+                  invocation->arguments->address);
+    join_print_command(token != NULL ? token : "TOKEN",
+                       invocation->map->nodes[0].address, n, true, file);
+    (void)fputs("\nOnce a node is up, data moves to it, and it takes over any "
+                "missing metadata\nreplicas.\n",
+                file);
+}
+
+static int print_added(const struct invocation *invocation,
+                       uint32_t first,
+                       uint32_t n,
+                       struct errmsg *msg)
+{
+    const struct arguments *arguments = invocation->arguments;
+    char token[JOIN_TOKEN_SIZE];
+    int rc = arguments->authority != NULL
+                 ? join_make_token(arguments->authority, first, n, JOIN_VALID_S,
+                                   token, msg)
+                 : 0;
+
+    if (rc == 0 && arguments->json) {
+        json_t *object = json_pack("{s:o, s:o}", "node", json_uint(first),
+                                   "disks", json_uint(n));
+
+        if (arguments->authority != NULL) {
+            json_put(&object, "token", json_text(token));
+        }
+        json_print(object, invocation->file);
+    } else if (rc == 0) {
+        print_next_steps(invocation, first, n,
+                         arguments->authority != NULL ? token : NULL);
+    }
+    return rc;
+}
+
+int node_add(const struct invocation *invocation, struct errmsg *msg)
+{
+    const struct arguments *arguments = invocation->arguments;
+    uint32_t n = arguments->n_disks != 0 ? arguments->n_disks : 1;
+    uint32_t port = rpc_address_port(arguments->address);
+    char address[RPC_TARGET_SIZE_MAX];
+    struct node_new node = { .address = address, .zone = arguments->zone };
+    uint32_t first = 0;
+    int rc = node_address_at(arguments->address, port + n - 1, address, msg);
+
+    if (rc == 0) {
+        rc = resolve_weight(invocation->rpc, invocation->map,
+                            &arguments->weight, &node.weight, msg);
+    }
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        uint32_t id = 0;
+
+        rc = node_address_at(arguments->address, port + i, address, msg);
+        if (rc == 0) {
+            rc =
+                node_add_one(invocation->rpc, invocation->map, &node, &id, msg);
+        }
+        first = i == 0 ? id : first;
+        if (rc == 0 && id != first + i) {
+            errmsg_set(msg,
+                       "another node was added meanwhile, so one token cannot "
+                       "join this host: remove its nodes, and add it again");
+            rc = -EAGAIN;
+        }
+    }
+    return rc == 0 ? print_added(invocation, first, n, msg) : rc;
 }
 
 int node_dead(struct rpc_client *rpc,
@@ -121,13 +263,10 @@ static int check_room(struct rpc_client *rpc,
                       struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
-    int rc = cluster_space_query(rpc, map, &space);
+    int rc = query_space(rpc, map, &space, msg);
 
-    if (rc != 0) {
-        errmsg_set(msg, "cannot get the free space of any node: %s",
-                   err_text(rc));
-    } else if (space.n > map->n_assigned &&
-               !cluster_space_fits_without(&space, &map->policy, node)) {
+    if (rc == 0 && space.n > map->n_assigned &&
+        !cluster_space_fits_without(&space, &map->policy, node)) {
         errmsg_set(msg,
                    "the other nodes have too little space for the data of node "
                    "%" PRIu32 ": add a node or delete files first",
@@ -172,6 +311,28 @@ static void print_changed(const struct node_change_request *wanted,
     }
 }
 
+static int send_change(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       Gabion__ChangeNodeRequest *request,
+                       struct errmsg *msg)
+{
+    struct leader_call call = { .rpc = rpc,
+                                .map = map,
+                                .method = "/gabion.Cluster/ChangeNode",
+                                .request = &request->base,
+                                .reply_type =
+                                    &gabion__change_node_reply__descriptor };
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    request->cluster = map->id;
+    rc = map_change(&call, &reply, msg);
+    if (rc == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
 int node_change(struct rpc_client *rpc,
                 const struct cluster_map *map,
                 const struct node_change_request *wanted,
@@ -180,29 +341,80 @@ int node_change(struct rpc_client *rpc,
                 struct errmsg *msg)
 {
     Gabion__ChangeNodeRequest request;
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                .method = "/gabion.Cluster/ChangeNode",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__change_node_reply__descriptor };
-    ProtobufCMessage *reply = NULL;
     int rc = 0;
 
     gabion__change_node_request__init(&request);
-    request.cluster = map->id;
     request.node = wanted->node;
     request.change = wanted->change;
-    request.weight = wanted->weight;
     if (wanted->change == GABION__NODE_CHANGE__NODE_DRAIN) {
         rc = check_room(rpc, map, wanted->node, msg);
+    } else if (wanted->change == GABION__NODE_CHANGE__NODE_WEIGHT) {
+        rc = resolve_weight(rpc, map, &wanted->weight, &request.weight, msg);
+        if (request.weight == 0) {
+            request.change = GABION__NODE_CHANGE__NODE_WEIGH_DISK;
+        }
     }
     if (rc == 0) {
-        rc = map_change(&call, &reply, msg);
+        rc = send_change(rpc, map, &request, msg);
     }
     if (rc == 0) {
         print_changed(wanted, json, file);
-        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- zone */
+
+static void print_zone(const struct invocation *invocation,
+                       const struct zone *zone)
+{
+    const struct arguments *arguments = invocation->arguments;
+    char text[ZONE_NAME_SIZE];
+
+    (void)zone_print(zone->number, zone->name, text);
+    if (arguments->json) {
+        json_print(json_pack("{s:s}", "zone", text), invocation->file);
+        return;
+    }
+    for (size_t i = 0; i + 1 < arguments->n_words; i++) {
+        (void)fprintf(invocation->file, "%s%s", i > 0 ? ", " : "",
+                      arguments->words[i]);
+    }
+    (void)fprintf(invocation->file,
+                  ": now in %s%s. Data moves in the background, and\n"
+                  "'gabion rebalance' waits for it.\n",
+                  zone->number != 0 ? "zone " : "no zone", text);
+}
+
+int node_zone(const struct invocation *invocation, struct errmsg *msg)
+{
+    const struct arguments *arguments = invocation->arguments;
+    const struct cluster_map *map = invocation->map;
+    bool is_chosen[PLACEMENT_NODES_MAX] = { false };
+    uint32_t nodes[PLACEMENT_NODES_MAX];
+    Gabion__ChangeNodeRequest request;
+    struct zone zone;
+    int rc = zone_parse(arguments->words[arguments->n_words - 1], &zone, msg);
+
+    for (size_t i = 0; i + 1 < arguments->n_words && rc == 0; i++) {
+        rc = node_name_mark(map, arguments->words[i], is_chosen, msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    gabion__change_node_request__init(&request);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (is_chosen[i]) {
+            nodes[request.n_zoned++] = map->nodes[i].id;
+        }
+    }
+    request.change = GABION__NODE_CHANGE__NODE_ZONE;
+    request.zoned = nodes;
+    request.zone = zone.number;
+    request.zone_name = zone.name;
+    rc = send_change(invocation->rpc, map, &request, msg);
+    if (rc == 0) {
+        print_zone(invocation, &zone);
     }
     return rc;
 }

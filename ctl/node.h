@@ -7,28 +7,48 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
+#include "common/rpc_address.h"
+#include "ctl/invocation.h"
 #include "ctl/status/status.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/weight.h"
+
+/* Write the address of `port` on the host of `address`.
+ * Errors: -EINVAL the port is too high, described in `msg` */
+MUST_CHECK int node_address_at(const char *address,
+                               uint32_t port,
+                               char ret_address[RPC_TARGET_SIZE_MAX],
+                               struct errmsg *msg);
 
 /* A node to be added. */
 struct node_new {
     const char *address; /* borrowed: "host:port" */
-    uint32_t zone;
-    uint32_t weight;
+    struct zone zone;
+    uint32_t weight; /* 0: by the size of its disk */
 };
 
-/* The functions below print the change to `file`, as text or as one JSON object
- * with the node's id. */
+/* Add a node to the map. Errors, described in `msg`: those that the cluster
+ * returns; -EHOSTUNREACH shard 0 has no leader */
+MUST_CHECK int node_add_one(struct rpc_client *rpc,
+                            const struct cluster_map *map,
+                            const struct node_new *node,
+                            uint32_t *ret_id,
+                            struct errmsg *msg);
 
-/* Add a node and print how to start it. Errors, described in `msg`: those that
- * the cluster returns; -EHOSTUNREACH shard 0 has no leader */
-MUST_CHECK int node_add(struct rpc_client *rpc,
-                        const struct cluster_map *map,
-                        const struct node_new *node,
-                        bool json,
-                        FILE *file,
+/* The functions below print the change, as text or as one JSON object with the
+ * node's id. */
+
+/* Add the nodes of a host and print how to start them, with a join token if the
+ * authority is at hand. Errors: those of node_add_one() and join_make_token()
+ */
+MUST_CHECK int node_add(const struct invocation *invocation,
                         struct errmsg *msg);
+
+/* Put hosts into a zone. Errors: those of node_add_one(); -EINVAL the operands
+ * are wrong */
+MUST_CHECK int node_zone(const struct invocation *invocation,
+                         struct errmsg *msg);
 
 /* Declare a node dead. Errors: those of node_add() */
 MUST_CHECK int node_dead(struct rpc_client *rpc,
@@ -42,7 +62,7 @@ MUST_CHECK int node_dead(struct rpc_client *rpc,
 struct node_change_request {
     uint32_t node;
     Gabion__NodeChange change;
-    uint32_t weight; /* for NODE_WEIGHT */
+    struct weight weight; /* for NODE_WEIGHT */
 };
 
 /* Drain a node, change its weight or remove it; or, with NODE_SPREAD, spread

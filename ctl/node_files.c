@@ -1,7 +1,9 @@
 #include "ctl/node_files.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -9,9 +11,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
+#include "common/config.h"
 #include "common/fd_io.h"
+#include "proto/cluster_map.h"
 
 #define SERVICE_USER "gabion"
+#define CONF_PREFIX  "storaged-"
 
 int node_files_path(const char *dir,
                     const char *name,
@@ -36,46 +42,6 @@ int node_files_put(const char *path, const char *text, struct errmsg *msg)
     return rc;
 }
 
-int node_files_put_conf(const char *dir,
-                        uint32_t node,
-                        bool has_authority,
-                        struct errmsg *msg)
-{
-    char path[NODE_FILES_PATH_SIZE];
-    char name[32];
-    bool has_keys;
-    char *text;
-    int rc;
-
-    rc = node_files_path(dir, NODE_FILES_KEYS, path, msg);
-    if (rc != 0) {
-        return rc;
-    }
-    has_keys = access(path, F_OK) == 0;
-    (void)snprintf(name, sizeof name, "storaged-%" PRIu32 ".conf", node);
-    rc = node_files_path(dir, name, path, msg);
-    if (rc != 0 || access(path, F_OK) == 0) {
-        return rc;
-    }
-    if (asprintf(&text,
-                 "[node]\n"
-                 "id = %" PRIu32 "\n"
-                 "data = /var/lib/gabion/%" PRIu32 "\n"
-                 "cluster = %s/cluster.conf\n"
-                 "identity = %s/node-%" PRIu32 ".pem\n"
-                 "%s%s%s%s%s%s",
-                 node, node, dir, dir, node,
-                 has_authority ? "authority = " : "", has_authority ? dir : "",
-                 has_authority ? "/authority.pem\n" : "",
-                 has_keys ? "keys = " : "", has_keys ? dir : "",
-                 has_keys ? "/" NODE_FILES_KEYS "\n" : "") < 0) {
-        return -ENOMEM;
-    }
-    rc = node_files_put(path, text, msg);
-    free(text);
-    return rc;
-}
-
 int node_files_chown(const char *path, struct errmsg *msg)
 {
     const struct passwd *user =
@@ -90,4 +56,312 @@ int node_files_chown(const char *path, struct errmsg *msg)
         return rc;
     }
     return 0;
+}
+
+int node_files_identity(const char *dir,
+                        uint32_t node,
+                        char *path,
+                        struct errmsg *msg)
+{
+    char name[32];
+
+    (void)snprintf(name, sizeof name, "node-%" PRIu32 ".pem", node);
+    return node_files_path(dir, name, path, msg);
+}
+
+int node_files_put_identity(const char *dir,
+                            uint32_t node,
+                            const struct key_request *key,
+                            const char *certificates,
+                            struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_identity(dir, node, path, msg);
+
+    if (rc == 0) {
+        rc = key_request_save(key, certificates, path, msg);
+    }
+    return rc == 0 ? node_files_chown(path, msg) : rc;
+}
+
+/* ------------------------------------------------------------------ writing */
+
+static int conf_path(const char *dir,
+                     uint32_t node,
+                     char *path,
+                     struct errmsg *msg)
+{
+    char name[32];
+
+    (void)snprintf(name, sizeof name, CONF_PREFIX "%" PRIu32 ".conf", node);
+    return node_files_path(dir, name, path, msg);
+}
+
+/* The new text of a file. */
+struct draft {
+    FILE *file; /* owned: writes to `text` */
+    char *text; /* owned */
+    size_t size;
+};
+
+/* Close the draft and, if `rc` is 0, replace the file `path` with it. */
+static int finish_draft(struct draft *draft,
+                        int rc,
+                        const char *path,
+                        struct errmsg *msg)
+{
+    if (fclose(draft->file) != 0 && rc == 0) {
+        rc = -ENOMEM;
+    }
+    if (rc == 0) {
+        rc = node_files_put(path, draft->text, msg);
+    }
+    free(draft->text);
+    return rc;
+}
+
+static void print_conf(FILE *file,
+                       const char *dir,
+                       const struct node_files_conf *conf)
+{
+    (void)fprintf(file, "[node]\nid = %" PRIu32 "\n", conf->id);
+    if (conf->data != NULL) {
+        (void)fprintf(file, "data = %s\n", conf->data);
+    } else {
+        (void)fprintf(file, "data = " NODE_FILES_DATA "/%" PRIu32 "\n",
+                      conf->id);
+    }
+    if (conf->metadata != NULL) {
+        (void)fprintf(file, "metadata = %s\n", conf->metadata);
+    }
+    (void)fprintf(file,
+                  "cluster = %s/cluster.conf\n"
+                  "identity = %s/node-%" PRIu32 ".pem\n",
+                  dir, dir, conf->id);
+}
+
+int node_files_put_conf(const char *dir,
+                        const struct node_files_conf *conf,
+                        bool has_authority,
+                        struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    char keys[NODE_FILES_PATH_SIZE];
+    struct draft draft = { 0 };
+    int rc = node_files_path(dir, NODE_FILES_KEYS, keys, msg);
+
+    if (rc == 0) {
+        rc = conf_path(dir, conf->id, path, msg);
+    }
+    if (rc != 0 || access(path, F_OK) == 0) {
+        return rc;
+    }
+    draft.file = open_memstream(&draft.text, &draft.size);
+    if (draft.file == NULL) {
+        return -ENOMEM;
+    }
+    print_conf(draft.file, dir, conf);
+    if (has_authority) {
+        (void)fprintf(draft.file, "authority = %s/authority.pem\n", dir);
+    }
+    if (access(keys, F_OK) == 0) {
+        (void)fprintf(draft.file, "keys = %s\n", keys);
+    }
+    return finish_draft(&draft, 0, path, msg);
+}
+
+static bool is_data_line(const char *line)
+{
+    const char *key = line;
+    size_t length = config_trim(&key, strcspn(line, "=:"));
+
+    return length == strlen("data") && strncasecmp(key, "data", length) == 0;
+}
+
+/* Copy the file `path` to `to`, with `data` as its data directory unless that
+ * is NULL. */
+static int copy_lines(const char *path,
+                      const char *data,
+                      FILE *to,
+                      struct errmsg *msg)
+{
+    FILE *from = fopen(path, "re");
+    int rc = from != NULL ? 0 : -errno;
+    char *line = NULL;
+    size_t size = 0;
+
+    while (from != NULL && getline(&line, &size, from) > 0) {
+        if (data != NULL && is_data_line(line)) {
+            (void)fprintf(to, "data = %s\n", data);
+        } else {
+            (void)fputs(line, to);
+        }
+    }
+    if (from != NULL) {
+        rc = feof(from) != 0 ? 0 : -EIO;
+        (void)fclose(from);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
+    }
+    free(line);
+    return rc;
+}
+
+int node_files_set_data(const char *dir,
+                        uint32_t node,
+                        const char *data,
+                        struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    struct draft draft = { 0 };
+    int rc = conf_path(dir, node, path, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    draft.file = open_memstream(&draft.text, &draft.size);
+    return draft.file != NULL
+               ? finish_draft(&draft, copy_lines(path, data, draft.file, msg),
+                              path, msg)
+               : -ENOMEM;
+}
+
+int node_files_add_node(const char *dir,
+                        uint32_t node,
+                        const char *address,
+                        struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    struct cluster_map *map = NULL;
+    struct draft draft = { 0 };
+    bool has_node;
+    int rc = node_files_path(dir, "cluster.conf", path, msg);
+
+    if (rc == 0) {
+        rc = cluster_map_load(path, &map, msg);
+    }
+    has_node = rc == 0 && cluster_map_node(map, node) != NULL;
+    cluster_map_unref(map);
+    if (rc != 0 || has_node) {
+        return rc;
+    }
+    draft.file = open_memstream(&draft.text, &draft.size);
+    if (draft.file == NULL) {
+        return -ENOMEM;
+    }
+    rc = copy_lines(path, NULL, draft.file, msg);
+    (void)fprintf(draft.file, "\n[node %" PRIu32 "]\naddress = %s\n", node,
+                  address);
+    return finish_draft(&draft, rc, path, msg);
+}
+
+/* ------------------------------------------------------------------ reading */
+
+/* config_key.set */
+static int set_data(void *target,
+                    const char *suffix,
+                    const char *value,
+                    struct errmsg *msg)
+{
+    struct node_files_conf *conf = target;
+
+    (void)suffix;
+    (void)msg;
+    conf->data = strdup(value);
+    return conf->data != NULL ? 0 : -ENOMEM;
+}
+
+/* config_key.set */
+static int set_metadata(void *target,
+                        const char *suffix,
+                        const char *value,
+                        struct errmsg *msg)
+{
+    struct node_files_conf *conf = target;
+
+    (void)suffix;
+    (void)msg;
+    conf->metadata = strdup(value);
+    return conf->metadata != NULL ? 0 : -ENOMEM;
+}
+
+static int read_conf(const char *dir,
+                     const char *name,
+                     struct node_files_conf *ret_conf,
+                     struct errmsg *msg)
+{
+    static const struct config_key keys[] = {
+        { "node", "data", set_data }, { "node", "metadata", set_metadata }
+    };
+    static const struct config_format format = { .keys = keys,
+                                                 .n_keys = 2,
+                                                 .ignores_unknown = true };
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_path(dir, name, path, msg);
+
+    *ret_conf = (struct node_files_conf){
+        .id = (uint32_t)strtoul(name + strlen(CONF_PREFIX), NULL, 10)
+    };
+    if (rc == 0) {
+        rc = config_read_format(path, &format, ret_conf, msg);
+    }
+    if (rc == 0 && ret_conf->data == NULL) {
+        errmsg_set(msg, "%s: section [node] has no data", path);
+        rc = -EINVAL;
+    }
+    return rc;
+}
+
+static int is_conf(const struct dirent *entry)
+{
+    return fnmatch(CONF_PREFIX "+([0-9]).conf", entry->d_name, FNM_EXTMATCH) ==
+           0;
+}
+
+int node_files_list(const char *dir,
+                    struct node_files_list *list,
+                    struct errmsg *msg)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(dir, &entries, is_conf, versionsort);
+    int rc = n >= 0 || errno == ENOENT ? 0 : -errno;
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot read %s: %s", dir, err_text(rc));
+    }
+    for (int i = 0; i < n; i++) {
+        if (rc == 0) {
+            rc = ARRAY_GROW(&list->confs, list->n);
+        }
+        if (rc == 0) {
+            rc = read_conf(dir, entries[i]->d_name, &list->confs[list->n++],
+                           msg);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return rc;
+}
+
+void node_files_list_clear(struct node_files_list *list)
+{
+    for (size_t i = 0; i < list->n; i++) {
+        free(list->confs[i].data);
+        free(list->confs[i].metadata);
+    }
+    free(list->confs);
+    memset(list, 0, sizeof *list);
+}
+
+const struct node_files_conf *node_files_find(
+    const struct node_files_list *list,
+    uint32_t node)
+{
+    for (size_t i = 0; i < list->n; i++) {
+        if (list->confs[i].id == node) {
+            return &list->confs[i];
+        }
+    }
+    return NULL;
 }

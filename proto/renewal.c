@@ -26,13 +26,19 @@ static bool is_due(const struct renewal *renewal,
 }
 
 /* Verify the new certificate before it replaces a working one: the issuer's
- * clock may be wrong. */
-static int check(const struct key_request *key, const char *certificates)
+ * clock may be wrong, and an older release ignores the requested `node`. */
+static int check(uint32_t node,
+                 const struct key_request *key,
+                 const char *certificates)
 {
     struct identity *identity = NULL;
     struct errmsg msg = { "out of memory" };
     int rc = key_request_to_identity(key, certificates, &identity, &msg);
 
+    if (rc == 0 && node != 0 && identity_role(identity)->id != node) {
+        errmsg_set(&msg, "it is for another node");
+        rc = -EPROTO;
+    }
     identity_unref(identity);
     if (rc != 0) {
         log_warn("renewed certificate is invalid error=\"%s\"", msg.text);
@@ -62,6 +68,7 @@ static int ask(const struct renewal *renewal,
         return rc;
     }
     gabion__renew_request__init(&request);
+    request.node = renewal->node;
     request.certificate = strdup(key_request_text(key));
     rc = request.certificate != NULL ? rpc_call_sync(renewal->rpc, peer, &call)
                                      : -ENOMEM;
@@ -71,7 +78,7 @@ static int ask(const struct renewal *renewal,
         rc = -EPROTO;
     }
     if (rc == 0) {
-        rc = check(key, reply->certificates);
+        rc = check(renewal->node, key, reply->certificates);
     }
     if (rc == 0) {
         rc = renewal->keep(renewal->context, key, reply->certificates);
@@ -84,7 +91,8 @@ static int ask(const struct renewal *renewal,
     return rc;
 }
 
-static int ask_all(const struct renewal *renewal, const struct cluster_map *map)
+int renewal_request(const struct renewal *renewal,
+                    const struct cluster_map *map)
 {
     struct key_request *key = NULL;
     int rc = key_request_new(&key);
@@ -92,7 +100,8 @@ static int ask_all(const struct renewal *renewal, const struct cluster_map *map)
     if (rc == 0) {
         rc = -ENOSYS;
         for (size_t i = 0; i < map->n_nodes && rc != 0 &&
-                           !renewal->should_abort(renewal->context);
+                           (renewal->should_abort == NULL ||
+                            !renewal->should_abort(renewal->context));
              i++) {
             rc = ask(renewal, map->nodes[i].address, key);
         }
@@ -110,7 +119,7 @@ int renewal_step(struct renewal *renewal,
     if (!is_due(renewal, identity)) {
         return -EALREADY;
     }
-    rc = ask_all(renewal, map);
+    rc = renewal_request(renewal, map);
     if (rc == 0) {
         renewal->pause_ms = 0;
         return 0;

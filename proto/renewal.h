@@ -18,7 +18,11 @@
 struct renewal {
     struct rpc_client *rpc; /* borrowed */
 
-    /* Called before each node is tried; returns true to cancel. */
+    /* Request the certificate of this other node on the caller's host; 0: the
+     * caller's own. */
+    uint32_t node;
+
+    /* Called before each node is tried; returns true to cancel. May be NULL. */
     bool (*should_abort)(void *context);
 
     /* Store the result. `certificates` have been checked and can be passed to
@@ -32,6 +36,11 @@ struct renewal {
     int64_t retry_ms; /* private: time of the next attempt, clock_mono_ms() */
     int64_t pause_ms; /* private: backoff after the last failure */
 };
+
+/* Request a certificate from each node in turn, until one is received and
+ * stored. Errors: those of the last node tried, or of `keep` */
+MUST_CHECK int renewal_request(const struct renewal *renewal,
+                               const struct cluster_map *map);
 
 /* Renew the certificate if that is due. Returns 0 if a new certificate was
  * received and stored.

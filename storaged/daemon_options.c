@@ -88,6 +88,7 @@ const char *daemon_usage(void)
 "                   [node]\n"
 "                   id = 3\n"
 "                   data = /var/lib/gabion/3\n"
+"                   metadata = DIR       (default: in the data directory)\n"
 "                   cluster = /etc/gabion/cluster.conf\n"
 "                   identity = /etc/gabion/node-3.pem | none\n"
 "                                        (none: no TLS, on loopback only)\n"
@@ -188,6 +189,17 @@ static int set_data(void *target,
 
     (void)suffix;
     return set_text(&options->data, value, "the path of a directory", msg);
+}
+
+static int set_metadata(void *target,
+                        const char *suffix,
+                        const char *value,
+                        struct errmsg *msg)
+{
+    struct daemon_options *options = target;
+
+    (void)suffix;
+    return set_text(&options->metadata, value, "the path of a directory", msg);
 }
 
 static int set_cluster(void *target,
@@ -331,6 +343,7 @@ int daemon_options_read(const char *path,
     static const struct config_key keys[] = {
         { "node", "id", set_id },
         { "node", "data", set_data },
+        { "node", "metadata", set_metadata },
         { "node", "cluster", set_cluster },
         { "node", "identity", set_identity },
         { "node", "authority", set_authority },
@@ -364,12 +377,20 @@ int daemon_options_read(const char *path,
         errmsg_set(msg, "%s: authority requires an identity", path);
         return -EINVAL;
     }
-    return find_mount_record(path, &ret_options->mount_record);
+    rc = find_mount_record(path, &ret_options->mount_record);
+    if (rc == 0 && asprintf(&ret_options->metadata_record, "%s-metadata",
+                            ret_options->mount_record) < 0) {
+        ret_options->metadata_record = NULL;
+        rc = -ENOMEM;
+    }
+    return rc;
 }
 
 void daemon_options_clear(struct daemon_options *options)
 {
     free(options->data);
+    free(options->metadata);
+    free(options->metadata_record);
     free(options->cluster);
     free(options->identity);
     free(options->authority);

@@ -42,6 +42,7 @@ const char *daemon_recover_usage(void);
  *   [node]
  *   id = 3                          this node's id, as in cluster.conf
  *   data = /var/lib/gabion/data     directory used only by this node
+ *   metadata = /srv/ssd             see state/meta_dir.h; default: in `data`
  *   cluster = /etc/gabion/cluster.conf
  *   identity = /etc/gabion/node.pem the node's certificate and key; none: plain
  *                                   text, on loopback only
@@ -59,6 +60,7 @@ const char *daemon_recover_usage(void);
 struct daemon_options {
     uint32_t id;
     char *data;        /* owned */
+    char *metadata;    /* owned; NULL: none */
     char *cluster;     /* owned */
     bool has_identity; /* `identity` has been set */
     char *identity;    /* owned: a path; NULL with has_identity: plain text */
@@ -67,10 +69,11 @@ struct daemon_options {
     char *listen;     /* owned; NULL: the node's address */
     uint64_t reserve; /* bytes, or NODE_RESERVE_DEFAULT of node.h */
     int64_t disk_timeout_ms;
-    char *mount_record; /* owned: the file of health/mount_record.h, which is
-                           $GABION_MOUNT_RECORD, or else beside storaged.conf */
-    bool has_metrics;   /* `metrics` has been set */
-    char *metrics;      /* owned; NULL with has_metrics: disabled */
+    char *mount_record;    /* owned: the file of health/mount_record.h, which is
+                              $GABION_MOUNT_RECORD, or else beside storaged.conf */
+    char *metadata_record; /* owned: the same for `metadata` */
+    bool has_metrics;      /* `metrics` has been set */
+    char *metrics;         /* owned; NULL with has_metrics: disabled */
     enum log_level log_level;
 };
 

@@ -234,6 +234,18 @@ static int serve(const struct process *process,
     return rc;
 }
 
+/* Errors: those of mount_record_check() */
+static int check_mounts(const struct daemon_options *options,
+                        struct errmsg *msg)
+{
+    int rc = mount_record_check(options->mount_record, options->data, msg);
+
+    return rc == 0 && options->metadata != NULL
+               ? mount_record_check(options->metadata_record, options->metadata,
+                                    msg)
+               : rc;
+}
+
 /* After a restart: stay down until the delay is over and the disk is mounted,
  * is accessible and works. Returns false if a signal ends the daemon first. */
 static bool wait_for_disk(const struct process *process,
@@ -249,7 +261,7 @@ static bool wait_for_disk(const struct process *process,
         if (clock_mono_ms() < process->restart.not_before_ms) {
             continue;
         }
-        rc = mount_record_check(options->mount_record, options->data, &msg);
+        rc = check_mounts(options, &msg);
         if (rc == 0) {
             rc = data_dir_check_access(options->data, true, &msg);
         }
@@ -274,7 +286,10 @@ static void record_mount(const struct daemon_options *options)
 {
     struct errmsg msg = { "" };
 
-    if (mount_record_update(options->mount_record, options->data, &msg) != 0) {
+    if (mount_record_update(options->mount_record, options->data, &msg) != 0 ||
+        (options->metadata != NULL &&
+         mount_record_update(options->metadata_record, options->metadata,
+                             &msg) != 0)) {
         log_warn("cannot record the disk of the data directory, so the node "
                  "would also start without it: set GABION_MOUNT_RECORD to a "
                  "writable path error=\"%s\"",
@@ -306,6 +321,7 @@ static int run_node(const struct process *process,
 {
     struct node_config config = { .id = options->id,
                                   .data = options->data,
+                                  .metadata = options->metadata,
                                   .listen = options->listen,
                                   .reserve = options->reserve,
                                   .map = map,
@@ -321,7 +337,7 @@ static int run_node(const struct process *process,
     if (is_restart && !wait_for_disk(process, options)) {
         return EXIT_STOPPED;
     }
-    if (mount_record_check(options->mount_record, options->data, &msg) != 0) {
+    if (check_mounts(options, &msg) != 0) {
         return fail(EXIT_NODE, msg.text);
     }
     if (load_identity(options, &config.identity, &msg) != 0) {

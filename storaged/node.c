@@ -7,6 +7,7 @@
  *   identity.pem           identity_renewer.h: a newer certificate of this node
  *   joins                  join_log.h: join tokens used before the bootstrap
  *   blocks/                block_store.h
+ *   meta                   a directory, or a link to one: meta_dir.h
  *   meta/raft.db           raft_log.h: the log of all replicas
  *   meta/shard-N.db        meta_db.h: one for each replica
  */
@@ -46,6 +47,7 @@
 #include "storaged/scrub/scrub_service.h"
 #include "storaged/state/data_keys.h"
 #include "storaged/state/map_tracker.h"
+#include "storaged/state/meta_dir.h"
 #include "storaged/state/superblock.h"
 
 #define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
@@ -523,6 +525,9 @@ static int make_parts(struct node *node,
     int rc = data_repair_open(config->data, config->map->id, config->id,
                               &node->superblock, msg);
 
+    if (rc == 0 && config->metadata != NULL) {
+        rc = meta_dir_link(config->data, config->metadata, config->id, msg);
+    }
     if (rc == 0) {
         rc = check_databases(node, config, msg);
     }

@@ -19,6 +19,8 @@
 struct node_config {
     uint32_t id;      /* a node of the map */
     const char *data; /* borrowed by node_new: the data directory */
+    /* borrowed by node_new(): see meta_dir.h; NULL: in the data directory */
+    const char *metadata;
     /* borrowed by node_new(): "host:port", where port 0 picks a free one; NULL:
      * the node's address in the map */
     const char *listen;

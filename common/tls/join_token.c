@@ -1,7 +1,11 @@
 /* A token is the following bytes in URL-safe base64 (RFC 4648, section 5).
  * Numbers are big-endian. The checksum detects copying mistakes.
  *
- *   1 version  2 node  8 made_ms  4 valid_s  32 fingerprint  16 MAC  3 checksum
+ *   1 version  2 node  8 made_ms  1 n_nodes - 1  3 valid_s  32 fingerprint
+ *   16 MAC  3 checksum
+ *
+ * Release 92a8e1c reads the count as part of valid_s, and so refuses a token
+ * for several nodes.
  */
 #include "common/tls/join_token.h"
 
@@ -52,7 +56,8 @@ static void put_head(const struct join_token *token, uint8_t bytes[SIZE])
 
     at = put(at, token->node, 2);
     at = put(at, (uint64_t)token->made_ms, 8);
-    at = put(at, token->valid_s, 4);
+    at = put(at, token->n_nodes - 1, 1);
+    at = put(at, token->valid_s, 3);
     memcpy(at, token->fingerprint, sizeof token->fingerprint);
 }
 
@@ -97,13 +102,14 @@ static bool decode(const char *text, uint8_t bytes[SIZE])
 
 int join_token_issue(const struct authority *authority,
                      uint32_t node,
+                     uint32_t n_nodes,
                      int64_t made_ms,
                      uint32_t valid_s,
                      char text[JOIN_TOKEN_SIZE])
 {
-    struct join_token token = { .node = node,
-                                .made_ms = made_ms,
-                                .valid_s = valid_s };
+    struct join_token token = {
+        .node = node, .n_nodes = n_nodes, .made_ms = made_ms, .valid_s = valid_s
+    };
     uint8_t bytes[SIZE];
     int rc = authority_fingerprint(authority, token.fingerprint);
 
@@ -142,10 +148,12 @@ int join_token_parse(const char *text,
     }
     token.node = (uint32_t)get(&at, 2);
     token.made_ms = (int64_t)get(&at, 8);
-    token.valid_s = (uint32_t)get(&at, 4);
+    token.n_nodes = (uint32_t)get(&at, 1) + 1;
+    token.valid_s = (uint32_t)get(&at, 3);
     memcpy(token.fingerprint, at, sizeof token.fingerprint);
     memcpy(token.mac, at + sizeof token.fingerprint, sizeof token.mac);
-    if (token.node == 0 || token.made_ms < 0 || token.made_ms > INT64_MAX / 2 ||
+    if (token.node == 0 || token.node + token.n_nodes - 1 > UINT16_MAX ||
+        token.made_ms < 0 || token.made_ms > INT64_MAX / 2 ||
         token.valid_s > JOIN_TOKEN_VALID_S_MAX) {
         errmsg_set(msg, "invalid join token: its node id or validity period is "
                         "out of range");

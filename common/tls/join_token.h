@@ -1,11 +1,11 @@
 /* Join tokens: a single-use string that a user copies to a machine, which
- * presents it to become a node.
+ * presents it to become a node, or one node for each of its disks.
  *
  * The cluster's authority (common/tls/authority.h) authenticates a token's
  * contents with a MAC. Issued tokens therefore need not be stored:
  * any holder of the authority's key can verify one. The cluster enforces single
- * use (storaged/join/registrar.h): a token is valid only if it was created
- * after the last token that the node used. */
+ * use (storaged/join/registrar.h): a token is valid for a node only if it
+ * was created after the last token that the node used. */
 #pragma once
 
 #include <inttypes.h>
@@ -19,6 +19,7 @@ struct authority;
 #define JOIN_TOKEN_SIZE 89
 
 #define JOIN_TOKEN_MAC_SIZE    16
+#define JOIN_TOKEN_NODES_MAX   256u
 #define JOIN_TOKEN_VALID_S_MAX 2592000u /* 30 days */
 
 /* The message for a token that is used or superseded; takes the node id. */
@@ -27,7 +28,8 @@ struct authority;
     "'gabion node token %" PRIu32 "'"
 
 struct join_token {
-    uint32_t node;           /* the node whose identity it grants */
+    uint32_t node;           /* the first node whose identity it grants */
+    uint32_t n_nodes;        /* with consecutive ids: 1..JOIN_TOKEN_NODES_MAX */
     int64_t made_ms;         /* since the epoch */
     uint32_t valid_s;        /* lifetime, from made_ms */
     uint8_t fingerprint[32]; /* of the authority's certificate: SHA-256 */
@@ -37,6 +39,7 @@ struct join_token {
 /* A token of `authority`, as text. Errors: -ENOMEM */
 MUST_CHECK int join_token_issue(const struct authority *authority,
                                 uint32_t node,
+                                uint32_t n_nodes,
                                 int64_t made_ms,
                                 uint32_t valid_s,
                                 char text[JOIN_TOKEN_SIZE]);

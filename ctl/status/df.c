@@ -1,5 +1,6 @@
 #include "ctl/status/df.h"
 
+#include "ctl/status/bottleneck.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/cluster_space.h"
@@ -22,6 +23,7 @@ int df_show(struct rpc_client *rpc,
             struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
+    struct errmsg warning;
     uint64_t total;
     uint64_t available;
     int rc = cluster_space_query(rpc, map, &space);
@@ -33,6 +35,9 @@ int df_show(struct rpc_client *rpc,
         return rc;
     }
     cluster_space_sum(&space, &map->policy, &total, &available);
+    if (!json && bottleneck_describe(&space, map, &warning)) {
+        (void)fprintf(stderr, "warning: %s\n", warning.text);
+    }
     cluster_space_clear(&space);
     available = available < total ? available : total;
     if (json) {

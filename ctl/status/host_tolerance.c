@@ -179,22 +179,73 @@ static size_t count_hosts(struct hosts *hosts)
     return (size_t)count_losable(hosts, INT_MAX);
 }
 
-struct host_tolerance host_tolerance_get(const struct cluster_status *status)
+/* `n_nodes` limits the result to failures of at most that many nodes. */
+static int losable(struct hosts *hosts, int n_nodes)
+{
+    const struct cluster_status *status = hosts->status;
+    int n = min(status->repair.n_losable, losable_by_blocks(hosts));
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        n = min(n, losable_by_shard(hosts, &status->shards[i]));
+    }
+    n = min(n, losable_by_nodes(hosts, n_nodes));
+    return n > 0 ? n : 0;
+}
+
+/* Replace the key of each host by that of its zone, if it has one. A node
+ * without a zone is in that of its host. Returns whether there are zones. */
+static bool group_by_zone(struct hosts *hosts)
+{
+    const struct cluster_map *map = hosts->status->map;
+    uint32_t zones[PLACEMENT_NODES_MAX];
+    bool has_zones = false;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        zones[i] = map->nodes[i].zone;
+        for (size_t j = 0; j < map->n_nodes && zones[i] == 0; j++) {
+            zones[i] =
+                hosts->keys[j] == hosts->keys[i] ? map->nodes[j].zone : 0;
+        }
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        hosts->keys[i] = zones[i] != 0 ? zones[i] : hosts->keys[i];
+        has_zones = has_zones || zones[i] != 0;
+    }
+    return has_zones;
+}
+
+static struct host_tolerance assess(const struct cluster_status *status,
+                                    int n_nodes)
 {
     struct hosts hosts = { .status = status };
-    struct host_tolerance tolerance;
-    int n;
+    struct host_tolerance tolerance = { 0 };
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         hosts.keys[i] = rpc_address_host_key(status->map->nodes[i].address);
     }
-    n = min(status->repair.n_losable, losable_by_blocks(&hosts));
-    for (size_t i = 0; i < status->n_shards; i++) {
-        n = min(n, losable_by_shard(&hosts, &status->shards[i]));
-    }
     tolerance.n_hosts = count_hosts(&hosts);
-    tolerance.n_losable = n > 0 ? n : 0;
+    tolerance.n_losable = losable(&hosts, n_nodes);
+    if (group_by_zone(&hosts)) {
+        tolerance.n_zones = count_hosts(&hosts);
+        tolerance.n_losable_zones = losable(&hosts, n_nodes);
+    }
     return tolerance;
+}
+
+struct host_tolerance host_tolerance_get(const struct cluster_status *status)
+{
+    return assess(status, INT_MAX);
+}
+
+struct host_tolerance host_tolerance_get_writable(
+    const struct cluster_status *status)
+{
+    int n_up = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        n_up += status->nodes[i].up;
+    }
+    return assess(status, n_up - (int)status->map->policy.min_write);
 }
 
 bool host_tolerance_needs_spread(const struct cluster_map *map)
@@ -212,22 +263,31 @@ bool host_tolerance_needs_spread(const struct cluster_map *map)
     return needs_spread;
 }
 
+/* `what` is "host" or "zone". */
+static void print_line(const char *what, size_t n, int n_losable, FILE *file)
+{
+    if (n == 1) {
+        (void)fprintf(
+            file,
+            "%ss: all nodes are %s one %s, so the cluster survives no "
+            "%s failure\n",
+            what, what[0] == 'h' ? "on" : "in", what, what);
+    } else if (n_losable == 0) {
+        (void)fprintf(file,
+                      "%ss: %zu; the cluster survives no %s failure now\n",
+                      what, n, what);
+    } else {
+        (void)fprintf(file, "%ss: %zu; %d %s%s may fail without data loss\n",
+                      what, n, n_losable, what, n_losable > 1 ? "s" : "");
+    }
+}
+
 void host_tolerance_print(const struct cluster_status *status, FILE *file)
 {
     struct host_tolerance tolerance = host_tolerance_get(status);
 
-    if (tolerance.n_hosts == 1) {
-        (void)fputs("hosts: all nodes are on one host, so the cluster survives "
-                    "no host failure\n",
-                    file);
-    } else if (tolerance.n_losable == 0) {
-        (void)fprintf(file,
-                      "hosts: %zu; the cluster survives no host failure now\n",
-                      tolerance.n_hosts);
-    } else {
-        (void)fprintf(file,
-                      "hosts: %zu; %d host%s may fail without data loss\n",
-                      tolerance.n_hosts, tolerance.n_losable,
-                      tolerance.n_losable > 1 ? "s" : "");
+    print_line("host", tolerance.n_hosts, tolerance.n_losable, file);
+    if (tolerance.n_zones > 0) {
+        print_line("zone", tolerance.n_zones, tolerance.n_losable_zones, file);
     }
 }

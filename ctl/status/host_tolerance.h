@@ -1,5 +1,5 @@
-/* How many hosts may fail at this moment, for `gabion status`. A host is the
- * host part of a node's address, whatever zones the nodes have. */
+/* How many hosts and zones may fail at this moment, for `gabion status`. A host
+ * is the host part of a node's address, whatever zones the nodes have. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,6 +17,10 @@ struct host_tolerance {
     size_t n_hosts; /* with a node that is not dead */
     int n_losable;  /* any this many may fail without making data or metadata
                        unavailable; never negative */
+    /* The same for zones. A host without a zone counts as one, unless no node
+     * has a zone: then both are 0. */
+    size_t n_zones;
+    int n_losable_zones;
 };
 
 /* Compute the tolerance from the placement table, the replicas of the shards,
@@ -25,8 +29,13 @@ struct host_tolerance {
  * by status_collect(). */
 struct host_tolerance host_tolerance_get(const struct cluster_status *status);
 
+/* Like host_tolerance_get(), but counts only the failures that also leave
+ * enough nodes for writes under the default policy. */
+struct host_tolerance host_tolerance_get_writable(
+    const struct cluster_status *status);
+
 /* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);
 
-/* Print one line of text. */
+/* Print one line of text, and another if there are zones. */
 void host_tolerance_print(const struct cluster_status *status, FILE *file);

@@ -1,5 +1,7 @@
 ctl_sources += files(
+  'bottleneck.c',
   'df.c',
+  'forecast.c',
   'repair_wait.c',
   'host_tolerance.c',
   'mount_list.c',

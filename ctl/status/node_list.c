@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "common/rpc_address.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
@@ -40,6 +41,19 @@ const char *node_state(const struct cluster_status *status, size_t i)
                : "draining";
 }
 
+void node_list_put_place(const struct cluster_node *node,
+                         const char *zone_key,
+                         json_t **object)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+    char zone[ZONE_NAME_SIZE];
+
+    rpc_address_host(node->address, host);
+    json_put(object, "host", json_text(host));
+    json_put(object, zone_key,
+             json_text(zone_print(node->zone, node->zone_name, zone)));
+}
+
 static json_t *node_json(const struct cluster_status *cluster, size_t i)
 {
     const struct cluster_node *node = &cluster->map->nodes[i];
@@ -49,6 +63,7 @@ static json_t *node_json(const struct cluster_status *cluster, size_t i)
     json_put(&object, "id", json_uint(node->id));
     json_put(&object, "address", json_text(node->address));
     json_put(&object, "zone", json_uint(node->zone));
+    node_list_put_place(node, "zone_name", &object);
     json_put(&object, "weight", json_uint(node->weight));
     json_put(&object, "state", json_text(node_state(cluster, i)));
     json_put(&object, "replicas",
@@ -81,17 +96,20 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
         list_json(status, file);
         return;
     }
-    (void)fprintf(file, "%-5s %-24s %6s %7s %-8s %10s %10s %9s %s\n", "node",
+    (void)fprintf(file, "%-5s %-24s %-8s %7s %-8s %10s %10s %9s %s\n", "node",
                   "address", "zone", "weight", "state", "used", "available",
                   "blocks", "replicas");
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         const struct node_status *has = &status->nodes[i];
+        char zone[ZONE_NAME_SIZE];
 
-        (void)fprintf(file,
-                      "%-5" PRIu32 " %-24s %6" PRIu32 " %7" PRIu32 " %-8s ",
-                      node->id, node->address, node->zone, node->weight,
-                      node_state(status, i));
+        (void)fprintf(file, "%-5" PRIu32 " %-24s %-8s %7" PRIu32 " %-8s ",
+                      node->id, node->address,
+                      node->zone != 0
+                          ? zone_print(node->zone, node->zone_name, zone)
+                          : "none",
+                      node->weight, node_state(status, i));
         if (has->up) {
             (void)fprintf(file, "%10s %10s %9" PRIu64 " ",
                           size_text(has->used).text,

@@ -12,3 +12,9 @@ const char *node_state(const struct cluster_status *status, size_t i);
 
 /* Print the nodes with their state and usage, as text or as one JSON object. */
 void node_list(const struct cluster_status *status, bool json, FILE *file);
+
+/* Add the node's host as "host" to a JSON object, and its zone as text, or ""
+ * if it has none, as `zone_key`. */
+void node_list_put_place(const struct cluster_node *node,
+                         const char *zone_key,
+                         json_t **object);

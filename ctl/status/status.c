@@ -69,6 +69,7 @@ static void take_node(struct node_status *node,
     node->up = true;
     node->is_new = reply->incarnation != 0 && place->incarnation != 0 &&
                    reply->incarnation != place->incarnation;
+    node->filesystem = reply->filesystem;
     node->total = reply->total;
     node->available = reply->available;
     node->used = reply->used;

@@ -39,6 +39,7 @@ struct node_status {
                               since it started */
     bool has_clock;        /* it reported its time */
     struct errmsg failure; /* why it is not up */
+    uint64_t filesystem;   /* equal for nodes that share one */
     uint64_t total;        /* bytes of its filesystem */
     uint64_t available;    /* bytes that may still be stored */
     uint64_t used;         /* bytes on the disk */
@@ -170,7 +171,8 @@ uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
 /* Call `report` with each warning: mass-deletion alarms, certificates that
- * expire soon, clock skew, and blocks that are not spread over the hosts. */
+ * expire soon, clock skew, blocks that are not spread over the hosts, and a
+ * disk that limits the capacity. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,

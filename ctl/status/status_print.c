@@ -258,6 +258,7 @@ static json_t *node_json(const struct cluster_status *status, size_t i)
 
     json_put(&object, "id", json_uint(node->id));
     json_put(&object, "address", json_text(node->address));
+    node_list_put_place(&status->map->nodes[i], "zone", &object);
     json_put(&object, "state", json_text(node_state(status, i)));
     json_put(&object, "up", json_boolean(node->up));
     if (node->up) {
@@ -349,6 +350,8 @@ json_t *status_json(const struct cluster_status *status)
     status_put_repair(&status->repair, &object);
     json_put(&object, "hosts", json_uint(tolerance.n_hosts));
     json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
+    json_put(&object, "zones", json_uint(tolerance.n_zones));
+    json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
     return object;

@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "ctl/status/bottleneck.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/status.h"
 
@@ -100,6 +101,32 @@ static void check_alarm(const struct node_status *node,
     }
 }
 
+static void check_capacity(const struct cluster_status *status,
+                           status_warning_cb *report,
+                           void *context)
+{
+    struct node_space nodes[PLACEMENT_NODES_MAX];
+    struct cluster_space space = { nodes, 0 };
+    struct errmsg warning;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct cluster_node *place = &status->map->nodes[i];
+        const struct node_status *node = &status->nodes[i];
+
+        if (place->incarnation != 0 && !place->is_dead && !place->is_draining) {
+            nodes[space.n++] = (struct node_space){
+                .node = place->id,
+                .is_known = node->up,
+                .filesystem = node->filesystem,
+                .total = node->total,
+            };
+        }
+    }
+    if (bottleneck_describe(&space, status->map, &warning)) {
+        report(warning.text, context);
+    }
+}
+
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
@@ -112,6 +139,7 @@ void status_find_warnings(const struct cluster_status *status,
     if (host_tolerance_needs_spread(status->map)) {
         report(HOST_TOLERANCE_WARNING, context);
     }
+    check_capacity(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
         check_certificate(&status->nodes[i], now_s, report, context);

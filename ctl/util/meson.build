@@ -2,6 +2,7 @@ ctl_sources += files(
   'json.c',
   'map_change.c',
   'newest_map.c',
+  'node_name.c',
   'shard_call.c',
   'shard_session.c',
   'size_text.c',

@@ -113,15 +113,23 @@ static int check_no_replicas(struct work *work)
     return -EEXIST;
 }
 
-/* Remove the old metadata directory, which has no replicas. */
+/* Remove the old metadata directory, which has no replicas. If it is on a disk
+ * of its own (storaged/state/meta_dir.h), the link to it goes too. */
 static int remove_old(struct work *work)
 {
+    char *real = realpath(work->meta, NULL);
+    int rc;
+
     remove_entry(work->meta, "raft.db");
     remove_entry(work->meta, "copies");
-    if (rmdir(work->meta) != 0 && errno != ENOENT) {
+    rc = rmdir(real != NULL ? real : work->meta) == 0 ? 0 : errno;
+    if (rc != 0 && (real != NULL || (rc != ENOENT && rc != ENOTDIR))) {
+        free(real);
         errmsg_set(work->msg, "%s is not empty: move it away", work->meta);
         return -EEXIST;
     }
+    free(real);
+    (void)unlink(work->meta);
     return 0;
 }
 

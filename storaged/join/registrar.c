@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
+#include "common/rpc_address.h"
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
 #include "proto/cluster_client.h"
@@ -130,12 +131,17 @@ static int use_token(struct registrar *registrar,
 /* Build the node's cluster.conf, which the caller frees. A node that was added
  * later is appended to the original file. Errors: -ENOENT no such node; -ENOMEM
  */
-static int print_conf(struct registrar *registrar, uint32_t id, char **ret_conf)
+static int print_conf(struct registrar *registrar,
+                      uint32_t id,
+                      char **ret_conf,
+                      char ret_address[RPC_TARGET_SIZE_MAX])
 {
     struct cluster_map *map = map_tracker_get(registrar->maps);
     const struct cluster_node *node = cluster_map_node(map, id);
     int rc = node != NULL ? 0 : -ENOENT;
 
+    (void)snprintf(ret_address, RPC_TARGET_SIZE_MAX, "%s",
+                   node != NULL ? node->address : "");
     if (rc == 0 && cluster_map_node(registrar->first, id) != NULL) {
         *ret_conf = strdup(registrar->conf);
         rc = *ret_conf != NULL ? 0 : -ENOMEM;
@@ -183,10 +189,12 @@ struct credentials {
     char *conf; /* to be freed, as what follows */
     char *keys; /* or NULL: there are none */
     char *certificates;
+    char address[RPC_TARGET_SIZE_MAX]; /* of the node */
 };
 
-/* The token is invalidated last, so that it stays usable after any other error.
- * The caller frees the credentials even after an error. */
+/* `ret_token->node` is the node that the request chooses among those of the
+ * token. The token is invalidated for it last, so that it stays usable after
+ * any other error. The caller frees the credentials even after an error. */
 static int join(struct registrar *registrar,
                 const Gabion__JoinRequest *request,
                 struct join_token *ret_token,
@@ -208,8 +216,15 @@ static int join(struct registrar *registrar,
         rc = join_token_check(ret_token, registrar->authority,
                               clock_real_ns() / 1000000, msg);
     }
+    if (rc == 0 && request->offset >= ret_token->n_nodes) {
+        errmsg_set(msg, "the join token is for only %" PRIu32 " nodes",
+                   ret_token->n_nodes);
+        rc = -EACCES;
+    }
     if (rc == 0) {
-        rc = print_conf(registrar, ret_token->node, &credentials->conf);
+        ret_token->node += request->offset;
+        rc = print_conf(registrar, ret_token->node, &credentials->conf,
+                        credentials->address);
     }
     if (rc == -ENOENT) {
         errmsg_set(msg, "the cluster has no node %" PRIu32, ret_token->node);
@@ -268,6 +283,7 @@ static void serve_join(struct rpc_request *rpc, void *context)
         reply.conf = credentials.conf;
         reply.keys = credentials.keys != NULL ? credentials.keys : reply.keys;
         reply.certificates = credentials.certificates;
+        reply.address = credentials.address;
         reply.cluster = registrar->first->id;
     } else {
         reply.error = -rc;
@@ -301,6 +317,33 @@ static int renew(const struct registrar *registrar,
                                         ret_certificates);
 }
 
+/* Change the caller's role to that of another node on its host. A machine may
+ * hold the identities of all its disks, and administrators may hold none.
+ * Errors: -EACCES; -EAGAIN this node's map does not have that node yet */
+static int assume_node(const struct registrar *registrar,
+                       uint32_t id,
+                       struct role *role)
+{
+    struct cluster_map *map = map_tracker_get(registrar->maps);
+    const struct cluster_node *wanted = cluster_map_node(map, id);
+    const struct cluster_node *caller =
+        role->kind == ROLE_NODE ? cluster_map_node(map, (uint32_t)role->id)
+                                : NULL;
+    int rc = -EACCES;
+
+    if (caller != NULL && wanted == NULL) {
+        rc = -EAGAIN;
+    } else if (caller != NULL && rpc_address_host_key(caller->address) ==
+                                     rpc_address_host_key(wanted->address)) {
+        log_info("audit issuing=node/%" PRIu32 " to=node/%" PRIu32, id,
+                 caller->id);
+        role->id = id;
+        rc = 0;
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
 static void serve_renew(struct rpc_request *rpc, void *context)
 {
     const Gabion__RenewRequest *request =
@@ -312,6 +355,9 @@ static void serve_renew(struct rpc_request *rpc, void *context)
     int rc = rpc_request_caller(rpc, &caller);
 
     gabion__renew_reply__init(&reply);
+    if (rc == 0 && request->node != 0) {
+        rc = assume_node(context, request->node, &caller.role);
+    }
     if (rc == 0) {
         rc = renew(context, &caller.role, request->certificate, &certificates);
     }

@@ -3,6 +3,7 @@ storaged_sources += files(
   'data_keys.c',
   'disk_probe.c',
   'map_tracker.c',
+  'meta_dir.c',
   'space.c',
   'state_file.c',
   'superblock.c',

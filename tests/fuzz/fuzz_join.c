@@ -29,7 +29,7 @@ static bool round_of_tokens(void)
     struct join_token token;
     size_t n_mutations = fuzz_below(4);
 
-    if (join_token_issue(authority, node, NOW_MS, valid_s, made) != 0) {
+    if (join_token_issue(authority, node, 1, NOW_MS, valid_s, made) != 0) {
         return fuzz_fail("no token");
     }
     (void)snprintf(text, sizeof text, "%s", made);

@@ -108,7 +108,7 @@ static void make_token(const char *authority,
     struct errmsg msg = { "" };
 
     ck_assert_msg(
-        join_make_token(identity_file(authority), id, 60, token, &msg) == 0,
+        join_make_token(identity_file(authority), id, 1, 60, token, &msg) == 0,
         "%s", msg.text);
 }
 
@@ -116,7 +116,15 @@ static int join(const char *token, struct errmsg *msg)
 {
     char *hosts[] = { address };
     FILE *said = fopen("/dev/null", "w");
-    int rc = join_cluster(token, hosts, 1, identity_file("etc"), said, msg);
+    struct host_disks disks = { 0 };
+    char dir[128];
+    const struct host_setup setup = { .dir = dir,
+                                      .disks = &disks,
+                                      .file = said };
+    int rc;
+
+    (void)snprintf(dir, sizeof dir, "%s", identity_file("etc"));
+    rc = join_cluster(token, hosts, 1, &setup, msg);
 
     ck_assert_int_eq(fclose(said), 0);
     return rc;

@@ -50,7 +50,7 @@ static struct join_token make(char text[JOIN_TOKEN_SIZE])
     struct join_token token;
     struct errmsg msg = { "" };
 
-    ck_assert_int_eq(join_token_issue(ours, 3, NOW_MS, HOUR_S, text), 0);
+    ck_assert_int_eq(join_token_issue(ours, 3, 4, NOW_MS, HOUR_S, text), 0);
     ck_assert_msg(join_token_parse(text, &token, &msg) == 0, "%s", msg.text);
     return token;
 }
@@ -65,6 +65,7 @@ START_TEST(a_token_says_what_it_is_for)
     ck_assert_uint_eq(strlen(text), JOIN_TOKEN_SIZE - 1);
     ck_assert_uint_eq(token.node, 3);
     ck_assert_int_eq(token.made_ms, NOW_MS);
+    ck_assert_uint_eq(token.n_nodes, 4);
     ck_assert_uint_eq(token.valid_s, HOUR_S);
     ck_assert_int_eq(authority_fingerprint(ours, fingerprint), 0);
     ck_assert_mem_eq(token.fingerprint, fingerprint, sizeof fingerprint);

@@ -1,0 +1,448 @@
+#include "ctl/disk.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/config.h"
+#include "common/rpc_address.h"
+#include "ctl/node.h"
+#include "ctl/node_files.h"
+#include "ctl/status/status.h"
+#include "proto/cluster_client.h"
+#include "proto/renewal.h"
+
+#define MAP_TIMEOUT_MS   4000
+#define STATS_TIMEOUT_MS 3000
+#define ELECTION_MS      3000
+
+/* This machine and its cluster. */
+struct machine {
+    const struct host_setup *setup;  /* borrowed */
+    struct node_files_list nodes;    /* owned */
+    struct cluster_map *conf;        /* counted: the local cluster.conf */
+    struct rpc_client *rpc;          /* owned: authenticates as `self` */
+    struct cluster_map *map;         /* counted: the current one */
+    const struct cluster_node *self; /* borrowed from `map` */
+};
+
+/* ----------------------------------------------------------------- machine */
+
+static void machine_close(struct machine *machine)
+{
+    cluster_map_unref(machine->map);
+    rpc_client_free(machine->rpc);
+    cluster_map_unref(machine->conf);
+    node_files_list_clear(&machine->nodes);
+}
+
+static int machine_open(struct machine *machine, struct errmsg *msg)
+{
+    const char *dir = machine->setup->dir;
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_list(dir, &machine->nodes, msg);
+
+    if (rc == 0 && machine->nodes.n == 0) {
+        errmsg_set(msg,
+                   "%s has no storaged-ID.conf, so this machine has no node: "
+                   "see 'gabion node add'",
+                   dir);
+        rc = -ENOENT;
+    }
+    if (rc == 0) {
+        rc = node_files_path(dir, "cluster.conf", path, msg);
+    }
+    return rc == 0 ? cluster_map_load(path, &machine->conf, msg) : rc;
+}
+
+/* Get the map as the node `id`, whose identity may be in the file `path`. */
+static int connect_as(struct machine *machine,
+                      uint32_t id,
+                      const char *path,
+                      struct errmsg *msg)
+{
+    const char *seeds[PLACEMENT_NODES_MAX];
+    struct cluster_query query = { .seeds = seeds,
+                                   .cluster = machine->conf->id,
+                                   .deadline_ms =
+                                       clock_mono_ms() + MAP_TIMEOUT_MS };
+    int rc;
+
+    /* Local nodes reply at once, or refuse the connection at once. */
+    for (int is_local = 1; is_local >= 0; is_local--) {
+        for (size_t i = 0; i < machine->conf->n_nodes; i++) {
+            const struct cluster_node *node = &machine->conf->nodes[i];
+
+            if ((node_files_find(&machine->nodes, node->id) != NULL) ==
+                is_local) {
+                seeds[query.n_seeds++] = node->address;
+            }
+        }
+    }
+    rpc_client_free(machine->rpc);
+    cluster_map_unref(machine->map);
+    machine->rpc = NULL;
+    machine->map = NULL;
+    rc = cluster_client_new(path, &machine->rpc, msg);
+    if (rc == 0) {
+        rc = cluster_client_get_map(machine->rpc, &query, &machine->map, msg);
+    }
+    machine->self = rc == 0 ? cluster_map_node(machine->map, id) : NULL;
+    if (rc == 0 && machine->self == NULL) {
+        errmsg_set(msg, "node %" PRIu32 " is no longer in the cluster", id);
+        rc = -ENOENT;
+    }
+    return rc;
+}
+
+/* Try the identity of each node, and the renewed one on its disk. */
+static int machine_connect(struct machine *machine, struct errmsg *msg)
+{
+    int rc = -ENOENT;
+
+    for (size_t i = 0; i < 2 * machine->nodes.n && rc != 0 &&
+                       rc != -EHOSTUNREACH && rc != -ETIMEDOUT;
+         i++) {
+        const struct node_files_conf *conf =
+            &machine->nodes.confs[i % machine->nodes.n];
+        char path[NODE_FILES_PATH_SIZE];
+        struct errmsg why = { "out of memory" };
+
+        rc =
+            i < machine->nodes.n
+                ? node_files_identity(machine->setup->dir, conf->id, path, &why)
+                : node_files_path(conf->data, "identity.pem", path, &why);
+        if (rc == 0) {
+            rc = connect_as(machine, conf->id, path, &why);
+        }
+        if (i == 0 || rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
+            *msg = why;
+        }
+    }
+    return rc == 0 && machine->self == NULL ? -ENOENT : rc;
+}
+
+/* ---------------------------------------------------------------- identity */
+
+struct saving {
+    const char *dir; /* borrowed */
+    uint32_t node;
+    struct errmsg why;
+};
+
+/* renewal.keep */
+static int save_identity(void *context,
+                         const struct key_request *key,
+                         const char *certificates)
+{
+    struct saving *saving = context;
+
+    return node_files_put_identity(saving->dir, saving->node, key, certificates,
+                                   &saving->why);
+}
+
+/* Have the certificate authority issue an identity for a node on this host. */
+static int fetch_identity(const struct machine *machine,
+                          uint32_t node,
+                          struct errmsg *msg)
+{
+    struct saving saving = { machine->setup->dir, node, { "" } };
+    const struct renewal renewal = { .rpc = machine->rpc,
+                                     .node = node,
+                                     .keep = save_identity,
+                                     .context = &saving };
+    int rc = renewal_request(&renewal, machine->map);
+
+    if (rc != 0 && saving.why.text[0] != '\0') {
+        *msg = saving.why;
+    } else if (rc != 0) {
+        errmsg_set(msg,
+                   "no node has issued a certificate for node %" PRIu32
+                   ": start or upgrade the node with authority.pem, usually "
+                   "node 1, and run this command again",
+                   node);
+        rc = -EHOSTUNREACH;
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------------- add */
+
+static bool is_here(const struct machine *machine,
+                    const struct cluster_node *node)
+{
+    return rpc_address_host_key(node->address) ==
+           rpc_address_host_key(machine->self->address);
+}
+
+static uint32_t highest_port(const struct machine *machine,
+                             const struct cluster_map *map,
+                             uint32_t port)
+{
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        uint32_t other = rpc_address_port(map->nodes[i].address);
+
+        port = is_here(machine, &map->nodes[i]) && other > port ? other : port;
+    }
+    return port;
+}
+
+/* A node of this host after `after` that was added but never set up, as by a
+ * command that then failed; or NULL. */
+static const struct cluster_node *find_unused(const struct machine *machine,
+                                              uint32_t after)
+{
+    for (size_t i = 0; i < machine->map->n_nodes; i++) {
+        const struct cluster_node *node = &machine->map->nodes[i];
+
+        if (node->id > after && node->incarnation == 0 &&
+            is_here(machine, node) &&
+            node_files_find(&machine->nodes, node->id) == NULL) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
+/* Find or add the next node. `*node` is the previous one, or 0, and `*port` the
+ * highest port in use. */
+static int next_node(const struct machine *machine,
+                     uint32_t *node,
+                     uint32_t *port,
+                     struct errmsg *msg)
+{
+    const struct cluster_node *unused = find_unused(machine, *node);
+    struct node_new new = { .zone.number = machine->self->zone };
+    char address[RPC_TARGET_SIZE_MAX];
+    int rc = 0;
+
+    if (unused != NULL) {
+        *node = unused->id;
+        new.address = unused->address;
+    } else {
+        memcpy(new.zone.name, machine->self->zone_name, sizeof new.zone.name);
+        new.address = address;
+        rc = node_address_at(machine->self->address, ++*port, address, msg);
+    }
+    if (rc == 0 && unused == NULL) {
+        rc = node_add_one(machine->rpc, machine->map, &new, node, msg);
+    }
+    return rc == 0 ? node_files_add_node(machine->setup->dir, *node,
+                                         new.address, msg)
+                   : rc;
+}
+
+static int add_nodes(const struct machine *machine, struct errmsg *msg)
+{
+    const struct host_setup *setup = machine->setup;
+    uint32_t port = highest_port(machine, machine->conf,
+                                 highest_port(machine, machine->map, 0));
+    uint32_t node = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < setup->disks->n && rc == 0; i++) {
+        rc = next_node(machine, &node, &port, msg);
+        if (rc == 0) {
+            rc = fetch_identity(machine, node, msg);
+        }
+        if (rc == 0) {
+            rc = host_setup_put_node(setup, node, i, false, msg);
+        }
+        if (rc == 0) {
+            (void)fprintf(setup->file, "%s is added as node %" PRIu32 ".\n",
+                          setup->disks->data[i], node);
+            rc = host_setup_start(setup, node, 1, msg);
+        }
+    }
+    return rc;
+}
+
+int disk_add(const struct host_setup *setup, struct errmsg *msg)
+{
+    struct machine machine = { .setup = setup };
+    struct host_disks *disks = setup->disks;
+    int rc = machine_open(&machine, msg);
+
+    if (rc == 0 && disks->metadata == NULL &&
+        machine.nodes.confs[machine.nodes.n - 1].metadata != NULL) {
+        disks->metadata =
+            strdup(machine.nodes.confs[machine.nodes.n - 1].metadata);
+        rc = disks->metadata != NULL ? 0 : -ENOMEM;
+    }
+    if (rc == 0) {
+        rc = host_setup_check(setup, 0, (uint32_t)disks->n, msg);
+    }
+    if (rc == 0) {
+        rc = machine_connect(&machine, msg);
+    }
+    if (rc == 0) {
+        rc = add_nodes(&machine, msg);
+    }
+    if (rc == 0) {
+        (void)fputs("\nData moves in the background. 'gabion rebalance' waits "
+                    "for it.\n",
+                    setup->file);
+    }
+    machine_close(&machine);
+    return rc;
+}
+
+/* ----------------------------------------------------------------- replace */
+
+/* The old disk may be gone, so its path is also compared as it is written. */
+static bool names_node(const char *old, const struct node_files_conf *conf)
+{
+    char *real = realpath(old, NULL);
+    size_t length = strlen(conf->data);
+    uint64_t id;
+    bool is_it = config_parse_uint(old, 1, UINT16_MAX, &id) == 0
+                     ? id == conf->id
+                     : (real != NULL && strcmp(real, conf->data) == 0) ||
+                           (strncmp(old, conf->data, length) == 0 &&
+                            old[length + strspn(old + length, "/")] == '\0');
+
+    free(real);
+    return is_it;
+}
+
+static const struct node_files_conf *find_old(const struct machine *machine,
+                                              const char *old,
+                                              struct errmsg *msg)
+{
+    for (size_t i = 0; i < machine->nodes.n; i++) {
+        if (names_node(old, &machine->nodes.confs[i])) {
+            return &machine->nodes.confs[i];
+        }
+    }
+    errmsg_set(msg,
+               "'%s' is neither the id nor the data directory of a node in %s: "
+               "run this command on the host that has the disk",
+               old, machine->setup->dir);
+    return NULL;
+}
+
+/* Resolve and check the new directory, which may be the old path. */
+static int check_new(const struct host_setup *setup,
+                     const struct node_files_conf *conf,
+                     struct errmsg *msg)
+{
+    struct host_disks *disks = setup->disks;
+    int rc;
+
+    if (disks->n > 0 && !names_node(disks->data[0], conf)) {
+        return host_setup_check(setup, 0, 1, msg);
+    }
+    rc = disks->n == 0 ? host_disks_add(disks, conf->data, msg) : 0;
+    if (rc == 0) {
+        rc = host_disks_resolve(disks, stderr, msg);
+    }
+    return rc == 0 ? host_disks_check_empty(disks->data[0], msg) : rc;
+}
+
+/* A node that still serves may have the last blocks that some stripes need. */
+static int check_dispensable(const struct machine *machine,
+                             uint32_t id,
+                             struct errmsg *msg)
+{
+    const struct cluster_node *node = cluster_map_node(machine->map, id);
+    struct cluster_status status;
+    int rc;
+
+    if (node == NULL) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " has been removed from the cluster: use "
+                   "'gabion disk add' instead",
+                   id);
+        return -ENOENT;
+    }
+    rc = status_collect_stable(machine->rpc, machine->map, STATS_TIMEOUT_MS,
+                               ELECTION_MS, &status);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot get the cluster's status: %s", err_text(rc));
+        return rc;
+    }
+    if (status.nodes[node - machine->map->nodes].up &&
+        (status.repair.n_losable < 1 || status.health == HEALTH_AT_RISK)) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " is up, and the cluster cannot lose a disk "
+                   "now: wait for 'gabion repair', or add the new disk and "
+                   "drain this one",
+                   id);
+        rc = -EBUSY;
+    }
+    status_clear(&status);
+    return rc;
+}
+
+/* Renewed certificates were on the old disk. The one in the configuration
+ * serves while the authority is unreachable, unless it has expired. */
+static int refresh_identity(const struct machine *machine,
+                            uint32_t node,
+                            struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    struct identity *identity = NULL;
+    struct errmsg ignored;
+    int rc = fetch_identity(machine, node, msg);
+
+    if (rc == -EHOSTUNREACH &&
+        node_files_identity(machine->setup->dir, node, path, &ignored) == 0 &&
+        identity_load(path, &identity, &ignored) == 0) {
+        rc = 0;
+    }
+    identity_unref(identity);
+    return rc;
+}
+
+static int replace(struct machine *machine,
+                   const struct node_files_conf *conf,
+                   struct errmsg *msg)
+{
+    const struct host_setup *setup = machine->setup;
+    int rc = check_new(setup, conf, msg);
+
+    if (rc == 0) {
+        rc = machine_connect(machine, msg);
+    }
+    if (rc == 0) {
+        rc = check_dispensable(machine, conf->id, msg);
+    }
+    if (rc == 0) {
+        rc = refresh_identity(machine, conf->id, msg);
+    }
+    if (rc == 0) {
+        rc = host_setup_assign(setup, conf->id, setup->disks->data[0],
+                               conf->metadata, msg);
+    }
+    if (rc == 0) {
+        rc = node_files_set_data(setup->dir, conf->id, setup->disks->data[0],
+                                 msg);
+    }
+    if (rc == 0) {
+        (void)fprintf(setup->file,
+                      "Node %" PRIu32 " now has its data in %s. The cluster "
+                      "rebuilds it\nin the background, and 'gabion repair' "
+                      "waits for that.\n",
+                      conf->id, setup->disks->data[0]);
+        rc = host_setup_start(setup, conf->id, 1, msg);
+    }
+    return rc;
+}
+
+int disk_replace(const struct host_setup *setup,
+                 const char *old,
+                 struct errmsg *msg)
+{
+    struct machine machine = { .setup = setup };
+    int rc = machine_open(&machine, msg);
+
+    if (rc == 0) {
+        const struct node_files_conf *conf = find_old(&machine, old, msg);
+
+        rc = conf != NULL ? replace(&machine, conf, msg) : -ENOENT;
+    }
+    machine_close(&machine);
+    return rc;
+}

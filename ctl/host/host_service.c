@@ -1,0 +1,137 @@
+#include "ctl/host/host_service.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/fd_io.h"
+#include "ctl/host/host_disks.h"
+
+#define UNIT           "gabion-storaged@%" PRIu32
+#define UNIT_NAME_SIZE 32
+#define DROP_IN_DIR    "/etc/systemd/system/" UNIT ".service.d"
+
+static void print_path(const char *path, FILE *file)
+{
+    (void)fprintf(file,
+                  "\n[Unit]\nRequiresMountsFor=%s\n"
+                  "[Service]\nReadWritePaths=%s\n",
+                  path, path);
+    /* The unit's sandbox hides these directories altogether. */
+    if (host_disks_is_within(path, "/home") ||
+        host_disks_is_within(path, "/root")) {
+        (void)fputs("ProtectHome=read-only\n", file);
+    }
+    if (host_disks_is_within(path, "/tmp") ||
+        host_disks_is_within(path, "/var/tmp")) {
+        (void)fputs("PrivateTmp=no\n", file);
+    }
+}
+
+static int write_drop_in(const char *path,
+                         const char *data,
+                         const char *metadata)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&text, &size);
+    int rc;
+
+    if (file == NULL) {
+        return -ENOMEM;
+    }
+    (void)fputs("# The node's directories. 'gabion disk replace' rewrites this "
+                "file.\n",
+                file);
+    print_path(data, file);
+    if (metadata != NULL) {
+        print_path(metadata, file);
+    }
+    rc = fclose(file) == 0 ? fd_replace_file(AT_FDCWD, path, text, size)
+                           : -ENOMEM;
+    free(text);
+    return rc;
+}
+
+int host_service_allow(uint32_t node,
+                       const char *data,
+                       const char *metadata,
+                       struct errmsg *msg)
+{
+    char path[128];
+    int rc;
+
+    (void)snprintf(path, sizeof path, DROP_IN_DIR, node);
+    rc = mkdir(path, 0755) == 0 || errno == EEXIST ? 0 : -errno;
+    if (rc == 0) {
+        (void)snprintf(path, sizeof path, DROP_IN_DIR "/disks.conf", node);
+        rc = write_drop_in(path, data, metadata);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
+    }
+    return rc;
+}
+
+bool host_service_has_systemd(void)
+{
+    return access("/run/systemd/system", F_OK) == 0; /* see sd_booted(3) */
+}
+
+/* Run `systemctl VERB` on the services of `n` nodes. */
+static int systemctl(const char *verb,
+                     uint32_t first,
+                     uint32_t n,
+                     struct errmsg *msg)
+{
+    char words[HOST_DISKS_MAX + 3][UNIT_NAME_SIZE] = { "systemctl", "--quiet" };
+    char *argv[HOST_DISKS_MAX + 4] = { words[0], words[1], words[2] };
+    int status = 0;
+    pid_t pid;
+    int rc;
+
+    (void)snprintf(words[2], UNIT_NAME_SIZE, "%s", verb);
+    for (uint32_t i = 0; i < n && i < HOST_DISKS_MAX; i++) {
+        (void)snprintf(words[3 + i], UNIT_NAME_SIZE, UNIT, first + i);
+        argv[3 + i] = words[3 + i];
+    }
+    rc = -posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ);
+    if (rc == 0 && waitpid(pid, &status, 0) != pid) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot run systemctl: %s", err_text(rc));
+    } else if (status != 0) {
+        errmsg_set(msg,
+                   "the nodes are set up, but 'systemctl %s' has failed: see "
+                   "journalctl -u 'gabion-storaged@*'",
+                   verb);
+        rc = -EIO;
+    }
+    return rc;
+}
+
+int host_service_start(uint32_t first, uint32_t n, struct errmsg *msg)
+{
+    int rc = systemctl("daemon-reload", 0, 0, msg);
+
+    if (rc == 0) {
+        rc = systemctl("enable", first, n, msg);
+    }
+    return rc == 0 ? systemctl("restart", first, n, msg) : rc;
+}
+
+void host_service_print_start(uint32_t first, uint32_t n, FILE *file)
+{
+    (void)fputs("    systemctl enable --now", file);
+    for (uint32_t i = 0; i < n; i++) {
+        (void)fprintf(file, " " UNIT, first + i);
+    }
+    (void)fputc('\n', file);
+}

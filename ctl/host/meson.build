@@ -1,0 +1,4 @@
+ctl_sources += files(
+  'host_disks.c',
+  'host_service.c',
+)

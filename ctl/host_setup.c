@@ -1,0 +1,142 @@
+#include "ctl/host_setup.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ctl/host/host_service.h"
+#include "ctl/node_files.h"
+
+/* The packaged unit reads the configuration only from NODE_FILES_DIR. */
+static bool has_units(const struct host_setup *setup)
+{
+    char *real = realpath(setup->dir, NULL);
+    char *standard = realpath(NODE_FILES_DIR, NULL);
+    bool is_same =
+        real != NULL && standard != NULL && strcmp(real, standard) == 0;
+
+    free(real);
+    free(standard);
+    return is_same;
+}
+
+/* `node` is 0 if it has no id yet. */
+static int check_disk(const struct node_files_list *list,
+                      uint32_t node,
+                      const char *data,
+                      struct errmsg *msg)
+{
+    for (size_t i = 0; i < list->n; i++) {
+        const struct node_files_conf *conf = &list->confs[i];
+
+        if (conf->id == node && strcmp(conf->data, data) == 0) {
+            return 0;
+        }
+        if (conf->id == node || host_disks_is_within(data, conf->data) ||
+            host_disks_is_within(conf->data, data)) {
+            errmsg_set(msg,
+                       "cannot use %s: node %" PRIu32 " has its data in %s. To "
+                       "give it another disk, run 'gabion disk replace'",
+                       data, conf->id, conf->data);
+            return -EEXIST;
+        }
+    }
+    return host_disks_check_empty(data, msg);
+}
+
+int host_setup_check(const struct host_setup *setup,
+                     uint32_t first,
+                     uint32_t n,
+                     struct errmsg *msg)
+{
+    struct host_disks *disks = setup->disks;
+    struct node_files_list list = { 0 };
+    int rc;
+
+    if (disks->n != 0 && disks->n != n) {
+        errmsg_set(msg,
+                   "this host is to have %" PRIu32 " disk%s, but --data lists "
+                   "%zu: give one directory for each, and add any others with "
+                   "'gabion disk add'",
+                   n, n > 1 ? "s" : "", disks->n);
+        return -EINVAL;
+    }
+    rc = host_disks_resolve(disks, stderr, msg);
+    if (rc == 0 && disks->n > 0) {
+        rc = node_files_list(setup->dir, &list, msg);
+    }
+    for (uint32_t i = 0; i < disks->n && rc == 0; i++) {
+        rc = check_disk(&list, first != 0 ? first + i : 0, disks->data[i], msg);
+    }
+    node_files_list_clear(&list);
+    return rc;
+}
+
+int host_setup_assign(const struct host_setup *setup,
+                      uint32_t node,
+                      const char *data,
+                      const char *metadata,
+                      struct errmsg *msg)
+{
+    int rc = node_files_chown(data, msg);
+
+    if (rc == 0 && metadata != NULL) {
+        rc = node_files_chown(metadata, msg);
+    }
+    return rc == 0 && has_units(setup)
+               ? host_service_allow(node, data, metadata, msg)
+               : rc;
+}
+
+int host_setup_put_node(const struct host_setup *setup,
+                        uint32_t node,
+                        uint32_t index,
+                        bool has_authority,
+                        struct errmsg *msg)
+{
+    const struct host_disks *disks = setup->disks;
+    const struct node_files_conf conf = {
+        .id = node,
+        .data = disks->n > 0 ? disks->data[index] : NULL,
+        .metadata = disks->metadata,
+    };
+    int rc = conf.data != NULL
+                 ? host_setup_assign(setup, node, conf.data, conf.metadata, msg)
+                 : 0;
+
+    return rc == 0 ? node_files_put_conf(setup->dir, &conf, has_authority, msg)
+                   : rc;
+}
+
+int host_setup_start(const struct host_setup *setup,
+                     uint32_t first,
+                     uint32_t n,
+                     struct errmsg *msg)
+{
+    bool is_service = has_units(setup);
+
+    (void)fprintf(setup->file, "\nThis machine has node");
+    if (n > 1) {
+        (void)fprintf(setup->file, "s %" PRIu32 " to", first);
+    }
+    (void)fprintf(setup->file, " %" PRIu32 ", set up in %s. ", first + n - 1,
+                  setup->dir);
+    if (is_service && setup->disks->n > 0 && !setup->is_manual &&
+        host_service_has_systemd()) {
+        (void)fprintf(setup->file, "Starting %s.\n", n > 1 ? "them" : "it");
+        (void)fflush(setup->file);
+        return host_service_start(first, n, msg);
+    }
+    (void)fprintf(setup->file, "Start %s:\n\n", n > 1 ? "them" : "it");
+    if (is_service) {
+        host_service_print_start(first, n, setup->file);
+    }
+    for (uint32_t i = 0; i < n && !is_service; i++) {
+        (void)fprintf(setup->file,
+                      "    gabion-storaged --config %s/storaged-%" PRIu32
+                      ".conf\n",
+                      setup->dir, first + i);
+    }
+    return 0;
+}

@@ -1,0 +1,56 @@
+/* Making this machine's directories into nodes: the steps that `gabion cluster
+ * create`, `gabion node join` and `gabion disk` share. All functions describe
+ * their errors in `msg`. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "common/err.h"
+#include "ctl/host/host_disks.h"
+
+struct host_setup {
+    const char *dir; /* borrowed: of the nodes' files (node_files.h) */
+    /* Borrowed, and resolved by host_setup_check(). Without data directories,
+     * each node has its default one and is not started. */
+    struct host_disks *disks;
+    bool is_manual; /* do not start the services */
+    FILE *file;     /* borrowed: for what was done and what to do next */
+};
+
+/* Check, before anything is changed, that the directories suit the `n` nodes
+ * from `first` on: each is empty and unused, or already that node's. `first` is
+ * 0 if the nodes have no ids yet.
+ *
+ * Errors: -EINVAL their number is wrong; -EEXIST another node has one of them;
+ * those of host_disks_resolve() and host_disks_check_empty() */
+MUST_CHECK int host_setup_check(const struct host_setup *setup,
+                                uint32_t first,
+                                uint32_t n,
+                                struct errmsg *msg);
+
+/* Give a node's directories to the service's user and to its systemd unit.
+ * `metadata` may be NULL.
+ * Errors: those of node_files_chown() and host_service_allow() */
+MUST_CHECK int host_setup_assign(const struct host_setup *setup,
+                                 uint32_t node,
+                                 const char *data,
+                                 const char *metadata,
+                                 struct errmsg *msg);
+
+/* Write the configuration of `node`, unless it has one, with data directory
+ * number `index`. Errors: those of node_files_put_conf() and
+ * host_setup_assign() */
+MUST_CHECK int host_setup_put_node(const struct host_setup *setup,
+                                   uint32_t node,
+                                   uint32_t index,
+                                   bool has_authority,
+                                   struct errmsg *msg);
+
+/* Start the `n` nodes from `first` on, or print how to start them.
+ * Errors: those of host_service_start() */
+MUST_CHECK int host_setup_start(const struct host_setup *setup,
+                                uint32_t first,
+                                uint32_t n,
+                                struct errmsg *msg);

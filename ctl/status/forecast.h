@@ -1,0 +1,19 @@
+/* What a cluster that has not formed yet will store and survive, for `gabion
+ * cluster create`. */
+#pragma once
+
+#include <stddef.h>
+#include <stdio.h>
+
+#include "common/err.h"
+#include "proto/cluster_space.h"
+
+/* Print the policy, the capacity and the failures that are survived. `conf` is
+ * from cluster_map_load(). `disks` has the filesystem and the `total` of its
+ * first `n_disks` nodes, and the other nodes are assumed to be like these.
+ *
+ * Errors: -ENOMEM */
+MUST_CHECK int forecast_print(const struct cluster_map *conf,
+                              const struct node_space *disks,
+                              size_t n_disks,
+                              FILE *file);

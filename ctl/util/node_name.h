@@ -1,0 +1,14 @@
+/* The words by which a command line names nodes. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "common/err.h"
+#include "proto/cluster_map.h"
+
+/* Set `is_named[i]` for each `map->nodes[i]` of which `word` is the id, the
+ * address or the host. Errors: -ENOENT there is none, described in `msg` */
+MUST_CHECK int node_name_mark(const struct cluster_map *map,
+                              const char *word,
+                              bool *is_named,
+                              struct errmsg *msg);

@@ -1,0 +1,22 @@
+/* Keeps a node's metadata on another disk than its blocks.
+ *
+ * `meta` in the data directory is then a symbolic link to a directory of its
+ * own below the configured one, so the offline tools need only the data
+ * directory. A data directory without the link always gets a new, empty
+ * directory: the replicas that a replaced disk has left behind must never run
+ * again. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Durably create the link in the data directory `data` of `node`, to a new
+ * directory in `parent`. If the link's target is missing, as on a new disk, it
+ * is created empty. Existing metadata elsewhere stays in use, with a warning.
+ *
+ * Errors, described in `msg`: those of the filesystem */
+MUST_CHECK int meta_dir_link(const char *data,
+                             const char *parent,
+                             uint32_t node,
+                             struct errmsg *msg);
