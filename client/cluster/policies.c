@@ -10,12 +10,10 @@
 
 struct policies {
     struct policies_config config;
-    struct objio_policy usual; /* of files that have no other one: the same in
-                                  all maps of a cluster */
-    pthread_mutex_t lock;      /* guards all below */
-    struct cluster_map *map;   /* counted: the newest */
-    uint32_t n_assigned;       /* minimum number of nodes per partition */
-    pid_t refused;             /* whose policy was refused last; 0: none */
+    pthread_mutex_t lock;    /* guards all below */
+    struct cluster_map *map; /* counted: the newest */
+    uint32_t n_assigned;     /* minimum number of nodes per partition */
+    pid_t refused;           /* whose policy was refused last; 0: none */
     struct errmsg reason;
 };
 
@@ -28,7 +26,6 @@ int policies_new(const struct policies_config *config,
         return -ENOMEM;
     }
     policies->config = *config;
-    policies->usual = config->map->policy;
     policies->map = cluster_map_ref(config->map);
     policies->n_assigned = config->map->n_assigned;
     (void)pthread_mutex_init(&policies->lock, NULL);
@@ -71,14 +68,25 @@ static struct cluster_map *take_map(struct policies *policies,
     return map;
 }
 
+/* The cluster's default policy, packed. */
+static uint32_t get_default(struct policies *policies)
+{
+    uint32_t policy;
+
+    (void)pthread_mutex_lock(&policies->lock);
+    policy = policy_pack(policies->map->policy.k, policies->map->policy.m);
+    (void)pthread_mutex_unlock(&policies->lock);
+    return policy;
+}
+
+/* A coding that is named stays, even if it equals the default, which may
+ * change. */
 int policies_find(struct policies *policies,
                   const char *text,
                   uint32_t *ret_policy,
                   struct errmsg *msg)
 {
-    const struct objio_policy *usual = &policies->usual;
     bool is_encrypted;
-    bool is_usual;
     uint32_t k;
     uint32_t m;
     int rc = policy_parse_full(text, &k, &m, &is_encrypted, msg);
@@ -86,25 +94,17 @@ int policies_find(struct policies *policies,
     if (rc != 0) {
         return rc;
     }
-    is_usual = k == 0 || (k == usual->k && m == usual->m);
+    *ret_policy = k != 0 ? policy_pack(k, m) : 0;
     if (is_encrypted) {
-        *ret_policy = policy_encrypt(is_usual ? policy_pack(usual->k, usual->m)
-                                              : policy_pack(k, m));
-    } else {
-        *ret_policy = is_usual ? 0 : policy_pack(k, m);
+        *ret_policy =
+            policy_encrypt(k != 0 ? *ret_policy : get_default(policies));
     }
     return 0;
 }
 
 void policies_name(struct policies *policies, uint32_t policy, char *ret_text)
 {
-    const struct objio_policy *usual = &policies->usual;
-
-    if (policy == 0) {
-        policy_print(usual->k, usual->m, ret_text);
-    } else {
-        policy_print_full(policy, ret_text);
-    }
+    policy_print_full(policy != 0 ? policy : get_default(policies), ret_text);
 }
 
 /* ---------------------------------------------------------------- admission */

@@ -33,8 +33,9 @@ void policies_free(struct policies *policies); /* NULL is allowed */
 /* Switch to a newer cluster map. */
 void policies_set_map(struct policies *policies, struct cluster_map *map);
 
-/* Convert the policy name `text` to its number. Both "default" and the default
- * policy's own name give 0. Errors: -EINVAL, with the reason in `msg` */
+/* Convert the policy name `text` to its number. "default" gives 0, which
+ * follows later changes of the cluster's default. Errors: -EINVAL, with the
+ * reason in `msg` */
 MUST_CHECK int policies_find(struct policies *policies,
                              const char *text,
                              uint32_t *ret_policy,

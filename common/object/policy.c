@@ -37,7 +37,8 @@ static int parse_coding(char *text, uint64_t *ret_k, uint64_t *ret_m)
 {
     const char *k = strsep(&text, "+");
 
-    return text != NULL && config_parse_uint(k, 1, EC_K_MAX, ret_k) == 0
+    return text != NULL && strlen(k) < 8 &&
+                   config_parse_uint(k, 1, EC_K_MAX, ret_k) == 0
                ? config_parse_uint(text, 0, EC_M_MAX, ret_m)
                : -EINVAL;
 }
@@ -159,7 +160,7 @@ struct objio_policy policy_to_objio(uint32_t policy,
     uint32_t k = policy_k(policy);
     uint32_t m = policy_m(policy);
 
-    if (policy == 0) {
+    if (policy == 0 || policy == policy_pack(defaults->k, defaults->m)) {
         return *defaults;
     }
     return (struct objio_policy){

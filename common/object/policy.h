@@ -53,9 +53,9 @@ bool policy_is_encrypted(uint32_t policy);
 /* Return the policy of an object with this id and coding. */
 uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m);
 
-/* Return the object parameters for `policy`. `usual` holds those of the
- * cluster's default policy: they apply to policy 0, and all policies use their
- * unit. */
+/* Return the object parameters for `policy`. `defaults` holds those of the
+ * cluster's default policy: they apply to it and to policy 0, and all policies
+ * use their unit. */
 struct objio_policy policy_to_objio(uint32_t policy,
                                     const struct objio_policy *defaults);
 
