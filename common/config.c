@@ -101,17 +101,6 @@ static int read_text(const char *path, char **ret_text, size_t *ret_size)
 
 /* ------------------------------------------------------------------ values */
 
-/* Remove the white space around `text`, in place. */
-static char *trim(char *text)
-{
-    const char *start = text;
-    size_t length = config_trim(&start, SIZE_MAX);
-
-    text += start - text;
-    text[length] = '\0';
-    return text;
-}
-
 /* Return the first of the `markers` that follows a blank, or the end. */
 static char *find_comment(char *text, const char *markers)
 {
@@ -160,7 +149,7 @@ static char *find_literal_path(const char *value)
         return NULL;
     }
     *find_comment(copy, ";") = '\0';
-    if (stat(trim(copy), &st) == 0 &&
+    if (stat(config_trim_in_place(copy), &st) == 0 &&
         (S_ISDIR(st.st_mode) || strstr(copy, "# ") == NULL)) {
         return copy;
     }
@@ -177,7 +166,7 @@ static char *clean_value(char *text)
         return quoted;
     }
     *find_comment(text, "#;") = '\0';
-    return trim(text);
+    return config_trim_in_place(text);
 }
 
 /* -------------------------------------------------------------------- keys */
@@ -335,7 +324,7 @@ static int take_section(struct reader *reader, char *line)
     }
     *end = '\0';
     (void)snprintf(reader->section, sizeof reader->section, "%s",
-                   trim(line + 1));
+                   config_trim_in_place(line + 1));
     return 0;
 }
 
@@ -363,7 +352,7 @@ static int take_setting(struct reader *reader, char *line)
 
     if (comment <= separator) {
         *comment = '\0';
-        return take_flag(reader, trim(line));
+        return take_flag(reader, config_trim_in_place(line));
     }
     *separator++ = '\0';
     path = find_literal_path(separator + strspn(separator, " \t"));
@@ -373,7 +362,7 @@ static int take_setting(struct reader *reader, char *line)
                    LINE_LENGTH_MAX);
         rc = -EINVAL;
     } else {
-        rc = take_key(reader, trim(line), value);
+        rc = take_key(reader, config_trim_in_place(line), value);
     }
     free(path);
     return rc;
@@ -400,7 +389,7 @@ static int take_lines(struct reader *reader,
         }
         text = line_end + (strncmp(line_end, "\r\n", 2) == 0 ? 2 : 1);
         *line_end = '\0';
-        line = trim(line);
+        line = config_trim_in_place(line);
         if (*line == '[') {
             rc = take_section(reader, line);
         } else if (strchr("#;", *line) == NULL) {

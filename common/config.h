@@ -142,6 +142,10 @@ bool config_is_same_key(const char *a, const char *b);
  * copied from a web page may contain. */
 size_t config_trim(const char **text, size_t length);
 
+/* Cut off the white space after `text`, and return its first other character.
+ */
+char *config_trim_in_place(char *text);
+
 /* A value in a form that the functions above parse to the same number. */
 struct config_text {
     char text[40];

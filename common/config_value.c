@@ -57,6 +57,16 @@ size_t config_trim(const char **text, size_t length)
     return length;
 }
 
+char *config_trim_in_place(char *text)
+{
+    const char *start = text;
+    size_t length = config_trim(&start, SIZE_MAX);
+
+    text += start - text;
+    text[length] = '\0';
+    return text;
+}
+
 static void skip_space(struct cursor *cursor)
 {
     size_t length =

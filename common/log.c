@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config.h"
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
@@ -22,8 +23,12 @@ static log_sender *journal; /* NULL: not logging to journald */
 
 int log_level_parse(const char *name, enum log_level *ret_level)
 {
+    static const char *const aliases[] = { "err", "warning", "information",
+                                           "debug" };
+
     for (unsigned i = 0; i < sizeof level_names / sizeof *level_names; i++) {
-        if (strcmp(name, level_names[i]) == 0) {
+        if (config_is_word(name, level_names[i]) ||
+            config_is_word(name, aliases[i])) {
             *ret_level = (enum log_level)i;
             return 0;
         }

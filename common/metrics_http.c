@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/config.h"
 #include "common/log.h"
 #include "common/rpc_address.h"
 
@@ -120,19 +121,23 @@ int metrics_http_parse(const char *value,
                        char **ret_address,
                        struct errmsg *msg)
 {
+    int rc;
+
     *ret_address = NULL;
-    if (strcmp(value, "no") == 0) {
+    if (config_is_off(value)) {
         return 0;
     }
-    if (rpc_address_check_listen(value) != 0) {
+    /* "1" means "yes" rather than that port. */
+    rc = config_is_word(value, "1")
+             ? -EINVAL
+             : config_parse_listen(value, 0, ret_address, NULL);
+    if (rc == -EINVAL) {
         errmsg_set(msg,
                    "invalid address '%s': expected host:port, such as "
                    "127.0.0.1:9700, or 'no'",
                    value);
-        return -EINVAL;
     }
-    *ret_address = strdup(value);
-    return *ret_address != NULL ? 0 : -ENOMEM;
+    return rc;
 }
 
 int metrics_http_start(const struct metrics_http_config *config,

@@ -9,6 +9,7 @@
 
 #include "common/config.h"
 #include "common/metrics_http.h"
+#include "common/suggestion.h"
 
 #define MINUTE_MS        60000
 #define TIMEOUT_MIN_MS   1000
@@ -89,7 +90,7 @@ static int set_retry(void *field, const char *value, struct errmsg *msg)
     int64_t *ms = field;
     uint64_t minutes;
 
-    if (strcmp(value, "infinity") == 0) {
+    if (config_is_word(value, "infinity")) {
         *ms = INT64_MAX;
     } else if (config_parse_uint(value, 0, CONFIG_DURATION_MS_MAX / MINUTE_MS,
                                  &minutes) == 0) {
@@ -334,26 +335,35 @@ static const struct option_spec {
     { "loud", FORM_IGNORE, NULL, 0 },
 };
 
-static bool spec_matches(const struct option_spec *spec,
-                         const char *name,
-                         size_t length)
+static bool spec_matches(const struct option_spec *spec, const char *name)
 {
     size_t n = strlen(spec->name);
 
-    if (spec->name[n - 1] == '*') {
-        return length >= n - 1 && memcmp(spec->name, name, n - 1) == 0;
-    }
-    return length == n && memcmp(spec->name, name, n) == 0;
+    return spec->name[n - 1] == '*' ? strncmp(spec->name, name, n - 1) == 0
+                                    : config_is_same_key(spec->name, name);
 }
 
-static const struct option_spec *find_spec(const char *name, size_t length)
+static const struct option_spec *find_spec(const char *name)
 {
     for (size_t i = 0; i < sizeof specs / sizeof *specs; i++) {
-        if (spec_matches(&specs[i], name, length)) {
+        if (spec_matches(&specs[i], name)) {
             return &specs[i];
         }
     }
     return NULL;
+}
+
+static int refuse_unknown(const char *name, struct errmsg *msg)
+{
+    struct suggestion near = { .word = name };
+
+    for (size_t i = 0; i < sizeof specs / sizeof *specs; i++) {
+        if (specs[i].form != FORM_IGNORE) {
+            suggestion_offer(&near, specs[i].name);
+        }
+    }
+    errmsg_set(msg, "unknown mount option '%s'%s", name, near.text);
+    return -EINVAL;
 }
 
 static int check_form(const struct option_spec *spec,
@@ -380,46 +390,74 @@ int option_set(struct options *options,
                const char *value,
                struct errmsg *msg)
 {
-    const struct option_spec *spec = find_spec(name, strlen(name));
+    const struct option_spec *spec = find_spec(name);
 
     if (spec == NULL || spec->set == NULL) {
-        errmsg_set(msg, "unknown mount option '%s'", name);
-        return -EINVAL;
+        return refuse_unknown(name, msg);
     }
     return spec->set((char *)options + spec->field, value, msg);
 }
 
-/* One option, "name" or "name=value". */
+/* The kernel needs the exact name, and interprets quotes itself. */
+static int pass_to_kernel(struct options *options,
+                          const struct option_spec *spec,
+                          const char *value)
+{
+    char *text;
+    int rc;
+
+    if (asprintf(&text, "%s%s%s", spec->name, value != NULL ? "=" : "",
+                 value != NULL ? value : "") < 0) {
+        return -ENOMEM;
+    }
+    rc = option_list_append(&options->mount_flags, text);
+    free(text);
+    return rc;
+}
+
+/* Remove the double quotes that protect the commas of a value. */
+static char *unquote(char *value)
+{
+    size_t length = value != NULL ? strlen(value) : 0;
+
+    if (length < 3 || value[0] != '"' || value[length - 1] != '"') {
+        return value;
+    }
+    value[length - 1] = '\0';
+    return value + 1;
+}
+
+/* Apply "name" or "name=value", unless `only` is another name. `text` is
+ * modified. */
 static int apply_option(struct options *options,
-                        const char *text,
+                        char *text,
+                        const char *only,
                         struct errmsg *msg)
 {
-    size_t length = strcspn(text, "=");
-    const char *value = text[length] == '=' ? text + length + 1 : NULL;
-    const struct option_spec *spec = find_spec(text, length);
+    char *value = text;
+    const char *name = config_trim_in_place(strsep(&value, "="));
+    const struct option_spec *spec = find_spec(name);
     struct errmsg why = { "" };
     int rc;
 
-    if (length == 0 && value == NULL) {
-        return 0; /* nothing between two commas */
-    }
-    if (spec == NULL && options->sloppy) {
+    if (only != NULL && !config_is_same_key(name, only)) {
         return 0;
     }
+    if (*name == '\0' && value == NULL) {
+        return 0; /* nothing between two commas */
+    }
     if (spec == NULL) {
-        errmsg_set(msg, "unknown mount option '%.*s'", (int)length, text);
-        return -EINVAL;
+        return options->sloppy ? 0 : refuse_unknown(name, msg);
     }
     rc = check_form(spec, value, msg);
     if (rc != 0) {
         return rc;
     }
     if (spec->set == NULL) {
-        return spec->form == FORM_IGNORE
-                   ? 0
-                   : option_list_append(&options->mount_flags, text);
+        return spec->form == FORM_IGNORE ? 0
+                                         : pass_to_kernel(options, spec, value);
     }
-    rc = spec->set((char *)options + spec->field, value, &why);
+    rc = spec->set((char *)options + spec->field, unquote(value), &why);
     if (rc != 0 && why.text[0] != '\0') {
         errmsg_set(msg, "mount option %s: %s", spec->name, why.text);
     }
@@ -448,15 +486,9 @@ int option_list_apply(struct options *options,
     while (*list != '\0') {
         size_t n = option_length(list);
         char *text = strndup(list, n);
-        int rc = 0;
+        int rc =
+            text != NULL ? apply_option(options, text, only, msg) : -ENOMEM;
 
-        if (text == NULL) {
-            return -ENOMEM;
-        }
-        if (only == NULL || (strncmp(text, only, strlen(only)) == 0 &&
-                             text[strlen(only)] == '=')) {
-            rc = apply_option(options, text, msg);
-        }
         free(text);
         if (rc != 0) {
             return rc;

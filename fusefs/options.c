@@ -66,13 +66,20 @@ static const struct config_key config_keys[] = {
     { "client", "metrics", set_metrics },
 };
 
+static const char *const config_flags[] = { "hard", "leases",
+                                            "legacy_inode_numbers", NULL };
+
+static const struct config_format config_format = {
+    .keys = config_keys,
+    .n_keys = sizeof config_keys / sizeof *config_keys,
+    .flags = config_flags,
+};
+
 static int read_conf(struct options *options, struct errmsg *msg)
 {
     const char *path =
         options->conf != NULL ? options->conf : OPTIONS_DEFAULT_CONF;
-    int rc =
-        config_read(path, config_keys, sizeof config_keys / sizeof *config_keys,
-                    options, msg);
+    int rc = config_read_format(path, &config_format, options, msg);
 
     if (rc == -ENOENT && options->conf == NULL) {
         return 0;

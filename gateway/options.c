@@ -8,10 +8,12 @@
 
 #include "common/command_line.h"
 #include "common/config.h"
-#include "common/rpc_address.h"
+#include "common/metrics_http.h"
 
 #include "client/cluster/mount_source.h"
 #include "gateway/memory.h"
+
+#define DEFAULT_PORT 9000
 
 #define NAME_CHARS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
@@ -67,7 +69,12 @@ static int parse_absolute_file(struct value value, const char **ret_path)
 static int parse_log_file(struct value value, const char **ret_path)
 {
     *ret_path = NULL;
-    return strcmp(value.text, "no") == 0 ? 0 : parse_file(value, ret_path);
+    /* Another word for "no" is a file's name if that file exists. */
+    if (strcmp(value.text, "no") == 0 ||
+        (config_is_off(value.text) && access(value.text, F_OK) != 0)) {
+        return 0;
+    }
+    return parse_file(value, ret_path);
 }
 
 static int parse_directory(struct value value, const char **ret_path)
@@ -86,18 +93,32 @@ static int parse_name(struct value value, const char **ret_name)
                   value, "a name of letters, digits, '-' and '.'");
 }
 
+/* Move an address, which may be NULL, to the arena. */
+static const char *keep_address(struct value value, char *address)
+{
+    const char *kept =
+        address != NULL ? arena_strdup(value.arena, address) : NULL;
+
+    free(address);
+    return kept;
+}
+
 static int parse_address(struct value value, const char **ret_address)
 {
-    *ret_address = value.text;
-    return expect(rpc_address_check_listen(value.text) == 0, value,
-                  "ADDRESS:PORT, such as 127.0.0.1:9000");
+    char *address = NULL;
+    int rc = config_parse_listen(value.text, DEFAULT_PORT, &address, NULL);
+
+    *ret_address = keep_address(value, address);
+    return expect(rc == 0, value, "ADDRESS:PORT, such as 127.0.0.1:9000");
 }
 
 static int parse_optional_address(struct value value, const char **ret_address)
 {
-    *ret_address = NULL;
-    return strcmp(value.text, "no") == 0 ? 0
-                                         : parse_address(value, ret_address);
+    char *address;
+    int rc = metrics_http_parse(value.text, &address, value.msg);
+
+    *ret_address = keep_address(value, address);
+    return rc;
 }
 
 static int parse_memory(struct value value, uint64_t *ret_size)

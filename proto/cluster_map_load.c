@@ -8,18 +8,14 @@
  *   shards = 16                 metadata shards, 1..64; never changed
  *   replicas = 5                per shard, odd; 2m+1 by default, if there are
  *                               enough nodes
- *   dead_after = 600            seconds after which an unreachable node is
- *                               declared dead; 0: never
- *   scrub_period = 1209600      seconds in which each node verifies all its
- *                               blocks; 0: never
- *   orphan_after = 3600         seconds after which uncommitted blocks are
- *                               deleted; 0: never
- *   rewrite_after = 600         idle seconds after which a fragmented file is
- *                               rewritten; 0 disables this and the compaction
- *                               of mostly unused objects
+ *   dead_after = 10min          this key, the next ones and `policy` can change
+ *   scrub_period = 14d          later (proto/cluster_settings.h)
+ *   repair_limit = unlimited
+ *   orphan_after = 1h
+ *   rewrite_after = 10min
  *
  *   [node 1]                    one section for each node
- *   address = host:port
+ *   address = host[:port]
  *   zone = rack1                failure domain above the host (proto/zone.h)
  *   weight = 100                a number, a size such as 4T, or auto: the size
  *                               of the disk. The default is auto, or 100 if
@@ -40,6 +36,7 @@
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "proto/cluster_map.h"
+#include "proto/cluster_settings.h"
 #include "proto/shard_plan.h"
 #include "proto/validate.h"
 #include "proto/weight.h"
@@ -53,7 +50,6 @@
 #define SCRUB_PERIOD_DEFAULT  1209600u
 #define ORPHAN_AFTER_DEFAULT  3600u
 #define REWRITE_AFTER_DEFAULT 600u
-#define SECONDS_MAX           100000000u
 
 /* The contents of the file. */
 struct cluster_conf {
@@ -68,6 +64,7 @@ struct cluster_conf {
     uint32_t scrub_period_s;
     uint32_t orphan_after_s;
     uint32_t rewrite_after_s;
+    uint64_t repair_bytes_per_s;
     bool has_weight_number; /* some node has a weight that is not a size */
     size_t n_nodes;
     struct cluster_node nodes[PLACEMENT_NODES_MAX]; /* addresses owned */
@@ -184,19 +181,28 @@ static int set_replicas(void *target,
     return rc;
 }
 
-static int parse_seconds(const char *value,
+static int parse_seconds(Gabion__Setting setting,
+                         const char *value,
                          uint32_t *ret_seconds,
                          struct errmsg *msg)
 {
-    uint64_t seconds;
+    uint64_t seconds = 0;
+    int rc = cluster_setting_parse(setting, value, &seconds, msg);
 
-    if (config_parse_uint(value, 0, SECONDS_MAX, &seconds) != 0) {
-        errmsg_set(msg, "'%s' is not a number of seconds in 0..%u", value,
-                   SECONDS_MAX);
-        return -EINVAL;
-    }
     *ret_seconds = (uint32_t)seconds;
-    return 0;
+    return rc;
+}
+
+static int set_repair_limit(void *target,
+                            const char *suffix,
+                            const char *value,
+                            struct errmsg *msg)
+{
+    struct cluster_conf *conf = target;
+
+    (void)suffix;
+    return cluster_setting_parse(GABION__SETTING__SETTING_REPAIR_LIMIT, value,
+                                 &conf->repair_bytes_per_s, msg);
 }
 
 static int set_dead_after(void *target,
@@ -207,7 +213,8 @@ static int set_dead_after(void *target,
     struct cluster_conf *conf = target;
 
     (void)suffix;
-    return parse_seconds(value, &conf->dead_after_s, msg);
+    return parse_seconds(GABION__SETTING__SETTING_DEAD_AFTER, value,
+                         &conf->dead_after_s, msg);
 }
 
 static int set_scrub_period(void *target,
@@ -218,7 +225,8 @@ static int set_scrub_period(void *target,
     struct cluster_conf *conf = target;
 
     (void)suffix;
-    return parse_seconds(value, &conf->scrub_period_s, msg);
+    return parse_seconds(GABION__SETTING__SETTING_SCRUB_PERIOD, value,
+                         &conf->scrub_period_s, msg);
 }
 
 static int set_orphan_after(void *target,
@@ -229,7 +237,8 @@ static int set_orphan_after(void *target,
     struct cluster_conf *conf = target;
 
     (void)suffix;
-    return parse_seconds(value, &conf->orphan_after_s, msg);
+    return parse_seconds(GABION__SETTING__SETTING_ORPHAN_AFTER, value,
+                         &conf->orphan_after_s, msg);
 }
 
 static int set_rewrite_after(void *target,
@@ -240,7 +249,8 @@ static int set_rewrite_after(void *target,
     struct cluster_conf *conf = target;
 
     (void)suffix;
-    return parse_seconds(value, &conf->rewrite_after_s, msg);
+    return parse_seconds(GABION__SETTING__SETTING_REWRITE_AFTER, value,
+                         &conf->rewrite_after_s, msg);
 }
 
 /* --------------------------------------------------------- [node N] setters */
@@ -285,19 +295,20 @@ static int set_address(void *target,
     struct cluster_node *node;
     int rc = find_node(conf, suffix, &node, msg);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = config_parse_address(value, &node->address, msg);
     }
-    for (size_t i = 0; i < conf->n_nodes; i++) {
-        if (conf->nodes[i].address != NULL &&
-            strcmp(conf->nodes[i].address, value) == 0) {
+    for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
+        const struct cluster_node *other = &conf->nodes[i];
+
+        if (other != node && other->address != NULL &&
+            strcmp(other->address, node->address) == 0) {
             errmsg_set(msg, "node %" PRIu32 " already has the address %s",
-                       conf->nodes[i].id, value);
-            return -EINVAL;
+                       other->id, other->address);
+            rc = -EINVAL;
         }
     }
-    node->address = strdup(value);
-    return node->address != NULL ? 0 : -ENOMEM;
+    return rc;
 }
 
 static int set_zone(void *target,
@@ -352,6 +363,7 @@ static const struct config_key keys[] = {
     { "cluster", "replicas", set_replicas },
     { "cluster", "dead_after", set_dead_after },
     { "cluster", "scrub_period", set_scrub_period },
+    { "cluster", "repair_limit", set_repair_limit },
     { "cluster", "orphan_after", set_orphan_after },
     { "cluster", "rewrite_after", set_rewrite_after },
     { "node ", "address", set_address },
@@ -471,6 +483,7 @@ static int make_map(struct cluster_conf *conf,
                                  .scrub_period_s = conf->scrub_period_s,
                                  .orphan_after_s = conf->orphan_after_s,
                                  .rewrite_after_s = conf->rewrite_after_s,
+                                 .repair_bytes_per_s = conf->repair_bytes_per_s,
                                  .nodes = conf->nodes,
                                  .n_nodes = conf->n_nodes };
     Gabion__ClusterMap *message = NULL;

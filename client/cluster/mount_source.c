@@ -1,71 +1,12 @@
 #include "client/cluster/mount_source.h"
 
 #include <errno.h>
-#include <stdbool.h>
-#include <stdint.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/config.h"
 
 #define NODES_MAX 1024u
-
-static bool is_port(const char *text)
-{
-    uint64_t port;
-
-    return config_parse_uint(text, 1, UINT16_MAX, &port) == 0;
-}
-
-/* Where the host of "host", "host:port", "[v6]" or "[v6]:port" ends, or 0. */
-static size_t host_length(const char *text)
-{
-    if (text[0] == '[') {
-        size_t n = strcspn(text, "]");
-
-        return n > 1 && text[n] == ']' ? n + 1 : 0;
-    }
-    return strcspn(text, ":");
-}
-
-/* `text` with the default port if it names none. */
-static int complete_address(const char *text,
-                            char **ret_address,
-                            struct errmsg *msg)
-{
-    size_t n = host_length(text);
-    bool has_port = n > 0 && text[n] == ':';
-
-    if (n == 0 || (text[n] != '\0' && !has_port)) {
-        errmsg_set(msg,
-                   "'%s' in the source is not a valid address; use HOST[:PORT]",
-                   text);
-        return -EINVAL;
-    }
-    if (has_port && strchr(text + n + 1, ':') != NULL) {
-        errmsg_set(msg,
-                   "'%s' in the source: put IPv6 addresses in brackets, as in "
-                   "[::1]:7700",
-                   text);
-        return -EINVAL;
-    }
-    if (has_port && !is_port(text + n + 1)) {
-        errmsg_set(
-            msg,
-            "'%s' in the source: the port must be a number from 1 to 65535",
-            text);
-        return -EINVAL;
-    }
-    *ret_address = NULL;
-    if (has_port) {
-        *ret_address = strdup(text);
-    } else if (asprintf(ret_address, "%s:%d", text, MOUNT_SOURCE_DEFAULT_PORT) <
-               0) {
-        *ret_address = NULL;
-    }
-    return *ret_address != NULL ? 0 : -ENOMEM;
-}
 
 void mount_source_free_seeds(char **seeds, size_t n_seeds)
 {
@@ -75,29 +16,21 @@ void mount_source_free_seeds(char **seeds, size_t n_seeds)
     free(seeds);
 }
 
-/* Modifies `hosts`. */
-static int parse_hosts(char *hosts,
-                       char **seeds,
+static int parse_hosts(const char *hosts,
+                       char ***seeds,
                        size_t *n_seeds,
                        struct errmsg *msg)
 {
-    char *rest = hosts;
+    struct errmsg why = { "" };
+    int rc = config_parse_addresses(hosts, seeds, n_seeds, &why);
 
-    while (rest != NULL) {
-        const char *host = strsep(&rest, ",");
-        int rc;
-
-        if (*n_seeds == NODES_MAX) {
-            errmsg_set(msg, "the source lists more than %u nodes", NODES_MAX);
-            return -EINVAL;
-        }
-        rc = complete_address(host, &seeds[*n_seeds], msg);
-        if (rc != 0) {
-            return rc;
-        }
-        ++*n_seeds;
+    if (rc == -EINVAL) {
+        errmsg_set(msg, "in the source: %s", why.text);
+    } else if (rc == 0 && *n_seeds > NODES_MAX) {
+        errmsg_set(msg, "the source lists more than %u nodes", NODES_MAX);
+        rc = -EINVAL;
     }
-    return 0;
+    return rc;
 }
 
 /* Components joined by single slashes. */
@@ -154,11 +87,10 @@ int mount_source_parse(const char *source,
         return -EINVAL;
     }
     hosts = strndup(source, (size_t)(colon - source));
-    seeds = calloc(NODES_MAX, sizeof *seeds);
-    if (hosts == NULL || seeds == NULL) {
+    if (hosts == NULL) {
         goto fail;
     }
-    rc = parse_hosts(hosts, seeds, &n_seeds, msg);
+    rc = parse_hosts(hosts, &seeds, &n_seeds, msg);
     if (rc == 0) {
         rc = parse_subdir(colon + 1, ret_subdir, msg);
     }

@@ -6,8 +6,6 @@
 
 #include "common/err.h"
 
-#define MOUNT_SOURCE_DEFAULT_PORT 7700
-
 /* Split `source` into addresses ("host:port", IPv6 in brackets) and the
  * directory, without a '/' at either end, "" for the root. On success the
  * caller owns both: mount_source_free_seeds() and free(3).

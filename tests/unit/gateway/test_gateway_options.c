@@ -76,7 +76,7 @@ static const struct {
     { "--cluster a extra", "'extra'" },
     { "--cluster a --mem 1G", "--mem" },
     { "--cluster a --memory 127M", "--memory: invalid value '127M'" },
-    { "--cluster a --listen 9000", "ADDRESS:PORT" },
+    { "--cluster a --listen a:b", "ADDRESS:PORT" },
     { "--cluster a --buckets b", "absolute path" },
     { "--cluster a --domain a:80", "--domain" },
     { "--cluster a --idle-timeout 0", "positive time" },
