@@ -455,8 +455,10 @@ static int append(const struct fs_caller *caller,
     int release_rc;
     int rc;
 
-    if (lock == NULL && !io->may_continue && inode_is_owned(handle->inode)) {
-        return file_write(handle->file, 0, io->size, data, true);
+    if (lock == NULL && !io->may_continue && inode_begin_owned(handle->inode)) {
+        rc = file_write(handle->file, 0, io->size, data, true);
+        inode_end_owned(handle->inode);
+        return rc;
     }
     rc = ensure_lock(caller, handle->inode, &lock);
     if (lock == NULL) {

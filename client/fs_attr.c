@@ -184,6 +184,23 @@ void fs_fill_attr(const struct client *client,
     }
 }
 
+uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    struct file_set set = { .valid = 0 };
+    Gabion__Attr latest;
+
+    if (file != NULL) {
+        file_deferred_attr(file, &set);
+        inode_file_unpin(inode);
+    }
+    if ((set.valid & FS_SET_MODE) != 0) {
+        return S_IFREG | set.mode;
+    }
+    /* It may have been committed since `attr` was read. */
+    return inode_attr(inode, &latest) ? latest.mode : attr->mode;
+}
+
 void fs_fill_entry(const struct client *client,
                    struct inode *inode,
                    const Gabion__Attr *attr,

@@ -1,7 +1,9 @@
-/* The steps that all changes of one inode share: lock fencing, submitting the
- * op, and dropping privileges. */
+/* The steps that all changes of one inode share: lock fencing, submitting or
+ * deferring the op, and dropping privileges. */
+#include "common/clock.h"
 #include "proto/wire.h"
 
+#include "client/file/file_defer.h"
 #include "client/file/file_fence.h"
 #include "client/fs_impl.h"
 
@@ -76,6 +78,23 @@ int fs_commit_deferred_attr(struct inode *inode)
     return rc;
 }
 
+/* The shard alters the changes of a squashed client, which must see that. */
+bool fs_acquire_attr(struct client *client, struct inode *inode)
+{
+    uint64_t ino = inode_number(inode);
+    Gabion__Attr attr;
+
+    if (client->is_squashed) {
+        return inode_is_owned(inode) &&
+               !inode_has_file_lease(client->inodes, ino);
+    }
+    if (!leases_acquire_inode(client->leases, ino) &&
+        S_ISDIR(inode_mode(inode))) {
+        leases_note_change(client->leases, ino);
+    }
+    return inode_is_owned(inode) && fs_attr_get(client, inode, &attr) == 0;
+}
+
 int fs_submit_change(struct client *client,
                      struct inode *inode,
                      Gabion__Op *op,
@@ -107,6 +126,69 @@ int fs_submit_change(struct client *client,
     return rc;
 }
 
+/* -------------------------------------------------------------------- data */
+
+/* A new file is either owned already, or in a directory that others use. */
+void fs_note_data_change(struct fs_file *handle)
+{
+    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED) &&
+        !handle->is_new && (handle->flags & O_TRUNC) == 0) {
+        (void)leases_acquire_inode(handle->client->leases,
+                                   inode_number(handle->inode));
+    }
+}
+
+/* Whether a cut of the file may be deferred. If so, the file knows its size,
+ * and the caller must call inode_end_owned(). */
+static bool begin_local_cut(struct client *client,
+                            struct inode *inode,
+                            struct file *file)
+{
+    uint64_t ino = inode_number(inode);
+    Gabion__Attr attr;
+
+    if (!leases_cover_files(client->leases, ino) ||
+        !leases_acquire_inode(client->leases, ino) ||
+        !inode_begin_owned(inode)) {
+        return false;
+    }
+    if (inode_attr(inode, &attr)) {
+        const struct file_attr data = fs_data_attr(&attr);
+
+        file_revalidate(file, &data);
+    }
+    return true;
+}
+
+int fs_truncate_data(struct client *client,
+                     struct inode *inode,
+                     struct file *file,
+                     uint64_t size)
+{
+    int rc = -EREMOTE;
+
+    if (S_ISREG(inode_mode(inode)) && begin_local_cut(client, inode, file)) {
+        rc = file_defer_truncate(file, size);
+        inode_end_owned(inode);
+    }
+    return rc == -EREMOTE ? file_truncate(file, size, clock_real_ns()) : rc;
+}
+
+int fs_allocate_data(const struct fs_file *handle,
+                     uint64_t offset,
+                     uint64_t length,
+                     unsigned how)
+{
+    int rc = -EREMOTE;
+
+    if (begin_local_cut(handle->client, handle->inode, handle->file)) {
+        rc = file_defer_allocate(handle->file, offset, length, how);
+        inode_end_owned(handle->inode);
+    }
+    return rc == -EREMOTE ? file_allocate(handle->file, offset, length, how)
+                          : rc;
+}
+
 /* -------------------------------------------------------------- privileges */
 
 bool fs_is_privileged(const struct fs_caller *caller)
@@ -134,33 +216,22 @@ int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
     return fs_submit_change(client, inode, &op, &attr);
 }
 
+/* The removal is never deferred, so that no data precedes it. */
 static int remove_capability(struct client *client, struct inode *inode)
 {
-    static const char name[] = "security.capability";
-    uint8_t value[INODE_XATTR_VALUE_MAX];
     Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Attr attr;
-    size_t size;
-    int rc = inode_xattr(inode, name, value, &size);
+    int rc = fs_find_xattr(client, inode, FS_XATTR_CAPABILITY);
 
-    if (rc == -ENODATA) {
-        return 0;
-    }
     body.ino = inode_number(inode);
-    body.name = wire_text(name);
+    body.name = wire_text(FS_XATTR_CAPABILITY);
     op.body_case = GABION__OP__BODY_REMOVE_XATTR;
     op.remove_xattr = &body;
-    rc = fs_submit_change(client, inode, &op, &attr);
-    if (rc != -ENODATA) {
-        return rc;
-    }
-    rc = fs_attr_get(client, inode, &attr);
     if (rc == 0) {
-        inode_cache_xattr(inode, inode_table_now(client->inodes), name, NULL,
-                          0);
+        rc = fs_submit_change(client, inode, &op, &attr);
     }
-    return rc;
+    return rc == -ENODATA ? 0 : rc;
 }
 
 /* For a set-group-ID file that is not group-executable. */

@@ -6,8 +6,6 @@
  */
 #include <stdlib.h>
 
-#include "common/clock.h"
-
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -118,12 +116,15 @@ static bool check_pages(const struct fs_file *handle)
 static int prepare_handle(const struct fs_caller *caller,
                           struct fs_file *handle)
 {
+    struct file_attr data;
     Gabion__Attr attr;
     int rc = revalidate(handle, &attr);
 
     if (rc != 0) {
         return rc;
     }
+    data = fs_data_attr(&attr);
+    file_revalidate(handle->file, &data); /* a new `file` of an owned inode */
     file_set_policy(handle->file, attr.policy);
     handle->data_version = attr.data_version;
     handle->has_valid_pages = check_pages(handle);
@@ -131,7 +132,9 @@ static int prepare_handle(const struct fs_caller *caller,
         return 0;
     }
     rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
-    return rc != 0 ? rc : file_truncate(handle->file, 0, clock_real_ns());
+    return rc != 0 ? rc
+                   : fs_truncate_data(handle->client, handle->inode,
+                                      handle->file, 0);
 }
 
 static int open_inode(const struct fs_caller *caller,
@@ -176,13 +179,11 @@ int fs_open(const struct fs_caller *caller,
     return rc;
 }
 
-/* Attribute changes of a file with set-ID bits or an ACL cannot be buffered
- * (file_defer_attr()): its resulting mode depends on more than the mode that is
- * set.
- */
+/* Attribute changes of a file with set-ID bits cannot be buffered
+ * (file_defer_attr()), because later calls may have to clear those. */
 static void mark_created(struct file *file, const Gabion__Attr *attr)
 {
-    if ((attr->mode & (S_ISUID | S_ISGID)) == 0 && !attr->has_xattrs) {
+    if ((attr->mode & (S_ISUID | S_ISGID)) == 0) {
         const struct file_attr data = fs_data_attr(attr);
 
         file_created(file, &data);

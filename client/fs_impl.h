@@ -17,6 +17,7 @@ struct fs_file {
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version; /* when it was opened, unless it is new */
     bool is_new;           /* opened by fs_create() */
+    bool has_changed;      /* atomic: see fs_note_data_change() */
     bool has_valid_pages;  /* when it was opened */
     bool has_cache;        /* fs_cache_open() was called */
     bool bypasses_cache;
@@ -25,6 +26,8 @@ struct fs_file {
 /* The byte that is locked to serialize appends. flock(2) locks cover only the
  * bytes after it. */
 #define FS_APPEND_BYTE 0u
+
+#define FS_XATTR_CAPABILITY "security.capability"
 
 static inline bool fs_is_writable(const struct fs_file *handle)
 {
@@ -79,6 +82,9 @@ void fs_fill_attr(const struct client *client,
                   const Gabion__Attr *attr,
                   struct fs_attr *ret_attr);
 
+/* The mode of `attr`, with a change that file_defer_attr() has buffered. */
+uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr);
+
 /* As fs_fill_attr(), for a name that a lease covers for `name_ms`. */
 void fs_fill_entry(const struct client *client,
                    struct inode *inode,
@@ -114,11 +120,30 @@ MUST_CHECK int fs_change_begin_open(const struct fs_file *handle,
  * before an op that changes the inode or gives it a name. */
 MUST_CHECK int fs_commit_deferred_attr(struct inode *inode);
 
+/* Call before changing the inode's attributes or xattrs, with no lock held.
+ * Takes its lease if that is likely to pay off. Returns whether the inode is
+ * owned, with fresh attributes. */
+bool fs_acquire_attr(struct client *client, struct inode *inode);
+
 /* Submit an op that changes only this inode, and cache the new attributes. */
 MUST_CHECK int fs_submit_change(struct client *client,
                                 struct inode *inode,
                                 Gabion__Op *op,
                                 Gabion__Attr *ret_attr);
+
+/* Call before the handle writes. Its first write may take the file's lease. */
+void fs_note_data_change(struct fs_file *handle);
+
+/* truncate(2) and fallocate(2) of the inode's file: deferred if the inode is
+ * owned, otherwise by its shard. For `how`, see file_allocate(). */
+MUST_CHECK int fs_truncate_data(struct client *client,
+                                struct inode *inode,
+                                struct file *file,
+                                uint64_t size);
+MUST_CHECK int fs_allocate_data(const struct fs_file *handle,
+                                uint64_t offset,
+                                uint64_t length,
+                                unsigned how);
 
 /* Whether the caller is the superuser, or a member of the group. */
 bool fs_is_privileged(const struct fs_caller *caller);
@@ -139,10 +164,22 @@ MUST_CHECK int fs_drop_privileges(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ fs_setattr.c */
 
+/* Turn the attributes that file_defer_attr() has buffered for an owned inode
+ * into a deferred op, and buffer no more. Call before deferring an op that sets
+ * the mode, owner or atime. Errors: -EREMOTE; those of file_flush() */
+MUST_CHECK int fs_unbuffer_attr(struct client *client, struct inode *inode);
+
 /* chmod(2), within a change that has begun. */
 MUST_CHECK int fs_chmod(const struct fs_caller *caller,
                         struct inode *inode,
                         mode_t mode);
+
+/* -------------------------------------------------------------- fs_xattr.c */
+
+/* Errors: -ENODATA the inode has no such extended attribute */
+MUST_CHECK int fs_find_xattr(struct client *client,
+                             struct inode *inode,
+                             const char *name);
 
 /* --------------------------------------------------------------- fs_name.c */
 

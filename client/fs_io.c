@@ -76,6 +76,9 @@ static int write_data(const struct fs_caller *caller,
 {
     int rc = fs_check_locks(handle);
 
+    if (rc == 0 && !io->is_writeback) {
+        fs_note_data_change(handle);
+    }
     if (rc == 0) {
         rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
     }
@@ -186,7 +189,7 @@ int fs_fallocate(const struct fs_caller *caller,
         rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
     }
     if (rc == 0 && how != 0) {
-        rc = file_allocate(file->file, offset, length, how);
+        rc = fs_allocate_data(file, offset, length, how);
     }
     file_end_change(file->file);
     return rc;

@@ -1,7 +1,8 @@
-/* Changing attributes. A change is buffered with the data of a new file, made
- * locally for an owned inode, or else submitted to the shard. */
+/* Changing attributes. A change is buffered with the data of a new file,
+ * deferred for an owned inode, or else submitted to the shard. */
 #include "common/clock.h"
 
+#include "client/file/file_defer.h"
 #include "client/fs_impl.h"
 
 #define NS_PER_S INT64_C(1000000000)
@@ -37,7 +38,7 @@ static int truncate_file(const struct fs_caller *caller,
         rc = inode_open(inode, true, &file);
     }
     if (rc == 0) {
-        rc = file_truncate(file, size, clock_real_ns());
+        rc = fs_truncate_data(caller->client, inode, file, size);
         inode_close(inode);
     }
     return rc;
@@ -85,8 +86,7 @@ static void fill_body(const struct fs_setattr *set,
 /* Try to buffer the change until the first commit of a new file. Set-ID bits
  * are not buffered, because later calls may have to clear them. Nor is an mtime
  * of 0, which in a commit means "unchanged". */
-static bool buffer_change(struct client *client,
-                          struct inode *inode,
+static bool buffer_change(struct inode *inode,
                           const Gabion__SetAttr *body,
                           int64_t now_ns)
 {
@@ -105,41 +105,118 @@ static bool buffer_change(struct client *client,
     bool is_buffered = false;
 
     if (file != NULL) {
-        is_buffered = file_defer_attr(file, &set, false) ||
-                      leases_defer_attr(client->leases, inode, file, &set);
+        bool is_owned = inode_begin_owned(inode);
+
+        is_buffered = file_defer_attr(file, &set, is_owned);
+        if (is_owned) {
+            inode_end_owned(inode);
+        }
         inode_file_unpin(inode);
     }
     return is_buffered;
 }
 
-/* A file's pending data may be committed before the ops that were deferred
- * after its first write. A write that follows the new attributes sets times and
- * must not overtake them, so the earlier data is committed first. */
-static int commit_pending(struct inode *inode)
+static int unbuffer(struct client *client,
+                    struct inode *inode,
+                    struct file *file)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    struct file_set set;
+    Gabion__Attr attr;
+    int rc = 0;
+
+    file_deferred_attr(file, &set);
+    body.ino = inode_number(inode);
+    body.valid = set.valid & ~FILE_SET_MTIME;
+    body.mode = set.mode;
+    body.uid = set.uid;
+    body.gid = set.gid;
+    body.atime_ns = set.atime_ns;
+    if (body.valid != 0) {
+        rc = leases_set_attr(client->leases, &body, set.ctime_ns, &attr);
+    }
+    return rc != 0 || file_stop_deferring_attr(file)
+               ? rc
+               : file_flush_keep_errors(file);
+}
+
+int fs_unbuffer_attr(struct client *client, struct inode *inode)
 {
     struct file *file = inode_file_pin(inode);
     int rc = 0;
 
     if (file != NULL) {
-        rc = file_flush_keep_errors(file);
+        rc = unbuffer(client, inode, file);
         inode_file_unpin(inode);
     }
     return rc;
 }
 
-/* Apply the op locally if the inode is owned, otherwise at its shard. */
-static int apply_change(struct client *client,
+/* The commit of pending data sets the mtime, and may be sent before or after an
+ * op that is deferred now. So a new mtime travels with that data, and is then
+ * removed from `body`. In a commit, 0 means "unchanged". */
+static int order_mtime(struct inode *inode,
+                       Gabion__SetAttr *body,
+                       int64_t now_ns)
+{
+    struct file *file =
+        (body->valid & FS_SET_MTIME) != 0 ? inode_file_pin(inode) : NULL;
+    int rc = 0;
+
+    if (file == NULL) {
+        return 0;
+    }
+    if (body->mtime_ns == 0) {
+        rc = file_flush_keep_errors(file);
+    } else if (file_defer_mtime(file, body->mtime_ns, now_ns)) {
+        body->valid &= ~FS_SET_MTIME;
+    }
+    inode_file_unpin(inode);
+    return rc;
+}
+
+/* Errors: -EREMOTE the inode is not owned */
+static int defer_change(struct client *client,
                         struct inode *inode,
-                        Gabion__Op *op,
+                        const Gabion__Op *op,
                         Gabion__Attr *ret_attr)
 {
-    int rc = inode_is_owned(inode) ? commit_pending(inode) : -EREMOTE;
+    Gabion__SetAttr body = *op->set_attr;
+    int rc;
 
-    if (rc == 0) {
-        rc =
-            leases_set_attr(client->leases, op->set_attr, op->now_ns, ret_attr);
+    if (!fs_acquire_attr(client, inode) || !inode_begin_owned(inode)) {
+        return -EREMOTE;
     }
-    return rc == -EREMOTE ? fs_submit_change(client, inode, op, ret_attr) : rc;
+    rc = fs_unbuffer_attr(client, inode);
+    if (rc == 0) {
+        rc = order_mtime(inode, &body, op->now_ns);
+    }
+    if (rc == 0 && body.valid != 0) {
+        rc = leases_set_attr(client->leases, &body, op->now_ns, ret_attr);
+    }
+    inode_end_owned(inode);
+    return rc == 0 && body.valid == 0 ? fs_attr_get(client, inode, ret_attr)
+                                      : rc;
+}
+
+static int submit_change(struct client *client,
+                         struct inode *inode,
+                         Gabion__Op *op,
+                         Gabion__Attr *ret_attr)
+{
+    bool sets_mtime = (op->set_attr->valid & FS_SET_MTIME) != 0;
+    struct file *file = sets_mtime ? inode_file_pin(inode) : NULL;
+    int rc;
+
+    /* Before the op, so that a concurrent flush does not change the mtime. */
+    if (file != NULL) {
+        file_mtime_was_set(file);
+    }
+    rc = fs_submit_change(client, inode, op, ret_attr);
+    if (file != NULL) {
+        inode_file_unpin(inode);
+    }
+    return rc;
 }
 
 /* Set everything but the size. */
@@ -151,7 +228,6 @@ static int set_metadata(const struct fs_caller *caller,
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct client *client = caller->client;
-    struct file *file;
     int rc = drop_privileges_for_chown(caller, inode, set->valid);
 
     if (rc != 0) {
@@ -162,20 +238,11 @@ static int set_metadata(const struct fs_caller *caller,
     op.set_attr = &body;
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
-    if (buffer_change(client, inode, &body, op.now_ns)) {
+    if (buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }
-
-    /* Before the op, so that a concurrent flush does not change the mtime. */
-    file = (body.valid & FS_SET_MTIME) != 0 ? inode_file_pin(inode) : NULL;
-    if (file != NULL) {
-        file_mtime_was_set(file);
-    }
-    rc = apply_change(client, inode, &op, ret_attr);
-    if (file != NULL) {
-        inode_file_unpin(inode);
-    }
-    return rc;
+    rc = defer_change(client, inode, &op, ret_attr);
+    return rc == -EREMOTE ? submit_change(client, inode, &op, ret_attr) : rc;
 }
 
 int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)

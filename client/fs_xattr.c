@@ -1,5 +1,6 @@
 /* Extended attributes, including POSIX ACLs. */
 #include <string.h>
+#include <sys/param.h>
 #include <sys/xattr.h>
 
 #include "common/acl.h"
@@ -57,36 +58,78 @@ static int drop_sgid_for_acl(const struct fs_caller *caller,
     return fs_clear_mode(caller->client, inode, S_ISGID);
 }
 
-/* cp(1) sets modes with ACLs that are equivalent to a mode, and removes ACLs
- * that do not exist. For an owned inode without extended attributes, neither
- * needs an RPC.
- * Errors: -EREMOTE the shard must make the change; those of fs_chmod() */
+static void ignore_name(void *context, const char *name)
+{
+    (void)context;
+    (void)name;
+}
+
+/* Cache the names of the inode's extended attributes, unless they are. */
+static int load_names(struct client *client, struct inode *inode)
+{
+    Gabion__GetXattrReply *reply;
+    int rc;
+
+    if (inode_list_xattrs(inode, ignore_name, NULL)) {
+        return 0;
+    }
+    rc = inode_fetch_xattr(inode, client->meta, NULL, &reply);
+    if (rc == 0) {
+        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* cp(1) sets modes with ACLs that are equivalent to a mode. On an inode without
+ * an ACL that is a chmod(2), which can be buffered. */
+static bool is_chmod(struct inode *inode, const Gabion__SetXattr *body)
+{
+    uint8_t value[INODE_XATTR_VALUE_MAX];
+    size_t size;
+
+    return !S_ISLNK(inode_mode(inode)) &&
+           acl_check(body->value.data, body->value.len) == 0 &&
+           acl_is_minimal(body->value.data, body->value.len) &&
+           inode_xattr(inode, ACL_XATTR_ACCESS, value, &size) == -ENODATA;
+}
+
+static int chmod_by_acl(const struct fs_caller *caller,
+                        struct inode *inode,
+                        const ProtobufCBinaryData *acl)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(caller->client, inode, &attr);
+
+    return rc != 0 ? rc
+                   : fs_chmod(caller, inode,
+                              (fs_current_mode(inode, &attr) & 07000u) |
+                                  acl_mode(acl->data, acl->len));
+}
+
+/* File capabilities are not deferred: a write must be sure to find them.
+ * Errors: -EREMOTE the shard must make the change; those of fs_chmod() and
+ * leases_change_xattr() */
 static int change_locally(const struct fs_caller *caller,
                           struct inode *inode,
                           const char *name,
                           const Gabion__Op *op)
 {
-    const ProtobufCBinaryData *acl;
-    Gabion__Attr attr;
-    struct fs_attr current;
+    struct client *client = caller->client;
+    bool is_set = op->body_case == GABION__OP__BODY_SET_XATTR;
+    int rc;
 
-    if (!inode_is_owned(inode) || !inode_attr(inode, &attr) ||
-        attr.has_xattrs) {
+    if ((is_set && strcmp(name, FS_XATTR_CAPABILITY) == 0) ||
+        !fs_acquire_attr(client, inode)) {
         return -EREMOTE;
     }
-    if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
-        return -ENODATA;
+    rc = load_names(client, inode);
+    if (rc == 0 && is_set && is_access_acl(name)) {
+        if (is_chmod(inode, op->set_xattr)) {
+            return chmod_by_acl(caller, inode, &op->set_xattr->value);
+        }
+        rc = fs_unbuffer_attr(client, inode);
     }
-    acl = &op->set_xattr->value;
-    if (!is_access_acl(name) || S_ISLNK(attr.mode) ||
-        acl_check(acl->data, acl->len) != 0 ||
-        !acl_is_minimal(acl->data, acl->len)) {
-        return -EREMOTE;
-    }
-    fs_fill_attr(caller->client, inode, &attr, &current);
-    return fs_chmod(caller, inode,
-                    (current.stat.st_mode & 07000u) |
-                        acl_mode(acl->data, acl->len));
+    return rc != 0 ? rc : leases_change_xattr(client->leases, inode, name, op);
 }
 
 /* Apply `op`, which sets or removes the attribute `name`. */
@@ -233,24 +276,14 @@ static int fetch_value(struct client *client,
                        const char *name,
                        struct output *output)
 {
-    inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__GetXattrReply *reply;
-    int rc =
-        meta_client_get_xattr(client->meta, inode_number(inode), name, &reply);
+    int rc = inode_fetch_xattr(inode, client->meta, name, &reply);
 
-    if (rc == -ENODATA) {
-        inode_cache_xattr(inode, stamp, name, NULL, 0);
+    if (rc == 0) {
+        output_add(output, reply->value.data, reply->value.len);
+        gabion__get_xattr_reply__free_unpacked(reply, NULL);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    inode_cache_xattr(inode, stamp, name,
-                      reply->value.len > 0 ? reply->value.data
-                                           : (const uint8_t *)"",
-                      reply->value.len);
-    output_add(output, reply->value.data, reply->value.len);
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    return 0;
+    return rc;
 }
 
 static int get_value(struct client *client,
@@ -269,8 +302,23 @@ static int get_value(struct client *client,
     rc = attr.has_xattrs ? inode_xattr(inode, name, value, &length) : -ENODATA;
     if (rc == 0) {
         output_add(output, value, length);
+    } else if (rc == -EAGAIN) {
+        rc = fetch_value(client, inode, name, output);
     }
-    return rc == -EAGAIN ? fetch_value(client, inode, name, output) : rc;
+    /* A local chmod(2) does not update the cached or stored ACL. */
+    if (rc == 0 && is_access_acl(name) && output->length <= output->size &&
+        acl_check((uint8_t *)output->data, output->length) == 0) {
+        acl_chmod((uint8_t *)output->data, output->length,
+                  fs_current_mode(inode, &attr));
+    }
+    return rc;
+}
+
+int fs_find_xattr(struct client *client, struct inode *inode, const char *name)
+{
+    struct output output = { .size = 0 };
+
+    return get_value(client, inode, name, &output);
 }
 
 static int get_xattr(struct client *client,
@@ -312,38 +360,44 @@ int fs_getxattr(const struct fs_caller *caller,
     return rc != 0 ? rc : output_finish(&output, ret_length);
 }
 
-/* Only the superuser sees "trusted." names. */
-static bool is_listed(const struct fs_caller *caller,
-                      const ProtobufCBinaryData *name)
-{
-    static const char trusted[] = "trusted.";
-    size_t n = sizeof trusted - 1;
+struct listing {
+    const struct fs_caller *caller; /* borrowed */
+    struct output *output;          /* borrowed */
+};
 
-    return fs_is_privileged(caller) || name->len < n ||
-           memcmp(name->data, trusted, n) != 0;
+/* Only the superuser sees "trusted." names. */
+static void add_name(void *context, const char *name)
+{
+    const struct listing *listing = context;
+
+    if (fs_is_privileged(listing->caller) || !has_prefix(name, "trusted.")) {
+        output_add(listing->output, name, strlen(name) + 1);
+    }
 }
 
 static int list_names(const struct fs_caller *caller,
                       struct inode *inode,
                       struct output *output)
 {
-    struct client *client = caller->client;
+    struct listing listing = { caller, output };
     Gabion__GetXattrReply *reply;
     Gabion__Attr attr;
-    int rc = fs_attr_get(client, inode, &attr);
+    int rc = fs_attr_get(caller->client, inode, &attr);
 
-    if (rc != 0 || !attr.has_xattrs) {
+    if (rc != 0 || !attr.has_xattrs ||
+        inode_list_xattrs(inode, add_name, &listing)) {
         return rc;
     }
-    rc = meta_client_get_xattr(client->meta, inode_number(inode), NULL, &reply);
+    rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
     if (rc != 0) {
         return rc;
     }
     for (size_t i = 0; i < reply->n_name; i++) {
-        if (is_listed(caller, &reply->name[i])) {
-            output_add(output, reply->name[i].data, reply->name[i].len);
-            output_add(output, "", 1);
-        }
+        char name[NAME_LENGTH_MAX + 1] = "";
+
+        memcpy(name, reply->name[i].data,
+               MIN(reply->name[i].len, NAME_LENGTH_MAX));
+        add_name(&listing, name);
     }
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
     return 0;

@@ -67,14 +67,18 @@ struct file_basis {
     int64_t mtime_ns;
 };
 
+struct extent_map;
+
 /* New data of one file, to be committed. */
 struct file_write {
     uint64_t ino;
     const struct extent *extents; /* in file order, not overlapping */
     size_t n_extents;
-    uint64_t end;        /* the file is at least this long afterwards */
-    int64_t mtime_ns;    /* 0: unchanged */
-    struct file_set set; /* except mtime and ctime */
+    uint64_t end;   /* the file is at least this long afterwards */
+    bool sets_size; /* it is exactly that long */
+    const struct extent_map *holes; /* punched first; may be NULL */
+    int64_t mtime_ns;               /* 0: unchanged */
+    struct file_set set;            /* except mtime and ctime */
     struct file_basis basis;
     bool is_encrypted; /* inline data must be encrypted */
 };

@@ -12,11 +12,12 @@ bool pending_is_empty(const struct pending *pending)
 {
     return pending->map.count == 0 && pending->small == NULL &&
            pending->n_objects == 0 && pending->end == 0 &&
-           pending->set.valid == 0;
+           pending->set.valid == 0 && !pending_has_cuts(pending);
 }
 
 void pending_clear(struct pending *pending)
 {
+    extent_map_clear(&pending->holes);
     extent_map_clear(&pending->map);
     buf_unref(pending->small);
     for (size_t i = 0; i < pending->n_objects; i++) {
@@ -28,6 +29,7 @@ void pending_clear(struct pending *pending)
 
 void pending_discard(struct pending *pending)
 {
+    extent_map_clear(&pending->holes);
     extent_map_clear(&pending->map);
     buf_unref(pending->small);
     *pending = (struct pending){ .objects = pending->objects,
@@ -226,6 +228,54 @@ int pending_drop_range(struct pending *pending, uint64_t from, uint64_t to)
     return 0;
 }
 
+int pending_add_hole(struct pending *pending, uint64_t from, uint64_t to)
+{
+    /* Adjacent holes merge, because they are contiguous in this source. */
+    static struct source nothing = { .refs = 1 };
+    const struct map_extent hole = { .offset = from,
+                                     .length = to - from,
+                                     .source_offset = from,
+                                     .source = &nothing };
+
+    return extent_map_put(&pending->holes, &hole);
+}
+
+bool pending_has_cuts(const struct pending *pending)
+{
+    return pending->sets_size || pending->holes.count > 0;
+}
+
+uint64_t pending_file_size(const struct pending *pending, uint64_t older_size)
+{
+    return pending->sets_size ? pending->end : MAX(older_size, pending->end);
+}
+
+uint64_t pending_hidden_bytes(const struct pending *pending, uint64_t size)
+{
+    struct map_extent hole = { .offset = size };
+    uint64_t bytes = pending->holes.bytes;
+
+    while (extent_map_find(&pending->holes, map_extent_end(&hole), &hole)) {
+        bytes -= map_extent_end(&hole) - MAX(hole.offset, size);
+    }
+    return bytes;
+}
+
+/* Apply the cuts of `pending` to `older`, and take over those of `older`. */
+static int merge_cuts(struct pending *pending, struct pending *older)
+{
+    struct map_extent hole = { .length = 0 };
+    int rc = 0;
+
+    while (rc == 0 &&
+           extent_map_find(&pending->holes, map_extent_end(&hole), &hole)) {
+        rc = pending_drop_range(older, hole.offset, map_extent_end(&hole));
+    }
+    pending->end = pending_file_size(pending, older->end);
+    pending->sets_size = pending->sets_size || older->sets_size;
+    return rc != 0 ? rc : extent_map_overlay(&pending->holes, &older->holes);
+}
+
 /* Copy the attributes that `valid` selects. */
 static void take_set(struct file_set *set,
                      const struct file_set *from,
@@ -266,7 +316,7 @@ int pending_merge_older(struct pending *pending, struct pending *older)
 {
     size_t from;
     size_t to = 0;
-    int rc = 0;
+    int rc = merge_cuts(pending, older);
 
     while (rc == 0 && pending_find_small(pending, to, &from, &to)) {
         rc = extent_map_cut(&older->map, from, to - from);
@@ -284,7 +334,6 @@ int pending_merge_older(struct pending *pending, struct pending *older)
     for (size_t i = 0; i < older->n_objects && rc == 0; i++) {
         rc = pending_add_object(pending, older->objects[i]);
     }
-    pending->end = MAX(pending->end, older->end);
     if (pending->mtime_ns == 0) {
         pending->mtime_ns = older->mtime_ns;
     }

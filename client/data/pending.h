@@ -3,8 +3,9 @@
  * The data is in uncommitted objects (`map`) or, for a small file, in `small`
  * at its file offset. `small` has a bitmap of the written bytes. The other
  * bytes must not be committed, because another mount may have changed them.
- * Where both hold a byte, `map` takes precedence. Not thread-safe: guarded by
- * the file's lock. */
+ * Where both hold a byte, `map` takes precedence. Deferred truncation and hole
+ * punching (*cuts*) hide older data, but not that of their own generation. Not
+ * thread-safe: guarded by the file's lock. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,6 +27,8 @@ struct pending {
                                     generation wrote to, even if unused now */
     size_t n_objects;            /* in use */
     uint64_t end;                /* minimum file size; 0: no constraint */
+    bool sets_size;              /* truncated: the size is exactly `end` */
+    struct extent_map holes;     /* ranges in which older data is removed */
     int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
     struct file_set set; /* its mtime is kept in mtime_ns */
     struct file_basis basis; /* used if some of the data is late */
@@ -75,6 +78,19 @@ MUST_CHECK int pending_add_object(struct pending *pending,
 MUST_CHECK int pending_drop_range(struct pending *pending,
                                   uint64_t from,
                                   uint64_t to);
+
+/* Hide the older data in [from, to). Errors: -ENOMEM nothing has changed */
+MUST_CHECK int pending_add_hole(struct pending *pending,
+                                uint64_t from,
+                                uint64_t to);
+
+bool pending_has_cuts(const struct pending *pending);
+
+/* The file's size with this generation, if it is `older_size` without. */
+uint64_t pending_file_size(const struct pending *pending, uint64_t older_size);
+
+/* The number of bytes below `size` that the holes hide. */
+uint64_t pending_hidden_bytes(const struct pending *pending, uint64_t size);
 
 /* Set the pending mtime and ctime to the current time, after a data change. */
 void pending_touch(struct pending *pending);

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 
+#include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
 
 static void note_put_error(void *context, int rc)
@@ -176,14 +177,18 @@ bool file_take_dirty_locked(struct file *file)
     return true;
 }
 
+/* The size with the pending data, if the committed data has `size`. */
+static uint64_t overlay_size_locked(const struct file *file, uint64_t size)
+{
+    if (!file->flushing.is_fenced) {
+        size = pending_file_size(&file->flushing, size);
+    }
+    return pending_file_size(&file->active, size);
+}
+
 uint64_t file_size_locked(const struct file *file)
 {
-    uint64_t size = file->attr_known ? file->attr.size : 0;
-
-    if (!file->flushing.is_fenced && file->flushing.end > size) {
-        size = file->flushing.end;
-    }
-    return MAX(size, file->active.end);
+    return overlay_size_locked(file, file->attr_known ? file->attr.size : 0);
 }
 
 int file_take_error_locked(struct file *file)
@@ -297,15 +302,18 @@ void file_revalidate(struct file *file, const struct file_attr *attr)
 void file_overlay_attr(struct file *file, struct file_attr *attr)
 {
     uint64_t pending;
+    uint64_t hidden;
 
     (void)pthread_mutex_lock(&file->lock);
     if (file->attr_known && file->attr.data_version > attr->data_version) {
         *attr = file->attr;
     }
-    if (!file->flushing.is_fenced && file->flushing.end > attr->size) {
-        attr->size = file->flushing.end;
-    }
-    attr->size = MAX(attr->size, file->active.end);
+    hidden = MAX(pending_hidden_bytes(&file->active, attr->size),
+                 file->flushing.is_fenced
+                     ? 0
+                     : pending_hidden_bytes(&file->flushing, attr->size));
+    attr->allocated = MIN(attr->allocated, attr->size - hidden);
+    attr->size = overlay_size_locked(file, attr->size);
     pending = pending_bytes(&file->active) + pending_bytes(&file->flushing);
     if (pending > 0) {
         /* An estimate: overwritten bytes count twice, but never beyond what the
@@ -338,6 +346,36 @@ bool file_defer_attr(struct file *file,
     }
     (void)pthread_mutex_unlock(&file->lock);
     return is_held;
+}
+
+bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
+{
+    const struct file_set set = { .valid = FILE_SET_MTIME,
+                                  .mtime_ns = mtime_ns,
+                                  .ctime_ns = ctime_ns };
+    bool is_held;
+
+    (void)pthread_mutex_lock(&file->lock);
+    is_held = file->is_dirty;
+    if (is_held) {
+        pending_set(&file->active, &set);
+        file_set_dirty_locked(file);
+        file_mark_closed_dirty_locked(file);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    return is_held;
+}
+
+bool file_stop_deferring_attr(struct file *file)
+{
+    bool is_stopped;
+
+    (void)pthread_mutex_lock(&file->lock);
+    file->is_new = false;
+    file->active.set.valid &= FILE_SET_MTIME;
+    is_stopped = (file->flushing.set.valid & ~FILE_SET_MTIME) == 0;
+    (void)pthread_mutex_unlock(&file->lock);
+    return is_stopped;
 }
 
 void file_deferred_attr(struct file *file, struct file_set *ret_set)

@@ -1,12 +1,15 @@
 /* Changes of a file other than writes: truncate, fallocate and clone.
  *
  * The shard applies the change to the committed data. This module applies the
- * same change to the pending data, which is committed later as usual. */
+ * same change to the pending data, which is committed later as usual. If no
+ * other mount can access the file, a truncation or allocation is only recorded
+ * in the pending data instead. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
 
 /* `how` of file_allocate(), as in metadata.proto. */
@@ -16,6 +19,9 @@ enum allocate_how {
     ALLOCATE_ZERO = 3,        /* keeping the size */
     ALLOCATE_ZERO_EXTEND = 4, /* the size, if needed */
 };
+
+/* Number of pending holes at which a file is committed. */
+#define HOLES_MAX 4096u
 
 /* Bytes copied by one call where extents cannot be shared, and at a time. */
 #define COPY_MAX   ((uint64_t)64 << 20)
@@ -68,21 +74,30 @@ static int changed_locked(struct file *file,
     return rc;
 }
 
+/* The shard must see the pending cuts before a later one. flush_lock is held.
+ */
+static int prepare_change_held(struct file *file)
+{
+    int rc = file_resolve_held(file);
+    bool has_cuts;
+
+    (void)pthread_mutex_lock(&file->lock);
+    has_cuts = pending_has_cuts(&file->active);
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc == 0 && has_cuts ? file_flush_held(file, FLUSH_COMMIT) : rc;
+}
+
 int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc;
+    int rc = size <= FILE_SIZE_MAX ? meta->flush_deferred(meta) : -EFBIG;
 
-    if (size > FILE_SIZE_MAX) {
-        return -EFBIG;
-    }
-    rc = meta->flush_deferred(meta);
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    rc = file_resolve_held(file);
+    rc = prepare_change_held(file);
     if (rc == 0) {
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
     }
@@ -96,6 +111,16 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     return rc;
 }
 
+/* Errors: -EINVAL, -EFBIG */
+static int check_allocate(uint64_t offset, uint64_t length, unsigned how)
+{
+    if (length == 0 || how < ALLOCATE_EXTEND || how > ALLOCATE_ZERO_EXTEND) {
+        return -EINVAL;
+    }
+    return offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - offset ? -EFBIG
+                                                                     : 0;
+}
+
 int file_allocate(struct file *file,
                   uint64_t offset,
                   uint64_t length,
@@ -103,20 +128,16 @@ int file_allocate(struct file *file,
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc;
+    int rc = check_allocate(offset, length, how);
 
-    if (length == 0 || how < ALLOCATE_EXTEND || how > ALLOCATE_ZERO_EXTEND) {
-        return -EINVAL;
+    if (rc == 0) {
+        rc = meta->flush_deferred(meta);
     }
-    if (offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - offset) {
-        return -EFBIG;
-    }
-    rc = meta->flush_deferred(meta);
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    rc = file_resolve_held(file);
+    rc = prepare_change_held(file);
     if (rc == 0) {
         rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
     }
@@ -133,6 +154,117 @@ int file_allocate(struct file *file,
     (void)pthread_mutex_unlock(&file->flush_lock);
     return rc;
 }
+
+/* ------------------------------------------------------------ deferred cuts */
+
+/* A truncation or allocation. */
+struct cut {
+    uint64_t from; /* the data in from..to-1 is removed */
+    uint64_t to;   /* UINT64_MAX: the file is truncated */
+    uint64_t size; /* the file is at least this long afterwards */
+};
+
+/* The end of the data beneath `active`, at most. */
+static uint64_t older_end_locked(const struct file *file)
+{
+    return MAX(file->attr.size, file->flushing.end);
+}
+
+/* Whether the cut removes older data that is not hidden yet. */
+static bool hides_more_locked(const struct file *file, const struct cut *cut)
+{
+    uint64_t to = MIN(cut->to, older_end_locked(file));
+    struct map_extent hole;
+
+    return cut->from < to &&
+           !(extent_map_find(&file->active.holes, cut->from, &hole) &&
+             hole.offset <= cut->from && map_extent_end(&hole) >= to);
+}
+
+/* A cut is committed with the file's pending data, and so may precede the
+ * changes that were deferred after that data. If one of them creates a copy of
+ * the file, a crash would then lose both. */
+static bool must_flush_first(struct file *file, const struct cut *cut)
+{
+    struct file_meta *meta = file->store->config.meta;
+    bool must;
+
+    (void)pthread_mutex_lock(&file->lock);
+    must = file->is_dirty && hides_more_locked(file, cut) &&
+           (file->since < meta->now(meta) ||
+            file->active.holes.count >= HOLES_MAX);
+    (void)pthread_mutex_unlock(&file->lock);
+    return must;
+}
+
+static int cut_locked(struct file *file, const struct cut *cut)
+{
+    struct pending *active = &file->active;
+    uint64_t older_end = older_end_locked(file);
+    uint64_t hidden_end = MIN(cut->to, older_end);
+    int rc = cut->from < cut->to
+                 ? pending_drop_range(active, cut->from, cut->to)
+                 : 0;
+
+    if (rc == 0 && cut->from < hidden_end) {
+        rc = pending_add_hole(active, cut->from, hidden_end);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (cut->from < hidden_end && file->attr.allocated > 0) {
+        file->truncated_size = MAX(file->truncated_size, file->attr.size);
+    }
+    if (cut->to == UINT64_MAX && cut->from < older_end) {
+        active->sets_size = true;
+    }
+    active->end = MAX(active->end, cut->size);
+    pending_touch(active);
+    active->set.valid |= FILE_SET_MTIME;
+    file_set_dirty_locked(file);
+    file_mark_closed_dirty_locked(file);
+    return 0;
+}
+
+static int defer_cut(struct file *file, const struct cut *cut)
+{
+    int rc = must_flush_first(file, cut) ? file_flush_keep_errors(file) : 0;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (rc == 0 && file->is_fenced) {
+        rc = -EIO;
+    }
+    if (rc == 0) {
+        rc = file->attr_known ? cut_locked(file, cut) : -EREMOTE;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+int file_defer_truncate(struct file *file, uint64_t size)
+{
+    const struct cut cut = { .from = size, .to = UINT64_MAX, .size = size };
+
+    return size <= FILE_SIZE_MAX ? defer_cut(file, &cut) : -EFBIG;
+}
+
+int file_defer_allocate(struct file *file,
+                        uint64_t offset,
+                        uint64_t length,
+                        unsigned how)
+{
+    bool extends = how == ALLOCATE_EXTEND || how == ALLOCATE_ZERO_EXTEND;
+    const struct cut cut = {
+        .from = offset,
+        .to = how == ALLOCATE_EXTEND ? offset : offset + length,
+        .size = extends ? offset + length : 0,
+    };
+    int rc = check_allocate(offset, length, how);
+
+    return rc != 0 ? rc : defer_cut(file, &cut);
+}
+
+/* -------------------------------------------------------------------- clone */
 
 /* Whether copying the file's bytes is cheaper than sharing its extents: they
  * are in memory, or few enough to be. */

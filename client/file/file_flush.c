@@ -137,7 +137,7 @@ static struct load add_load(struct file *file, const struct load *load)
     struct load sum = *load;
 
     (void)pthread_mutex_lock(&file->lock);
-    sum.n_extents += file->active.map.count + 1;
+    sum.n_extents += file->active.map.count + file->active.holes.count + 1;
     sum.inline_size += file->active.small_size;
     sum.policy = file->log_policy;
     (void)pthread_mutex_unlock(&file->lock);

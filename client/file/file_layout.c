@@ -211,13 +211,18 @@ int file_load_layout(struct file *file,
     return rc;
 }
 
-/* Lay the extents over the layout. */
+/* Punch the holes in the layout, and lay the extents over it. */
 static int apply_write_locked(struct file *file,
                               const struct file_write *write,
                               struct source *const *sources)
 {
+    struct map_extent hole = { .length = 0 };
     int rc = 0;
 
+    while (rc == 0 && write->holes != NULL &&
+           extent_map_find(write->holes, map_extent_end(&hole), &hole)) {
+        rc = extent_map_cut(&file->layout, hole.offset, hole.length);
+    }
     for (size_t i = 0; rc == 0 && i < write->n_extents; i++) {
         const struct extent *extent = &write->extents[i];
         struct map_extent new = { .offset = extent->offset,
@@ -249,7 +254,7 @@ void file_committed(struct file *file,
         /* If the version is not the next one, or the write need not have raised
          * it, another mount may have changed the file. */
         if (file->layout_version + 1 == attr->data_version &&
-            write->n_extents > 0 &&
+            (write->n_extents > 0 || write->sets_size) &&
             apply_write_locked(file, write, sources) == 0) {
             file->layout_version = attr->data_version;
         } else {
@@ -298,6 +303,25 @@ static bool find_pending(const struct pending *pending,
     return true;
 }
 
+/* As find_pending(), but a hole of the generation counts as found too. */
+static bool find_in_generation(const struct pending *pending,
+                               uint64_t offset,
+                               uint64_t *end,
+                               struct file_piece *piece)
+{
+    struct map_extent hole;
+
+    if (find_pending(pending, offset, end, piece)) {
+        return true;
+    }
+    if (!extent_map_find(&pending->holes, offset, &hole)) {
+        return false;
+    }
+    *end =
+        MIN(*end, hole.offset <= offset ? map_extent_end(&hole) : hole.offset);
+    return hole.offset <= offset;
+}
+
 static void find_committed(const struct file *file,
                            uint64_t offset,
                            uint64_t *end,
@@ -333,9 +357,9 @@ void file_find_locked(const struct file *file,
                       struct file_piece *ret_piece)
 {
     memset(ret_piece, 0, sizeof *ret_piece);
-    if (!find_pending(&file->active, offset, &end, ret_piece) &&
+    if (!find_in_generation(&file->active, offset, &end, ret_piece) &&
         (file->flushing.is_fenced ||
-         !find_pending(&file->flushing, offset, &end, ret_piece))) {
+         !find_in_generation(&file->flushing, offset, &end, ret_piece))) {
         find_committed(file, offset, &end, ret_piece);
     }
     ret_piece->length = end - offset;

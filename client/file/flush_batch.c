@@ -466,7 +466,8 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     (void)pthread_mutex_lock(&item->file->lock);
     grows = !item->file->attr_known || pending->end > item->file->attr.size;
     (void)pthread_mutex_unlock(&item->file->lock);
-    return item->n_extents > 0 || grows || pending->set.valid != 0;
+    return item->n_extents > 0 || grows || pending->set.valid != 0 ||
+           pending_has_cuts(pending);
 }
 
 /* Record that an object of the file is committed but not yet durable. If memory
@@ -527,6 +528,8 @@ static int call_commit(struct flush *flush,
         writes[i].extents = flush->extents + committing[i]->first_extent;
         writes[i].n_extents = committing[i]->n_extents;
         writes[i].end = committing[i]->is_dropped ? 0 : pending->end;
+        writes[i].sets_size = pending->sets_size && !committing[i]->is_dropped;
+        writes[i].holes = committing[i]->is_dropped ? NULL : &pending->holes;
         writes[i].mtime_ns = pending->mtime_ns;
         writes[i].set = pending->set;
         writes[i].basis = committing[i]->basis;

@@ -255,10 +255,24 @@ struct dir_page *dir_cache_read(struct dir_cache *cache,
     return page;
 }
 
-static size_t list_neighbours(const Gabion__ReadDirReply *reply,
-                              uint64_t ino,
-                              size_t max,
-                              uint64_t *ret_inos)
+typedef bool entry_filter(const Gabion__DirEntry *entry);
+
+static bool has_data(const Gabion__DirEntry *entry)
+{
+    return entry->attr != NULL && S_ISREG(entry->attr->mode) &&
+           entry->attr->size > 0;
+}
+
+static bool is_not_directory(const Gabion__DirEntry *entry)
+{
+    return !S_ISDIR(entry->mode);
+}
+
+static size_t list_around(const Gabion__ReadDirReply *reply,
+                          uint64_t ino,
+                          entry_filter *is_wanted,
+                          size_t max,
+                          uint64_t *ret_inos)
 {
     size_t at = 0;
     size_t n = 0;
@@ -268,13 +282,31 @@ static size_t list_neighbours(const Gabion__ReadDirReply *reply,
     }
     for (size_t i = 1; at < reply->n_entry && i < reply->n_entry && n < max;
          i++) {
-        const Gabion__Attr *attr =
-            reply->entry[(at + i) % reply->n_entry]->attr;
+        const Gabion__DirEntry *entry = reply->entry[(at + i) % reply->n_entry];
 
-        if (attr != NULL && S_ISREG(attr->mode) && attr->size > 0) {
-            ret_inos[n++] = attr->ino;
+        if (is_wanted(entry)) {
+            ret_inos[n++] = entry->ino;
         }
     }
+    return n;
+}
+
+static size_t find_around(struct dir_cache *cache,
+                          uint64_t directory,
+                          uint64_t ino,
+                          entry_filter *is_wanted,
+                          size_t max,
+                          uint64_t *ret_inos)
+{
+    const struct cached *cached;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages && n == 0; i++) {
+        n = list_around(cached->pages[i]->reply, ino, is_wanted, max, ret_inos);
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
     return n;
 }
 
@@ -284,16 +316,16 @@ size_t dir_cache_neighbours(struct dir_cache *cache,
                             size_t max,
                             uint64_t *ret_inos)
 {
-    const struct cached *cached;
-    size_t n = 0;
+    return find_around(cache, directory, ino, has_data, max, ret_inos);
+}
 
-    (void)pthread_mutex_lock(&cache->lock);
-    cached = find_locked(cache, directory);
-    for (size_t i = 0; cached != NULL && i < cached->n_pages && n == 0; i++) {
-        n = list_neighbours(cached->pages[i]->reply, ino, max, ret_inos);
-    }
-    (void)pthread_mutex_unlock(&cache->lock);
-    return n;
+size_t dir_cache_siblings(struct dir_cache *cache,
+                          uint64_t directory,
+                          uint64_t ino,
+                          size_t max,
+                          uint64_t *ret_inos)
+{
+    return find_around(cache, directory, ino, is_not_directory, max, ret_inos);
 }
 
 size_t dir_cache_directories(struct dir_cache *cache,

@@ -56,6 +56,13 @@ size_t dir_cache_neighbours(struct dir_cache *cache,
                             size_t max,
                             uint64_t *ret_inos);
 
+/* As dir_cache_neighbours(), for all entries but directories. */
+size_t dir_cache_siblings(struct dir_cache *cache,
+                          uint64_t directory,
+                          uint64_t ino,
+                          size_t max,
+                          uint64_t *ret_inos);
+
 /* List the subdirectories in the cached pages, which may be stale. If `after`
  * is not 0, list only those after that inode. Returns their number, at most
  * `max`. */

@@ -10,6 +10,7 @@
 #include "proto/ino.h"
 #include "proto/wire.h"
 
+#include "client/data/extent_map.h"
 #include "client/inode/inode_pages.h"
 #include "client/meta/commit_ticket.h"
 
@@ -239,6 +240,8 @@ struct commit {
     Gabion__SetAttr *sets;            /* owned, by file */
     Gabion__Extent *extents;          /* owned, of all files */
     Gabion__Extent **extent_list;     /* owned */
+    Gabion__ByteRange *holes;         /* owned, of all files */
+    Gabion__ByteRange **hole_list;    /* owned */
     struct inode_change *changes;     /* owned, by file */
     uint8_t *encrypted; /* owned: inline bytes, as they are sent */
 };
@@ -263,6 +266,8 @@ static void commit_free(struct commit *commit)
     free(commit->sets);
     free(commit->extents);
     free(commit->extent_list);
+    free(commit->holes);
+    free(commit->hole_list);
     free(commit->changes);
     free(commit->encrypted);
 }
@@ -350,6 +355,7 @@ static void fill_files(struct commit *commit,
         gabion__file_write__init(to);
         to->ino = writes[i].ino;
         to->end = writes[i].end;
+        to->sets_size = writes[i].sets_size;
         to->mtime_ns = writes[i].mtime_ns;
         to->ctime_ns = writes[i].set.ctime_ns;
         to->is_late = writes[i].basis.is_late;
@@ -370,6 +376,42 @@ static void fill_files(struct commit *commit,
     }
     commit->body.file = commit->file_list;
     commit->body.n_file = n;
+}
+
+/* Errors: -ENOMEM */
+static int fill_holes(struct commit *commit,
+                      const struct file_write *writes,
+                      size_t n)
+{
+    size_t n_holes = 0;
+    size_t next = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        n_holes += writes[i].holes != NULL ? writes[i].holes->count : 0;
+    }
+    if (n_holes == 0) {
+        return 0;
+    }
+    commit->holes = calloc(n_holes, sizeof *commit->holes);
+    commit->hole_list = calloc(n_holes, sizeof(Gabion__ByteRange *));
+    if (commit->holes == NULL || commit->hole_list == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct map_extent hole = { .length = 0 };
+
+        commit->files[i].hole = &commit->hole_list[next];
+        while (writes[i].holes != NULL &&
+               extent_map_find(writes[i].holes, map_extent_end(&hole), &hole)) {
+            gabion__byte_range__init(&commit->holes[next]);
+            commit->holes[next].offset = hole.offset;
+            commit->holes[next].length = hole.length;
+            commit->hole_list[next] = &commit->holes[next];
+            commit->files[i].n_hole++;
+            next++;
+        }
+    }
+    return 0;
 }
 
 static size_t count_inline(const Gabion__FileWrite *file)
@@ -448,7 +490,8 @@ static int encode_commit(const struct file_meta_rpc *meta,
     }
     fill_objects(commit, what->objects, what->n_objects);
     fill_files(commit, what->writes, n);
-    return encrypt_inline(meta->keys, commit, what->writes, n);
+    rc = fill_holes(commit, what->writes, n);
+    return rc != 0 ? rc : encrypt_inline(meta->keys, commit, what->writes, n);
 }
 
 int file_meta_encode_commit(const struct file_meta_rpc *meta,
@@ -511,7 +554,8 @@ static int submit_commit(struct file_meta_rpc *meta,
     for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
         inode_change_begin_before(meta->inodes, commit->files[i].ino,
                                   what->op_position, &commit->changes[i]);
-        commit->changes[i].has_extents = commit->files[i].n_extent > 0;
+        commit->changes[i].has_extents =
+            commit->files[i].n_extent > 0 || commit->files[i].n_hole > 0;
     }
     rc = submit_with_ticket(meta, what, &op, &result);
     for (size_t i = 0; i < n; i++) {
@@ -586,8 +630,9 @@ static int defer_commit(const struct file_meta_rpc *meta,
 
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
     change->has_extents = write->n_extents > 0;
-    if (change->inode != NULL && !write->basis.is_late &&
-        inode_is_owned(change->inode) && inode_attr(change->inode, &attr) &&
+    if (change->inode != NULL && !write->basis.is_late && !write->sets_size &&
+        commit->files[0].n_hole == 0 && inode_is_owned(change->inode) &&
+        inode_attr(change->inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0) {
         rc = queue_commit(meta, commit, what->op_position);
     }

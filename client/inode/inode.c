@@ -76,7 +76,7 @@ void inode_table_free(struct inode_table *table)
         struct inode *inode = HASH_ENTRY(link, struct inode, link);
 
         inode_put_file(inode->file);
-        free(inode->xattrs);
+        inode_free_xattrs(inode);
         free(inode);
     }
     (void)pthread_cond_destroy(&table->removed);
@@ -155,7 +155,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
     inode_put_file(file);
     inode_put_file(last);
     if (is_free) {
-        free(inode->xattrs);
+        inode_free_xattrs(inode);
         free(inode);
     }
 }
@@ -301,7 +301,8 @@ bool inode_has_xattrs(struct inode *inode)
 
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
 {
-    if (!inode->has_attr || inode->attr.ctime_ns != attr->ctime_ns) {
+    if (!inode_is_owned_locked(inode) &&
+        (!inode->has_attr || inode->attr.ctime_ns != attr->ctime_ns)) {
         inode_drop_xattrs_locked(inode);
     }
     inode->attr = *attr;
@@ -428,7 +429,9 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     is_alone = inode->n_changing == 0 && inode->touched == change->began &&
                !change->is_overtaken;
     inode->touched = ++inode->table->clock;
-    inode_drop_xattrs_locked(inode);
+    if (!change->is_commit || !inode_is_owned_locked(inode)) {
+        inode_drop_xattrs_locked(inode);
+    }
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
         inode->attr_stamp = change->began;

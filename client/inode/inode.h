@@ -219,6 +219,19 @@ bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
 bool inode_is_owned(struct inode *inode);
 
+/* As inode_own(), for an inode with a file lease. Other mounts may know it, but
+ * it stays owned whatever names it has. */
+void inode_own_leased(struct inode *inode, const Gabion__Attr *attr);
+bool inode_has_file_lease(struct inode_table *table, uint64_t ino);
+
+/* Begin a local change of the inode's data, if it is owned. Returns whether it
+ * is; the caller must then call inode_end_owned(). */
+bool inode_begin_owned(struct inode *inode);
+void inode_end_owned(struct inode *inode);
+
+/* Wait until those changes have ended on the shard's disowned inodes. */
+void inode_await_disowned(struct inode_table *table, uint32_t shard);
+
 /* Call at opendir. Returns whether the kernel may cache the directory's
  * listing, which it keeps until this mount changes it. `*ret_valid`: the
  * listing that the kernel has already cached is still valid. */
@@ -276,7 +289,7 @@ int64_t inode_atime(struct inode *inode);
 /* ------------------------------------------------------------------ xattrs */
 
 /* Maximum size of an extended attribute value that is cached with the inode. */
-#define INODE_XATTR_VALUE_MAX 128u
+#define INODE_XATTR_VALUE_MAX 4096u
 
 /* Look up `name` in the cache. `value` must have room for INODE_XATTR_VALUE_MAX
  * bytes. Returns 0 with the value, -ENODATA if the attribute does not exist, or
@@ -293,6 +306,26 @@ void inode_cache_xattr(struct inode *inode,
                        const char *name,
                        const uint8_t *value,
                        size_t size);
+
+/* meta_client_get_xattr() for the inode, which also caches the outcome. */
+struct meta_client;
+MUST_CHECK int inode_fetch_xattr(struct inode *inode,
+                                 struct meta_client *meta,
+                                 const char *name,
+                                 Gabion__GetXattrReply **ret_reply);
+
+/* If all names are cached, call `visit` for each with the table locked. Returns
+ * whether they are. */
+bool inode_list_xattrs(struct inode *inode,
+                       void (*visit)(void *context, const char *name),
+                       void *context);
+
+/* Apply a deferred change of an owned inode, for which inode_list_xattrs()
+ * succeeds. A NULL `value` removes the attribute. */
+void inode_edit_xattr(struct inode *inode,
+                      const char *name,
+                      const uint8_t *value,
+                      size_t size);
 
 /* ------------------------------------------------------------- open files */
 
@@ -336,7 +369,7 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino);
 /* Whether an inode without a name may be opened: it has not been released. */
 bool inode_may_open_orphan(struct inode *inode);
 
-/* The file has lost its last name and no other mount knows it. If it is
- * referenced, returns true and calls file_store_discard() once the kernel has
- * forgotten it. */
+/* The owned file has lost its last name. Returns whether its data may still be
+ * read. Unless other mounts may know the file, file_store_discard() is then
+ * called once the kernel has forgotten it. */
 bool inode_discard_on_forget(struct inode_table *table, uint64_t ino);

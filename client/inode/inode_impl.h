@@ -55,6 +55,7 @@ struct inode_history {
 struct inode_term {
     inode_stamp recalled; /* when all of them were last recalled */
     int64_t until_ms;     /* clock_boot_ms() */
+    size_t n_draining;    /* the shard's inodes with is_draining */
 };
 
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */
@@ -74,7 +75,7 @@ struct inode {
     uint32_t n_removing;              /* of those, removals of a name */
     uint32_t n_committing;            /* of those, commits of data */
     uint32_t n_deferred;              /* changes not yet at the shard */
-    uint32_t n_xattrs;                /* entries in use */
+    uint32_t n_owned_uses;            /* see inode_begin_owned() */
     int64_t attr_exported_ms; /* last cacheable reply of attr; 0: never */
     int64_t named_until_ms;   /* expiry of its names in the kernel's cache */
     int64_t names_until_ms;   /* expiry of its entries in the kernel's cache */
@@ -82,7 +83,7 @@ struct inode {
     uint64_t uncontended_version; /* data version before the contention began */
     inode_stamp recalled;         /* last recall of its shared lease */
     inode_stamp swept;            /* latest inode_term.recalled applied to it */
-    inode_stamp xattrs_dropped;   /* when xattrs were last dropped */
+    inode_stamp xattrs_changed;   /* when xattrs were dropped or edited */
     inode_stamp owned;            /* when it last became owned */
     inode_stamp touched;          /* when a local change last began or ended */
     inode_stamp arrived;          /* when a deferred change last arrived */
@@ -92,6 +93,9 @@ struct inode {
     bool has_attr;          /* attr has ever been set */
     uint64_t own_epoch;     /* equals the table's if owned: see inode_own() */
     uint64_t listed_epoch;  /* own_epoch when the kernel cached the listing */
+    bool is_leased;         /* if owned: see inode_own_leased() */
+    bool is_draining;       /* disowned while n_owned_uses > 0 */
+    bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
     bool is_idle;           /* in the list of idle files */
     bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */
     int64_t read_ns;      /* see inode_touch_atime() */
@@ -115,7 +119,7 @@ struct inode_table {
 
     pthread_mutex_t lock;
     uint8_t shards[METADATA_SLOTS]; /* by slot */
-    pthread_cond_t removed;         /* an inode's n_removing has decreased */
+    pthread_cond_t removed;         /* n_removing or n_draining has decreased */
     struct file_store *store; /* borrowed; NULL until something is opened */
     int64_t attr_ms;          /* maximum kernel cache timeout */
     size_t idle_max;          /* idle files to keep */
@@ -188,6 +192,7 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino);
 
 /* Drop the cached extended attributes, and reject replies still in flight. */
 void inode_drop_xattrs_locked(struct inode *inode);
+void inode_free_xattrs(struct inode *inode);
 
 /* inode_file.c --------------------------------------------------------------
  */

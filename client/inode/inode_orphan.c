@@ -118,7 +118,9 @@ bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     is_referenced = inode_is_referenced_locked(inode);
-    if (is_referenced) {
+    if (inode != NULL && inode->is_leased) {
+        is_referenced = true; /* another mount may have it open */
+    } else if (is_referenced) {
         inode->is_discardable = true;
     }
     (void)pthread_mutex_unlock(&table->lock);

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "common/clock.h"
+#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 
@@ -13,15 +14,79 @@ bool inode_is_owned_locked(const struct inode *inode)
            clock_boot_ms() < inode->table->owned_until_ms;
 }
 
-void inode_own(struct inode *inode, const Gabion__Attr *attr)
+static void own(struct inode *inode, const Gabion__Attr *attr, bool is_leased)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
     inode->owned = inode->touched;
+    inode->is_leased = is_leased;
+    inode_drop_xattrs_locked(inode);
     inode_set_attr_locked(inode, attr);
     inode->attr.is_shared = false;
     (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_own(struct inode *inode, const Gabion__Attr *attr)
+{
+    own(inode, attr, false);
+}
+
+void inode_own_leased(struct inode *inode, const Gabion__Attr *attr)
+{
+    own(inode, attr, true);
+}
+
+bool inode_has_file_lease(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    bool has;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    has = inode != NULL && inode->is_leased &&
+          inode->own_epoch == table->own_epoch;
+    (void)pthread_mutex_unlock(&table->lock);
+    return has;
+}
+
+static size_t *n_draining_of(const struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    return &table->terms[table->shards[ino_slot(inode->ino)]].n_draining;
+}
+
+bool inode_begin_owned(struct inode *inode)
+{
+    bool is_owned;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_owned = inode_is_owned_locked(inode);
+    inode->n_owned_uses += is_owned;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_owned;
+}
+
+void inode_end_owned(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(inode->n_owned_uses > 0);
+    if (--inode->n_owned_uses == 0 && inode->is_draining) {
+        inode->is_draining = false;
+        --*n_draining_of(inode);
+        (void)pthread_cond_broadcast(&inode->table->removed);
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_await_disowned(struct inode_table *table, uint32_t shard)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    while (table->terms[shard].n_draining > 0) {
+        (void)pthread_cond_wait(&table->removed, &table->lock);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
 }
 
 bool inode_disown(struct inode_table *table, uint64_t ino)
@@ -36,6 +101,11 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
         inode->own_epoch = 0;
         inode->listed_epoch = 0;
         inode->is_current = false;
+        inode_drop_xattrs_locked(inode);
+    }
+    if (was_own && inode->n_owned_uses > 0 && !inode->is_draining) {
+        inode->is_draining = true;
+        ++*n_draining_of(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (was_own) {

@@ -1,36 +1,156 @@
-/* The cache of short extended attributes, which is tied to the inode's cached
- * attributes. */
+/* The cache of extended attributes, which is tied to the inode's cached
+ * attributes. For an owned inode it includes the deferred changes.
+ *
+ * The cache is a list of entries in the order of their names. If it is
+ * *complete*, it has every existing name, though not necessarily the values. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/inode/inode_impl.h"
+#include "client/meta/meta_client.h"
 
-#define XATTRS_MAX      8u
-#define XATTR_NAME_ROOM 64u
+/* Limits on the bytes of all values of an inode, and on the number of entries
+ * unless they are complete. */
+#define VALUES_SIZE_MAX ((size_t)3 * INODE_XATTR_VALUE_MAX)
+#define ENTRIES_MAX     16u
 
-struct inode_xattr_entry {
-    char name[XATTR_NAME_ROOM];           /* NUL-terminated */
-    uint8_t value[INODE_XATTR_VALUE_MAX]; /* `size` bytes */
-    uint16_t size;                        /* of the value */
-    bool exists;                          /* false: a cached ENODATA */
+enum entry_state {
+    ENTRY_ABSENT, /* a cached ENODATA */
+    ENTRY_NAME,   /* exists, but its value is not cached */
+    ENTRY_VALUE,
 };
 
-static struct inode_xattr_entry *find_xattr_locked(struct inode *inode,
-                                                   const char *name)
+struct inode_xattr_entry {
+    struct inode_xattr_entry *next; /* owned */
+    enum entry_state state;
+    size_t size;  /* of the value; 0 unless ENTRY_VALUE */
+    char bytes[]; /* the value, then the NUL-terminated name */
+};
+
+static const char *name_of(const struct inode_xattr_entry *entry)
 {
-    for (uint32_t i = 0; i < inode->n_xattrs; i++) {
-        if (strcmp(inode->xattrs[i].name, name) == 0) {
-            return &inode->xattrs[i];
-        }
+    return entry->bytes + entry->size;
+}
+
+/* The link to the entry of that name, or to the place where it belongs. */
+static struct inode_xattr_entry **seek_locked(struct inode *inode,
+                                              const char *name)
+{
+    struct inode_xattr_entry **link = &inode->xattrs;
+
+    while (*link != NULL && strcmp(name_of(*link), name) < 0) {
+        link = &(*link)->next;
     }
-    return NULL;
+    return link;
+}
+
+static struct inode_xattr_entry *find_locked(struct inode *inode,
+                                             const char *name)
+{
+    struct inode_xattr_entry *entry = *seek_locked(inode, name);
+
+    return entry != NULL && strcmp(name_of(entry), name) == 0 ? entry : NULL;
+}
+
+static void remove_locked(struct inode *inode, const char *name)
+{
+    struct inode_xattr_entry *entry = find_locked(inode, name);
+
+    if (entry != NULL) {
+        *seek_locked(inode, name) = entry->next;
+        free(entry);
+    }
+}
+
+/* The number of entries; `*ret_size` is the size of their values. */
+static size_t count_locked(const struct inode *inode, size_t *ret_size)
+{
+    size_t n = 0;
+
+    *ret_size = 0;
+    for (const struct inode_xattr_entry *entry = inode->xattrs; entry != NULL;
+         entry = entry->next) {
+        *ret_size += entry->size;
+        n++;
+    }
+    return n;
+}
+
+/* Add or replace an entry. Returns false when out of memory. */
+static bool put_locked(struct inode *inode,
+                       const char *name,
+                       enum entry_state state,
+                       const uint8_t *value,
+                       size_t size)
+{
+    struct inode_xattr_entry *entry;
+    size_t total;
+
+    remove_locked(inode, name);
+    if (state == ENTRY_ABSENT && inode->has_all_xattrs) {
+        return true;
+    }
+    (void)count_locked(inode, &total);
+    if (size > INODE_XATTR_VALUE_MAX || total + size > VALUES_SIZE_MAX) {
+        state = ENTRY_NAME;
+        size = 0;
+    }
+    entry = malloc(sizeof *entry + size + strlen(name) + 1);
+    if (entry == NULL) {
+        inode_drop_xattrs_locked(inode);
+        return false;
+    }
+    entry->state = state;
+    entry->size = size;
+    if (size > 0) {
+        memcpy(entry->bytes, value, size);
+    }
+    memcpy(entry->bytes + size, name, strlen(name) + 1);
+    entry->next = *seek_locked(inode, name);
+    *seek_locked(inode, name) = entry;
+    return true;
+}
+
+void inode_free_xattrs(struct inode *inode)
+{
+    while (inode->xattrs != NULL) {
+        struct inode_xattr_entry *next = inode->xattrs->next;
+
+        free(inode->xattrs);
+        inode->xattrs = next;
+    }
+    inode->has_all_xattrs = false;
 }
 
 void inode_drop_xattrs_locked(struct inode *inode)
 {
-    inode->n_xattrs = 0;
-    inode->xattrs_dropped = ++inode->table->clock;
+    inode_free_xattrs(inode);
+    inode->xattrs_changed = ++inode->table->clock;
+}
+
+/* ------------------------------------------------------------------ queries */
+
+static int get_locked(struct inode *inode,
+                      const char *name,
+                      uint8_t *value,
+                      size_t *ret_size)
+{
+    const struct inode_xattr_entry *entry = find_locked(inode, name);
+
+    if (!inode_is_fresh_locked(inode)) {
+        return -EAGAIN;
+    }
+    if (!inode->attr.has_xattrs || (entry != NULL ? entry->state == ENTRY_ABSENT
+                                                  : inode->has_all_xattrs)) {
+        return -ENODATA;
+    }
+    if (entry == NULL || entry->state == ENTRY_NAME) {
+        return -EAGAIN;
+    }
+    memcpy(value, entry->bytes, entry->size);
+    *ret_size = entry->size;
+    return 0;
 }
 
 int inode_xattr(struct inode *inode,
@@ -38,28 +158,43 @@ int inode_xattr(struct inode *inode,
                 uint8_t *value,
                 size_t *ret_size)
 {
-    const struct inode_xattr_entry *entry;
-    int rc = -EAGAIN;
+    int rc;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    if (!inode_is_fresh_locked(inode)) {
-        goto out;
-    }
-    if (!inode->attr.has_xattrs) {
-        rc = -ENODATA;
-        goto out;
-    }
-    entry = find_xattr_locked(inode, name);
-    if (entry != NULL && entry->exists) {
-        memcpy(value, entry->value, entry->size);
-        *ret_size = entry->size;
-        rc = 0;
-    } else if (entry != NULL) {
-        rc = -ENODATA;
-    }
-out:
+    rc = get_locked(inode, name, value, ret_size);
     (void)pthread_mutex_unlock(&inode->table->lock);
     return rc;
+}
+
+bool inode_list_xattrs(struct inode *inode,
+                       void (*visit)(void *context, const char *name),
+                       void *context)
+{
+    const struct inode_xattr_entry *entry;
+    bool is_known;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_known = inode_is_fresh_locked(inode) &&
+               (!inode->attr.has_xattrs || inode->has_all_xattrs);
+    entry = is_known && inode->attr.has_xattrs ? inode->xattrs : NULL;
+    for (; entry != NULL; entry = entry->next) {
+        visit(context, name_of(entry));
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_known;
+}
+
+/* ------------------------------------------------------------------ changes */
+
+/* Whether the reply to the request of `request_stamp` is still valid. Local
+ * changes of an owned inode matter only if they change its xattrs. */
+static bool may_cache_locked(const struct inode *inode,
+                             inode_stamp request_stamp)
+{
+    return request_stamp >= inode->xattrs_changed &&
+           (inode_is_owned_locked(inode)
+                ? inode->n_changing == inode->n_committing
+                : inode_is_untouched_locked(inode, request_stamp));
 }
 
 void inode_cache_xattr(struct inode *inode,
@@ -68,34 +203,109 @@ void inode_cache_xattr(struct inode *inode,
                        const uint8_t *value,
                        size_t size)
 {
-    struct inode_xattr_entry *entry;
+    size_t total;
 
-    if (strlen(name) >= XATTR_NAME_ROOM || size > INODE_XATTR_VALUE_MAX) {
-        return;
-    }
     (void)pthread_mutex_lock(&inode->table->lock);
-    if (inode->xattrs == NULL) {
-        inode->xattrs = calloc(XATTRS_MAX, sizeof *inode->xattrs);
-    }
-    if (inode->xattrs == NULL ||
-        !inode_is_untouched_locked(inode, request_stamp) ||
-        request_stamp < inode->xattrs_dropped) {
-        goto out;
-    }
-    entry = find_xattr_locked(inode, name);
-    if (entry == NULL) {
-        if (inode->n_xattrs == XATTRS_MAX) {
-            inode->n_xattrs = 0;
+    if (may_cache_locked(inode, request_stamp)) {
+        if (!inode->has_all_xattrs &&
+            count_locked(inode, &total) >= ENTRIES_MAX) {
+            inode_free_xattrs(inode);
         }
-        entry = &inode->xattrs[inode->n_xattrs++];
+        (void)put_locked(inode, name,
+                         value != NULL ? ENTRY_VALUE : ENTRY_ABSENT, value,
+                         size);
     }
-    memset(entry, 0, sizeof *entry);
-    memcpy(entry->name, name, strlen(name));
-    entry->exists = value != NULL;
-    if (value != NULL) {
-        memcpy(entry->value, value, size);
-        entry->size = (uint16_t)size;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+/* Returns false when out of memory, or if the name is invalid. */
+static bool put_name_locked(struct inode *inode,
+                            const ProtobufCBinaryData *name)
+{
+    char text[NAME_LENGTH_MAX + 1] = "";
+
+    if (name->len == 0 || name->len > NAME_LENGTH_MAX) {
+        return false;
     }
-out:
+    memcpy(text, name->data, name->len);
+    return find_locked(inode, text) != NULL ||
+           put_locked(inode, text, ENTRY_NAME, NULL, 0);
+}
+
+static void remove_absent_locked(struct inode *inode)
+{
+    struct inode_xattr_entry **link = &inode->xattrs;
+
+    while (*link != NULL) {
+        struct inode_xattr_entry *entry = *link;
+
+        if (entry->state == ENTRY_ABSENT) {
+            *link = entry->next;
+            free(entry);
+        } else {
+            link = &entry->next;
+        }
+    }
+}
+
+static void cache_names(struct inode *inode,
+                        inode_stamp request_stamp,
+                        const ProtobufCBinaryData *names,
+                        size_t n)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (may_cache_locked(inode, request_stamp)) {
+        bool is_complete = true;
+
+        remove_absent_locked(inode);
+        for (size_t i = 0; i < n && is_complete; i++) {
+            is_complete = put_name_locked(inode, &names[i]);
+        }
+        inode->has_all_xattrs = is_complete;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+int inode_fetch_xattr(struct inode *inode,
+                      struct meta_client *meta,
+                      const char *name,
+                      Gabion__GetXattrReply **ret_reply)
+{
+    inode_stamp stamp = inode_table_now(inode->table);
+    int rc = meta_client_get_xattr(meta, inode->ino, name, ret_reply);
+
+    if (rc == 0 && name == NULL) {
+        cache_names(inode, stamp, (*ret_reply)->name, (*ret_reply)->n_name);
+    } else if (rc == 0) {
+        const ProtobufCBinaryData *value = &(*ret_reply)->value;
+
+        inode_cache_xattr(inode, stamp, name,
+                          value->len > 0 ? value->data : (const uint8_t *)"",
+                          value->len);
+    } else if (rc == -ENODATA && name != NULL) {
+        inode_cache_xattr(inode, stamp, name, NULL, 0);
+    }
+    return rc;
+}
+
+void inode_edit_xattr(struct inode *inode,
+                      const char *name,
+                      const uint8_t *value,
+                      size_t size)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (!inode->attr.has_xattrs) {
+        inode_free_xattrs(inode);
+        inode->has_all_xattrs = true;
+    }
+    inode->xattrs_changed = ++inode->table->clock;
+    if (inode->has_all_xattrs &&
+        put_locked(inode, name, value != NULL ? ENTRY_VALUE : ENTRY_ABSENT,
+                   value, size)) {
+        inode->attr.has_xattrs = inode->xattrs != NULL;
+    } else {
+        inode_drop_xattrs_locked(inode);
+        inode->is_current = false;
+    }
     (void)pthread_mutex_unlock(&inode->table->lock);
 }

@@ -1,24 +1,72 @@
 /* Creating inodes in leased directories. */
 #include <errno.h>
+#include <string.h>
 #include <sys/stat.h>
 
+#include "common/acl.h"
 #include "common/clock.h"
 #include "proto/initial_attr.h"
 #include "proto/wire.h"
 
 #include "client/lease/leases_internal.h"
 
-/* Mark the inode as owned, with these attributes. */
-static int own_inode(const struct leases *leases, const Gabion__Attr *attr)
+/* A copy of a directory's default ACL. */
+struct default_acl {
+    uint8_t value[INODE_XATTR_VALUE_MAX];
+    size_t size; /* 0: it has none */
+};
+
+/* Errors: -EREMOTE it is not cached */
+static int get_default_acl(const struct leases *leases,
+                           uint64_t directory,
+                           struct default_acl *ret_acl)
 {
+    struct inode *inode = inode_find(leases->config.inodes, directory);
+    int rc = inode != NULL ? inode_xattr(inode, ACL_XATTR_DEFAULT,
+                                         ret_acl->value, &ret_acl->size)
+                           : -EAGAIN;
+
+    inode_put(inode);
+    if (rc == -ENODATA) {
+        ret_acl->size = 0;
+        return 0;
+    }
+    return rc == 0 && acl_check(ret_acl->value, ret_acl->size) == 0 ? 0
+                                                                    : -EREMOTE;
+}
+
+/* Mark the new inode as owned. Its parent's default ACL, or else the umask,
+ * decides its mode and ACLs as in apply_inherit_acl(). */
+static int own_inode(const struct leases *leases,
+                     const Gabion__Create *body,
+                     const struct default_acl *acl,
+                     Gabion__Attr *attr)
+{
+    bool inherits = acl->size > 0 && !S_ISLNK(body->mode);
+    uint8_t access[INODE_XATTR_VALUE_MAX];
     struct inode *inode;
     int rc = inode_get(leases->config.inodes, attr->ino, &inode);
 
-    if (rc == 0) {
-        inode_own(inode, attr);
-        inode_put(inode);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    if (inherits) {
+        memcpy(access, acl->value, acl->size);
+        attr->mode = acl_inherit(access, acl->size, attr->mode);
+    } else if (!S_ISLNK(body->mode)) {
+        attr->mode &= ~(body->umask & 0777u);
+    }
+    inode_own(inode, attr);
+    if (inherits && !acl_is_minimal(access, acl->size)) {
+        inode_edit_xattr(inode, ACL_XATTR_ACCESS, access, acl->size);
+        attr->has_xattrs = true;
+    }
+    if (inherits && S_ISDIR(body->mode)) {
+        inode_edit_xattr(inode, ACL_XATTR_DEFAULT, acl->value, acl->size);
+        attr->has_xattrs = true;
+    }
+    inode_put(inode);
+    return 0;
 }
 
 static int defer_create(const struct leases *leases,
@@ -45,6 +93,7 @@ static int create_locked(struct leases *leases,
 {
     const struct leased_name what = { body->ino, body->mode & S_IFMT };
     struct leased_name old;
+    struct default_acl acl;
     Gabion__Attr parent;
     int64_t now_ns = clock_real_ns();
     int rc = leased_dirs_find(leases->dirs, body->parent, name, &old);
@@ -53,19 +102,19 @@ static int create_locked(struct leases *leases,
         return rc == 0 ? -EEXIST : rc;
     }
     rc = lease_own_attr(leases, body->parent, &parent);
+    if (rc == 0) {
+        rc = get_default_acl(leases, body->parent, &acl);
+    }
     if (rc != 0) {
         return rc;
     }
     initial_attr(body, &parent, now_ns, ret_attr);
-    if (!S_ISLNK(body->mode)) {
-        ret_attr->mode &= ~(body->umask & 0777u);
-    }
     rc = leased_dirs_put(leases->dirs, body->parent, name, &what);
     if (rc == 0 && S_ISDIR(body->mode)) {
         rc = leased_dirs_add(leases->dirs, body->ino);
     }
     if (rc == 0) {
-        rc = own_inode(leases, ret_attr);
+        rc = own_inode(leases, body, &acl, ret_attr);
     }
     if (rc == 0) {
         rc = defer_create(leases, body, name, now_ns);
@@ -80,6 +129,28 @@ static int create_locked(struct leases *leases,
     return 0;
 }
 
+/* Cache the default ACL of an owned directory. After a failure the shard
+ * creates the inode. */
+static void load_default_acl(const struct leases *leases, uint64_t directory)
+{
+    struct inode *inode = inode_find(leases->config.inodes, directory);
+    struct default_acl acl;
+    int rc;
+
+    if (inode != NULL && inode_has_xattrs(inode) && inode_is_owned(inode) &&
+        inode_xattr(inode, ACL_XATTR_DEFAULT, acl.value, &acl.size) ==
+            -EAGAIN) {
+        Gabion__GetXattrReply *reply;
+
+        rc = inode_fetch_xattr(inode, leases->config.meta, ACL_XATTR_DEFAULT,
+                               &reply);
+        if (rc == 0) {
+            gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        }
+    }
+    inode_put(inode);
+}
+
 int leases_create(struct leases *leases,
                   const Gabion__Create *body,
                   const char *name,
@@ -89,6 +160,7 @@ int leases_create(struct leases *leases,
 
     if (leases_are_valid(leases) &&
         lease_is_same_shard(leases, body->parent, body->ino)) {
+        load_default_acl(leases, body->parent);
         leased_dirs_lock(leases->dirs);
         rc = create_locked(leases, body, name, ret_attr);
         leased_dirs_unlock(leases->dirs);

@@ -53,7 +53,7 @@ int lease_own_attr(const struct leases *leases,
         inode != NULL && inode_is_owned(inode) && inode_attr(inode, ret_attr);
 
     inode_put(inode);
-    return is_known && !ret_attr->has_xattrs ? 0 : -EREMOTE;
+    return is_known ? 0 : -EREMOTE;
 }
 
 /* The effect of adding or removing a name on its directory. */

@@ -116,7 +116,8 @@ static void disown_child(void *context, uint64_t ino)
 {
     const struct leases *leases = context;
 
-    if (!leased_dirs_has(leases->dirs, ino)) {
+    if (!leased_dirs_has(leases->dirs, ino) &&
+        !inode_has_file_lease(leases->config.inodes, ino)) {
         (void)inode_disown(leases->config.inodes, ino);
     }
 }
@@ -235,11 +236,14 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
     if (leases == NULL || leases_has(leases, ino) ||
+        inode_has_file_lease(leases->config.inodes, ino) ||
         (leases_has(leases, directory) &&
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }
     (void)inode_disown(leases->config.inodes, ino);
+    inode_await_disowned(leases->config.inodes,
+                         meta_client_shard(leases->config.meta, ino));
     return file_store_commit_closed(leases->config.files, ino);
 }
 
@@ -253,6 +257,10 @@ static uint64_t subject_of(const Gabion__Op *op)
         return op->link->ino;
     case GABION__OP__BODY_SET_ATTR:
         return op->set_attr->ino;
+    case GABION__OP__BODY_SET_XATTR:
+        return op->set_xattr->ino;
+    case GABION__OP__BODY_REMOVE_XATTR:
+        return op->remove_xattr->ino;
     case GABION__OP__BODY_UNLINK:
         return op->unlink->ino;
     case GABION__OP__BODY_RENAME:
@@ -328,6 +336,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
         return -ENOMEM;
     }
     leases->config = *config;
+    TAILQ_INIT(&leases->files.by_use);
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         (void)pthread_mutex_init(&leases->exchanges[i], NULL);
     }
@@ -377,6 +386,7 @@ void leases_stop(struct leases *leases)
 void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
+        lease_files_close(leases);
         leased_dirs_free(leases->dirs);
         (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);

@@ -1,10 +1,11 @@
-/* Local namespace changes in directories that this mount has leased.
+/* Local changes of the directories and files that this mount has leased.
  *
- * No other mount can access the names in a leased directory, or the inodes
- * created under the lease (*owned* inodes). They are created, renamed and
- * removed locally, and the ops are deferred (session_defer()). Every function
- * that changes names returns -EREMOTE if the shard must make the change. The
- * caller then submits the op and passes the result to leases_note_name().
+ * No other mount can access the names in a leased directory, the inodes created
+ * under that lease, or an inode with a file lease. Those *owned* inodes and the
+ * names are changed locally, and the ops are deferred (session_defer()). Every
+ * function that changes names returns -EREMOTE if the shard must make the
+ * change. The caller then submits the op and passes the result to
+ * leases_note_name().
  *
  * Local changes reach the shards within about a second, with the data of the
  * affected files. They are sent immediately by leases_flush(), and when
@@ -105,6 +106,31 @@ void leases_session_lost(struct leases *leases);
  * drop the local state that depends on it. */
 void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc);
 
+/* ------------------------------------------------------------------ inodes */
+
+/* Whether the inode's shard supports file leases, and commits that truncate. */
+bool leases_cover_files(struct leases *leases, uint64_t ino);
+
+/* Call before changing an existing inode, with no lock held. During a run of
+ * such changes, this takes the file lease of a non-directory, and those of its
+ * siblings in the directory where it was looked up. Returns whether the inode
+ * is owned, so that the change may be deferred. */
+bool leases_acquire_inode(struct leases *leases, uint64_t ino);
+
+/* chmod(2), chown(2) or utimensat(2) of an owned inode. Errors: -EREMOTE */
+MUST_CHECK int leases_set_attr(struct leases *leases,
+                               const Gabion__SetAttr *body,
+                               int64_t now_ns,
+                               Gabion__Attr *ret_attr);
+
+/* Apply a SetXattr or RemoveXattr op for `name`, a valid one, to an owned
+ * inode. Errors: -EEXIST, -ENODATA, -ENOMEM; -EREMOTE also if the names of its
+ * attributes are not cached */
+MUST_CHECK int leases_change_xattr(struct leases *leases,
+                                   struct inode *inode,
+                                   const char *name,
+                                   const Gabion__Op *op);
+
 /* ------------------------------------------------------------------- names */
 
 /* Look up a name in a leased directory, without an RPC.
@@ -189,19 +215,6 @@ bool leases_can_replace(struct leases *leases,
 /* Errors: -EREMOTE, -ENOMEM */
 MUST_CHECK int leases_replace(struct leases *leases,
                               const struct leases_replacement *replacement);
-
-/* chmod(2), chown(2) or utimensat(2) of an owned inode. Errors: -EREMOTE */
-MUST_CHECK int leases_set_attr(struct leases *leases,
-                               const Gabion__SetAttr *body,
-                               int64_t now_ns,
-                               Gabion__Attr *ret_attr);
-
-/* file_defer_attr() for the `file` of an owned inode. Also works after the file
- * is closed, until its first commit begins. */
-bool leases_defer_attr(struct leases *leases,
-                       struct inode *inode,
-                       struct file *file,
-                       const struct file_set *set);
 
 /* Record a change made by a shard: the name now refers to `ino`, or does not
  * exist if `ino` is 0. */

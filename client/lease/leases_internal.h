@@ -2,7 +2,9 @@
 #pragma once
 
 #include <pthread.h>
+#include <sys/queue.h>
 
+#include "common/hash_table.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/validate.h"
@@ -24,6 +26,13 @@ struct lease_grant {
     inode_stamp request_stamp; /* taken before the request */
     uint64_t session;          /* the holder */
 };
+
+/* Maximum number of leases that one message takes, and that one op releases. */
+#define LEASE_REQUEST_MAX 256u
+#define LEASE_RELEASE_MAX 1024u
+
+/* How long an acquisition waits for the shard's exchange mutex. */
+#define LEASE_EXCHANGE_MS 50
 
 #define LEASE_SPARES 64u
 
@@ -53,6 +62,17 @@ struct flush_state {
     uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
 };
 
+/* The file leases and their policy: see lease_files.c. Times are those of
+ * clock_mono_ms(). */
+struct file_leases {
+    struct hash_table by_ino;                       /* owned */
+    TAILQ_HEAD(file_lease_list, file_lease) by_use; /* least recent first */
+    int64_t changed_ms;                             /* of the last change */
+    uint64_t n_changes;                             /* in the current run */
+    size_t credit; /* number of siblings that the next request may include */
+    int64_t paused_until_ms;
+};
+
 struct leases {
     struct leases_config config;
     struct log_limit refusals;
@@ -73,6 +93,7 @@ struct leases {
     int64_t early_until_ms;  /* leases_acquire_early(); clock_mono_ms() */
     int64_t spares_until_ms; /* leases_note_rmdir(); clock_mono_ms() */
     struct lease_spare spares[LEASE_SPARES];
+    struct file_leases files;
     struct flush_state flush_state;
     struct lease_watch watches[SHARDS_MAX];
     struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
@@ -115,7 +136,7 @@ MUST_CHECK int lease_defer(const struct leases *leases,
                            size_t n_inos);
 
 /* Get the attributes of an owned inode.
- * Errors: -EREMOTE they are not cached, or the inode has xattrs */
+ * Errors: -EREMOTE it is not owned, or they are not cached */
 MUST_CHECK int lease_own_attr(const struct leases *leases,
                               uint64_t ino,
                               Gabion__Attr *ret_attr);
@@ -153,14 +174,68 @@ MUST_CHECK int lease_names_load(struct leases *leases,
 /* lease_acquire.c ------------------------------------------------------------
  */
 
-/* Errors: -EAGAIN no thread */
-MUST_CHECK int lease_trim_start(struct leases *leases);
-
-/* Do not lease the directory for a while. */
+/* Do not lease the inode for a while; test whether that is so. */
 void lease_back_off(struct leases *leases, uint64_t ino);
+bool lease_is_avoided(struct leases *leases, uint64_t ino);
 
 /* Whether leases_acquire_early() would request the directory's lease. */
 bool lease_should_acquire_early(struct leases *leases, uint64_t directory);
+
+/* lease_requests.c -----------------------------------------------------------
+ */
+
+/* The exchange mutex of the inode's shard. */
+pthread_mutex_t *lease_exchange(struct leases *leases, uint64_t ino);
+
+/* Request leases on `n` inodes of one shard, at most LEASE_REQUEST_MAX. The
+ * caller sets `attr.ino` of each grant. On success the first is granted, and
+ * `attr.ino` is 0 in those that are not. They may have been granted even after
+ * an error; the shard then recalls them.
+ * Errors: -EAGAIN recalls cannot be received; -EPROTO; -ENOMEM; those of
+ * session_submit() */
+MUST_CHECK int lease_request(struct leases *leases,
+                             struct lease_grant *grants,
+                             size_t n,
+                             bool is_file_lease);
+
+/* Give leases of one shard back. They must have no local state.
+ * Errors: those of session_submit() */
+MUST_CHECK int lease_give(struct leases *leases,
+                          uint64_t *inos,
+                          size_t n,
+                          Gabion__LeaseKinds kinds);
+
+/* lease_release.c ------------------------------------------------------------
+ */
+
+/* Release leases of one shard, whose exchange mutex is held. The local state is
+ * dropped first, so that new requests go to the shard. Local changes are
+ * flushed before other mounts get access.
+ * Errors: those of leases_flush_shard() and lease_give() */
+MUST_CHECK int lease_release_locked(struct leases *leases,
+                                    uint64_t *inos,
+                                    size_t n,
+                                    Gabion__LeaseKinds kinds);
+
+/* Start waiting for the shard's recalls. Returns false if that is
+ * impossible. */
+bool lease_watch_shard(struct leases *leases, uint32_t shard);
+
+/* Errors: -EAGAIN no thread */
+MUST_CHECK int lease_trim_start(struct leases *leases);
+
+/* lease_files.c --------------------------------------------------------------
+ */
+
+/* The inode has been recalled. If it had a file lease, release all file leases
+ * of its shard: the other mount probably accesses those files next. */
+void lease_files_recalled(struct leases *leases, uint64_t ino);
+
+/* Release the file leases that are idle. */
+void lease_files_trim(struct leases *leases);
+
+/* Free the table. */
+void lease_files_close(struct leases *leases);
 
 /* lease_spares.c ------------------------------------------------------------
  */

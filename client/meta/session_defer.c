@@ -172,8 +172,10 @@ static bool is_no_loss(struct session *session,
 {
     const Gabion__Op *op = deferred->op;
 
-    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
-        return result->error == ENOENT;
+    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
+        op->body_case == GABION__OP__BODY_SET_XATTR ||
+        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+        return result->error == ENOENT || result->error == ENODATA;
     }
     if (!deferred->is_replay) {
         return false;

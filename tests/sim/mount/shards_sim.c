@@ -15,6 +15,7 @@
 #include "storaged/meta/query/meta_check.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/session/lease_rules.h"
+#include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/shares_sim.h"
 #include "tests/sim/mount/thread_sim.h"
@@ -85,6 +86,7 @@ static struct {
     size_t n_sessions;
     struct wanted wanted[WANTED_MAX];
     size_t n_wanted;
+    struct lease_waits waits;
     struct late late[LATE_MAX];
     size_t n_late;
     unsigned lost; /* of 1024 answers */
@@ -358,6 +360,9 @@ static int submit(const struct leader *leader,
                   ProtobufCMessage **ret_reply)
 {
     Gabion__SubmitReply *reply = calloc(1, sizeof *reply);
+    uint64_t overrides =
+        lease_waits_break(&service.waits, request->op[0]->session,
+                          thread_sim_now_ns() / NS_PER_MS);
     int rc = 0;
 
     assert(reply != NULL);
@@ -370,8 +375,11 @@ static int submit(const struct leader *leader,
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted = is_wanted(op->take_lease->ino);
         }
+        op->overrides = overrides;
         result = submit_one(leader->shard, op);
         if (result->error == EINPROGRESS) {
+            lease_waits_add(&service.waits, op->session, result->holder,
+                            thread_sim_now_ns() / NS_PER_MS);
             rc = wait_for_lease(leader, result->leased, result->holder);
             gabion__op_result__free_unpacked(result, NULL);
         } else {
@@ -733,6 +741,17 @@ void shards_sim_lose(unsigned of_1024)
 
 /* -------------------------------------------------------------------- life */
 
+static void migrate(void)
+{
+    Gabion__Migrate body = GABION__MIGRATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.feature_level = FEATURE_LEVEL_MAX;
+    op.body_case = GABION__OP__BODY_MIGRATE;
+    op.migrate = &body;
+    gabion__op_result__free_unpacked(apply(&op), NULL);
+}
+
 void shards_sim_open(const char *folder, uint32_t n_shards)
 {
     const struct meta_shard_id id = { 0, 0, 1023 };
@@ -754,6 +773,7 @@ void shards_sim_open(const char *folder, uint32_t n_shards)
         abort();
     }
     shares_sim_open(service.db, n_shards);
+    migrate();
 }
 
 void shards_sim_close(void)

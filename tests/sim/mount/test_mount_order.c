@@ -238,6 +238,7 @@ START_TEST(what_a_shard_changes_comes_after_files_that_were_closed)
 
     begin(1, 0);
     make(0, SMALL);
+    thread_sim_sleep_ms(2000); /* until its name has been sent */
     ck_assert_int_eq(mount_sim_write(mount, paths[0], false, false, &byte, 1),
                      0);
     ck_assert_int_eq(mount_sim_mkdir(mount, "/not-leased"), 0);

@@ -1,0 +1,106 @@
+/* The ops that take and give leases of any kind. The caller holds the shard's
+ * exchange mutex. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "client/lease/leases_internal.h"
+
+pthread_mutex_t *lease_exchange(struct leases *leases, uint64_t ino)
+{
+    return &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+}
+
+/* One message of TakeLease ops. */
+struct request {
+    Gabion__TakeLease bodies[LEASE_REQUEST_MAX];
+    Gabion__Op ops[LEASE_REQUEST_MAX];
+};
+
+static void fill_request(struct request *request,
+                         const struct lease_grant *grants,
+                         size_t n,
+                         bool is_file_lease)
+{
+    for (size_t i = 0; i < n; i++) {
+        gabion__take_lease__init(&request->bodies[i]);
+        request->bodies[i].ino = grants[i].attr.ino;
+        request->bodies[i].is_file_lease = is_file_lease;
+        gabion__op__init(&request->ops[i]);
+        request->ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        request->ops[i].take_lease = &request->bodies[i];
+    }
+}
+
+/* The attributes with which the reply grants its lease number `index`, on the
+ * inode `ino`; NULL if it does not. */
+static const Gabion__Attr *find_granted(const Gabion__SubmitReply *reply,
+                                        size_t index,
+                                        uint64_t ino)
+{
+    const Gabion__OpResult *result =
+        index < reply->n_result ? reply->result[index] : NULL;
+
+    return result != NULL && result->error == 0 && result->n_attr > 0 &&
+                   result->attr[0]->ino == ino
+               ? result->attr[0]
+               : NULL;
+}
+
+int lease_request(struct leases *leases,
+                  struct lease_grant *grants,
+                  size_t n,
+                  bool is_file_lease)
+{
+    uint64_t first = grants[0].attr.ino;
+    inode_stamp request_stamp = inode_table_now(leases->config.inodes);
+    struct session_result result;
+    struct request *request;
+    int rc;
+
+    if (!lease_watch_shard(leases,
+                           meta_client_shard(leases->config.meta, first))) {
+        return -EAGAIN;
+    }
+    request = malloc(sizeof *request);
+    if (request == NULL) {
+        return -ENOMEM;
+    }
+    fill_request(request, grants, n, is_file_lease);
+    rc = session_submit_batch(leases->config.session, first, request->ops, n,
+                              &result);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        const Gabion__Attr *attr =
+            find_granted(result.reply, i, grants[i].attr.ino);
+
+        grants[i] = (struct lease_grant){ .request_stamp = request_stamp,
+                                          .session = request->ops[0].session };
+        if (attr != NULL) {
+            grants[i].attr = *attr;
+            grants[i].attr.base.n_unknown_fields = 0;
+            grants[i].attr.base.unknown_fields = NULL;
+        }
+    }
+    session_result_clear(&result);
+    free(request);
+    return rc == 0 && grants[0].attr.ino == 0 ? -EPROTO : rc;
+}
+
+int lease_give(struct leases *leases,
+               uint64_t *inos,
+               size_t n,
+               Gabion__LeaseKinds kinds)
+{
+    Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    body.ino = inos;
+    body.n_ino = n;
+    body.kinds = kinds;
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &body;
+    rc = session_submit(leases->config.session, inos[0], &op, &result);
+    session_result_clear(&result);
+    return rc;
+}
