@@ -301,6 +301,7 @@ static void grow_to(uint64_t size)
 
     op_init(&box, mount.session, ++mount.sequence);
     box.op.body_case = GABION__OP__BODY_SET_ATTR;
+    box.op.now_ns = clock_real_ns();
     set.ino = file;
     set.valid = 8;
     set.size = size;
@@ -317,6 +318,7 @@ START_TEST(a_log_is_compacted_while_it_grows)
     for (; end < 10000; end += 1000) {
         (void)write_file(end, 1000);
     }
+    grow_to(++end);
     begin();
     while (refers_to(&first)) {
         grow_to(++end);
