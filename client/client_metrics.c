@@ -22,6 +22,10 @@ static void write_files(FILE *page, struct file_store *files)
     metric_write(page, "gabion_mount_cache_read_bytes_total", METRIC_COUNTER,
                  "Bytes read through the read cache",
                  (double)stats.copied_bytes);
+    metric_write(page, "gabion_mount_write_window", METRIC_GAUGE,
+                 "Stripes that may be written at a time", stats.write_window);
+    metric_write(page, "gabion_mount_read_window", METRIC_GAUGE,
+                 "Stripes that may be read ahead at a time", stats.read_window);
 }
 
 static void write_stripes(FILE *page, struct objio *objio)

@@ -221,7 +221,7 @@ static void call_helpers(struct fetch *fetch, size_t n)
         (void)pthread_mutex_lock(&fetch->lock);
         fetch->refs++;
         (void)pthread_mutex_unlock(&fetch->lock);
-        thread_pool_submit_to(fetch->env->pool, &helper->job, READ_QUEUE);
+        io_window_submit(fetch->env->window, &helper->job);
     }
 }
 
@@ -266,7 +266,7 @@ int fetch_pieces(const struct fetch_env *env,
         return -ENOMEM;
     }
     n_groups = count_groups(fetch);
-    n_threads = thread_pool_size(env->pool);
+    n_threads = io_window_size(env->window);
     call_helpers(fetch, MIN(n_groups - 1, n_threads));
     work(fetch);
     (void)pthread_mutex_lock(&fetch->lock);

@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/thread_pool.h"
 
+#include "client/data/io_window.h"
 #include "client/data/read_cache.h"
 
 /* A range to read from one object. */
@@ -23,7 +23,7 @@ struct fetch_piece {
 
 struct fetch_env {
     struct objio *objio;      /* borrowed */
-    struct thread_pool *pool; /* borrowed */
+    struct io_window *window; /* borrowed */
     struct read_cache *cache; /* borrowed */
 };
 

@@ -1,6 +1,7 @@
 client_sources += files(
   'extent_map.c',
   'fetch.c',
+  'io_window.c',
   'log_copy.c',
   'pending.c',
   'read_cache.c',

@@ -6,14 +6,20 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
+#include "common/clock.h"
 #include "common/hash_table.h"
 
 /* A chunk is cached once this many small files have been read from it. The
  * count is kept for N_TOUCHED chunks. */
 #define NEIGHBOURS_MIN 3u
 #define N_TOUCHED      64u
+
+/* Read-ahead is renewed when half of it has been read, and what is left then
+ * must still fill the window. */
+#define AHEAD_WINDOWS 3u
 
 enum entry_state {
     ENTRY_QUEUED,  /* read-ahead waits for an I/O thread */
@@ -48,7 +54,7 @@ struct touched {
 
 struct read_cache {
     struct objio *objio;      /* borrowed */
-    struct thread_pool *pool; /* borrowed */
+    struct io_window *window; /* borrowed */
     uint64_t limit;           /* bytes */
     pthread_mutex_t lock;     /* guards all below and the entries */
     pthread_cond_t done;      /* an entry is no longer LOADING */
@@ -63,7 +69,7 @@ struct read_cache {
 };
 
 int read_cache_new(struct objio *objio,
-                   struct thread_pool *pool,
+                   struct io_window *window,
                    uint64_t limit,
                    struct read_cache **ret_cache)
 {
@@ -73,7 +79,7 @@ int read_cache_new(struct objio *objio,
         return -ENOMEM;
     }
     cache->objio = objio;
-    cache->pool = pool;
+    cache->window = window;
     cache->limit = limit;
     TAILQ_INIT(&cache->lru);
     (void)pthread_mutex_init(&cache->lock, NULL);
@@ -224,11 +230,15 @@ static void unpin(struct entry *entry)
 static void load(struct read_cache *cache, struct entry *entry)
 {
     uint64_t chunk = read_cache_chunk_size(&entry->object);
+    struct io_sample sample;
     int rc;
 
     (void)pthread_mutex_unlock(&cache->lock);
+    sample = io_window_begin(cache->window, clock_mono_ns());
     rc = objio_read(cache->objio, &entry->object, entry->index * chunk,
                     entry->size, entry->data);
+    io_window_end(cache->window, &sample, rc == 0 && entry->size == chunk,
+                  clock_mono_ns());
     (void)pthread_mutex_lock(&cache->lock);
     entry->rc = rc;
     entry->state = rc == 0 ? ENTRY_READY : ENTRY_FAILED;
@@ -357,6 +367,13 @@ int read_cache_read(struct read_cache *cache,
     return rc;
 }
 
+uint64_t read_cache_ahead_max(struct read_cache *cache)
+{
+    uint64_t n_chunks = (uint64_t)io_window_size(cache->window) * AHEAD_WINDOWS;
+
+    return MIN(n_chunks * READ_CHUNK_MAX, cache->limit / 4);
+}
+
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset)
@@ -372,7 +389,7 @@ void read_cache_prefetch(struct read_cache *cache,
     (void)pthread_mutex_unlock(&cache->lock);
     if (entry != NULL) {
         entry->job.run = run_ahead;
-        thread_pool_submit_to(cache->pool, &entry->job, READ_QUEUE);
+        io_window_submit(cache->window, &entry->job);
     }
 }
 

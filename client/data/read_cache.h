@@ -1,8 +1,8 @@
 /* A bounded LRU cache of chunks of immutable objects. Thread-safe.
  *
  * An entry is inserted before its chunk is read, so that no chunk is read
- * twice. Read-ahead queues entries to the I/O pool. A reader that needs an
- * entry before the pool has started on it reads the chunk itself. */
+ * twice. Read-ahead queues entries to the I/O threads. A reader that needs an
+ * entry before one has started on it reads the chunk itself. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,25 +10,22 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/thread_pool.h"
+
+#include "client/data/io_window.h"
 
 /* Chunks are whole stripes, as many as fit into this, or at least one unit. */
 #define READ_CHUNK_MAX (1u << 20)
 
-/* The I/O pool's queue for reads. Stripe writes use queue 0, so that neither
- * kind of job starves the other. */
-#define READ_QUEUE 1u
-
 struct read_cache;
 
-/* Create a cache of at most about `limit` bytes. `objio` and `pool` are
+/* Create a cache of at most about `limit` bytes. `objio` and `window` are
  * borrowed. Errors: -ENOMEM */
 MUST_CHECK int read_cache_new(struct objio *objio,
-                              struct thread_pool *pool,
+                              struct io_window *window,
                               uint64_t limit,
                               struct read_cache **ret_cache);
 
-/* No read or read-ahead may be in progress: free the pool first. NULL is
+/* No read or read-ahead may be in progress: free the window first. NULL is
  * allowed. */
 void read_cache_free(struct read_cache *cache);
 
@@ -54,6 +51,9 @@ MUST_CHECK int read_cache_read(struct read_cache *cache,
                                uint64_t offset,
                                size_t length,
                                uint8_t *target);
+
+/* How many bytes one sequential reader should read ahead at most. */
+uint64_t read_cache_ahead_max(struct read_cache *cache);
 
 /* Start reading the chunk at `offset` unless it is cached. Does nothing if
  * unused read-ahead chunks fill half of the cache. */

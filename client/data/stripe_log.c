@@ -203,13 +203,21 @@ static int shared_failure(const struct stripe *stripe)
 
 static int try_put(struct stripe *stripe)
 {
+    const struct log_env *env = stripe->object->env;
     int64_t start_ms = clock_mono_ms();
+    struct io_sample sample;
     int rc = shared_failure(stripe);
 
-    if (rc == 0) {
-        rc = put_stripe(stripe);
-        note_outcome(stripe->object->env->outage, start_ms, rc);
+    if (rc != 0) {
+        return rc;
     }
+    sample = io_window_begin(env->window, clock_mono_ns());
+    rc = put_stripe(stripe);
+    io_window_end(env->window, &sample,
+                  rc == 0 && stripe->length == env->stripe_length,
+                  clock_mono_ns());
+    write_memory_set_window(env->memory, io_window_size(env->window));
+    note_outcome(env->outage, start_ms, rc);
     return rc;
 }
 
@@ -256,7 +264,7 @@ static void mark_queued_locked(struct stripe *stripe)
 static void queue_stripe_locked(struct stripe *stripe)
 {
     mark_queued_locked(stripe);
-    thread_pool_submit(stripe->object->env->pool, &stripe->job);
+    io_window_submit(stripe->object->env->window, &stripe->job);
 }
 
 void log_object_push(struct log_object *object, bool help)

@@ -1,9 +1,9 @@
 /* Objects being written, and the log that appends a file's data to them.
  *
  * Appended data is assigned a location (object, offset) immediately and copied
- * to a stripe buffer. A full stripe is queued to the I/O pool and stored while
- * the writer continues. Its data stays readable in memory until it is stored,
- * and is kept there if storing fails.
+ * to a stripe buffer. A full stripe is queued to the I/O threads and stored
+ * while the writer continues. Its data stays readable in memory until it is
+ * stored, and is kept there if storing fails.
  *
  *   FILLING ──full──────────▶ QUEUED ──▶ STORED   (memory released)
  *      └─seal─▶ READY ─push──▶  ▲ └────▶ FAILED ──push again──▶ QUEUED
@@ -17,8 +17,8 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/thread_pool.h"
 
+#include "client/data/io_window.h"
 #include "client/data/source.h"
 #include "client/data/write_memory.h"
 
@@ -38,7 +38,7 @@ struct log_outage {
 struct log_env {
     struct objio *objio;         /* borrowed */
     struct file_meta *meta;      /* borrowed: allocates object ids */
-    struct thread_pool *pool;    /* borrowed */
+    struct io_window *window;    /* borrowed */
     struct write_memory *memory; /* borrowed */
     struct log_outage *outage;   /* borrowed */
     struct objio_policy policy;  /* of new objects */

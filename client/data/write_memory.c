@@ -11,6 +11,9 @@
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
 
+/* Stripes that may wait for a place in the window. */
+#define BACKLOG_MAX 9u
+
 struct write_memory {
     pthread_mutex_t lock;         /* guards all below */
     pthread_cond_t changed;       /* `changes` was incremented */
@@ -29,7 +32,7 @@ struct write_memory {
 
 int write_memory_new(uint64_t limit,
                      size_t stripe_size,
-                     unsigned unsent_max,
+                     unsigned window,
                      struct write_memory **ret_memory)
 {
     struct write_memory *memory = calloc(1, sizeof *memory);
@@ -41,7 +44,7 @@ int write_memory_new(uint64_t limit,
     clock_cond_init(&memory->changed);
     memory->limit = limit;
     memory->stripe_size = stripe_size;
-    memory->unsent_max = unsent_max;
+    memory->unsent_max = window + BACKLOG_MAX;
     memory->refs = 1;
     memory->free_max = MIN(limit / 3 / stripe_size, FREE_MAX);
     *ret_memory = memory;
@@ -135,6 +138,13 @@ int write_memory_take(struct write_memory *memory,
     buf->context = memory;
     *ret_buf = buf;
     return 0;
+}
+
+void write_memory_set_window(struct write_memory *memory, unsigned window)
+{
+    (void)pthread_mutex_lock(&memory->lock);
+    memory->unsent_max = window + BACKLOG_MAX;
+    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 void write_memory_queued(struct write_memory *memory)

@@ -17,12 +17,12 @@
 struct write_memory;
 
 /* Create a pool of at most `limit` bytes, and a third of that for free buffers
- * of `stripe_size` that await reuse. At most `unsent_max` stripes may be
- * between write_memory_queued() and write_memory_done().
+ * of `stripe_size` that await reuse. `window` is as for
+ * write_memory_set_window().
  * Errors: -ENOMEM */
 MUST_CHECK int write_memory_new(uint64_t limit,
                                 size_t stripe_size,
-                                unsigned unsent_max,
+                                unsigned window,
                                 struct write_memory **ret_memory);
 
 /* The pool is freed once its last buffer is released. NULL is allowed. */
@@ -36,6 +36,10 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
                                  size_t size,
                                  bool force,
                                  struct buf **ret_buf);
+
+/* Set how many stripes are stored at a time. Only a few more may be between
+ * write_memory_queued() and write_memory_done(). */
+void write_memory_set_window(struct write_memory *memory, unsigned window);
 
 /* Count a stripe as in flight (queued), and as stored or failed (done). */
 void write_memory_queued(struct write_memory *memory);

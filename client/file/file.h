@@ -32,7 +32,6 @@ struct file_store_config {
     struct file_meta *meta;     /* borrowed */
     struct objio_policy policy; /* default storage policy */
     uint64_t cache_size;        /* bytes of memory for data, at least 32 MiB */
-    unsigned n_io_threads;      /* stripes in flight; 0: a good default */
     int64_t writeback_ms; /* dirty data older than this is committed; 0: 1 s */
     /* Whether the calling thread should fail a read with -EINTR although
      * objio_must_retry() would retry it. May be NULL. */
@@ -85,6 +84,8 @@ struct file_store_stats {
     uint64_t hits;        /* cumulative; see struct read_cache_stats */
     uint64_t misses;
     uint64_t copied_bytes; /* copied from cached chunks to readers */
+    unsigned write_window; /* see io_window.h */
+    unsigned read_window;
 };
 void file_store_get_stats(struct file_store *store,
                           struct file_store_stats *ret_stats);

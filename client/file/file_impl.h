@@ -20,11 +20,11 @@
 
 #include "common/hash_table.h"
 #include "common/log.h"
-#include "common/thread/thread_pool.h"
 #include "common/thread/worker.h"
 
 #include "client/data/extent_map.h"
 #include "client/data/fetch.h"
+#include "client/data/io_window.h"
 #include "client/data/pending.h"
 #include "client/data/read_cache.h"
 #include "client/data/readahead.h"
@@ -119,11 +119,11 @@ struct file_store {
     struct file_store_config config;
     struct log_env env;          /* of the default policy */
     struct log_outage outage;    /* for env */
-    struct thread_pool *pool;    /* owned */
+    struct io_window *writes;    /* owned */
+    struct io_window *reads;     /* owned */
     struct write_memory *memory; /* owned */
     struct read_cache *cache;    /* owned */
     struct unsynced *unsynced;   /* owned */
-    uint64_t ahead_max;          /* bytes of read-ahead per stream */
     bool is_failing;             /* atomic: the last commit attempt failed */
     size_t n_left;               /* atomic: files with is_closed_dirty set */
     uint64_t short_bytes;        /* atomic: buffers held by short objects */

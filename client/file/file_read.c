@@ -218,7 +218,7 @@ static void plan_locked(struct read *read)
     uint64_t offset;
 
     readahead_record(&file->readahead, read->offset, read->length,
-                     file->store->ahead_max, &advice);
+                     read_cache_ahead_max(file->store->cache), &advice);
     read->use_cache = advice.is_sequential;
     read->is_whole = read->offset == 0 && read->length == size;
     advice.ahead_to = MIN(advice.ahead_to, size);
@@ -301,7 +301,7 @@ int file_store_fetch(struct file_store *store,
                      size_t n)
 {
     struct fetch_env env = { .objio = store->config.objio,
-                             .pool = store->pool,
+                             .window = store->reads,
                              .cache = store->cache };
     bool (*is_interrupted)(void) = store->config.is_interrupted;
 

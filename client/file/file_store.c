@@ -12,11 +12,6 @@
 
 #define CACHE_SIZE_MIN ((uint64_t)32 << 20)
 
-/* On two cores more threads only contend. */
-#define IO_THREADS_DEFAULT 3u
-
-#define AHEAD_MAX ((uint64_t)8 << 20)
-
 /* Default age at which dirty data is written back, and age at which committed
  * blocks are synced. */
 #define WRITEBACK_DEFAULT_MS 1000
@@ -268,8 +263,8 @@ static int init_parts(struct file_store *store)
 {
     struct file_store_config *config = &store->config;
     struct log_env *env = &store->env;
-    unsigned n_threads =
-        config->n_io_threads > 0 ? config->n_io_threads : IO_THREADS_DEFAULT;
+    /* A quarter of the writers' half is for free buffers. */
+    uint64_t write_limit = config->cache_size / 8 * 3;
     uint64_t cache_limit = config->cache_size / 2;
     int rc;
 
@@ -280,19 +275,20 @@ static int init_parts(struct file_store *store)
     env->meta = config->meta;
     env->outage = &store->outage;
     set_policy(env, &config->policy);
-    store->ahead_max =
-        cache_limit / 4 < AHEAD_MAX ? cache_limit / 4 : AHEAD_MAX;
-
-    /* A quarter of the remaining half is for free buffers. */
-    rc = write_memory_new(config->cache_size / 8 * 3, env->stripe_buf_size,
-                          4 * n_threads, &store->memory);
+    rc = write_memory_new(write_limit, env->stripe_buf_size, IO_WINDOW_MIN,
+                          &store->memory);
     env->memory = store->memory;
     if (rc == 0) {
-        rc = thread_pool_new("io", n_threads, &store->pool);
-        env->pool = store->pool;
+        rc = io_window_new("io-write", write_limit / env->stripe_buf_size,
+                           &store->writes);
+        env->window = store->writes;
     }
     if (rc == 0) {
-        rc = read_cache_new(config->objio, store->pool, cache_limit,
+        rc = io_window_new("io-read", cache_limit / 2 / READ_CHUNK_MAX,
+                           &store->reads);
+    }
+    if (rc == 0) {
+        rc = read_cache_new(config->objio, store->reads, cache_limit,
                             &store->cache);
     }
     if (rc == 0) {
@@ -309,7 +305,8 @@ static void free_parts(struct file_store *store)
         free(store->policies);
         store->policies = next;
     }
-    thread_pool_free(store->pool);
+    io_window_free(store->writes);
+    io_window_free(store->reads);
     read_cache_free(store->cache);
     unsynced_free(store->unsynced);
     write_memory_free(store->memory);
@@ -370,6 +367,8 @@ void file_store_get_stats(struct file_store *store,
         .hits = cache.hits,
         .misses = cache.misses,
         .copied_bytes = cache.bytes,
+        .write_window = io_window_size(store->writes),
+        .read_window = io_window_size(store->reads),
     };
 }
 

@@ -107,9 +107,10 @@ static struct span find_span(const struct layout_cursor *cursor,
 
 static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
 {
-    uint64_t window = MAX(cursor->next - cursor->start, AHEAD_MIN);
+    uint64_t window = MIN(MAX(cursor->next - cursor->start, AHEAD_MIN),
+                          read_cache_ahead_max(store->cache));
     uint64_t limit = MIN(cursor->end, layout_page_end(&cursor->layout));
-    uint64_t until = MIN(cursor->next + MIN(window, store->ahead_max), limit);
+    uint64_t until = MIN(cursor->next + window, limit);
 
     cursor->ahead = MAX(cursor->ahead, cursor->next);
     while (cursor->ahead < until) {

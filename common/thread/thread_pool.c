@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/worker.h"
@@ -18,11 +19,14 @@ struct pool_thread {
 };
 
 struct thread_pool {
-    unsigned n_threads;   /* started */
+    const char *name; /* borrowed */
+    __typeof__(worker_start) *start;
+    unsigned n_max;       /* elements of `threads` */
     pthread_mutex_t lock; /* guards the fields below, and all tasks */
     pthread_cond_t done;  /* a task has run, or a thread has become idle */
-    STAILQ_HEAD(, pool_job) queues[THREAD_POOL_QUEUES]; /* borrowed */
-    unsigned next_queue;                                /* served first */
+    unsigned n_threads;   /* started */
+    unsigned n_active;    /* the first so many threads take jobs */
+    STAILQ_HEAD(, pool_job) jobs; /* borrowed */
     struct pool_thread threads[];
 };
 
@@ -34,23 +38,21 @@ static void wake_locked(struct pool_thread *thread)
     }
 }
 
-/* Run one job, without the lock. Returns false if none is queued. */
-static bool run_job_locked(struct thread_pool *pool)
+/* Run one job, without the lock. Returns false if the thread has none to run.
+ */
+static bool run_job_locked(struct pool_thread *thread)
 {
-    for (unsigned i = 0; i < THREAD_POOL_QUEUES; i++) {
-        unsigned queue = pool->next_queue;
-        struct pool_job *job = STAILQ_FIRST(&pool->queues[queue]);
+    struct thread_pool *pool = thread->pool;
+    struct pool_job *job = STAILQ_FIRST(&pool->jobs);
 
-        pool->next_queue = (queue + 1) % THREAD_POOL_QUEUES;
-        if (job != NULL) {
-            STAILQ_REMOVE_HEAD(&pool->queues[queue], link);
-            (void)pthread_mutex_unlock(&pool->lock);
-            job->run(job);
-            (void)pthread_mutex_lock(&pool->lock);
-            return true;
-        }
+    if (job == NULL || thread - pool->threads >= pool->n_active) {
+        return false;
     }
-    return false;
+    STAILQ_REMOVE_HEAD(&pool->jobs, link);
+    (void)pthread_mutex_unlock(&pool->lock);
+    job->run(job);
+    (void)pthread_mutex_lock(&pool->lock);
+    return true;
 }
 
 static void dequeue_locked(struct pool_task *task)
@@ -95,7 +97,7 @@ static int64_t run_due(void *context)
     (void)pthread_mutex_lock(&pool->lock);
     thread->is_idle = false;
     while (delay_ms == 0) {
-        delay_ms = run_job_locked(pool) ? 0 : run_task_locked(thread);
+        delay_ms = run_job_locked(thread) ? 0 : run_task_locked(thread);
     }
     thread->is_idle = true;
     (void)pthread_cond_broadcast(&pool->done);
@@ -103,34 +105,52 @@ static int64_t run_due(void *context)
     return delay_ms;
 }
 
+/* Errors: -EAGAIN */
+static int add_thread_locked(struct thread_pool *pool)
+{
+    struct pool_thread *thread = &pool->threads[pool->n_threads];
+
+    *thread = (struct pool_thread){ .pool = pool };
+    TAILQ_INIT(&thread->tasks);
+    if (pool->start(&thread->worker, pool->name, run_due, thread, 0) != 0) {
+        return -EAGAIN;
+    }
+    pool->n_threads++;
+    return 0;
+}
+
+/* Start `n_threads` of at most `n_max` threads. */
 static int new_pool(const char *name,
                     unsigned n_threads,
+                    unsigned n_max,
                     __typeof__(worker_start) *start,
                     struct thread_pool **ret_pool)
 {
     struct thread_pool *pool;
+    int rc = 0;
 
-    if (n_threads == 0) {
+    if (n_max == 0) {
         return -EINVAL;
     }
-    pool = calloc(1, sizeof *pool + n_threads * sizeof pool->threads[0]);
+    pool = calloc(1, sizeof *pool + n_max * sizeof pool->threads[0]);
     if (pool == NULL) {
         return -ENOMEM;
     }
+    pool->name = name;
+    pool->start = start;
+    pool->n_max = n_max;
+    pool->n_active = n_threads;
     (void)pthread_mutex_init(&pool->lock, NULL);
     (void)pthread_cond_init(&pool->done, NULL);
-    for (unsigned i = 0; i < THREAD_POOL_QUEUES; i++) {
-        STAILQ_INIT(&pool->queues[i]);
+    STAILQ_INIT(&pool->jobs);
+    (void)pthread_mutex_lock(&pool->lock);
+    while (rc == 0 && pool->n_threads < n_threads) {
+        rc = add_thread_locked(pool);
     }
-    for (; pool->n_threads < n_threads; pool->n_threads++) {
-        struct pool_thread *thread = &pool->threads[pool->n_threads];
-
-        thread->pool = pool;
-        TAILQ_INIT(&thread->tasks);
-        if (start(&thread->worker, name, run_due, thread, 0) != 0) {
-            thread_pool_free(pool);
-            return -EAGAIN;
-        }
+    (void)pthread_mutex_unlock(&pool->lock);
+    if (rc != 0) {
+        thread_pool_free(pool);
+        return rc;
     }
     *ret_pool = pool;
     return 0;
@@ -140,14 +160,21 @@ int thread_pool_new(const char *name,
                     unsigned n_threads,
                     struct thread_pool **ret_pool)
 {
-    return new_pool(name, n_threads, worker_start, ret_pool);
+    return new_pool(name, n_threads, n_threads, worker_start, ret_pool);
 }
 
 int thread_pool_new_shared(const char *name,
                            unsigned n_threads,
                            struct thread_pool **ret_pool)
 {
-    return new_pool(name, n_threads, worker_start_shared, ret_pool);
+    return new_pool(name, n_threads, n_threads, worker_start_shared, ret_pool);
+}
+
+int thread_pool_new_resizable(const char *name,
+                              unsigned n_max,
+                              struct thread_pool **ret_pool)
+{
+    return new_pool(name, 1, n_max, worker_start, ret_pool);
 }
 
 /* No job is queued or running: a submitted job wakes an idle thread. */
@@ -182,27 +209,43 @@ void thread_pool_free(struct thread_pool *pool)
 
 unsigned thread_pool_size(const struct thread_pool *pool)
 {
-    return pool->n_threads;
+    return pool->n_max;
+}
+
+/* Wake an idle thread for a job, or start one. Returns false if all that may
+ * run jobs are busy, or no thread can be created. */
+static bool call_thread_locked(struct thread_pool *pool)
+{
+    for (unsigned i = 0; i < MIN(pool->n_threads, pool->n_active); i++) {
+        if (pool->threads[i].is_idle) {
+            wake_locked(&pool->threads[i]);
+            return true;
+        }
+    }
+    return pool->n_threads < pool->n_active && add_thread_locked(pool) == 0;
+}
+
+/* Threads are called when the pool shrinks too, because one that was woken for
+ * a job may no longer take it. */
+void thread_pool_resize(struct thread_pool *pool, unsigned n_threads)
+{
+    const struct pool_job *job;
+
+    assert(n_threads >= 1 && n_threads <= pool->n_max);
+    (void)pthread_mutex_lock(&pool->lock);
+    pool->n_active = n_threads;
+    job = STAILQ_FIRST(&pool->jobs);
+    while (job != NULL && call_thread_locked(pool)) {
+        job = STAILQ_NEXT(job, link);
+    }
+    (void)pthread_mutex_unlock(&pool->lock);
 }
 
 void thread_pool_submit(struct thread_pool *pool, struct pool_job *job)
 {
-    thread_pool_submit_to(pool, job, 0);
-}
-
-void thread_pool_submit_to(struct thread_pool *pool,
-                           struct pool_job *job,
-                           unsigned queue)
-{
-    assert(queue < THREAD_POOL_QUEUES);
     (void)pthread_mutex_lock(&pool->lock);
-    STAILQ_INSERT_TAIL(&pool->queues[queue], job, link);
-    for (unsigned i = 0; i < pool->n_threads; i++) {
-        if (pool->threads[i].is_idle) {
-            wake_locked(&pool->threads[i]);
-            break;
-        }
-    }
+    STAILQ_INSERT_TAIL(&pool->jobs, job, link);
+    (void)call_thread_locked(pool);
     (void)pthread_mutex_unlock(&pool->lock);
 }
 

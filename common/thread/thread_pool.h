@@ -1,7 +1,6 @@
-/* A fixed number of threads that run blocking work. Thread-safe.
+/* A number of threads that run blocking work. Thread-safe.
  *
- * A *job* runs once, on any thread. Jobs wait in one of two FIFO queues. While
- * both queues hold jobs they are served alternately, so that neither starves.
+ * A *job* runs once, on any thread. Jobs wait in a FIFO queue.
  *
  * A *task* runs each time it is posted, possibly after a delay. It is bound to
  * one thread, so it never runs concurrently with itself or with the other tasks
@@ -16,8 +15,6 @@
 #include <sys/queue.h>
 
 #include "common/err.h"
-
-#define THREAD_POOL_QUEUES 2u
 
 struct thread_pool;
 
@@ -54,17 +51,25 @@ MUST_CHECK int thread_pool_new_shared(const char *name,
                                       unsigned n_threads,
                                       struct thread_pool **ret_pool);
 
+/* As thread_pool_new(), but the pool runs one job at a time until it is
+ * resized, and starts further threads only when jobs need them. It must not be
+ * used for tasks. */
+MUST_CHECK int thread_pool_new_resizable(const char *name,
+                                         unsigned n_max,
+                                         struct thread_pool **ret_pool);
+
+/* Run up to `n_threads` jobs at a time, 1..`n_max`. Running jobs continue. */
+void thread_pool_resize(struct thread_pool *pool, unsigned n_threads);
+
 /* Run the queued jobs and those that they submit, then stop the threads and
  * free the pool. All tasks must have been cancelled. NULL is allowed. */
 void thread_pool_free(struct thread_pool *pool);
 
+/* The maximum number of threads. */
 unsigned thread_pool_size(const struct thread_pool *pool);
 
-/* Append a job to queue 0, or to `queue`, which is below THREAD_POOL_QUEUES. */
+/* Append a job to the queue. */
 void thread_pool_submit(struct thread_pool *pool, struct pool_job *job);
-void thread_pool_submit_to(struct thread_pool *pool,
-                           struct pool_job *job,
-                           unsigned queue);
 
 /* Bind a task to the thread `number` modulo the size of the pool. */
 void pool_task_init(struct pool_task *task,

@@ -686,6 +686,11 @@ void file_fake_set_node(struct file_fake *fake,
     file_nodes_set(fake->nodes, node, mode);
 }
 
+void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms)
+{
+    file_nodes_set_delay(fake->nodes, delay_ms);
+}
+
 void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode)
 {
     for (uint32_t i = 1; i <= FAKE_FILE_NODES; i++) {

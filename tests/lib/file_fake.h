@@ -1,6 +1,6 @@
 /* What a file store needs, in memory, with faults on demand: storage nodes
  * behind a struct block_io, and metadata shards behind a struct file_meta.
- * Thread-safe, unlike block_fake.h, and without any delay. */
+ * Thread-safe, unlike block_fake.h. */
 #pragma once
 
 #include <stdbool.h>
@@ -43,6 +43,9 @@ void file_fake_set_node(struct file_fake *fake,
                         uint32_t node,
                         enum file_fake_mode mode);
 void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode);
+
+/* From now on, nodes take this long to reply; at first they take no time. */
+void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms);
 
 /* Every node is another process now; `lose`: without the blocks that were not
  * synced, as after a loss of power. */
@@ -93,7 +96,8 @@ struct file_fake_counts {
     uint64_t n_objects_committed;
     uint64_t n_layouts, n_set_sizes, n_clones;
     uint64_t n_puts, n_gets, n_block_syncs;
-    uint64_t inline_size; /* of all files, now */
-    uint64_t n_errors;    /* things that a good client does not do */
+    uint64_t n_waiting_max; /* threads that waited out the delay at a time */
+    uint64_t inline_size;   /* of all files, now */
+    uint64_t n_errors;      /* things that a good client does not do */
 };
 void file_fake_counts(struct file_fake *fake, struct file_fake_counts *ret);

@@ -25,6 +25,7 @@ struct block {
 struct queue {
     struct block_op *first; /* linked by impl, newest first */
     struct queue *next;     /* of all queues */
+    int64_t due_ms;         /* when the replies arrive; 0: they have */
 };
 
 struct file_nodes {
@@ -37,6 +38,8 @@ struct file_nodes {
     enum file_fake_mode modes[FAKE_FILE_NODES + 1]; /* by node id */
     uint64_t n_restarts[FAKE_FILE_NODES + 1];       /* likewise */
     uint64_t n_puts, n_gets, n_block_syncs;
+    int64_t delay_ms;
+    uint64_t n_waiting, n_waiting_max; /* threads, for the delay */
     uint64_t n_errors; /* things that a good client does not do */
 };
 
@@ -183,9 +186,35 @@ static void start(struct block_io *io,
         sync_node(nodes, op->node);
         op->rc = 0;
     }
+    if (nodes->delay_ms > 0) {
+        queue->due_ms = clock_mono_ms() + nodes->delay_ms;
+    }
     (void)pthread_mutex_unlock(&nodes->lock);
     op->impl = queue->first;
     queue->first = op;
+}
+
+static void sleep_until(int64_t until_ms)
+{
+    struct timespec pause = { 0, 1000000 };
+
+    while (clock_mono_ms() < until_ms) {
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
+static void wait_out_delay(struct file_nodes *nodes, struct queue *queue)
+{
+    (void)pthread_mutex_lock(&nodes->lock);
+    if (++nodes->n_waiting > nodes->n_waiting_max) {
+        nodes->n_waiting_max = nodes->n_waiting;
+    }
+    (void)pthread_mutex_unlock(&nodes->lock);
+    sleep_until(queue->due_ms);
+    queue->due_ms = 0;
+    (void)pthread_mutex_lock(&nodes->lock);
+    nodes->n_waiting--;
+    (void)pthread_mutex_unlock(&nodes->lock);
 }
 
 static int wait_done(struct block_io *io,
@@ -194,15 +223,14 @@ static int wait_done(struct block_io *io,
 {
     struct queue *queue = (struct queue *)block_queue;
     struct block_op *op = queue->first;
-    struct timespec pause = { 0, 1000000 };
 
-    (void)io;
     if (op == NULL) {
         /* Nothing will come; the caller wants to pass the time. */
-        while (clock_mono_ms() < until) {
-            (void)nanosleep(&pause, NULL);
-        }
+        sleep_until(until);
         return -ETIMEDOUT;
+    }
+    if (queue->due_ms != 0) {
+        wait_out_delay((struct file_nodes *)io, queue);
     }
     queue->first = op->impl;
     op->done(op);
@@ -259,6 +287,13 @@ void file_nodes_set(struct file_nodes *nodes,
     (void)pthread_mutex_unlock(&nodes->lock);
 }
 
+void file_nodes_set_delay(struct file_nodes *nodes, int64_t delay_ms)
+{
+    (void)pthread_mutex_lock(&nodes->lock);
+    nodes->delay_ms = delay_ms;
+    (void)pthread_mutex_unlock(&nodes->lock);
+}
+
 void file_nodes_restart(struct file_nodes *nodes, bool lose)
 {
     (void)pthread_mutex_lock(&nodes->lock);
@@ -277,6 +312,7 @@ void file_nodes_count(struct file_nodes *nodes, struct file_fake_counts *counts)
     counts->n_puts += nodes->n_puts;
     counts->n_gets += nodes->n_gets;
     counts->n_block_syncs += nodes->n_block_syncs;
+    counts->n_waiting_max = nodes->n_waiting_max;
     counts->n_errors += nodes->n_errors;
     (void)pthread_mutex_unlock(&nodes->lock);
 }

@@ -18,6 +18,7 @@ struct block_io *file_nodes_io(struct file_nodes *nodes);
 void file_nodes_set(struct file_nodes *nodes,
                     uint32_t node,
                     enum file_fake_mode mode);
+void file_nodes_set_delay(struct file_nodes *nodes, int64_t delay_ms);
 /* As file_fake_restart_all(). */
 void file_nodes_restart(struct file_nodes *nodes, bool lose);
 /* Delete all blocks of an object. */

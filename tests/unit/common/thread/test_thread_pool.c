@@ -270,7 +270,7 @@ START_TEST(jobs_use_every_thread)
 }
 END_TEST
 
-START_TEST(the_queues_alternate_and_keep_their_order)
+START_TEST(jobs_keep_their_order)
 {
     static const char names[] = "abcdXY";
     struct named_job jobs[sizeof names - 1];
@@ -279,10 +279,36 @@ START_TEST(the_queues_alternate_and_keep_their_order)
     block_threads(&blocker, 1);
     for (unsigned i = 0; i < sizeof names - 1; i++) {
         jobs[i] = (struct named_job){ .job.run = record, .name = names[i] };
-        thread_pool_submit_to(pool, &jobs[i].job, i < 4 ? 0 : 1);
+        thread_pool_submit(pool, &jobs[i].job);
     }
     drain(1);
-    ck_assert_str_eq(job_order, "XaYbcd");
+    ck_assert_str_eq(job_order, names);
+}
+END_TEST
+
+START_TEST(a_resized_pool_runs_that_many_jobs_at_a_time)
+{
+    struct named_job last = { .job.run = record, .name = 'a' };
+    struct pool_job jobs[THREADS + 1];
+
+    thread_pool_free(pool);
+    ck_assert_int_eq(thread_pool_new_resizable("test", THREADS, &pool), 0);
+    n_jobs_run = 0;
+    (void)sem_init(&job_entered, 0, 0);
+    (void)sem_init(&job_go, 0, 0);
+    for (unsigned i = 0; i <= THREADS; i++) {
+        jobs[i].run = block;
+        thread_pool_submit(pool, &jobs[i]);
+    }
+    thread_pool_submit(pool, &last.job);
+    thread_pool_resize(pool, THREADS);
+    for (unsigned i = 0; i < THREADS; i++) {
+        wait_for(&job_entered);
+    }
+    ck_assert_int_ne(sem_trywait(&job_entered), 0);
+    thread_pool_resize(pool, 1);
+    drain(THREADS + 1);
+    ck_assert_str_eq(job_order, "a");
 }
 END_TEST
 
@@ -314,7 +340,8 @@ int main(void)
     tcase_add_test(tcase, a_task_that_posts_itself_can_be_cancelled);
     tcase_add_test(tcase, no_task_runs_beside_itself);
     tcase_add_test(tcase, jobs_use_every_thread);
-    tcase_add_test(tcase, the_queues_alternate_and_keep_their_order);
+    tcase_add_test(tcase, jobs_keep_their_order);
+    tcase_add_test(tcase, a_resized_pool_runs_that_many_jobs_at_a_time);
     tcase_add_test(tcase, free_runs_the_jobs_that_jobs_submit);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -1,0 +1,124 @@
+#!/bin/bash
+# Streaming over a link with 0, 1 and 10 ms of round-trip delay. Six nodes run in one new
+# network namespace and the mount in another, with delay_link.py between them. Prints each
+# round, then the median rates and their ratios to the link without delay. Needs root.
+#
+#   network.sh BUILD-FOLDER [ROUNDS]
+#   MIB=512           size of the file
+#   DELAYS='0 1 10'   round-trip times in milliseconds; the first is the base of the ratios
+#   TLS=1             with identities
+#   on_disk=1         the nodes keep their data on the disk, not in memory
+if [ -z "${GABION_BENCH_NETNS:-}" ]; then
+    GABION_BENCH_NETNS=1 exec unshare --net --mount "$0" "$@"
+fi
+ip link set lo up
+# shellcheck source=tests/bench/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+mib=${MIB:-512}
+metrics_port=9000
+
+remote() {
+    nsenter --net="/proc/$holder/ns/net" "$@"
+}
+
+has_own_network() {
+    [ "$(readlink "/proc/$holder/ns/net")" != "$(readlink /proc/self/ns/net)" ]
+}
+
+has_link() {
+    ip link show far >/dev/null 2>&1
+}
+
+# link_up MILLISECONDS. The nodes of dev-cluster listen on 127.0.0.1, so the mount's
+# namespace routes that address over the link and has 127.0.0.2 for itself.
+link_up() {
+    python3 "$top/tests/bench/delay_link.py" near far "$1" &
+    relay=$!
+    loads=("$holder" "$relay")
+    wait_until 10 has_link || fail "cannot create the link; is /dev/net/tun there?"
+    ip link set far netns "$holder"
+    sysctl -qw net.ipv4.conf.near.route_localnet=1
+    remote sysctl -qw net.ipv4.conf.far.route_localnet=1
+    ip address add 192.0.2.1 peer 192.0.2.2 dev near
+    remote ip address add 192.0.2.2 peer 192.0.2.1 dev far
+    ip link set near txqueuelen 10000 up
+    remote ip link set far txqueuelen 10000 up
+    remote ip route add 127.0.0.1 dev far src 192.0.2.2
+}
+
+link_down() {
+    kill "$relay"
+    wait "$relay" || true
+}
+
+mount_remote() {
+    remote "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" \
+        mount "$mnt" "metrics=127.0.0.2:$metrics_port" >/dev/null
+}
+
+# rate DD-OPERAND...: in MB/s
+rate() {
+    local begin=$EPOCHREALTIME
+    dd bs=1M count="$mib" status=none "$@"
+    awk -v mib="$mib" -v begin="$begin" -v end="$EPOCHREALTIME" 'BEGIN { printf "%.0f", mib * 1.048576 / (end - begin) }'
+}
+
+# window read|write: the stripes that the mount may have in flight
+window() {
+    remote python3 -c 'import sys, urllib.request
+opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+print(opener.open(sys.argv[1]).read().decode())' "http://127.0.0.2:$metrics_port/metrics" |
+        awk -v name="gabion_mount_$1_window" '$1 == name { size = $2 } END { print size == "" ? "-" : size }'
+}
+
+# measure MILLISECONDS
+measure() {
+    local write read write_window
+    link_up "$1"
+    mount_remote
+    write=$(rate if=/dev/zero of="$mnt/file" conv=fsync)
+    write_window=$(window write)
+    cluster umount "$mnt"
+    mount_remote
+    read=$(rate if="$mnt/file" of=/dev/null)
+    note "$1" "$write" "$read" "$write_window" "$(window read)"
+    rm "$mnt/file"
+    cluster umount "$mnt"
+    link_down
+}
+
+summarize() {
+    python3 - "$work/figures" <<'END'
+import statistics
+import sys
+
+rounds = {}
+for line in open(sys.argv[1]):
+    delay, write, read = line.split()[:3]
+    rounds.setdefault(delay, []).append((float(write), float(read)))
+medians = {delay: [statistics.median(column) for column in zip(*rows)] for delay, rows in rounds.items()}
+base_write, base_read = next(iter(medians.values()))
+for delay, (write, read) in medians.items():
+    print(f"{delay:>3} ms: write {write:.0f} MB/s ({write / base_write:.2f}), read {read:.0f} MB/s ({read / base_read:.2f})")
+END
+}
+
+unshare --net sleep infinity &
+holder=$!
+disown
+loads=("$holder")
+wait_until 10 has_own_network || fail "cannot create a network namespace"
+remote ip link set lo up
+remote ip address del 127.0.0.1/8 dev lo
+remote ip address add 127.0.0.2/32 dev lo
+
+cluster up --set-node metrics=no ${TLS:+--tls} >/dev/null
+[ -z "${TLS:-}" ] || be_admin
+wait_healthy "at the start" # elections are not what is measured
+echo "ms, write MB/s, read MB/s, write window, read window"
+for ((round = 0; round < ${2:-3}; round++)); do
+    for delay in ${DELAYS:-0 1 10}; do
+        measure "$delay"
+    done
+done
+summarize
