@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/cpu_load.h"
 #include "common/log.h"
 #include "proto/cluster_client.h"
 
@@ -203,6 +204,7 @@ static int open_data(struct client *client)
         .timeout_ms = client->config.timeout_ms,
         .is_hard = client->config.hard,
         .hedge_ms = HEDGE_MS,
+        .is_cpu_bound = cpu_load_is_saturated,
         .find_newest = find_newest,
         .context = client,
         .keys = mount_keys_ring(client->keys),

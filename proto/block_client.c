@@ -241,6 +241,46 @@ static int take_get(struct block_op *op, const struct rpc_call *call)
     return rc;
 }
 
+static int take_range(struct block_op *op, const Gabion__BlockRangeData *range)
+{
+    size_t size = range->data.len;
+    int rc = reply_error(op, range->error, "");
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (size == 0 || range->offset != op->offset ||
+        size != expected_size(op, range->block_length) ||
+        range->n_checksum != checksum_units(size)) {
+        return -EPROTO;
+    }
+    if (checksum_verify(range->data.data, size, range->checksum) >= 0) {
+        return -EBADMSG;
+    }
+    op->result_length = size < op->length ? (uint32_t)size : op->length;
+    memcpy(op->target, range->data.data, op->result_length);
+    return 0;
+}
+
+/* Set the results of the gets that have travelled with `op`, which has its
+ * own. `reply` is NULL if there is none. */
+static void take_more(const struct block_op *op,
+                      const Gabion__GetBlockReply *reply)
+{
+    for (size_t i = 0; i < op->n_more; i++) {
+        struct block_op *other = op->more[i];
+
+        other->result_length = 0;
+        if (reply != NULL && reply->n_more == op->n_more) {
+            other->rc = take_range(other, reply->more[i]);
+        } else if (reply != NULL && reply->n_more > 0) {
+            other->rc = -EPROTO;
+        } else {
+            other->rc = reply != NULL ? -ENOSYS : op->rc;
+        }
+    }
+}
+
 static void transfer_done(struct rpc_call *call)
 {
     struct transfer *transfer = call->context;
@@ -256,6 +296,7 @@ static void transfer_done(struct rpc_call *call)
     } else {
         op->rc = take_sync(op, call->reply);
     }
+    take_more(op, call->rc == 0 ? (const void *)call->reply : NULL);
     rpc_call_clear(call);
     free(transfer);
     op->impl = NULL;
@@ -300,11 +341,35 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 
+/* The memory of GetBlockRequest.more. */
+struct more_request {
+    Gabion__BlockRange *pointers[BLOCK_MORE_MAX];
+    Gabion__BlockRange ranges[BLOCK_MORE_MAX];
+    Gabion__BlockKey keys[BLOCK_MORE_MAX];
+    uint8_t objects[BLOCK_MORE_MAX][OBJECT_ID_SIZE];
+};
+
+static void fill_more(struct more_request *more, const struct block_op *op)
+{
+    assert(op->n_more <= BLOCK_MORE_MAX);
+    for (size_t i = 0; i < op->n_more; i++) {
+        Gabion__BlockRange *range = &more->ranges[i];
+
+        gabion__block_range__init(range);
+        fill_key(&more->keys[i], more->objects[i], &op->more[i]->key);
+        range->key = &more->keys[i];
+        range->offset = op->more[i]->offset;
+        range->length = op->more[i]->length;
+        more->pointers[i] = range;
+    }
+}
+
 static void start_get(struct block_queue *queue, struct transfer *transfer)
 {
     struct block_op *op = transfer->op;
     struct rpc_call *call = &transfer->call;
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
+    struct more_request more;
     Gabion__BlockKey key;
     uint8_t object[OBJECT_ID_SIZE];
 
@@ -315,6 +380,9 @@ static void start_get(struct block_queue *queue, struct transfer *transfer)
     request.offset = op->offset;
     request.length = op->length;
     request.keeper = queue->client->is_background;
+    fill_more(&more, op);
+    request.n_more = op->n_more;
+    request.more = more.pointers;
     call->method = "/gabion.Block/GetBlock";
     call->lane = op->length <= CONTROL_GET_MAX ? RPC_CONTROL : RPC_DATA;
     call->request = &request.base;
@@ -340,6 +408,7 @@ static void start_sync(struct block_queue *queue, struct transfer *transfer)
 static void fail_later(struct block_queue *queue, struct block_op *op, int rc)
 {
     op->rc = rc;
+    take_more(op, NULL);
     op->impl = queue->failed;
     queue->failed = op;
 }

@@ -11,6 +11,10 @@
 #include "common/err.h"
 #include "common/object_id.h"
 
+/* Limits on the gets that travel with another: their number and length. */
+#define BLOCK_MORE_MAX        15u
+#define BLOCK_MORE_LENGTH_MAX (16u << 10)
+
 enum block_op_type {
     BLOCK_PUT,  /* store a block */
     BLOCK_GET,  /* read a range of a block */
@@ -33,6 +37,11 @@ struct block_op {
     uint8_t *target;     /* GET: `length` bytes of the caller's, written
                             only before done */
     int64_t deadline_ms; /* in clock_mono_ms() */
+    /* GET: further gets for the same node, borrowed until done. They are sent
+     * in the same RPC and have their results when this op's `done` runs; their
+     * own `done` does not run. Their rc is -ENOSYS if the node ignored them. */
+    struct block_op *const *more;
+    size_t n_more;
 
     /* Called exactly once, from `wait` on the same queue, never from inside
      * `start`. */

@@ -1,6 +1,7 @@
 common_sources += files(
   'block_restore.c',
   'ec.c',
+  'get_merger.c',
   'object_read.c',
   'object_sync.c',
   'object_write.c',

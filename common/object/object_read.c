@@ -1,6 +1,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "common/object/stripe_read.h"
@@ -153,6 +154,82 @@ static struct placement *next_placement(struct objio *objio,
     return newest;
 }
 
+/* Describe the get for a range of the object. Returns false unless the range is
+ * small and within one block. `*ret_skip` is its offset in what the get
+ * returns. */
+static bool plan_small_get(const struct object_info *object,
+                           uint64_t offset,
+                           size_t length,
+                           struct block_op *op,
+                           uint32_t *ret_skip)
+{
+    uint32_t capacity = object->k * object->unit;
+    uint32_t stripe = (uint32_t)(offset / capacity);
+    uint32_t start = (uint32_t)(offset % capacity);
+    uint32_t block_size = stripe_block_size(
+        stripe_length(object->size, object->k, object->unit, stripe),
+        object->k);
+    struct block_range wanted = { start % block_size, (uint32_t)length };
+    struct block_range range;
+
+    if (length > block_size - wanted.start) {
+        return false;
+    }
+    range = block_range_widen(wanted, block_size);
+    op->key = (struct block_key){ object->id, stripe, start / block_size };
+    op->offset = range.start;
+    op->length = range.length;
+    *ret_skip = wanted.start - range.start;
+    return range.length <= BLOCK_MORE_LENGTH_MAX;
+}
+
+/* Set the op's node to the assigned one. Returns whether that is up. */
+static bool find_assigned_node(struct objio *objio, struct block_op *op)
+{
+    struct block_io *io = objio->config.io;
+    struct placement *placement = objio_take_place(objio).placement;
+    bool is_assigned = op->key.index < placement_width(placement);
+
+    if (is_assigned) {
+        op->node = placement_nodes(placement, &op->key.object)[op->key.index];
+    }
+    placement_unref(placement);
+    return is_assigned && io->is_up(io, op->node);
+}
+
+/* Try a small read once on its assigned node, in an RPC that other threads may
+ * share. Returns false unless it has succeeded by `deadline_ms`: everything
+ * that can go wrong is left to the ordinary read. */
+static bool try_merged(struct objio *objio,
+                       const struct object_info *object,
+                       uint64_t offset,
+                       size_t length,
+                       uint8_t *target,
+                       int64_t deadline_ms)
+{
+    uint8_t data[BLOCK_MORE_LENGTH_MAX];
+    struct block_op op = { .type = BLOCK_GET,
+                           .target = data,
+                           .deadline_ms = deadline_ms };
+    uint32_t skip;
+
+    if (!plan_small_get(object, offset, length, &op, &skip) ||
+        !find_assigned_node(objio, &op) ||
+        get_merger_run(objio->merger, &op) != 0 ||
+        op.result_length != op.length) {
+        return false;
+    }
+    memcpy(target, data + skip, length);
+    OBJIO_COUNT(objio, blocks_got);
+    return true;
+}
+
+static bool should_merge(const struct objio_config *config, size_t length)
+{
+    return length > 0 && length <= BLOCK_MORE_LENGTH_MAX &&
+           config->is_cpu_bound != NULL && config->is_cpu_bound();
+}
+
 /* The blocks may have moved, so a read that fails with -EIO is retried with a
  * newer placement. */
 static int read_stored(struct objio *objio,
@@ -165,8 +242,17 @@ static int read_stored(struct objio *objio,
     struct placement *placement;
     struct placement *tried = NULL;
     struct object_read read; /* big: only what is used is set */
+    int64_t begin_ms = clock_mono_ms();
     int rc;
 
+    read.context.deadline_ms = begin_ms + config->timeout_ms;
+    if (should_merge(config, length) &&
+        try_merged(objio, object, offset, length, target,
+                   earlier(stripe_read_slow_ms(objio, length, begin_ms),
+                           read.context.deadline_ms))) {
+        return 0;
+    }
+    read.context.waited_ms = clock_mono_ms() - begin_ms;
     rc = objio_codec(objio, object->k, object->m, &read.context.codec);
     if (rc != 0) {
         return rc;
@@ -174,7 +260,6 @@ static int read_stored(struct objio *objio,
     read.context.objio = objio;
     read.context.object = object;
     read.context.queue = config->io->queue(config->io);
-    read.context.deadline_ms = clock_mono_ms() + config->timeout_ms;
     if (read.context.queue == NULL) {
         return -ENOMEM;
     }

@@ -5,11 +5,16 @@
 
 #include "common/object/objio_impl.h"
 
+/* A small read waits at most this long for others to join it. */
+#define MERGE_HOLD_MS 4
+
 int objio_new(const struct objio_config *config, struct objio **ret_objio)
 {
     struct objio *objio = calloc(1, sizeof *objio);
 
-    if (objio == NULL) {
+    if (objio == NULL ||
+        get_merger_new(config->io, MERGE_HOLD_MS, &objio->merger) != 0) {
+        free(objio);
         return -ENOMEM;
     }
     objio->config = *config;
@@ -35,6 +40,7 @@ void objio_free(struct objio *objio)
     (void)pthread_mutex_destroy(&objio->lock);
     (void)pthread_mutex_destroy(&objio->place_lock);
     placement_unref(objio->place.placement);
+    get_merger_free(objio->merger);
     free(objio);
 }
 

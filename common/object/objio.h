@@ -55,6 +55,10 @@ struct objio_config {
      * longer than recent reads, is also rebuilt from other blocks. 0: never
      * hedge. */
     int64_t hedge_ms;
+    /* Whether processor time matters more than latency at the moment. Small
+     * reads of several threads from one node then share an RPC (get_merger.h).
+     * NULL: never. */
+    bool (*is_cpu_bound)(void);
     /* Called before a read fails with -EIO. Returns after it has set the newest
      * placement, or has failed to determine it. May be NULL. */
     void (*find_newest)(void *context);

@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 
+#include "common/object/get_merger.h"
 #include "common/object/objio.h"
 
 /* Initial and maximum backoff before failed nodes are retried. */
@@ -17,6 +18,7 @@ struct objio_place {
 
 struct objio {
     struct objio_config config; /* except the fields in `place` */
+    struct get_merger *merger;  /* owned */
     pthread_mutex_t place_lock; /* guards place */
     struct objio_place place;
     pthread_mutex_t lock; /* held while a codec is made */

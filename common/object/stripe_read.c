@@ -28,9 +28,9 @@ static struct block_io *io_of(const struct stripe_read *read)
     return read->context->objio->config.io;
 }
 
-static uint64_t *average_of(const struct stripe_read *read)
+static uint64_t *average_of(struct objio *objio, size_t length)
 {
-    return &read->context->objio->latency_us[read->length > SMALL_READ_MAX];
+    return &objio->latency_us[length > SMALL_READ_MAX];
 }
 
 /* The range of a data block that the caller wants. */
@@ -269,15 +269,21 @@ static int next_candidate(const struct stripe_read *read)
     return best;
 }
 
-static void set_slow_time(struct stripe_read *read, int64_t now_ms)
+int64_t stripe_read_slow_ms(struct objio *objio, size_t length, int64_t now_ms)
 {
-    int64_t hedge_ms = read->context->objio->config.hedge_ms;
-    uint64_t average_us = __atomic_load_n(average_of(read), __ATOMIC_RELAXED);
+    int64_t hedge_ms = objio->config.hedge_ms;
+    uint64_t average_us =
+        __atomic_load_n(average_of(objio, length), __ATOMIC_RELAXED);
     int64_t usual_ms = (int64_t)(average_us / 1000) * HEDGE_FACTOR;
 
-    read->slow_ms = hedge_ms <= 0
-                        ? NEVER_MS
-                        : now_ms + (hedge_ms > usual_ms ? hedge_ms : usual_ms);
+    return hedge_ms <= 0 ? NEVER_MS
+                         : now_ms + (hedge_ms > usual_ms ? hedge_ms : usual_ms);
+}
+
+static void set_slow_time(struct stripe_read *read, int64_t now_ms)
+{
+    read->slow_ms =
+        stripe_read_slow_ms(read->context->objio, read->length, now_ms);
 }
 
 /* Fetch as many more hulls as a rebuild needs, if there are that many. */
@@ -440,7 +446,7 @@ static int rebuild(struct stripe_read *read, uint32_t missing)
  * raise the threshold for hedging. */
 static void learn_latency(struct stripe_read *read, int64_t now_ms)
 {
-    uint64_t *average = average_of(read);
+    uint64_t *average = average_of(read->context->objio, read->length);
     int64_t old = (int64_t)__atomic_load_n(average, __ATOMIC_RELAXED);
     int64_t took_us = (now_ms - read->begin_ms) * 1000;
     int64_t new = old + (took_us - old) / 8;
@@ -527,7 +533,7 @@ void stripe_read_begin(struct stripe_read *read,
     memset(read->places, 0, sizeof read->places);
     memset(read->slots, 0, sizeof read->slots);
     plan(read);
-    set_slow_time(read, now_ms);
+    set_slow_time(read, now_ms - context->waited_ms);
     for (uint32_t i = 0; i < context->object->k; i++) {
         if ((read->wanted & ~read->lost & 1u << i) &&
             read->phase == STRIPE_READ_FETCHING && is_place_up(read, i)) {

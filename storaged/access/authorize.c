@@ -548,16 +548,26 @@ static int check_renew_shares(const struct authorizer *authorizer,
 
 /* ------------------------------------------------------------------- blocks */
 
+/* A missing key is left to the handler, which refuses the request. */
+static int check_read_key(const struct authorizer *authorizer,
+                          const Gabion__BlockKey *key,
+                          struct errmsg *why)
+{
+    return key == NULL ? 0 : check_object(authorizer, &key->object, false, why);
+}
+
 static int check_get_block(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
     const Gabion__GetBlockRequest *request =
         (const Gabion__GetBlockRequest *)message;
+    int rc = check_read_key(authorizer, request->key, why);
 
-    return request->key == NULL
-               ? 0
-               : check_object(authorizer, &request->key->object, false, why);
+    for (size_t i = 0; i < request->n_more && rc == 0; i++) {
+        rc = check_read_key(authorizer, request->more[i]->key, why);
+    }
+    return rc;
 }
 
 static int check_put_block(const struct authorizer *authorizer,

@@ -51,6 +51,17 @@ static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
     return cost;
 }
 
+static struct call_cost cost_of_get(const Gabion__GetBlockRequest *request,
+                                    uint32_t k)
+{
+    uint64_t bytes = request->length;
+
+    for (size_t i = 0; i < request->n_more; i++) {
+        bytes += request->more[i]->length;
+    }
+    return (struct call_cost){ CALL_READ, 1 + request->n_more, bytes * k };
+}
+
 static bool is_query(const ProtobufCMessageDescriptor *type)
 {
     static const struct {
@@ -89,10 +100,7 @@ struct call_cost call_cost_of(const ProtobufCMessage *request,
         return (struct call_cost){ CALL_WRITE, 1, 0 };
     }
     if (type == &gabion__get_block_request__descriptor) {
-        const Gabion__GetBlockRequest *get =
-            (const Gabion__GetBlockRequest *)request;
-
-        return (struct call_cost){ CALL_READ, 1, (uint64_t)get->length * k };
+        return cost_of_get((const Gabion__GetBlockRequest *)request, k);
     }
     if (type == &gabion__get_layout_request__descriptor) {
         size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;

@@ -14,6 +14,7 @@
 #include "common/metrics.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
+#include "storaged/block/service/more_ranges.h"
 #include "storaged/block/service/request_job.h"
 
 #define DELETE_OBJECTS_MAX 1024u
@@ -172,29 +173,59 @@ static int verify_block(struct block_service *service,
     return rc;
 }
 
+static int check_get(const struct block_service *service,
+                     const Gabion__GetBlockRequest *message,
+                     struct block_key *ret_key,
+                     struct errmsg *msg)
+{
+    int rc = check_cluster(service, message->cluster, msg);
+
+    if (rc == 0) {
+        rc = validate_block_key(message->key, ret_key, msg);
+    }
+    return rc != 0 ? rc : more_ranges_check(message, msg);
+}
+
 static int get_piece(struct block_service *service,
                      const Gabion__GetBlockRequest *message,
+                     const struct block_key *key,
                      bool cached,
                      struct block_piece *ret_piece,
                      struct errmsg *msg)
 {
-    struct block_key key;
-    int rc = check_cluster(service, message->cluster, msg);
-
-    if (rc == 0) {
-        rc = validate_block_key(message->key, &key, msg);
-    }
-    if (rc == 0) {
-        rc = block_store_get(service->store, &key, message->offset,
+    int rc = block_store_get(service->store, key, message->offset,
                              message->length, cached, ret_piece);
-        if (rc == -EINVAL) {
-            errmsg_set(msg, "offset %u, length %u is outside the block",
-                       message->offset, message->length);
-        } else if (rc == -EBADMSG || rc == -EIO) {
-            (void)verify_block(service, &key);
-        }
+
+    if (rc == -EINVAL) {
+        errmsg_set(msg, "offset %u, length %u is outside the block",
+                   message->offset, message->length);
+    } else if (rc == -EBADMSG || rc == -EIO) {
+        (void)verify_block(service, key);
     }
     return rc;
+}
+
+static void reply_get(struct block_service *service,
+                      struct rpc_request *request,
+                      struct outcome *outcome,
+                      struct block_piece *piece,
+                      struct more_ranges *more)
+{
+    Gabion__GetBlockReply reply;
+
+    gabion__get_block_reply__init(&reply);
+    reply.error = outcome_error(service, "GetBlock", outcome);
+    reply.detail = outcome_detail(outcome);
+    if (outcome->rc == 0) {
+        reply.block_length = piece->block_length;
+        reply.offset = piece->offset;
+        reply.n_checksum = checksum_units(piece->length);
+        reply.checksum = piece->checksums;
+    }
+    reply.n_more = more->n;
+    reply.more = more->replies;
+    rpc_reply(request, &reply.base, piece->buf, 0,
+              piece->buf != NULL ? piece->length : 0);
 }
 
 /* Reply to a GetBlock. With `cached`, return false instead of blocking on the
@@ -203,28 +234,28 @@ static bool try_get(struct block_service *service,
                     struct rpc_request *request,
                     bool cached)
 {
+    const Gabion__GetBlockRequest *message =
+        (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
     struct block_piece piece = { .buf = NULL };
-    Gabion__GetBlockReply reply;
+    struct more_ranges more; /* big: only what is used is set */
+    struct block_key key;
+    bool is_read = true;
 
-    outcome.rc = get_piece(service, (const void *)rpc_request_message(request),
-                           cached, &piece, &outcome.msg);
-    if (cached && outcome.rc == -EAGAIN) {
-        return false;
-    }
-    gabion__get_block_reply__init(&reply);
-    reply.error = outcome_error(service, "GetBlock", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    more.n = 0;
+    outcome.rc = check_get(service, message, &key, &outcome.msg);
     if (outcome.rc == 0) {
-        reply.block_length = piece.block_length;
-        reply.offset = piece.offset;
-        reply.n_checksum = checksum_units(piece.length);
-        reply.checksum = piece.checksums;
+        outcome.rc =
+            get_piece(service, message, &key, cached, &piece, &outcome.msg);
+        is_read = more_ranges_read(&more, service->store, message, cached) &&
+                  !(cached && outcome.rc == -EAGAIN);
     }
-    rpc_reply(request, &reply.base, piece.buf, 0,
-              piece.buf != NULL ? piece.length : 0);
+    if (is_read) {
+        reply_get(service, request, &outcome, &piece, &more);
+    }
     buf_unref(piece.buf);
-    return true;
+    more_ranges_close(&more);
+    return is_read;
 }
 
 static void serve_get(struct rpc_request *request, void *context)

@@ -41,6 +41,7 @@ struct fixture {
     struct block_io *io;
     struct buf *block; /* what the server has */
     struct script script;
+    bool serves_more;         /* the script is for a further range too */
     int32_t error;            /* of PUT and SYNC */
     bool is_hung;             /* keep requests instead of answering them */
     struct rpc_request *held; /* owned */
@@ -81,6 +82,8 @@ static void handle_get(struct rpc_request *request, void *context)
 {
     const Gabion__GetBlockRequest *get =
         (const void *)rpc_request_message(request);
+    Gabion__BlockRangeData range = GABION__BLOCK_RANGE_DATA__INIT;
+    Gabion__BlockRangeData *more = &range;
     Gabion__GetBlockReply reply;
     uint32_t checksums[256] = { 0 };
     size_t from = f.script.offset;
@@ -104,7 +107,23 @@ static void handle_get(struct rpc_request *request, void *context)
     reply.offset = f.script.offset;
     reply.checksum = checksums;
     reply.n_checksum = f.script.n_checksum;
-    rpc_reply(request, &reply.base, f.block, from, f.script.payload_size);
+    if (f.serves_more) {
+        check_key(get->more[0]->key);
+        note_problem(get->more[0]->offset == 4096 &&
+                         get->more[0]->length == 8192,
+                     "range");
+        range.error = reply.error;
+        range.block_length = reply.block_length;
+        range.offset = reply.offset;
+        range.checksum = checksums;
+        range.n_checksum = reply.n_checksum;
+        range.data = (ProtobufCBinaryData){ f.script.payload_size,
+                                            f.block->data + from };
+        reply.n_more = 1;
+        reply.more = &more;
+    }
+    rpc_reply(request, &reply.base, f.block, from,
+              f.serves_more ? 0 : f.script.payload_size);
 }
 
 static void handle_put(struct rpc_request *request, void *context)
@@ -293,6 +312,52 @@ START_TEST(only_right_answers_to_a_get_are_taken)
         ck_assert_uint_eq(memory[i], GUARD_BYTE);
         ck_assert_uint_eq(memory[GUARD + 8192 + i], GUARD_BYTE);
     }
+}
+END_TEST
+
+/* Get 8192 bytes at 4096 as a further range of another get. */
+static struct block_op get_further(uint32_t node, uint8_t *target)
+{
+    static uint8_t first[8192];
+    struct block_op other;
+    struct block_op *more = &other;
+    struct block_op op;
+
+    prepare(&op, BLOCK_GET, node);
+    op.offset = 4096;
+    op.length = sizeof first;
+    other = op;
+    op.target = first;
+    other.target = target;
+    op.more = &more;
+    op.n_more = 1;
+    (void)run(&op);
+    return other;
+}
+
+START_TEST(only_right_answers_to_a_further_range_are_taken)
+{
+    uint8_t memory[8192 + 1] = { [8192] = GUARD_BYTE };
+    struct block_op op;
+
+    f.script = scripts[_i];
+    f.serves_more = true;
+    op = get_further(1, memory);
+    ck_assert_msg(op.rc == f.script.rc, "%s: %d", f.script.claim, op.rc);
+    ck_assert_uint_eq(op.result_length, f.script.result_length);
+    ck_assert(memcmp(memory, f.block->data + 4096, op.result_length) == 0);
+    ck_assert_uint_eq(memory[8192], GUARD_BYTE);
+}
+END_TEST
+
+START_TEST(a_further_range_fails_if_it_gets_no_answer)
+{
+    uint8_t memory[8192];
+
+    f.script = scripts[0];
+    ck_assert_int_eq(get_further(1, memory).rc, -ENOSYS);
+    ck_assert_int_eq(get_further(5, memory).rc, -EHOSTUNREACH);
+    ck_assert_int_eq(get_further(9, memory).rc, -EHOSTUNREACH);
 }
 END_TEST
 
@@ -490,6 +555,9 @@ static Suite *block_client_suite(void)
     tcase_set_timeout(tcase, 30);
     tcase_add_loop_test(tcase, only_right_answers_to_a_get_are_taken, 0,
                         n_scripts);
+    tcase_add_loop_test(tcase, only_right_answers_to_a_further_range_are_taken,
+                        0, sizeof scripts / sizeof *scripts);
+    tcase_add_test(tcase, a_further_range_fails_if_it_gets_no_answer);
     tcase_add_loop_test(tcase, part_of_a_unit_is_checked_as_a_whole, 0, 3);
     tcase_add_loop_test(tcase, a_put_carries_key_bytes_and_checksums, 0,
                         n_errors);

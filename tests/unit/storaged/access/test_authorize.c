@@ -174,6 +174,23 @@ START_TEST(no_way_leads_up)
 }
 END_TEST
 
+START_TEST(every_range_of_a_get_is_checked)
+{
+    Gabion__GetBlockRequest get = GABION__GET_BLOCK_REQUEST__INIT;
+    Gabion__BlockRange range = GABION__BLOCK_RANGE__INIT;
+    Gabion__BlockRange *more = &range;
+    Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
+
+    get.n_more = 1;
+    get.more = &more;
+    range.key = &key;
+    key.object = object_of(A, own_session());
+    ck_assert_int_eq(check(&get.base, ""), 0);
+    key.object = object_of(REST, own_session());
+    ck_assert_int_eq(check(&get.base, "is not in /a"), -EACCES);
+}
+END_TEST
+
 START_TEST(blocks_of_others_are_neither_read_nor_written)
 {
     for (uint32_t realm = REST; realm < REALMS; realm++) {
@@ -559,6 +576,7 @@ int main(void)
                         N_CHANGES + N_LOCKS);
     tcase_add_test(tc, only_what_is_below_is_read);
     tcase_add_test(tc, no_way_leads_up);
+    tcase_add_test(tc, every_range_of_a_get_is_checked);
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
     tcase_add_test(tc, nobody_elses_object_is_committed);
     tcase_add_test(tc, sessions_of_others_are_out_of_reach);

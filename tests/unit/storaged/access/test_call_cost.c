@@ -35,6 +35,20 @@ START_TEST(a_block_stands_for_its_stripe)
 }
 END_TEST
 
+START_TEST(ranges_of_one_get_count_each)
+{
+    Gabion__GetBlockRequest get = GABION__GET_BLOCK_REQUEST__INIT;
+    Gabion__BlockRange range = GABION__BLOCK_RANGE__INIT;
+    Gabion__BlockRange *more[] = { &range, &range };
+
+    get.length = 1;
+    range.length = 10;
+    get.n_more = 2;
+    get.more = more;
+    expect(&get.base, 0, (struct call_cost){ CALL_READ, 3, 84 });
+}
+END_TEST
+
 START_TEST(ops_of_one_message_count_each)
 {
     Gabion__SubmitRequest submit;
@@ -107,6 +121,7 @@ int main(void)
     TCase *tcase = tcase_create("call_cost");
 
     tcase_add_test(tcase, a_block_stands_for_its_stripe);
+    tcase_add_test(tcase, ranges_of_one_get_count_each);
     tcase_add_test(tcase, ops_of_one_message_count_each);
     tcase_add_test(tcase, whole_file_calls_count_their_queries_and_bytes);
     tcase_add_test(tcase, sessions_are_kept_for_nothing);

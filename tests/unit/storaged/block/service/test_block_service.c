@@ -10,6 +10,7 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/object/block_io.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
@@ -273,6 +274,72 @@ START_TEST(put_block_can_be_got)
     stop_node();
     start_node();
     ck_assert_int_eq(get(&key, size, 0, size), 0);
+}
+END_TEST
+
+/* Request a missing block, and `n` times the second unit of `key` with it. */
+static const Gabion__GetBlockReply *get_more(struct rpc_call *call,
+                                             const struct block_key *key,
+                                             size_t n,
+                                             uint32_t length)
+{
+    const struct block_key missing = fixture_key(9, 9, 0);
+    Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
+    Gabion__BlockRange range = GABION__BLOCK_RANGE__INIT;
+    Gabion__BlockRange *more[BLOCK_MORE_MAX + 1];
+    struct wire_key wires[2];
+
+    request.cluster = CLUSTER;
+    request.key = wire_key(&wires[0], &missing);
+    request.length = 1;
+    range.key = key != NULL ? wire_key(&wires[1], key) : NULL;
+    range.offset = 4096;
+    range.length = length;
+    for (request.more = more; request.n_more < n; request.n_more++) {
+        more[request.n_more] = &range;
+    }
+    *call = (struct rpc_call){ .lane = RPC_CONTROL };
+    call_node(call, "/gabion.Block/GetBlock", &request.base,
+              &gabion__get_block_reply__descriptor);
+    return (const void *)call->reply;
+}
+
+START_TEST(further_ranges_have_their_own_results)
+{
+    struct block_key key = fixture_key(1, 2, 3);
+    const Gabion__GetBlockReply *reply;
+    uint8_t wanted[10000];
+    struct rpc_call call;
+
+    ck_assert_int_eq(get_more(&call, &key, 1, 1)->more[0]->error, ENOENT);
+    rpc_call_clear(&call);
+    ck_assert_int_eq(put(&key, 0, sizeof wanted), 0);
+    fixture_fill(&key, 0, sizeof wanted, wanted);
+    reply = get_more(&call, &key, BLOCK_MORE_MAX, 1);
+    ck_assert_int_eq(reply->error, ENOENT);
+    ck_assert_uint_eq(reply->n_more, BLOCK_MORE_MAX);
+    for (size_t i = 0; i < reply->n_more; i++) {
+        const Gabion__BlockRangeData *range = reply->more[i];
+
+        ck_assert(range->offset == 4096 && range->data.len == 4096);
+        ck_assert_mem_eq(range->data.data, wanted + 4096, 4096);
+        ck_assert_int_lt(checksum_verify(wanted + 4096, 4096, range->checksum),
+                         0);
+    }
+    rpc_call_clear(&call);
+}
+END_TEST
+
+START_TEST(invalid_further_ranges_are_refused)
+{
+    struct block_key key = fixture_key(1, 2, 3);
+    struct rpc_call call;
+    const Gabion__GetBlockReply *reply =
+        get_more(&call, _i == 0 ? NULL : &key, _i == 1 ? BLOCK_MORE_MAX + 1 : 1,
+                 _i == 2 ? BLOCK_MORE_LENGTH_MAX + 1 : 1);
+
+    ck_assert(reply->error == EINVAL && reply->n_more == 0);
+    rpc_call_clear(&call);
 }
 END_TEST
 
@@ -661,6 +728,8 @@ static Suite *block_service_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, put_block_can_be_got, 0, N(sizes));
+    tcase_add_test(tcase, further_ranges_have_their_own_results);
+    tcase_add_loop_test(tcase, invalid_further_ranges_are_refused, 0, 3);
     tcase_add_loop_test(tcase, wrong_put_is_refused, 0, N(wrong_puts));
     tcase_add_test(tcase, other_cluster_is_refused_everywhere);
     tcase_add_test(tcase, sync_tells_the_instance);

@@ -1,0 +1,253 @@
+/* Which gets share an RPC, with nodes that reply when the test lets them; and
+ * small reads of objects by way of the merger. */
+#include <errno.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/object/objio_impl.h"
+#include "tests/lib/objio_world.h"
+#include "tests/run_suite.h"
+
+#define PATIENCE_MS 30000
+#define GETS_MAX    (BLOCK_MORE_MAX + 3)
+
+struct get {
+    pthread_t thread;
+    struct block_op op;
+    int rc;
+};
+
+static struct get_merger *merger;
+static struct get all_gets[GETS_MAX];
+static unsigned n_gets;
+static sem_t may_reply; /* one post per RPC */
+static atomic_uint n_rpcs;
+static bool is_old_node;
+
+static _Thread_local struct block_op *started;
+
+static void start(struct block_io *io,
+                  struct block_queue *queue,
+                  struct block_op *op)
+{
+    (void)io;
+    (void)queue;
+    started = op;
+    n_rpcs++;
+}
+
+/* A get's result is its offset, so that results cannot be confused. */
+static int wait_for_reply(struct block_io *io,
+                          struct block_queue *queue,
+                          int64_t deadline_ms)
+{
+    (void)io;
+    (void)queue;
+    (void)deadline_ms;
+    while (sem_wait(&may_reply) != 0) {
+    }
+    started->result_length = started->offset;
+    for (size_t i = 0; i < started->n_more; i++) {
+        struct block_op *op = started->more[i];
+
+        op->rc = is_old_node ? -ENOSYS : op->node == started->node ? 0 : -EIO;
+        op->result_length = op->offset;
+    }
+    started->done(started);
+    return 0;
+}
+
+static struct block_queue *get_queue(struct block_io *io)
+{
+    return (struct block_queue *)io;
+}
+
+static void begin(int64_t hold_ms)
+{
+    static struct block_io io = { .start = start,
+                                  .wait = wait_for_reply,
+                                  .queue = get_queue };
+
+    n_gets = n_rpcs = 0;
+    is_old_node = false;
+    (void)sem_init(&may_reply, 0, 0);
+    ck_assert_int_eq(get_merger_new(&io, hold_ms, &merger), 0);
+}
+
+static void *run_get(void *context)
+{
+    struct get *get = context;
+
+    get->rc = get_merger_run(merger, &get->op);
+    return NULL;
+}
+
+/* Start a get, and wait for that many RPCs so far and gets that are held. */
+static void add_get(uint32_t node, unsigned rpcs, unsigned held)
+{
+    int64_t deadline_ms = clock_mono_ms() + PATIENCE_MS;
+    struct get *get = &all_gets[n_gets++];
+
+    get->op =
+        (struct block_op){ .type = BLOCK_GET, .node = node, .offset = n_gets };
+    ck_assert_int_eq(pthread_create(&get->thread, NULL, run_get, get), 0);
+    while (n_rpcs != rpcs || get_merger_n_held(merger) != held) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)usleep(1000);
+    }
+}
+
+/* Let the nodes reply. Returns the number of gets that have failed. */
+static unsigned finish(void)
+{
+    unsigned n_failed = 0;
+
+    for (unsigned i = 0; i < n_gets; i++) {
+        (void)sem_post(&may_reply);
+    }
+    for (unsigned i = 0; i < n_gets; i++) {
+        ck_assert_int_eq(pthread_join(all_gets[i].thread, NULL), 0);
+        ck_assert_uint_eq(all_gets[i].op.result_length, i + 1);
+        n_failed += all_gets[i].rc != 0;
+    }
+    return n_failed;
+}
+
+static void end(void)
+{
+    get_merger_free(merger);
+    (void)sem_destroy(&may_reply);
+}
+
+START_TEST(gets_for_a_busy_node_share_the_next_rpc)
+{
+    begin(2 * PATIENCE_MS);
+    add_get(1, 1, 0);
+    add_get(1, 1, 1);
+    add_get(2, 2, 1);
+    add_get(1, 2, 2);
+    add_get(1, 2, 3);
+    ck_assert_uint_eq(finish(), 0);
+    ck_assert_uint_eq(n_rpcs, 3);
+    end();
+}
+END_TEST
+
+START_TEST(a_full_batch_does_not_wait)
+{
+    begin(2 * PATIENCE_MS);
+    for (unsigned i = 0; i <= BLOCK_MORE_MAX; i++) {
+        add_get(1, 1, i);
+    }
+    add_get(1, 2, 0);
+    add_get(1, 2, 1);
+    ck_assert_uint_eq(finish(), 0);
+    ck_assert_uint_eq(n_rpcs, 3);
+    end();
+}
+END_TEST
+
+START_TEST(a_slow_rpc_does_not_hold_up_the_next)
+{
+    begin(20);
+    add_get(1, 1, 0);
+    add_get(1, 2, 0);
+    ck_assert_uint_eq(finish(), 0);
+    end();
+}
+END_TEST
+
+START_TEST(an_old_node_gets_no_second_batch)
+{
+    struct block_op op = { .type = BLOCK_GET, .node = 1 };
+
+    begin(2 * PATIENCE_MS);
+    is_old_node = true;
+    add_get(1, 1, 0);
+    add_get(1, 1, 1);
+    add_get(1, 1, 2);
+    ck_assert_uint_eq(finish(), 1);
+    ck_assert_int_eq(get_merger_run(merger, &op), -ENOSYS);
+    ck_assert_uint_eq(n_rpcs, 2);
+    end();
+}
+END_TEST
+
+/* ------------------------------------------------------------------ objects */
+
+static unsigned n_asked;
+
+static bool is_cpu_bound(void)
+{
+    n_asked++;
+    return true;
+}
+
+static struct cluster *new_busy_cluster(int64_t hedge_ms)
+{
+    struct cluster *c = new_cluster_with(6, &ec42, LONG_MS, hedge_ms);
+
+    c->objio->config.is_cpu_bound = is_cpu_bound;
+    write_object(c, STRIPE + 30001);
+    return c;
+}
+
+START_TEST(a_small_read_takes_one_get_for_each_block)
+{
+    static const struct {
+        uint64_t offset;
+        size_t length;
+        uint64_t n_blocks;
+    } reads[] = { { 0, 1, 1 },
+                  { UNIT + 4095, 2, 1 },
+                  { UNIT - 4096, 4096, 1 },
+                  { UNIT - 1, 2, 2 },
+                  { STRIPE - 1, 2, 2 },
+                  { 1, 16384, 1 },
+                  { STRIPE + 7551, 1, 1 },
+                  { STRIPE + 30000, 1, 1 } };
+    struct cluster *c = new_busy_cluster(0);
+
+    n_asked = 0;
+    ck_assert_int_eq(read_range(c, reads[_i].offset, reads[_i].length), 0);
+    ck_assert_uint_eq(block_fake_started(c->fake, BLOCK_GET),
+                      reads[_i].n_blocks);
+    ck_assert_uint_eq(n_asked, 1);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(a_small_read_survives_the_failure_of_its_node)
+{
+    static const enum fake_mode modes[] = { FAKE_DOWN, FAKE_UNSEEN, FAKE_HUNG,
+                                            FAKE_BROKEN };
+    struct cluster *c = new_busy_cluster(50);
+
+    block_fake_set_mode(c->fake, c->nodes[1], modes[_i]);
+    ck_assert_int_eq(read_range(c, UNIT + 100, 5000), 0);
+    ck_assert_uint_eq(n_degraded(c), 1);
+    free_cluster(c);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("get_merger");
+    TCase *tcase = tcase_create("get_merger");
+
+    tcase_set_timeout(tcase, 90);
+    tcase_add_test(tcase, gets_for_a_busy_node_share_the_next_rpc);
+    tcase_add_test(tcase, a_full_batch_does_not_wait);
+    tcase_add_test(tcase, a_slow_rpc_does_not_hold_up_the_next);
+    tcase_add_test(tcase, an_old_node_gets_no_second_batch);
+    tcase_add_loop_test(tcase, a_small_read_takes_one_get_for_each_block, 0, 8);
+    tcase_add_loop_test(tcase, a_small_read_survives_the_failure_of_its_node, 0,
+                        4);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
