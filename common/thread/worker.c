@@ -54,11 +54,15 @@ static void *run(void *context)
     return NULL;
 }
 
-/* Set one of the worker's flags, and tell the thread that waits for it. */
-static void set_flag(struct worker *worker, bool *flag, bool value)
+/* Ask for a step or a stop, and tell the thread that waits for that. */
+static void request(struct worker *worker, bool is_stop)
 {
     (void)pthread_mutex_lock(worker->lock);
-    __atomic_store_n(flag, value, __ATOMIC_SEQ_CST);
+    if (is_stop) {
+        __atomic_store_n(&worker->is_stopping, true, __ATOMIC_RELEASE);
+    } else {
+        __atomic_store_n(&worker->is_up_to_date, false, __ATOMIC_SEQ_CST);
+    }
     if (is_shared(worker)) {
         shared_worker_notify_locked(worker);
     } else {
@@ -93,7 +97,7 @@ int worker_start(struct worker *worker,
 void worker_request_stop(struct worker *worker)
 {
     if (worker->is_started) {
-        set_flag(worker, &worker->is_stopping, true);
+        request(worker, true);
     } else {
         __atomic_store_n(&worker->is_stopping, true, __ATOMIC_RELEASE);
     }
@@ -113,7 +117,7 @@ void worker_stop(struct worker *worker)
 void worker_wake(struct worker *worker)
 {
     if (__atomic_load_n(&worker->is_up_to_date, __ATOMIC_SEQ_CST)) {
-        set_flag(worker, &worker->is_up_to_date, false);
+        request(worker, false);
     }
 }
 
