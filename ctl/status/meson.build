@@ -4,6 +4,7 @@ ctl_sources += files(
   'forecast.c',
   'repair_wait.c',
   'host_tolerance.c',
+  'maintenance_status.c',
   'mount_list.c',
   'node_list.c',
   'status.c',

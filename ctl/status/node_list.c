@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "common/rpc_address.h"
+#include "ctl/status/maintenance_status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
@@ -28,6 +29,10 @@ const char *node_state(const struct cluster_status *status, size_t i)
 
     if (node->is_dead) {
         return "dead";
+    }
+    if (!status->nodes[i].up && node->incarnation != 0 &&
+        node->maintenance_until_ms != 0) {
+        return "maintenance";
     }
     if (!status->nodes[i].up) {
         return node->incarnation == 0 ? "new" : "down";
@@ -66,6 +71,7 @@ static json_t *node_json(const struct cluster_status *cluster, size_t i)
     node_list_put_place(node, "zone_name", &object);
     json_put(&object, "weight", json_uint(node->weight));
     json_put(&object, "state", json_text(node_state(cluster, i)));
+    maintenance_status_put(node, &object);
     json_put(&object, "replicas",
              json_uint(cluster_map_count_replicas(cluster->map, node->id)));
     if (status->up) {
@@ -96,7 +102,7 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
         list_json(status, file);
         return;
     }
-    (void)fprintf(file, "%-5s %-24s %-8s %7s %-8s %10s %10s %9s %s\n", "node",
+    (void)fprintf(file, "%-5s %-24s %-8s %7s %-11s %10s %10s %9s %s\n", "node",
                   "address", "zone", "weight", "state", "used", "available",
                   "blocks", "replicas");
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -104,7 +110,7 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
         const struct node_status *has = &status->nodes[i];
         char zone[ZONE_NAME_SIZE];
 
-        (void)fprintf(file, "%-5" PRIu32 " %-24s %-8s %7" PRIu32 " %-8s ",
+        (void)fprintf(file, "%-5" PRIu32 " %-24s %-8s %7" PRIu32 " %-11s ",
                       node->id, node->address,
                       node->zone != 0
                           ? zone_print(node->zone, node->zone_name, zone)
@@ -119,4 +125,5 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
         }
         (void)fprintf(file, "%zu\n", cluster_map_count_replicas(map, node->id));
     }
+    maintenance_status_print(map, file);
 }

@@ -4,6 +4,7 @@
 
 #include "common/object/policy.h"
 #include "ctl/status/host_tolerance.h"
+#include "ctl/status/maintenance_status.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
@@ -29,6 +30,7 @@ void status_describe_health(const struct cluster_status *status,
     const struct repair_status *repair = &status->repair;
     enum {
         DOWN,
+        MAINTENANCE,
         NO_LEADER,
         REPLICAS,
         LOST,
@@ -44,6 +46,7 @@ void status_describe_health(const struct cluster_status *status,
         const char *noun, *problem;
     } reasons[N_REASONS] = {
         [DOWN] = { 0, "node", "down" },
+        [MAINTENANCE] = { 0, "node", "down for maintenance" },
         [NO_LEADER] = { 0, "shard", "without a leader" },
         [REPLICAS] = { 0, "shard", "with replicas down" },
         [LOST] = { repair->n_lost, "object", "lost" },
@@ -57,7 +60,10 @@ void status_describe_health(const struct cluster_status *status,
     };
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        reasons[DOWN].n += status_is_node_down(status, i);
+        bool is_planned = status->map->nodes[i].maintenance_until_ms != 0;
+
+        reasons[is_planned ? MAINTENANCE : DOWN].n +=
+            status_is_node_down(status, i);
         reasons[ALARM].n += status->nodes[i].n_held_orphans > 0;
     }
     for (size_t i = 0; i < status->n_shards; i++) {
@@ -69,7 +75,7 @@ void status_describe_health(const struct cluster_status *status,
     if (repair->n_objects > repair->n_lost) {
         reasons[REPAIR].n = repair->n_objects - repair->n_lost;
     }
-    if (reasons[DOWN].n >= reasons[ABSENT].n) {
+    if (reasons[DOWN].n + reasons[MAINTENANCE].n >= reasons[ABSENT].n) {
         reasons[ABSENT].n = 0; /* the down nodes explain it */
     }
     if (status->health == HEALTH_GOOD) {
@@ -125,6 +131,7 @@ static void print_summary(const struct cluster_status *status, FILE *file)
                   status->n_shards);
     status_print_repair(status, file);
     host_tolerance_print(status, file);
+    maintenance_status_print(map, file);
 }
 
 /* ------------------------------------------------------------------- tables */
@@ -260,6 +267,7 @@ static json_t *node_json(const struct cluster_status *status, size_t i)
     json_put(&object, "address", json_text(node->address));
     node_list_put_place(&status->map->nodes[i], "zone", &object);
     json_put(&object, "state", json_text(node_state(status, i)));
+    maintenance_status_put(&status->map->nodes[i], &object);
     json_put(&object, "up", json_boolean(node->up));
     if (node->up) {
         json_put(&object, "total", json_uint(node->total));

@@ -1,0 +1,65 @@
+#include "ctl/status/maintenance_status.h"
+
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/config.h"
+
+/* Count the nodes before index `end` whose maintenance ends at this time. */
+static size_t count_until(const struct cluster_map *map,
+                          size_t end,
+                          uint64_t until_ms)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < end; i++) {
+        n += map->nodes[i].maintenance_until_ms == until_ms;
+    }
+    return n;
+}
+
+/* Rounded up, to minutes if there are several. */
+static uint64_t seconds_left(uint64_t until_ms)
+{
+    uint64_t now_ms = (uint64_t)(clock_real_ns() / 1000000);
+    uint64_t seconds = until_ms > now_ms ? (until_ms - now_ms + 999) / 1000 : 0;
+
+    return seconds > 120 ? (seconds + 59) / 60 * 60 : seconds;
+}
+
+static void print_group(const struct cluster_map *map,
+                        uint64_t until_ms,
+                        FILE *file)
+{
+    bool is_one = count_until(map, map->n_nodes, until_ms) == 1;
+    const char *separator =
+        is_one ? "maintenance: node " : "maintenance: nodes ";
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (map->nodes[i].maintenance_until_ms == until_ms) {
+            (void)fprintf(file, "%s%" PRIu32, separator, map->nodes[i].id);
+            separator = ", ";
+        }
+    }
+    (void)fprintf(file, " for another %s, not rebuilt while down\n",
+                  config_print_seconds(seconds_left(until_ms)).text);
+}
+
+void maintenance_status_print(const struct cluster_map *map, FILE *file)
+{
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        uint64_t until_ms = map->nodes[i].maintenance_until_ms;
+
+        if (until_ms != 0 && count_until(map, i, until_ms) == 0) {
+            print_group(map, until_ms, file);
+        }
+    }
+}
+
+void maintenance_status_put(const struct cluster_node *node, json_t **object)
+{
+    if (node->maintenance_until_ms != 0) {
+        json_put(object, "maintenance_until",
+                 json_uint(node->maintenance_until_ms / 1000));
+    }
+}
