@@ -37,7 +37,8 @@ static const char overview[] =
     "Monitoring:\n"
     "  status     show the cluster's health\n"
     "  df         show used and available space\n"
-    "  top        show the current activity of each node\n"
+    "  top        show the current activity of nodes and clients\n"
+    "  dashboard  serve a web page with health, capacity, load and events\n"
     "  mounts     list the mounts and S3 gateways with their load, or evict one\n"
     "\n"
     "Configuration:\n"
@@ -110,8 +111,15 @@ static const char top_page[] =
     "gabion top --cluster HOST [--once]\n"
     "\n"
     "Show each node's write and read rate, the number of metadata shards that it\n"
-    "leads and their commit rate, and the number of mounts and directory leases.\n"
-    "The display is refreshed every second.\n"
+    "leads, their commit rate, and its latency. Show the number of mounts and\n"
+    "directory leases, and the five busiest clients. The display is refreshed every\n"
+    "second.\n"
+    "\n"
+    "Mean latency on the node, in milliseconds:\n"
+    "  put-ms   storing a block\n"
+    "  get-ms   reading a block\n"
+    "  sync-ms  making stored blocks durable\n"
+    "  meta-ms  committing a metadata change\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --once           print one sample and exit\n"
@@ -178,6 +186,31 @@ static const char config_page[] =
     "  gabion config get --cluster host1\n"
     "  gabion config set dead_after 30min --cluster host1\n"
     "  gabion config set repair_limit 100MiB/s --cluster host1\n";
+
+static const char dashboard_page[] =
+    "gabion dashboard --cluster HOST [--listen ADDRESS:PORT] [--history FILE]\n"
+    "\n"
+    "Serve a read-only web page that shows the cluster's health and what to do about\n"
+    "it, capacity, hosts and disks, repairs, load, clients and recent events. It runs\n"
+    "until it is interrupted, also while the cluster is unreachable. An address other\n"
+    "than loopback needs --tls-certificate, --tls-key and --login.\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS
+    "  --listen ADDRESS:PORT\n"
+    "                   where to serve the page (default: 127.0.0.1:7600)\n"
+    "  --tls-certificate FILE\n"
+    "                   serve HTTPS with this certificate chain, in PEM format\n"
+    "  --tls-key FILE   the certificate's private key, in PEM format\n"
+    "  --login FILE     admit only the users in FILE, which has one USER:PASSWORD per\n"
+    "                   line. A password has at least 12 characters\n"
+    "  --history FILE   keep the capacity trend and the events across restarts\n"
+    "\n"
+    "Exit status: 0 stopped by SIGINT or SIGTERM; 1 failure; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion dashboard --cluster host1,host2\n"
+    "  gabion dashboard --listen :7600 --login users \\\n"
+    "      --tls-certificate web.crt --tls-key web.key\n";
 
 static const char df_page[] =
     "gabion df --cluster HOST [--json]\n"
@@ -557,6 +590,8 @@ const char *help_text(enum command help_topic)
     case COMMAND_CONFIG_GET:
     case COMMAND_CONFIG_SET:
         return config_page;
+    case COMMAND_DASHBOARD:
+        return dashboard_page;
     case COMMAND_DF:
         return df_page;
     case COMMAND_FSCK:

@@ -10,6 +10,7 @@
 #include "ctl/arguments.h"
 #include "ctl/client.h"
 #include "ctl/create.h"
+#include "ctl/dashboard/dashboard.h"
 #include "ctl/disk.h"
 #include "ctl/fsck/fsck.h"
 #include "ctl/help.h"
@@ -313,6 +314,27 @@ static int run_top(struct rpc_client *rpc, struct cluster_map *map, bool once)
                    : fail(EXIT_UNREACHABLE, err_text(rc));
 }
 
+/* The dashboard also runs while the cluster is unreachable. */
+static int run_dashboard(const struct arguments *arguments)
+{
+    const struct dashboard_options options = {
+        .seeds = (const char *const *)arguments->seeds,
+        .n_seeds = arguments->n_seeds,
+        .identity = arguments->identity,
+        .listen = arguments->listen,
+        .tls_certificate = arguments->tls_certificate,
+        .tls_key = arguments->tls_key,
+        .login = arguments->login,
+        .history = arguments->history,
+    };
+    struct errmsg msg = { "out of memory" };
+
+    if (dashboard_check(&options, &msg) != 0) {
+        return fail(EXIT_USAGE, msg.text);
+    }
+    return finish(dashboard_run(&options, stdout, &msg), &msg);
+}
+
 /* Policies are read and set through a mount, without contacting a node. */
 static int run_policy(const struct arguments *arguments)
 {
@@ -537,6 +559,8 @@ int main(int argc, char **argv)
         status = exec_storaged(arguments.command, argc, argv);
     } else if (arguments.command == COMMAND_BACKUP) {
         status = run_backup(&arguments);
+    } else if (arguments.command == COMMAND_DASHBOARD) {
+        status = run_dashboard(&arguments);
     } else if (arguments.command == COMMAND_POLICY) {
         status = run_policy(&arguments);
     } else if (arguments.command == COMMAND_NODE_TOKEN ||

@@ -23,8 +23,9 @@ subdir('util')
 subdir('host')
 subdir('status')
 subdir('fsck')
+subdir('dashboard')
 
-ctl_lib = static_library('ctl', ctl_sources, dependencies: [proto, jansson])
+ctl_lib = static_library('ctl', ctl_sources, dependencies: [proto, jansson, microhttpd])
 ctl = declare_dependency(link_with: ctl_lib, dependencies: [proto, jansson])
 ctl_program = executable('gabion', 'main.c', dependencies: ctl,
   c_args: version_arg, install: true)

@@ -87,6 +87,26 @@ static const char *plural(uint64_t n)
     return n == 1 ? "" : "s";
 }
 
+/* Round up, to at least 1. */
+static int64_t to_minutes(int64_t seconds)
+{
+    return MAX((seconds + 59) / 60, 1);
+}
+
+/* The ids of a set, for a command line. */
+static struct errmsg list_ids(const struct node_set *set, const char *separator)
+{
+    struct errmsg list = { "" };
+
+    for (size_t i = 0; i < set->n && i < NODE_SET_IDS_MAX; i++) {
+        const struct errmsg before = list;
+
+        errmsg_set(&list, "%s%s%" PRIu32, before.text, i > 0 ? separator : "",
+                   set->ids[i]);
+    }
+    return list;
+}
+
 /* The nodes in a state of node_state(), on `host` or, if that is NULL, on any
  * host. */
 static struct node_set find_nodes(const struct sample *sample,
@@ -144,7 +164,7 @@ static struct errmsg describe_outlook(const struct sample *sample,
         errmsg_set(&text, "Automatic rebuilding is off: dead_after is 0.");
     } else {
         int64_t minutes =
-            MAX(((node->since_s != 0 ? left_s : dead_after_s) + 59) / 60, 1);
+            to_minutes(node->since_s != 0 ? left_s : dead_after_s);
 
         errmsg_set(&text,
                    "Otherwise the cluster starts to rebuild the data on other "
@@ -152,23 +172,6 @@ static struct errmsg describe_outlook(const struct sample *sample,
                    minutes, plural((uint64_t)minutes));
     }
     return text;
-}
-
-static void add_start_command(struct advice *advice,
-                              const struct node_set *nodes)
-{
-    struct errmsg units = { "" };
-
-    for (size_t i = 0; i < nodes->n && i < NODE_SET_LISTED_MAX; i++) {
-        const struct errmsg before = units;
-
-        errmsg_set(&units, "%s%s%" PRIu32, before.text, i > 0 ? "," : "",
-                   nodes->ids[i]);
-    }
-    add_command(advice, node_set_choose(nodes, "start it", "start them"),
-                "systemctl start " UNIT "%s%s%s",
-                node_set_choose(nodes, "", "{"), units.text,
-                node_set_choose(nodes, "", "}"));
 }
 
 static bool is_host_up(const struct sample *sample, const char *host)
@@ -208,9 +211,12 @@ static void advise_host(struct advice *advice,
     }
     add_command(advice, "find the cause",
                 "journalctl -n 50 -u " UNIT "%" PRIu32, down->ids[0]);
-    add_start_command(advice, down);
+    add_command(advice, node_set_choose(down, "start it", "start them"),
+                "systemctl start " UNIT "%s%s%s",
+                node_set_choose(down, "", "{"), list_ids(down, ",").text,
+                node_set_choose(down, "", "}"));
     if (is_up || down->n == 1) {
-        add_command(advice, "if the disk has failed, after mounting a new one",
+        add_command(advice, "if it has a new, empty disk",
                     "gabion disk replace %" PRIu32, down->ids[0]);
     }
 }
@@ -255,9 +261,10 @@ static void advise_dead(struct advice *advice)
                    node_set_choose(&dead, "the node", "the nodes"));
     } else {
         set_action(advice,
-                   "the data %s rebuilt on other nodes. To regain the "
-                   "capacity, bring %s back or replace the disk.",
-                   is_rebuilt ? "has been" : "is being",
+                   "%s on other nodes. To regain the capacity, bring %s back "
+                   "or replace the disk.",
+                   is_rebuilt ? "the data has been rebuilt"
+                              : "the cluster rebuilds the data",
                    node_set_choose(&dead, "the node", "the nodes"));
     }
     add_command(advice, "on its host, after mounting a new disk",
@@ -268,19 +275,35 @@ static void advise_dead(struct advice *advice)
     }
 }
 
-/* Nodes in the states that an administrator has chosen. */
-static void advise_planned(struct advice *advice)
+static void advise_maintenance(struct advice *advice)
 {
-    struct node_set set = find_nodes(advice->sample, "maintenance", NULL);
+    const struct sample *sample = advice->sample;
+    struct node_set set = find_nodes(sample, "maintenance", NULL);
+    const struct cluster_node *first;
+    int64_t minutes;
 
-    if (set.n > 0) {
-        add_problem(advice, SEVERITY_INFO, "%s %s down for maintenance",
-                    node_set_text(&set).text,
-                    node_set_choose(&set, "is", "are"));
-        set_action(advice, "rebuilding is held off until the time limit. Stop "
-                           "no other node meanwhile.");
+    if (set.n == 0) {
+        return;
     }
-    set = find_nodes(advice->sample, "new", NULL);
+    first = cluster_map_node(sample->status.map, set.ids[0]);
+    minutes = to_minutes((int64_t)(first->maintenance_until_ms / 1000) -
+                         sample->time_s);
+    add_problem(advice, SEVERITY_INFO, "%s %s down for maintenance",
+                node_set_text(&set).text, node_set_choose(&set, "is", "are"));
+    set_action(advice,
+               "rebuilding is held off for %" PRId64
+               " more minute%s. Stop no other node meanwhile.",
+               minutes, plural((uint64_t)minutes));
+    add_command(advice, "if it takes longer",
+                "gabion node maintenance %s --for 1h",
+                list_ids(&set, " ").text);
+}
+
+/* Nodes that are halfway through being added or removed. */
+static void advise_unfinished(struct advice *advice)
+{
+    struct node_set set = find_nodes(advice->sample, "new", NULL);
+
     if (set.n > 0) {
         add_problem(advice, SEVERITY_INFO, "%s %s never started",
                     node_set_text(&set).text,
@@ -553,7 +576,8 @@ json_t *advice_list(const struct sample *sample, const struct history *history)
     advise_damage(&advice);
     advise_redundancy(&advice);
     status_find_warnings(&sample->status, add_warning, &advice);
-    advise_planned(&advice);
+    advise_maintenance(&advice);
+    advise_unfinished(&advice);
     advise_replicas(&advice);
     return finish(&advice);
 }

@@ -43,7 +43,6 @@ enum node_event {
     NODE_UP,
     NODE_RESTARTED,
     NODE_DAMAGED,
-    NODE_SCRUBBED,
     N_NODE_EVENTS
 };
 
@@ -63,7 +62,6 @@ static const struct {
     [NODE_UP] = { "up", SEVERITY_GOOD, "came up" },
     [NODE_RESTARTED] = { NULL, SEVERITY_INFO, "restarted" },
     [NODE_DAMAGED] = { NULL, SEVERITY_WARNING, "found damaged blocks" },
-    [NODE_SCRUBBED] = { NULL, SEVERITY_INFO, "finished a scrub" },
 };
 
 /* Add the node at index `i` of the newer map to the sets of its events. */
@@ -98,9 +96,6 @@ static void compare_node(const struct comparison *comparison,
     }
     if (node->n_damaged > was->n_damaged) {
         node_set_add(&sets[NODE_DAMAGED], status->id);
-    }
-    if (node->scrubbed_s > was->scrubbed_s) {
-        node_set_add(&sets[NODE_SCRUBBED], status->id);
     }
 }
 
@@ -215,7 +210,7 @@ static void compare_repair(const struct comparison *comparison)
     const struct sample *now = comparison->now;
 
     if (before->n_repair_max == 0 && now->n_repair_max > 0) {
-        record(comparison, SEVERITY_INFO, "%s started",
+        record(comparison, SEVERITY_INFO, "objects were queued for %s",
                sample_is_rebalancing(now) ? "rebalancing" : "repair");
     } else if (before->n_repair_max > 0 && now->n_repair_max == 0) {
         record(comparison, SEVERITY_GOOD,
@@ -226,6 +221,25 @@ static void compare_repair(const struct comparison *comparison)
         count_leaderless(&before->status) == 0) {
         record(comparison, SEVERITY_CRITICAL, "lost objects: %" PRIu64,
                now->status.repair.n_lost);
+    }
+}
+
+/* One event for all nodes, so that routine work does not displace the rest. */
+static void compare_scrub(const struct comparison *comparison)
+{
+    const struct sample *now = comparison->now;
+    bool has_ended = false;
+
+    for (size_t i = 0; i < now->status.map->n_nodes; i++) {
+        const struct node_sample *was =
+            sample_find_node(comparison->before, now->status.nodes[i].id);
+
+        has_ended |=
+            was != NULL && now->nodes[i].scrubbed_s > was->scrubbed_s &&
+            (int64_t)now->nodes[i].scrubbed_s >= comparison->before->time_s;
+    }
+    if (has_ended && now->scrub.n_nodes == 0) {
+        record(comparison, SEVERITY_INFO, "a scrub finished");
     }
 }
 
@@ -270,6 +284,7 @@ void events_record(struct history *history,
     compare_nodes(&comparison);
     compare_shards(&comparison);
     compare_repair(&comparison);
+    compare_scrub(&comparison);
     compare_policy(&comparison);
     compare_mounts(&comparison);
     if (before->status.health != now->status.health) {

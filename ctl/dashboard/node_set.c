@@ -6,7 +6,7 @@
 
 void node_set_add(struct node_set *set, uint32_t id)
 {
-    if (set->n < NODE_SET_LISTED_MAX) {
+    if (set->n < NODE_SET_IDS_MAX) {
         set->ids[set->n] = id;
     }
     set->n++;

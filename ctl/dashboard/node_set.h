@@ -4,13 +4,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The most ids that a text lists. */
-#define NODE_SET_LISTED_MAX 12u
+/* The most ids that a set stores, and that its text lists. */
+#define NODE_SET_IDS_MAX    64u
+#define NODE_SET_LISTED_MAX 8u
 
 /* Zero it to make it empty. */
 struct node_set {
     size_t n;
-    uint32_t ids[NODE_SET_LISTED_MAX]; /* the first ones */
+    uint32_t ids[NODE_SET_IDS_MAX]; /* the first ones */
 };
 
 void node_set_add(struct node_set *set, uint32_t id);

@@ -234,18 +234,17 @@ static void query_mounts(const struct sampler *sampler,
                          struct sample *sample,
                          const struct sample *before)
 {
+    struct errmsg why = { "metadata shard 0 has no leader" };
     Gabion__ListMountsReply *reply = NULL;
-    struct errmsg ignored;
 
     if (sample->status.shards[0].leader != NULL &&
         mount_list_fetch(sampler->rpc, sampler->map,
-                         clock_mono_ms() + TIMEOUT_MS, &reply, &ignored) == 0) {
+                         clock_mono_ms() + TIMEOUT_MS, &reply, &why) == 0) {
         sample->mounts = mount_list_json(reply);
         gabion__list_mounts_reply__free_unpacked(reply, NULL);
-    }
-    if (sample->mounts == NULL && before != NULL) {
-        sample->mounts = json_incref(before->mounts);
-        sample->has_stale_mounts = true;
+    } else {
+        sample->mounts = before != NULL ? json_incref(before->mounts) : NULL;
+        sample->mounts_failure = why;
     }
 }
 

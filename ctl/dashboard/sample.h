@@ -45,7 +45,8 @@ struct sample {
     uint64_t n_repair;     /* objects that are queued for repair and not lost */
     uint64_t n_repair_max; /* highest n_repair since it was last 0 */
     json_t *mounts;        /* counted: as in `gabion mounts --json`, or NULL */
-    bool has_stale_mounts; /* `mounts` is from an earlier sample */
+    /* Why `mounts` is NULL or from an earlier sample; "" if it is current. */
+    struct errmsg mounts_failure;
 };
 
 /* The source of samples. The caller zeroes it, sets the first three members,

@@ -8,7 +8,7 @@
 #include "ctl/dashboard/advice.h"
 #include "ctl/status/activity.h"
 #include "ctl/status/host_tolerance.h"
-#include "proto/zone.h"
+#include "ctl/status/node_list.h"
 
 #define UNREACHABLE "unreachable"
 
@@ -35,13 +35,10 @@ static json_t *node_json(const struct sample *before,
     const struct node_status *status = &now->status.nodes[i];
     const struct node_sample *node = &now->nodes[i];
     json_t *object = json_object();
-    char zone[ZONE_NAME_SIZE];
 
     json_put(&object, "id", json_uint(place->id));
     json_put(&object, "address", json_text(place->address));
-    json_put(&object, "host", json_text(node->host));
-    json_put(&object, "zone",
-             json_text(zone_print(place->zone, place->zone_name, zone)));
+    node_list_put_place(place, "zone", &object);
     json_put(&object, "state", json_text(node->state));
     json_put(&object, "since", json_integer(node->since_s));
     json_put(&object, "up", json_boolean(status->up));
@@ -156,6 +153,7 @@ json_t *view_cluster(const struct sample *before,
                      const struct history *history)
 {
     const struct cluster_status *status = &now->status;
+    struct host_tolerance tolerance = host_tolerance_get(status);
     char policy[POLICY_TEXT_SIZE];
     struct errmsg reasons = { "no node replies" };
     json_t *view;
@@ -170,8 +168,8 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "cluster", json_sprintf("%016" PRIx64, status->map->id));
     json_put(&view, "policy", json_text(policy));
     json_put(&view, "losable_nodes", json_integer(status->repair.n_losable));
-    json_put(&view, "losable_hosts",
-             json_integer(host_tolerance_get(status).n_losable));
+    json_put(&view, "losable_hosts", json_integer(tolerance.n_losable));
+    json_put(&view, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&view, "nodes", nodes_json(before, now));
     json_put(&view, "shards", shards_json(status));
     json_put(&view, "space", space_json(now, history));
@@ -179,7 +177,7 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "scrub", scrub_json(now));
     json_put(&view, "mounts",
              now->mounts != NULL ? json_incref(now->mounts) : json_null());
-    json_put(&view, "stale_mounts", json_boolean(now->has_stale_mounts));
+    json_put(&view, "mounts_error", json_text(now->mounts_failure.text));
     return view;
 }
 

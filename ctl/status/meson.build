@@ -1,5 +1,6 @@
 ctl_sources += files(
   'bottleneck.c',
+  'activity.c',
   'df.c',
   'forecast.c',
   'repair_wait.c',

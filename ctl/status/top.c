@@ -2,50 +2,45 @@
 
 #include <inttypes.h>
 #include <stdint.h>
+#include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
+#include "ctl/status/activity.h"
+#include "ctl/status/mount_list.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/size_text.h"
 
 #define PERIOD_MS  1000
 #define TIMEOUT_MS 3000
 
+#define CLIENTS_MAX 5u
+
+/* In the ranking of clients, an operation counts as this many bytes. */
+#define OP_BYTES 16384
+
 /* Move the cursor to the top left corner and clear the screen. */
 #define CLEAR "\033[H\033[J"
 
-/* The increase of a counter per second; 0 if it was reset. */
-static uint64_t rate(uint64_t before, uint64_t now, double seconds)
+/* -------------------------------------------------------------------- nodes */
+
+static uint64_t rate(uint64_t n, double seconds)
 {
-    return now > before ? (uint64_t)((double)(now - before) / seconds) : 0;
+    return (uint64_t)((double)n / seconds);
 }
 
-/* Totals over the shards that one node leads. */
-struct led {
-    unsigned n_shards;
-    uint64_t commits; /* per second */
-};
-
-static struct led sum_led(const struct cluster_status *before,
-                          const struct cluster_status *now,
-                          uint32_t node,
-                          double seconds)
+static void print_latencies(const struct activity *activity, FILE *file)
 {
-    struct led led = { 0 };
+    for (enum latency_kind kind = 0; kind < LATENCY_KINDS; kind++) {
+        double ms = activity_latency_ms(activity, kind);
 
-    for (size_t i = 0; i < now->n_shards; i++) {
-        const struct replica_status *leader = now->shards[i].leader;
-
-        if (leader != NULL && leader->node == node) {
-            const struct replica_status *was =
-                &before->shards[i].replicas[leader - now->shards[i].replicas];
-
-            led.n_shards++;
-            led.commits +=
-                was->up ? rate(was->applied, leader->applied, seconds) : 0;
+        if (ms < 0) {
+            (void)fprintf(file, " %7s", "-");
+        } else {
+            (void)fprintf(file, " %7.*f", ms < 10 ? 2 : ms < 100 ? 1 : 0, ms);
         }
     }
-    return led;
 }
 
 static void print_node(const struct cluster_status *before,
@@ -54,23 +49,21 @@ static void print_node(const struct cluster_status *before,
                        double seconds,
                        FILE *file)
 {
-    const struct node_status *was = &before->nodes[i];
     const struct node_status *node = &now->nodes[i];
-    bool is_same = was->up && was->instance == node->instance;
-    struct led led = sum_led(before, now, node->id, seconds);
+    struct activity activity = activity_of_node(before, now, i);
 
     if (!node->up) {
         (void)fprintf(file, "%-5" PRIu32 " down: %s\n", node->id,
                       node->failure.text);
         return;
     }
-    (void)fprintf(
-        file, "%-5" PRIu32 " %11s/s %11s/s %7u %10" PRIu64 " %11s\n", node->id,
-        size_text(is_same ? rate(was->put_bytes, node->put_bytes, seconds) : 0)
-            .text,
-        size_text(is_same ? rate(was->get_bytes, node->get_bytes, seconds) : 0)
-            .text,
-        led.n_shards, led.commits, size_text(node->available).text);
+    (void)fprintf(file, "%-5" PRIu32 " %9s/s %9s/s %5u %9" PRIu64 " %9s",
+                  node->id, size_text(rate(activity.put_bytes, seconds)).text,
+                  size_text(rate(activity.get_bytes, seconds)).text,
+                  activity.n_shards, rate(activity.n_commits, seconds),
+                  size_text(node->available).text);
+    print_latencies(&activity, file);
+    (void)fputc('\n', file);
 }
 
 void top_print(const struct cluster_status *before,
@@ -82,8 +75,9 @@ void top_print(const struct cluster_status *before,
         now->n_shards > 0 ? now->shards[0].leader : NULL;
     uint64_t n_leases = 0;
 
-    (void)fprintf(file, "%-5s %13s %13s %7s %10s %11s\n", "node", "written",
-                  "read", "leads", "commits/s", "available");
+    (void)fprintf(file, "%-5s %11s %11s %5s %9s %9s %7s %7s %7s %7s\n", "node",
+                  "written", "read", "leads", "commits/s", "available",
+                  "put-ms", "get-ms", "sync-ms", "meta-ms");
     for (size_t i = 0; i < now->map->n_nodes; i++) {
         print_node(before, now, i, seconds, file);
     }
@@ -96,6 +90,67 @@ void top_print(const struct cluster_status *before,
                   first != NULL ? first->n_sessions : 0, n_leases);
 }
 
+/* ------------------------------------------------------------------ clients */
+
+static double load_of(const Gabion__MountInfo *mount)
+{
+    const Gabion__MountReport *report = mount->report;
+
+    return (double)report->ops_per_s * OP_BYTES +
+           (double)report->read_bytes_per_s +
+           (double)report->written_bytes_per_s;
+}
+
+static int compare_loads(const void *a, const void *b)
+{
+    double x = load_of(*(Gabion__MountInfo *const *)a);
+    double y = load_of(*(Gabion__MountInfo *const *)b);
+
+    return (x < y) - (x > y);
+}
+
+void top_print_clients(Gabion__ListMountsReply *list, FILE *file)
+{
+    Gabion__ListMountsReply busiest = *list;
+
+    if (list->n_mount == 0) {
+        return;
+    }
+    qsort(list->mount, list->n_mount, sizeof(Gabion__MountInfo *),
+          compare_loads);
+    busiest.n_mount = MIN(list->n_mount, CLIENTS_MAX);
+    (void)fputs("\nbusiest clients:\n", file);
+    mount_list_print(&busiest, file);
+}
+
+/* ---------------------------------------------------------------- the screen
+ */
+
+/* The clients are queried first, so that the screen is not blank meanwhile. */
+static void show(struct rpc_client *rpc,
+                 const struct cluster_status samples[2],
+                 double seconds,
+                 bool once,
+                 FILE *file)
+{
+    Gabion__ListMountsReply *clients = NULL;
+    struct errmsg why = { "shard 0 has no leader" };
+
+    if (samples[1].shards[0].leader != NULL &&
+        mount_list_fetch(rpc, samples[1].map, clock_mono_ms() + TIMEOUT_MS,
+                         &clients, &why) != 0) {
+        clients = NULL;
+    }
+    (void)fputs(once ? "" : CLEAR, file);
+    top_print(&samples[0], &samples[1], seconds, file);
+    if (clients != NULL) {
+        top_print_clients(clients, file);
+        gabion__list_mounts_reply__free_unpacked(clients, NULL);
+    } else {
+        (void)fprintf(file, "\nbusiest clients: not known: %s\n", why.text);
+    }
+}
+
 int top_show(struct rpc_client *rpc,
              struct cluster_map *map,
              bool once,
@@ -103,34 +158,29 @@ int top_show(struct rpc_client *rpc,
 {
     static const struct timespec pause = { .tv_sec = PERIOD_MS / 1000 };
     struct cluster_map *newest = cluster_map_ref(map);
-    struct cluster_status before = { 0 };
+    struct cluster_status samples[2] = { { 0 } }; /* the older one first */
     int64_t before_ms = clock_mono_ms();
-    int rc = status_collect(rpc, newest, before_ms + TIMEOUT_MS, &before);
+    int rc = status_collect(rpc, newest, before_ms + TIMEOUT_MS, &samples[0]);
     bool is_over = false;
 
     while (rc == 0 && !is_over) {
-        struct cluster_status now;
         int64_t now_ms;
 
         (void)nanosleep(&pause, NULL);
         rc = newest_map(rpc, &newest);
         now_ms = clock_mono_ms();
         if (rc == 0) {
-            rc = status_collect(rpc, newest, now_ms + TIMEOUT_MS, &now);
+            rc = status_collect(rpc, newest, now_ms + TIMEOUT_MS, &samples[1]);
         }
         if (rc == 0) {
-            if (now.map == before.map) { /* else wait for the next */
-                (void)fputs(once ? "" : CLEAR, file);
-                top_print(&before, &now, (double)(now_ms - before_ms) / 1000,
-                          file);
-                is_over = fflush(file) != 0 || once;
-            }
-            status_clear(&before);
-            before = now;
+            show(rpc, samples, (double)(now_ms - before_ms) / 1000, once, file);
+            is_over = fflush(file) != 0 || once;
+            status_clear(&samples[0]);
+            samples[0] = samples[1];
             before_ms = now_ms;
         }
     }
-    status_clear(&before);
+    status_clear(&samples[0]);
     cluster_map_unref(newest);
     return rc;
 }

@@ -50,8 +50,8 @@ export class Chart {
       axisLineColor: "rgba(128, 140, 155, 0.35)",
       axisLabelFontSize: 11,
       axes: {
-        x: { drawGrid: false, pixelsPerLabel: 75 },
-        y: { axisLabelWidth: 64, axisLabelFormatter: this.format, pixelsPerLabel: 32 },
+        x: { drawGrid: false, pixelsPerLabel: 60 },
+        y: { axisLabelWidth: 68, axisLabelFormatter: (y) => (y > 0 ? this.format(y) : ""), pixelsPerLabel: 24 },
       },
       highlightCallback: (event, x, points, row) => point(row),
       unhighlightCallback: () => point(undefined),

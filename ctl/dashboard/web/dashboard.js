@@ -94,8 +94,10 @@ function nodesFigure({ nodes }) {
 
 function toleranceFigure(state) {
   const n = Math.max(state.losable_nodes, 0);
+  const domains = [[state.losable_hosts, "host"], [state.losable_zones, "zone"]]
+    .filter(([nLosable]) => nLosable > 0).map((domain) => `or ${count(...domain)}`);
   return figure("Can still lose", n > 0 ? count(n, "node") : "no node",
-    state.losable_hosts > 0 ? `or ${count(state.losable_hosts, "host")}` : "and no whole host",
+    domains.length > 0 ? domains.join(", ") : "and no whole host",
     n > 0 ? "" : "critical");
 }
 
@@ -114,8 +116,8 @@ function loadFigure({ activity }) {
     : figure("Load", rate(written + read), `${count(Math.round(commits), "metadata commit")}/s`);
 }
 
-function clientsFigure({ mounts, stale_mounts: isStale }) {
-  if (mounts === null || isStale) return figure("Clients", "unknown", "");
+function clientsFigure({ mounts, mounts_error: error }) {
+  if (mounts === null || error) return figure("Clients", "unknown", "");
   const nGateways = mounts.filter((mount) => mount.kind === "s3").length;
   return figure("Clients", count(mounts.length - nGateways, "mount"),
     `and ${count(nGateways, "S3 gateway")}`);
@@ -128,7 +130,7 @@ function showFigures(state) {
 
 // --------------------------------------------------------- hosts and disks
 
-function disk(node, now) {
+function disk(node) {
   const used = node.up && node.total > 0 ? 1 - node.available / node.total : 0;
   const isFull = used >= NEARLY_FULL;
   const severity = node.state === "up" && isFull ? "warning" : NODE_SEVERITIES[node.state];
@@ -138,7 +140,7 @@ function disk(node, now) {
       ? [bar(used, isFull ? "warning" : "info"),
         element("div", "muted", `${percent(used)} of ${size(node.total)}`)]
       : [element("div", "reason", node.error),
-        element("div", "muted", node.since > 0 && `for ${duration(Math.max(now - node.since, 1))}`)]);
+        element("div", "muted", node.since > 0 && `since ${time(node.since)}`)]);
   tile.title = [
     node.address,
     node.up ? `${size(node.used)} stored, ${size(node.available)} free` : node.error,
@@ -147,7 +149,7 @@ function disk(node, now) {
   return tile;
 }
 
-function host([name, nodes], now) {
+function host([name, nodes]) {
   const nUp = nodes.filter((node) => node.up).length;
   const isDown = nUp === 0 && nodes.some((node) => NODE_SEVERITIES[node.state] === "critical");
   const traffic = sum(nodes, "written_per_s") + sum(nodes, "read_per_s");
@@ -156,7 +158,7 @@ function host([name, nodes], now) {
       element("h3", "", name),
       element("div", "muted", `${nUp} of ${count(nodes.length, "disk")} up`),
       nUp > 0 && element("div", "muted", rate(traffic))),
-    element("div", "disks", nodes.map((node) => disk(node, now))));
+    element("div", "disks", nodes.map(disk)));
 }
 
 function showHosts(state) {
@@ -164,7 +166,7 @@ function showHosts(state) {
   show("hosts", zones.length === 0 ? empty("The cluster map is not known yet.")
     : zones.map(([zone, nodes]) => element("div", "zone",
       (zone !== "" || zones.length > 1) && element("h4", "", zone !== "" ? `Zone ${zone}` : "No zone"),
-      groupBy(nodes, "host").map((entry) => host(entry, state.time)))));
+      groupBy(nodes, "host").map(host))));
 }
 
 // --------------------------------------------------------- background work
@@ -274,15 +276,15 @@ function mountRow(mount) {
       rate(mount.read_bytes_per_s)].map((text) => element("td", "number", text)));
 }
 
-function showMounts({ mounts, stale_mounts: isStale }) {
+function showMounts({ mounts, mounts_error: error }) {
   if (!mounts?.length) {
-    show("mounts", empty(mounts && !isStale ? "Nothing is mounted." : "The list is not available."));
+    show("mounts", empty(error ? capitalized(error) : mounts ? "Nothing is mounted." : "Not known."));
     return;
   }
   const sorted = [...mounts].sort((a, b) => a.host.localeCompare(b.host) || a.id - b.id);
   show("mounts",
-    isStale && element("p", "muted", "The cluster does not provide the list now. This is the last one."),
-    element("table", isStale ? "outdated" : "",
+    error !== "" && element("p", "muted", `${capitalized(error)}. This is the last known list.`),
+    element("table", error ? "outdated" : "",
       element("tr", "",
         ["Kind", "Host", "Location", "Identity", "Version", "State"].map((name) => element("th", "", name)),
         ["Ops/s", "Written", "Read"].map((name) => element("th", "number", name))),

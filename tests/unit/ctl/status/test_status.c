@@ -37,6 +37,7 @@ struct fake {
     int margin;        /* of these */
     uint64_t instance; /* of its life, as the next one */
     uint64_t put_bytes;
+    Gabion__ServedCalls syncs;
     uint64_t verified[5]; /* instances */
     size_t n_verified;    /* 0: an older version, which does not verify */
     uint64_t n_held_orphans;
@@ -70,6 +71,7 @@ static void answer_node(struct rpc_request *request, void *context)
     reply.n_held_orphans = fake->n_held_orphans;
     reply.instance = fake->instance;
     reply.put_bytes = fake->put_bytes;
+    reply.syncs = &fake->syncs;
     reply.now_ns = clock_real_ns() + fake->ahead_s * 1000000000;
     reply.certificate_ends_s =
         clock_real_ns() / 1000000000 + fake->certificate_left_s;
@@ -122,6 +124,7 @@ static void start_fake(struct fake *fake, uint32_t id)
 
     *fake = (struct fake){ .id = id,
                            .detail = "",
+                           .syncs = GABION__SERVED_CALLS__INIT,
                            .leads = id == 2,
                            .term = 7,
                            .applied = 4999,
@@ -632,14 +635,16 @@ static void check_words(const char *text, const char *const *lines)
 
 START_TEST(top_tells_rates)
 {
-    static const char *const wanted[] = { "node",
-                                          "1 5.00 MiB/s 0 B/s 0 0 1.50 GiB",
-                                          "2 0 B/s 0 B/s 1 20 1.50 GiB",
-                                          "3 0 B/s 0 B/s 0 0 1.50 GiB",
-                                          "4 0 B/s 0 B/s 0 0 1.50 GiB",
-                                          "5 0 B/s 0 B/s 0 0 1.50 GiB",
-                                          "mounts 44, leased directories 55",
-                                          NULL };
+    static const char *const wanted[] = {
+        "node",
+        "1 5.00 MiB/s 0 B/s 0 0 1.50 GiB - - 1.50 -",
+        "2 0 B/s 0 B/s 1 20 1.50 GiB",
+        "3 0 B/s 0 B/s 0 0 1.50 GiB",
+        "4 0 B/s 0 B/s 0 0 1.50 GiB",
+        "5 0 B/s 0 B/s 0 0 1.50 GiB",
+        "mounts 44, leased directories 55",
+        NULL
+    };
     struct cluster_status before;
     struct cluster_status now;
     char *text = NULL;
@@ -647,8 +652,11 @@ START_TEST(top_tells_rates)
     FILE *file = open_memstream(&text, &size);
 
     ck_assert_ptr_nonnull(file);
+    fakes[0].syncs.n = 100;
     collect(&before);
     fakes[0].put_bytes += 10 << 20;
+    fakes[0].syncs.n += 4;
+    fakes[0].syncs.sum_ns += 6000000;
     fakes[1].applied += 40; /* it leads */
     fakes[2].put_bytes += 10 << 20;
     fakes[2].instance++; /* it has begun anew */
@@ -659,6 +667,39 @@ START_TEST(top_tells_rates)
     free(text);
     status_clear(&before);
     status_clear(&now);
+}
+END_TEST
+
+START_TEST(top_lists_the_five_busiest_clients)
+{
+    static const char *const wanted[] = { "",  "busiest", "id", "3", "6",
+                                          "1", "7",       "5",  NULL };
+    Gabion__ListMountsReply list = GABION__LIST_MOUNTS_REPLY__INIT;
+    Gabion__MountReport reports[7];
+    Gabion__MountInfo mounts[7];
+    Gabion__MountInfo *pointers[7];
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&text, &size);
+
+    for (size_t i = 0; i < 7; i++) {
+        gabion__mount_report__init(&reports[i]);
+        gabion__mount_info__init(&mounts[i]);
+        reports[i].id = i + 1;
+        reports[i].ops_per_s = i;
+        mounts[i].report = &reports[i];
+        pointers[i] = &mounts[i];
+    }
+    reports[2].written_bytes_per_s = 900 << 20;
+    reports[5].ops_per_s = 9000;
+    reports[0].read_bytes_per_s = 2 << 20;
+    list.mount = pointers;
+    list.n_mount = 7;
+    top_print_clients(&list, file);
+    ck_assert_int_eq(fclose(file), 0);
+    check_words(text, wanted);
+    ck_assert_ptr_null(strstr(text, "\n4 "));
+    free(text);
 }
 END_TEST
 
@@ -719,6 +760,7 @@ int main(void)
     tcase_add_test(tcase, foreign_words_cannot_forge_lines_or_json);
     tcase_add_test(tcase, sizes_have_three_digits);
     tcase_add_test(tcase, top_tells_rates);
+    tcase_add_test(tcase, top_lists_the_five_busiest_clients);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

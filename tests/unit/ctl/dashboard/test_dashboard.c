@@ -1,0 +1,340 @@
+/* The dashboard's advice, events and history, for samples that the tests make
+ * up. tests/mount/dashboard.sh has real clusters. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "ctl/dashboard/advice.h"
+#include "ctl/dashboard/events.h"
+#include "ctl/dashboard/node_set.h"
+#include "tests/run_suite.h"
+
+#define N_HOSTS 3u
+#define N_DISKS 4u
+#define N_NODES (N_HOSTS * N_DISKS)
+
+#define START_S INT64_C(1800000000)
+#define DAY_S   INT64_C(86400)
+#define GIB     (UINT64_C(1) << 30)
+
+/* A sample and the memory that it points to. */
+struct scene {
+    struct sample sample;
+    struct node_status statuses[N_NODES];
+    struct node_sample nodes[N_NODES];
+    struct shard_status shard;
+};
+
+static char path[64];
+static struct cluster_map *map;
+static struct history history;
+static struct scene before;
+static struct scene now;
+
+static void make_healthy(struct scene *scene, int64_t time_s)
+{
+    *scene = (struct scene){
+        .sample = { .time_s = time_s,
+                    .mono_ms = time_s * 1000,
+                    .status = { .map = map,
+                                .nodes = scene->statuses,
+                                .shards = &scene->shard,
+                                .n_shards = 1,
+                                .repair = { .margin = 2, .margin_max = 2 } },
+                    .nodes = scene->nodes,
+                    .n_up = N_NODES,
+                    .total = 1000 * GIB,
+                    .available = 500 * GIB },
+        .shard = { .replicas = { { .node = 1, .up = true } },
+                   .n_replicas = 1,
+                   .n_up = 1,
+                   .leader = &scene->shard.replicas[0] },
+    };
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        scene->statuses[i] = (struct node_status){
+            .id = i + 1, .up = true, .total = GIB, .available = GIB / 2
+        };
+        scene->nodes[i].state = "up";
+        rpc_address_host(map->nodes[i].address, scene->nodes[i].host);
+    }
+}
+
+static void take_down(uint32_t id, const char *state)
+{
+    now.statuses[id - 1].up = false;
+    now.nodes[id - 1].state = state;
+    now.sample.n_up--;
+    now.sample.status.health = HEALTH_DEGRADED;
+}
+
+static void set_up(void)
+{
+    struct errmsg msg = { "" };
+    FILE *file;
+
+    (void)snprintf(path, sizeof path, "/tmp/gabion-test-dashboard-XXXXXX");
+    file = fdopen(mkstemp(path), "w");
+    ck_assert_ptr_nonnull(file);
+    (void)fputs("[cluster]\nid=0123456789abcdef\npolicy=ec:4+2\nshards=1\n"
+                "dead_after=600\n",
+                file);
+    for (unsigned i = 0; i < N_NODES; i++) {
+        (void)fprintf(file, "[node %u]\naddress=host%u:%u\nzone=%u\n", i + 1,
+                      i / N_DISKS + 1, 7700 + i, i / N_DISKS + 1);
+    }
+    ck_assert_int_eq(fclose(file), 0);
+    ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
+    ck_assert_int_eq(history_init(&history), 0);
+    make_healthy(&before, START_S);
+    make_healthy(&now, START_S + 2);
+}
+
+static void tear_down(void)
+{
+    (void)unlink(path);
+    history_close(&history);
+    cluster_map_unref(map);
+}
+
+/* Check the number of elements in `array`, and that its JSON text has the
+ * `parts` in this order. Releases the array. */
+static void check_list(json_t *array, size_t n, const char *const *parts)
+{
+    size_t size = json_array_size(array);
+    char *text = json_format(array);
+    const char *rest = text;
+
+    ck_assert_ptr_nonnull(text);
+    ck_assert_msg(size == n, "not %zu elements: %s", n, text);
+    for (; *parts != NULL; parts++) {
+        rest = strstr(rest, *parts);
+        ck_assert_msg(rest != NULL, "no '%s' in %s", *parts, text);
+    }
+    free(text);
+}
+
+#define CHECK_ADVICE(n, ...)                          \
+    check_list(advice_list(&now.sample, &history), n, \
+               (const char *const[]){ __VA_ARGS__, NULL })
+#define CHECK_EVENTS(n, ...)                   \
+    check_list(json_incref(history.events), n, \
+               (const char *const[]){ __VA_ARGS__, NULL })
+
+/* Sample the capacity every `step_s` for `days`, while it grows steadily. */
+static void grow(int64_t days, int64_t step_s, uint64_t bytes_per_day)
+{
+    for (int64_t s = 0; s <= days * DAY_S; s += step_s) {
+        now.sample.time_s = START_S + s;
+        now.sample.available = 500 * GIB - bytes_per_day * (uint64_t)s / DAY_S;
+        history_add_sample(&history, NULL, &now.sample);
+    }
+}
+
+static double cell(const json_t *rows, size_t i, size_t column)
+{
+    return json_number_value(json_array_get(json_array_get(rows, i), column));
+}
+
+/* ------------------------------------------------------------------- advice */
+
+START_TEST(a_healthy_cluster_needs_nothing)
+{
+    CHECK_ADVICE(0, "[]");
+}
+END_TEST
+
+START_TEST(nodes_that_are_down_are_grouped_by_host)
+{
+    for (uint32_t id = 5; id <= 8; id++) {
+        take_down(id, "down");
+    }
+    take_down(10, "down");
+    now.nodes[4].since_s = now.sample.time_s - 420;
+    CHECK_ADVICE(2, "host host2 is down, with nodes 5, 6, 7 and 8",
+                 "within 3 minutes", "gabion-storaged@{5,6,7,8}",
+                 "node 10 on host3 is down", "within 10 minutes",
+                 "systemctl start gabion-storaged@10\"",
+                 "gabion disk replace 10");
+}
+END_TEST
+
+START_TEST(too_few_nodes_stop_writes_and_rebuilding)
+{
+    for (uint32_t id = 5; id <= 12; id++) {
+        take_down(id, "down");
+    }
+    now.sample.status.health = HEALTH_AT_RISK;
+    CHECK_ADVICE(3, "critical", "host2", "Too few nodes remain", "host3",
+                 "cannot be written",
+                 "needs 5 nodes for a write, and 4 are up");
+}
+END_TEST
+
+START_TEST(the_worst_problem_comes_first)
+{
+    take_down(2, "maintenance");
+    map->nodes[1].maintenance_until_ms = (now.sample.time_s + 1200) * 1000;
+    now.nodes[2].n_damaged = 7;
+    now.statuses[3].available = GIB / 20;
+    now.sample.status.repair.n_lost = 1;
+    CHECK_ADVICE(4, "critical", "1 object has lost", "gabion fsck", "warning",
+                 "node 4 has less than 10 % free", "7 damaged blocks on node 3",
+                 "info", "node 2 is down for maintenance", "20 more minutes");
+}
+END_TEST
+
+START_TEST(a_rebalance_is_no_problem_but_a_repair_is)
+{
+    now.sample.n_repair = 30;
+    CHECK_ADVICE(0, "[]");
+    now.sample.status.repair.margin = 1;
+    CHECK_ADVICE(1, "warning", "30 objects", "is rebuilding");
+    now.sample.status.repair.n_endangered = 1;
+    now.sample.status.repair.n_nodes_needed = 1;
+    take_down(1, "dead");
+    CHECK_ADVICE(2, "critical", "waits for the missing nodes", "node 1 is dead",
+                 "until the cluster has 1 more node");
+}
+END_TEST
+
+START_TEST(fast_growth_is_reported_before_the_cluster_is_full)
+{
+    grow(2, 600, 10 * GIB);
+    CHECK_ADVICE(0, "[]");
+    json_array_clear(history.capacity);
+    grow(2, 600, 110 * GIB);
+    CHECK_ADVICE(1, "full within 3 days");
+}
+END_TEST
+
+START_TEST(a_long_list_of_nodes_is_cut)
+{
+    struct node_set set = { 0 };
+
+    for (uint32_t i = 0; i < NODE_SET_LISTED_MAX + 8; i++) {
+        node_set_add(&set, UINT32_MAX - i);
+    }
+    ck_assert_ptr_nonnull(
+        strstr(node_set_text(&set).text, ", 4294967288 and 8 more"));
+}
+END_TEST
+
+/* ------------------------------------------------------------------- events */
+
+START_TEST(only_changes_are_events)
+{
+    events_record(&history, &before.sample, &now.sample);
+    CHECK_EVENTS(0, "[]");
+    take_down(5, "down");
+    take_down(6, "down");
+    now.statuses[0].instance++;
+    now.nodes[1].n_damaged = 1;
+    events_record(&history, &before.sample, &now.sample);
+    CHECK_EVENTS(4, "nodes 5 and 6 went down", "node 1 restarted",
+                 "node 2 found damaged blocks", "the cluster is degraded");
+}
+END_TEST
+
+START_TEST(the_oldest_events_are_dropped)
+{
+    for (int64_t i = 0; i < HISTORY_EVENTS_MAX + 5; i++) {
+        history_add_event(&history, i, SEVERITY_INFO, "x");
+    }
+    CHECK_EVENTS(HISTORY_EVENTS_MAX, "[{\"time\":5,");
+}
+END_TEST
+
+/* ------------------------------------------------------------------ history */
+
+START_TEST(activity_is_summed_over_the_nodes_that_kept_running)
+{
+    for (size_t i = 0; i < 3; i++) {
+        now.statuses[i].put_bytes = 1000;
+    }
+    now.statuses[2].instance++;
+    now.statuses[0].served[LATENCY_SYNC] = (struct served_calls){ 1, 9000000 };
+    now.statuses[1].served[LATENCY_SYNC] = (struct served_calls){ 3, 1000000 };
+    now.shard.replicas[0].applied = 14;
+    history_add_sample(&history, &before.sample, &now.sample);
+    check_list(json_incref(history.activity), 1,
+               (const char *const[]){
+                   "[1800000002,1000.0,0.0,7.0,null,null,2.5,null]", NULL });
+}
+END_TEST
+
+START_TEST(the_capacity_covers_a_month_evenly)
+{
+    const json_t *rows = history.capacity;
+    double per_day;
+    size_t n;
+
+    ck_assert(!history_get_growth(&history, &per_day));
+    grow(40, 1200, GIB);
+    n = json_array_size(rows);
+    ck_assert_uint_le(n, HISTORY_CAPACITY_MAX);
+    ck_assert_double_eq_tol(cell(rows, n - 1, 0) - cell(rows, 0, 0),
+                            (double)HISTORY_CAPACITY_S, (double)DAY_S);
+    for (size_t i = 1; i < n; i++) {
+        ck_assert_double_lt(cell(rows, i, 0) - cell(rows, i - 1, 0), 4 * 3600);
+    }
+    ck_assert(history_get_growth(&history, &per_day));
+    ck_assert_double_eq_tol(per_day, (double)GIB, 1000);
+}
+END_TEST
+
+START_TEST(rows_stay_in_order_when_the_clock_is_set_back)
+{
+    grow(1, 3600, GIB);
+    now.sample.time_s = START_S + 1800;
+    history_add_sample(&history, NULL, &now.sample);
+    ck_assert_uint_eq(json_array_size(history.capacity), 2);
+    ck_assert_double_eq(cell(history.capacity, 1, 0), (double)START_S + 1800);
+}
+END_TEST
+
+START_TEST(a_saved_history_is_loaded_again)
+{
+    struct errmsg msg = { "" };
+    struct history loaded;
+    uint64_t cluster;
+
+    ck_assert_int_eq(history_init(&loaded), 0);
+    ck_assert_int_eq(history_load(&loaded, path, &cluster, &msg), -EBADMSG);
+    grow(1, 3600, GIB);
+    history_add_event(&history, 1, SEVERITY_INFO, "\"not UTF-8: \xff");
+    ck_assert_int_eq(history_save(&history, path, UINT64_MAX, &msg), 0);
+    ck_assert_int_eq(history_load(&loaded, path, &cluster, &msg), 0);
+    ck_assert_uint_eq(cluster, UINT64_MAX);
+    ck_assert(json_equal(loaded.capacity, history.capacity));
+    ck_assert(json_equal(loaded.events, history.events));
+    history_close(&loaded);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("dashboard");
+    TCase *tc = tcase_create("dashboard");
+
+    tcase_set_timeout(tc, 120);
+    tcase_add_checked_fixture(tc, set_up, tear_down);
+    tcase_add_test(tc, a_healthy_cluster_needs_nothing);
+    tcase_add_test(tc, nodes_that_are_down_are_grouped_by_host);
+    tcase_add_test(tc, too_few_nodes_stop_writes_and_rebuilding);
+    tcase_add_test(tc, the_worst_problem_comes_first);
+    tcase_add_test(tc, a_rebalance_is_no_problem_but_a_repair_is);
+    tcase_add_test(tc, fast_growth_is_reported_before_the_cluster_is_full);
+    tcase_add_test(tc, a_long_list_of_nodes_is_cut);
+    tcase_add_test(tc, only_changes_are_events);
+    tcase_add_test(tc, the_oldest_events_are_dropped);
+    tcase_add_test(tc, activity_is_summed_over_the_nodes_that_kept_running);
+    tcase_add_test(tc, the_capacity_covers_a_month_evenly);
+    tcase_add_test(tc, rows_stay_in_order_when_the_clock_is_set_back);
+    tcase_add_test(tc, a_saved_history_is_loaded_again);
+    suite_add_tcase(suite, tc);
+    return run_suite(suite);
+}
