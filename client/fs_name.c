@@ -163,11 +163,10 @@ static int create_name(struct client *client,
                        Gabion__Attr *ret_attr)
 {
     Gabion__Op op = GABION__OP__INIT;
-    int rc = leases_create(client->leases, body, name, ret_attr);
+    int rc = leases_prepare(client->leases, body->parent, name);
 
-    if (rc == -EREMOTE) {
-        rc = leases_prepare(client->leases, body->parent, name);
-        rc = rc != 0 ? rc : leases_create(client->leases, body, name, ret_attr);
+    if (rc == 0) {
+        rc = leases_create(client->leases, body, name, ret_attr);
     }
     if (rc == 0) {
         cache_name(client, body->parent, name, body->ino);
@@ -350,11 +349,10 @@ int fs_link(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    rc = leases_link(client->leases, ino, parent, name, &attr);
-    if (rc == -EREMOTE) {
-        rc = leases_prepare(client->leases, parent, name);
-        rc = rc != 0 ? rc
-                     : leases_link(client->leases, ino, parent, name, &attr);
+    rc = leases_prepare(client->leases, parent, name);
+    if (rc == 0) {
+        (void)leases_acquire_inode(client->leases, ino);
+        rc = leases_link(client->leases, ino, parent, name, &attr);
     }
     if (rc == 0) {
         cache_name(client, parent, name, ino);
@@ -378,16 +376,19 @@ static int remove_locally(struct client *client,
                           bool is_directory)
 {
     struct leases *leases = client->leases;
-    int rc = leases_remove(leases, parent, name, is_directory);
     uint64_t ino;
+    int rc;
 
     if (is_directory) {
         leases_note_rmdir(leases);
     }
-    if (rc == -EREMOTE) {
-        rc = leases_prepare(leases, parent, name);
-        rc = rc != 0 ? rc : leases_remove(leases, parent, name, is_directory);
+    rc = leases_prepare(leases, parent, name);
+    if (rc != 0) {
+        return rc;
     }
+    leases_prepare_inode(leases, fs_cached_ino(client, parent, name), parent,
+                         parent);
+    rc = leases_remove(leases, parent, name, is_directory);
     if (rc == -EREMOTE && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&
         leases_acquire_early(leases, ino)) {

@@ -319,6 +319,10 @@ static int rename_locally(struct client *client,
         return rc;
     }
     resolve_cached(client, rename);
+    leases_prepare_inode(leases, rename->source, rename->parent,
+                         rename->new_parent);
+    leases_prepare_inode(leases, rename->target, rename->new_parent,
+                         rename->new_parent);
     inode_move_name(client->inodes, rename->source, rename->parent,
                     rename->new_parent);
     rc = flags == 0 && rename->target != 0

@@ -577,8 +577,10 @@ static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
 {
     const struct file_set *set = &write->set;
 
-    attr->data_version += write->n_extents > 0 || write->end > attr->size;
-    attr->size = MAX(attr->size, write->end);
+    attr->data_version += write->n_extents > 0 || write->end > attr->size ||
+                          write->sets_size ||
+                          (write->holes != NULL && write->holes->count > 0);
+    attr->size = write->sets_size ? write->end : MAX(attr->size, write->end);
     for (size_t i = 0; i < write->n_extents; i++) {
         attr->allocated += write->extents[i].length;
     }
@@ -630,9 +632,8 @@ static int defer_commit(const struct file_meta_rpc *meta,
 
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
     change->has_extents = write->n_extents > 0;
-    if (change->inode != NULL && !write->basis.is_late && !write->sets_size &&
-        commit->files[0].n_hole == 0 && inode_is_owned(change->inode) &&
-        inode_attr(change->inode, &attr) &&
+    if (change->inode != NULL && !write->basis.is_late &&
+        inode_is_owned(change->inode) && inode_attr(change->inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0) {
         rc = queue_commit(meta, commit, what->op_position);
     }

@@ -3,6 +3,7 @@
  * anyway, so a short stay in a large directory fetches little, and a long one
  * needs one RPC per page. */
 #include <errno.h>
+#include <sys/stat.h>
 
 #include "client/lease/leases_internal.h"
 
@@ -128,9 +129,29 @@ uint64_t leases_note_stat(struct leases *leases,
 int leases_prepare(struct leases *leases, uint64_t parent, const char *name)
 {
     uint64_t ino;
-    int rc;
+    int rc = leases_find(leases, parent, name, &ino);
 
-    (void)leases_acquire_early(leases, parent);
-    rc = leases_resolve(leases, parent, name, &ino);
+    if (rc == -EREMOTE) {
+        (void)leases_acquire_early(leases, parent);
+        rc = leases_resolve(leases, parent, name, &ino);
+    }
     return rc == -ENOENT ? 0 : rc;
+}
+
+void leases_prepare_inode(struct leases *leases,
+                          uint64_t ino,
+                          uint64_t parent,
+                          uint64_t new_parent)
+{
+    struct inode *inode =
+        leases != NULL ? inode_find(leases->config.inodes, ino) : NULL;
+    bool needs_lease = inode != NULL && !S_ISDIR(inode_mode(inode)) &&
+                       (inode_n_links(inode) > 1 ||
+                        !lease_is_same_shard(leases, ino, parent) ||
+                        !lease_is_same_shard(leases, ino, new_parent));
+
+    inode_put(inode);
+    if (needs_lease) {
+        (void)leases_acquire_inode(leases, ino);
+    }
 }

@@ -148,12 +148,20 @@ MUST_CHECK int leases_resolve(struct leases *leases,
                               const char *name,
                               uint64_t *ret_ino);
 
-/* Call when a change of the name has returned -EREMOTE: lease its directory if
- * that is likely to pay off, and resolve the name. Returns 0 if the change is
- * worth another attempt. Errors: those of leases_resolve(), except -ENOENT */
+/* Call before changing a name: lease its directory if that is likely to pay
+ * off, and resolve the name. Errors: those of leases_resolve(), except -ENOENT
+ */
 MUST_CHECK int leases_prepare(struct leases *leases,
                               uint64_t parent,
                               const char *name);
+
+/* Call before the inode loses a name in a leased directory, or moves to
+ * `new_parent` (otherwise equal to `parent`). Calls leases_acquire_inode() if
+ * the change can be deferred only for an owned inode. `ino` may be 0. */
+void leases_prepare_inode(struct leases *leases,
+                          uint64_t ino,
+                          uint64_t parent,
+                          uint64_t new_parent);
 
 /* Record that the attributes of a name's inode are not cached. If a program
  * seems to walk a leased directory in the order of its listing, returns the
