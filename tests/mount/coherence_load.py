@@ -114,6 +114,12 @@ class Load:
         other = self.rng.choice(NAMES)
         self.call("rename", [name, other], lambda: os.rename(self.path(name), self.path(other)))
 
+    def replace(self, name):
+        """As editors do: a new file is renamed over another at once."""
+        self.unlink(name)
+        self.create(name)
+        self.rename(name)
+
     def change(self, name):
         self.read(name, self.rng.choice([0o600, 0o640, 0o644, 0o444]))
 
@@ -221,8 +227,8 @@ class Load:
     def work(self, phase):
         self.go_to_place(*phase)
         kinds = [self.create] * 4 + [self.stat] * 4 + [self.read, self.rename, self.list] * 2 + [
-            self.unlink, self.unlink, self.link, self.change, self.append, self.read_log,
-            self.write_cell, self.read_cell, self.count]
+            self.unlink, self.unlink, self.link, self.replace, self.change, self.append,
+            self.read_log, self.write_cell, self.read_cell, self.count]
         for _ in range(10):
             self.rng.choice(kinds)(self.rng.choice(NAMES))
 

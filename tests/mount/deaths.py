@@ -36,9 +36,8 @@ class Writer:
         print(*words, file=self.journal)
 
     def choose(self):
-        """What to do for a while. To replace what is there, or to move it to where
-        another shard is, a mount does not do by itself: it writes all back."""
-        self.replaces = self.rng.random() < 0.2
+        """What to do for a while."""
+        self.replaces = self.rng.random() < 0.7
         self.directories = self.rng.sample(DIRECTORIES, self.rng.choice([1, 1, 2, 5]))
 
     def path(self):

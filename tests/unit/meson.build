@@ -197,6 +197,9 @@ unit_tests = {
   '../sim/mount/test_mount_fencing.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
     'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
     'sim/mount/thread_sim.c'],
+  '../sim/mount/test_mount_replace.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
+    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
+    'sim/mount/thread_sim.c'],
   '../sim/mount/test_mount_order.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
     'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
     'sim/mount/thread_sim.c'],
@@ -249,6 +252,7 @@ wrapped = {
 }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
+wrapped += { 'mount_replace': wrapped['mount_order'] }
 
 subdir('gateway')
 

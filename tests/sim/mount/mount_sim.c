@@ -776,3 +776,8 @@ int mount_sim_free(struct mount_sim *mount)
     }
     return rc;
 }
+
+struct file_nodes *mount_sim_nodes(void)
+{
+    return nodes;
+}

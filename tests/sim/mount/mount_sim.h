@@ -12,6 +12,7 @@
 
 #include "common/err.h"
 
+struct file_nodes;
 struct mount_sim;
 
 /* Never fails. `n_shards`: as in shards_sim_open() */
@@ -19,6 +20,9 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards);
 
 /* Unmount. Errors: of fs_disconnect() */
 int mount_sim_free(struct mount_sim *mount);
+
+/* The storage nodes, which all mounts share. Borrowed while a mount exists. */
+struct file_nodes *mount_sim_nodes(void);
 
 /* Paths begin at this directory from now on, unless with "/". No names are kept
  * here, and looking up a leased directory at its shard writes it back. */

@@ -21,6 +21,7 @@
 #include "common/err.h"
 #include "common/mix64.h"
 #include "tests/run_suite.h"
+#include "tests/sim/mount/calls_sim.h"
 #include "tests/sim/mount/mount_sim.h"
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
@@ -367,6 +368,29 @@ static void do_replace(struct program *program)
     }
 }
 
+/* As editors and rsync do, always with the same temporary name. */
+static void do_update(struct program *program)
+{
+    struct name *name = &program->names[choose(program->n_names)];
+    unsigned file = program->n_files;
+    char path[PATH_SIZE];
+
+    if (file < FILES_MAX) {
+        (void)snprintf(path, sizeof path, "%.*s/n%u.tmp",
+                       (int)(strrchr(name->path, '/') - name->path), name->path,
+                       program->id);
+        program->n_files++;
+        program->files[file] =
+            (struct file){ .version = 1, .links = 1, .mode = 0644 };
+        write_file(program, path, file, true);
+        say(program, "rename %s over %s", path, name->path);
+        must(program, mount_sim_rename(program->mount, path, name->path));
+        program->files[name->file].links--;
+        name->file = file;
+        (void)memcpy(program->gone, path, PATH_SIZE);
+    }
+}
+
 static void do_link(struct program *program)
 {
     struct name name = program->names[choose(program->n_names)];
@@ -476,13 +500,14 @@ static void do_move_dir(struct program *program)
 static void step(struct program *program)
 {
     static void (*const of_files[])(struct program *) = {
-        do_overwrite, do_chmod, do_rename,  do_rename, do_replace,
-        do_link,      do_link,  do_replace, do_unlink,
+        do_overwrite, do_chmod,   do_rename, do_rename, do_replace, do_link,
+        do_link,      do_replace, do_unlink, do_update, do_update,
     };
     static void (*const of_dirs[])(struct program *) = {
         do_mkdir, do_rmdir, do_move_dir, do_create, do_create, do_create,
     };
-    size_t n_files = program->n_names > 0 ? 9 : 0;
+    size_t n_files =
+        program->n_names > 0 ? sizeof of_files / sizeof of_files[0] : 0;
     size_t which = choose(n_files + 6);
 
     (which < n_files ? of_files[which] : of_dirs[which - n_files])(program);
@@ -591,6 +616,7 @@ static void run_seed(uint64_t seed, const char *folder)
 
     thread_sim_begin(seed, seed % 4 == 0 ? 0 : 1u << seed % 10);
     shards_sim_open(folder, n_shards);
+    calls_sim_limit_pages((uint32_t)(seed / 2 % 3));
     for (size_t i = 0; i < n_mounts; i++) {
         mounts[i] = mount_sim_new(i == 0 || seed % 5 != 0, n_shards);
     }

@@ -113,6 +113,105 @@ START_TEST(many_names_come_and_go)
 }
 END_TEST
 
+#define PAGE 4096u
+
+/* Serve the planned page of directory 1. Its entries are named after their
+ * cookies, 1 to `n`. */
+static void serve(const struct leased_scan *scan, unsigned n)
+{
+    static Gabion__DirEntry entries[PAGE];
+    static Gabion__DirEntry *list[PAGE];
+    static char names[PAGE][16];
+    Gabion__ReadDirReply page = { .entry = list };
+    unsigned cookie = (unsigned)scan->after + 1;
+
+    for (; cookie <= n && page.n_entry < PAGE; cookie++) {
+        size_t i = page.n_entry++;
+        int length = snprintf(names[i], sizeof names[i], "%u", cookie);
+
+        entries[i] =
+            (Gabion__DirEntry){ .name = { (size_t)length, (uint8_t *)names[i] },
+                                .ino = cookie,
+                                .cookie = cookie,
+                                .mode = S_IFREG };
+        list[i] = &entries[i];
+    }
+    page.end = cookie > n;
+    leased_dirs_add_page(dirs, scan, &page);
+}
+
+static void scan_all(unsigned n)
+{
+    struct leased_scan scan;
+
+    for (unsigned i = 0; leased_dirs_plan_scan(dirs, 1, &scan); i++) {
+        ck_assert_uint_le(i, n / PAGE + 1);
+        serve(&scan, n);
+    }
+}
+
+/* How many of the names `first` to `last` leased_dirs_find() answers with `rc`.
+ */
+static unsigned count_found(unsigned first, unsigned last, int rc)
+{
+    unsigned n = 0;
+
+    for (unsigned i = first; i <= last; i++) {
+        struct leased_name what;
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "%u", i);
+        n += leased_dirs_find(dirs, 1, name, &what) == rc;
+    }
+    return n;
+}
+
+START_TEST(a_huge_directory_is_known_in_part_and_loaded_as_it_is_emptied)
+{
+    const unsigned n = LEASED_DIR_NAMES_MAX * 3 / 2;
+
+    ck_assert_int_eq(leased_dirs_add_unscanned(dirs, 1, n), 0);
+    ck_assert_uint_eq(count_found(n + 1, n + 10, -EREMOTE), 10);
+    scan_all(n);
+    ck_assert(!leased_dirs_is_complete(dirs, 1));
+    ck_assert_uint_lt(leased_dirs_total(dirs), LEASED_DIR_NAMES_MAX + PAGE);
+    ck_assert_uint_eq(count_found(1, n, -ENOENT), 0);
+    ck_assert_uint_ge(count_found(n + 1, n + 10000, -ENOENT), 9950);
+    for (unsigned i = 1; i <= LEASED_DIR_NAMES_MAX; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "%u", i);
+        leased_dirs_unlink(dirs, 1, name);
+    }
+    scan_all(n);
+    ck_assert(leased_dirs_is_complete(dirs, 1));
+    ck_assert_uint_eq(count_found(1, n, 0), n - LEASED_DIR_NAMES_MAX);
+    ck_assert_uint_eq(leased_dirs_total(dirs), n - LEASED_DIR_NAMES_MAX);
+}
+END_TEST
+
+START_TEST(a_late_page_undoes_no_change)
+{
+    struct leased_scan scan;
+
+    ck_assert_int_eq(leased_dirs_add_unscanned(dirs, 1, 3), 0);
+    ck_assert(leased_dirs_plan_scan(dirs, 1, &scan));
+    leased_dirs_unlink(dirs, 1, "2");
+    serve(&scan, 3);
+    ck_assert_uint_eq(count_found(2, 2, 0), 0);
+
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_int_eq(leased_dirs_add_unscanned(dirs, 1, 4), 0);
+    serve(&scan, 3); /* from before this lease */
+    ck_assert_uint_eq(count_found(1, 4, -EREMOTE), 4);
+
+    ck_assert(leased_dirs_plan_scan(dirs, 1, &scan));
+    put(1, "3", 77);
+    serve(&scan, 4);
+    ck_assert_uint_eq(find(1, "3"), 77);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("own_dirs");
@@ -123,6 +222,9 @@ int main(void)
     tcase_add_test(tcase, what_is_not_leased_is_elsewhere);
     tcase_add_test(tcase, directories_do_not_share_names);
     tcase_add_test(tcase, many_names_come_and_go);
+    tcase_add_test(
+        tcase, a_huge_directory_is_known_in_part_and_loaded_as_it_is_emptied);
+    tcase_add_test(tcase, a_late_page_undoes_no_change);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

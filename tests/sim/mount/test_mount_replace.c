@@ -1,0 +1,235 @@
+/* A program replaces a file again and again by renaming the same temporary name
+ * over it, in a leased directory. Whatever fails, the name has the complete
+ * data of one version. */
+#define FUSE_USE_VERSION 312 /* as fusefs/meson.build says */
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "tests/lib/file_nodes.h"
+#include "tests/lib/mount_sim_request.h"
+#include "tests/run_suite.h"
+#include "tests/sim/mount/calls_sim.h"
+#include "tests/sim/mount/shards_sim.h"
+#include "tests/sim/mount/thread_sim.h"
+
+#include "client/client.h"
+
+#define LARGE 40000u
+
+static const size_t sizes[] = { 300, LARGE }; /* inline, and in an object */
+
+static char folder[64];
+static struct mount_sim *writer; /* works in "/d" */
+static struct mount_sim *other;
+static size_t size;
+static size_t n_messages;
+static bool spoils_commits;
+
+__typeof__(meta_client_submit) __real_meta_client_submit;
+__typeof__(meta_client_submit) __wrap_meta_client_submit;
+
+int __wrap_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply)
+{
+    for (size_t i = 0; i < submission->n_ops && spoils_commits; i++) {
+        const Gabion__Op *op = submission->ops[i];
+
+        if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+            op->commit_writes->file[0]->end = UINT64_MAX; /* EFBIG */
+        }
+    }
+    n_messages++;
+    return __real_meta_client_submit(client, submission, ret_reply);
+}
+
+static struct client *client_of(struct mount_sim *mount)
+{
+    return mount_sim_begin(mount).context->client;
+}
+
+static void put(struct mount_sim *mount, const char *path, char version)
+{
+    static uint8_t data[LARGE];
+
+    memset(data, version, size);
+    ck_assert_int_eq(mount_sim_write(mount, path, true, false, data, size), 0);
+}
+
+static void replace(char version)
+{
+    put(writer, "tmp", version);
+    ck_assert_int_eq(mount_sim_rename(writer, "tmp", "f"), 0);
+}
+
+static void check(struct mount_sim *mount, const char *path, char version)
+{
+    static uint8_t data[LARGE + 1];
+    size_t n = sizeof data;
+    struct stat stat;
+
+    ck_assert_int_eq(mount_sim_read(mount, path, data, &n, &stat), 0);
+    ck_assert_uint_eq(n, size);
+    ck_assert_uint_eq(stat.st_nlink, 1);
+    ck_assert_int_eq(data[0], version);
+    ck_assert_int_eq(data[size - 1], version);
+}
+
+static int sync_writer(void)
+{
+    struct errmsg msg;
+
+    return fs_syncfs(client_of(writer), &msg);
+}
+
+static void begin(size_t file_size)
+{
+    (void)snprintf(folder, sizeof folder, "%s/gabion-replace-XXXXXX",
+                   access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
+    ck_assert_ptr_nonnull(mkdtemp(folder));
+    size = file_size;
+    spoils_commits = false;
+    thread_sim_begin(1, 0);
+    shards_sim_open(folder, 1);
+    writer = mount_sim_new(true, 1);
+    other = mount_sim_new(false, 1);
+    ck_assert_int_eq(mount_sim_mkdir(writer, "d"), 0);
+    ck_assert_int_eq(mount_sim_chdir(writer, "d"), 0);
+    put(writer, "f", '0');
+    ck_assert_int_eq(sync_writer(), 0);
+    thread_sim_sleep_ms(2000); /* the first heartbeat reports the level */
+    n_messages = 0;
+}
+
+static void end(void)
+{
+    ck_assert_int_eq(mount_sim_free(writer), 0);
+    ck_assert_int_eq(mount_sim_free(other), 0);
+    shards_sim_close();
+    thread_sim_end();
+    ck_assert_int_eq(rmdir(folder), 0);
+}
+
+static void set_fault(enum calls_sim_fault fault)
+{
+    calls_sim_set_fault(client_of(writer)->meta, fault);
+}
+
+/* Leaves the writer cut off. */
+static void expire_session(void)
+{
+    set_fault(CALLS_SIM_PARTITION);
+    for (unsigned i = 0; i < 20; i++) {
+        thread_sim_sleep_ms(1000);
+        shards_sim_keep();
+    }
+}
+
+START_TEST(many_replacements_share_a_message)
+{
+    begin(sizes[_i]);
+    for (unsigned i = 0; i < 200; i++) {
+        replace((char)('a' + i % 26));
+        check(writer, "f", (char)('a' + i % 26));
+    }
+    check(other, "/d/f", 'a' + 199 % 26);
+    ck_assert_uint_le(n_messages, 20);
+    end();
+}
+END_TEST
+
+START_TEST(the_new_blocks_survive_a_power_failure)
+{
+    begin(LARGE);
+    replace('1');
+    file_nodes_restart(mount_sim_nodes(), true);
+    check(other, "/d/f", '1');
+    end();
+}
+END_TEST
+
+START_TEST(the_old_file_survives_a_rejected_commit)
+{
+    begin(sizes[_i]);
+    replace('1');
+    spoils_commits = true;
+    ck_assert_int_eq(sync_writer(), -EIO);
+    spoils_commits = false;
+    check(writer, "f", '0');
+    check(other, "/d/f", '0');
+    end();
+}
+END_TEST
+
+/* The lost session has applied the ops, or has never received them. */
+START_TEST(a_replay_leaves_the_last_version)
+{
+    struct stat stat;
+
+    begin(sizes[_i % 2]);
+    set_fault(_i / 2 ? CALLS_SIM_LOSE_RESULTS : CALLS_SIM_PARTITION);
+    replace('1');
+    replace('2');
+    replace('3');
+    ck_assert_int_eq(mount_sim_write(writer, "tmp", true, false, NULL, 0), 0);
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/f", '3');
+    check(writer, "f", '3');
+    ck_assert_int_eq(mount_sim_stat(other, "/d/tmp", &stat), 0);
+    ck_assert_int_eq(stat.st_size, 0);
+    end();
+}
+END_TEST
+
+START_TEST(a_replay_does_not_undo_a_later_replacement_by_another_mount)
+{
+    struct stat stat;
+
+    begin(sizes[_i]);
+    set_fault(CALLS_SIM_LOSE_RESULTS);
+    replace('1');
+    replace('2');
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    put(other, "/d/theirs", 'x');
+    ck_assert_int_eq(mount_sim_rename(other, "/d/theirs", "/d/f"), 0);
+    for (unsigned i = 0; i < 10; i++) { /* until the replaced files are freed */
+        thread_sim_sleep_ms(1000);
+        shards_sim_keep();
+    }
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/f", 'x');
+    ck_assert_int_eq(mount_sim_stat(other, "/d/tmp", &stat), -ENOENT);
+    end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("mount_replace");
+    TCase *tcase = tcase_create("replace");
+
+    /* No session_marker: all simulations have the same cluster and sessions. */
+    (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
+    (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    tcase_add_loop_test(tcase, many_replacements_share_a_message, 0, 2);
+    tcase_add_test(tcase, the_new_blocks_survive_a_power_failure);
+    tcase_add_loop_test(tcase, the_old_file_survives_a_rejected_commit, 0, 2);
+    tcase_add_loop_test(tcase, a_replay_leaves_the_last_version, 0, 4);
+    tcase_add_loop_test(
+        tcase, a_replay_does_not_undo_a_later_replacement_by_another_mount, 0,
+        2);
+    tcase_set_timeout(tcase, 300);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
