@@ -98,6 +98,25 @@ static bool is_fenced(void *context, const Gabion__Op *op)
     return client->locks != NULL && file_locks_is_fenced(client->locks, op);
 }
 
+/* session_config.report */
+static Gabion__MountReport *report(void *context, uint64_t number)
+{
+    struct client *client = context;
+
+    return mount_report_update(&client->report, number, clock_mono_ms());
+}
+
+/* session_config.is_evicted */
+static bool is_evicted(void *context, uint64_t number)
+{
+    struct client *client = context;
+    struct cluster_map *map = map_watch_newest(client->watch);
+    bool is_listed = cluster_map_is_evicted(map, number);
+
+    cluster_map_unref(map);
+    return is_listed;
+}
+
 /* session_config.flush_deferred */
 static int flush_deferred(void *context, uint64_t ino)
 {
@@ -263,10 +282,14 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .attached = attached,
         .abandoned = abandoned,
         .is_fenced = is_fenced,
+        .report = report,
+        .is_evicted = is_evicted,
         .context = client,
         .ops_max = &client->ops_max,
     };
 
+    mount_report_init(&client->report, &client->config.description,
+                      clock_mono_ms());
     (void)gethostname(host, sizeof host - 1);
     return session_open(&session, &client->session, msg);
 }

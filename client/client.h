@@ -15,6 +15,7 @@
 #include "client/cluster/client_config.h"
 #include "client/cluster/map_watch.h"
 #include "client/cluster/mount_keys.h"
+#include "client/cluster/mount_report.h"
 #include "client/cluster/policies.h"
 #include "client/cluster/statfs.h"
 #include "client/file/file.h"
@@ -45,6 +46,7 @@ struct client {
     struct map_watch *watch;
     struct session *session;
     struct session_marker *mark; /* NULL: no directory is available for it */
+    struct mount_report report;  /* used by the session's heartbeats */
     struct block_client *blocks;
     struct objio *objio;
     struct file_meta_rpc file_meta;
