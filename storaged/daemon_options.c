@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/command_line.h"
 #include "common/config.h"
@@ -96,7 +97,7 @@ const char *daemon_usage(void)
 "                                        (on the node that admits new nodes)\n"
 "                   keys = /etc/gabion/data.key   (data encryption keys)\n"
 "                   listen = HOST:PORT   (default: address in cluster.conf)\n"
-"                   reserve = SIZE       (default: 1G or 1 %, if smaller)\n"
+"                   reserve = SIZE | N%  (default: 1G or 1 %, if smaller)\n"
 "                   disk_timeout = TIME  (default: 20s; 0: no limit)\n"
 "                   metrics = HOST:PORT | no\n"
 "                                        (default: 127.0.0.1, port + 10000)\n"
@@ -222,7 +223,8 @@ static int set_identity(void *target,
 
     (void)suffix;
     options->has_identity = true;
-    return strcmp(value, "none") == 0
+    return strcmp(value, "none") == 0 ||
+                   (config_is_word(value, "none") && access(value, F_OK) != 0)
                ? 0
                : set_text(&options->identity, value,
                           "the path of an identity, or none,", msg);
@@ -259,7 +261,12 @@ static int set_listen(void *target,
     struct daemon_options *options = target;
 
     (void)suffix;
-    return set_text(&options->listen, value, "host:port", msg);
+    if (value[strspn(value, "0123456789")] == '\0') {
+        errmsg_set(
+            msg, "host:port is missing a host: use 0.0.0.0 for all interfaces");
+        return -EINVAL;
+    }
+    return config_parse_listen(value, CONFIG_NODE_PORT, &options->listen, msg);
 }
 
 static int set_reserve(void *target,
@@ -271,8 +278,12 @@ static int set_reserve(void *target,
     uint64_t reserve = 0;
 
     (void)suffix;
-    if (config_parse_size(value, &reserve) != 0 || reserve > INT64_MAX) {
-        errmsg_set(msg, "'%s' is not a size such as 500M or 2G", value);
+    if (config_parse_percent(value, &options->reserve_ppm) != 0 &&
+        (config_parse_size(value, &reserve) != 0 || reserve > INT64_MAX)) {
+        errmsg_set(msg,
+                   "'%s' is not a size such as 500M or 2G, or a share of the "
+                   "filesystem such as 5%%",
+                   value);
         return -EINVAL;
     }
     options->reserve = reserve;

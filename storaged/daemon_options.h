@@ -51,7 +51,7 @@ const char *daemon_recover_usage(void);
  *                                   node that admits new nodes
  *   keys = /etc/gabion/data.key     data encryption keys; default: none
  *   listen = 0.0.0.0:7703           default: the node's address in cluster.conf
- *   reserve = 1G                    disk space to keep free
+ *   reserve = 1G                    disk space to keep free, also as 5%
  *   disk_timeout = 20s              I/O that takes longer fails the node;
  *                                   0: no limit
  *   metrics = 127.0.0.1:17703       for Prometheus; no: disabled; default: see
@@ -68,6 +68,7 @@ struct daemon_options {
     char *keys;       /* owned: a file (common/crypto/key_file.h); NULL: none */
     char *listen;     /* owned; NULL: the node's address */
     uint64_t reserve; /* bytes, or NODE_RESERVE_DEFAULT of node.h */
+    uint32_t reserve_ppm; /* as in struct node_config */
     int64_t disk_timeout_ms;
     char *mount_record;    /* owned: the file of health/mount_record.h, which is
                               $GABION_MOUNT_RECORD, or else beside storaged.conf */

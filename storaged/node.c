@@ -45,6 +45,7 @@
 #include "storaged/replicas/metadata.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/scrub/scrub_service.h"
+#include "storaged/state/conf_watch.h"
 #include "storaged/state/data_keys.h"
 #include "storaged/state/map_tracker.h"
 #include "storaged/state/meta_dir.h"
@@ -84,6 +85,7 @@ struct node {
     struct identity_renewer *identities; /* owned; may be NULL */
     struct throttle *throttle;           /* owned */
     struct data_watch *watch;            /* owned */
+    struct conf_watch *conf_watch;       /* owned; may be NULL */
     struct feature_service features;
     struct access access;                        /* of the server */
     struct rpc_server *server;                   /* owned */
@@ -119,24 +121,29 @@ static int make_dir(const char *data,
 /* --------------------------------------------------------------- components */
 
 static int find_reserve(const struct node_config *config,
+                        const char *dir,
                         uint64_t *ret_reserve,
                         struct errmsg *msg)
 {
     struct statvfs space;
-    uint64_t percent;
+    uint64_t total;
 
     *ret_reserve = config->reserve;
-    if (config->reserve != NODE_RESERVE_DEFAULT) {
+    if (config->reserve != NODE_RESERVE_DEFAULT && config->reserve_ppm == 0) {
         return 0;
     }
-    if (statvfs(config->data, &space) != 0) {
+    if (statvfs(dir, &space) != 0) {
         int rc = -errno;
 
-        errmsg_set(msg, "%s: %s", config->data, err_text(rc));
+        errmsg_set(msg, "%s: %s", dir, err_text(rc));
         return rc;
     }
-    percent = (uint64_t)space.f_blocks * space.f_frsize / 100;
-    *ret_reserve = percent < RESERVE_MAX ? percent : RESERVE_MAX;
+    total = (uint64_t)space.f_blocks * space.f_frsize;
+    if (config->reserve_ppm != 0) {
+        *ret_reserve = (uint64_t)((double)total * config->reserve_ppm / 1e6);
+    } else {
+        *ret_reserve = total / 100 < RESERVE_MAX ? total / 100 : RESERVE_MAX;
+    }
     return 0;
 }
 
@@ -149,7 +156,7 @@ static int open_store(struct node *node,
     int rc = make_dir(config->data, "blocks", &path, msg);
 
     if (rc == 0) {
-        rc = find_reserve(config, &options.reserve, msg);
+        rc = find_reserve(config, path, &options.reserve, msg);
     }
     if (rc == 0) {
         options.dir = path;
@@ -275,10 +282,10 @@ static int make_meta(struct node *node,
                                         .news_context = node };
     uint64_t reserve;
     char *dir = NULL;
-    int rc = find_reserve(config, &reserve, msg);
+    int rc = make_dir(config->data, "meta", &dir, msg);
 
     if (rc == 0) {
-        rc = make_dir(config->data, "meta", &dir, msg);
+        rc = find_reserve(config, dir, &reserve, msg);
     }
     if (rc == 0) {
         uint64_t log_pages =
@@ -390,6 +397,32 @@ static void use_identity(void *context, struct identity *identity)
         log_warn(
             "some connections to other nodes still use the old certificate");
     }
+}
+
+/* conf_watch_config.first */
+static const struct cluster_map *first_map(void *context)
+{
+    const struct node *node = context;
+    const struct formation_list *list = formation_get_list(node->formation);
+
+    return list != NULL ? list->map : NULL;
+}
+
+/* conf_watch_config.changed */
+static void report_conf(void *context, const char *warning)
+{
+    const struct node *node = context;
+
+    block_service_set_conf_warning(node->blocks, warning);
+}
+
+static int watch_conf(struct node *node, const struct node_config *config)
+{
+    const struct conf_watch_config watch = { config->conf, first_map,
+                                             newest_map, report_conf, node };
+
+    return config->conf != NULL ? conf_watch_start(&watch, &node->conf_watch)
+                                : 0;
 }
 
 static int make_identities(struct node *node, const struct node_config *config)
@@ -569,6 +602,9 @@ static int make_parts(struct node *node,
         rc = make_identities(node, config);
     }
     if (rc == 0) {
+        rc = watch_conf(node, config);
+    }
+    if (rc == 0) {
         rc = throttle_new(&node->throttle);
     }
     if (rc == 0) {
@@ -715,6 +751,7 @@ void node_free(struct node *node)
         return;
     }
     assert(!node->is_started);
+    conf_watch_stop(node->conf_watch);
     rpc_server_free(node->server);
     data_watch_free(node->watch);
     throttle_free(node->throttle);

@@ -24,7 +24,9 @@ struct node_config {
     /* borrowed by node_new(): "host:port", where port 0 picks a free one; NULL:
      * the node's address in the map */
     const char *listen;
-    uint64_t reserve;        /* bytes that puts leave free on the filesystem */
+    uint32_t
+        reserve_ppm;  /* if not 0, `reserve` in millionths of the filesystem */
+    uint64_t reserve; /* bytes that puts leave free on the filesystem */
     struct cluster_map *map; /* counted reference */
     /* counted reference: this node's identity; NULL: plain text, on loopback
      * only */
@@ -34,7 +36,8 @@ struct node_config {
     /* borrowed by node_new(): the PEM file of the cluster's certificate
      * authority; NULL: this node admits no new nodes */
     const char *authority;
-    /* borrowed by node_new(): cluster.conf, for joining nodes */
+    /* borrowed by node_new(): cluster.conf, for joining nodes and to warn about
+     * edits; may be NULL */
     const char *conf;
     /* borrowed by node_new(): the file with the cluster's data encryption keys;
      * NULL: none */

@@ -70,6 +70,9 @@ static void take_node(struct node_status *node,
     node->is_new = reply->incarnation != 0 && place->incarnation != 0 &&
                    reply->incarnation != place->incarnation;
     node->filesystem = reply->filesystem;
+    if (reply->conf_warning[0] != '\0') {
+        describe_error(&node->conf_warning, 0, reply->conf_warning);
+    }
     node->total = reply->total;
     node->available = reply->available;
     node->used = reply->used;

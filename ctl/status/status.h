@@ -35,14 +35,15 @@ struct node_status {
     /* Its data directory is unknown to the map, so its previous blocks are
      * lost. */
     bool is_new;
-    bool is_unverified;    /* up, but some shard has not checked its blocks
-                              since it started */
-    bool has_clock;        /* it reported its time */
-    struct errmsg failure; /* why it is not up */
-    uint64_t filesystem;   /* equal for nodes that share one */
-    uint64_t total;        /* bytes of its filesystem */
-    uint64_t available;    /* bytes that may still be stored */
-    uint64_t used;         /* bytes on the disk */
+    bool is_unverified;         /* up, but some shard has not checked its blocks
+                                   since it started */
+    bool has_clock;             /* it reported its time */
+    struct errmsg failure;      /* why it is not up */
+    struct errmsg conf_warning; /* about its cluster.conf; "": none */
+    uint64_t filesystem;        /* equal for nodes that share one */
+    uint64_t total;             /* bytes of its filesystem */
+    uint64_t available;         /* bytes that may still be stored */
+    uint64_t used;              /* bytes on the disk */
     uint64_t n_blocks;
     uint64_t block_bytes;       /* of these blocks */
     uint64_t instance;          /* random id of the running process */
@@ -171,8 +172,8 @@ uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
 /* Call `report` with each warning: mass-deletion alarms, certificates that
- * expire soon, clock skew, blocks that are not spread over the hosts, and a
- * disk that limits the capacity. */
+ * expire soon, edits of cluster.conf that have no effect, clock skew, blocks
+ * that are not spread over the hosts, and a disk that limits the capacity. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,

@@ -1,6 +1,7 @@
 /* The warnings of `gabion status`. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -127,6 +128,27 @@ static void check_capacity(const struct cluster_status *status,
     }
 }
 
+/* The nodes of a host share one file, so equal warnings are reported once. */
+static void check_conf(const struct cluster_status *status,
+                       size_t index,
+                       status_warning_cb *report,
+                       void *context)
+{
+    const struct node_status *node = &status->nodes[index];
+    bool is_new = node->conf_warning.text[0] != '\0';
+    struct errmsg warning;
+
+    for (size_t i = 0; i < index && is_new; i++) {
+        is_new = strcmp(status->nodes[i].conf_warning.text,
+                        node->conf_warning.text) != 0;
+    }
+    if (is_new) {
+        errmsg_set(&warning, "node %" PRIu32 ": %s", node->id,
+                   node->conf_warning.text);
+        report(warning.text, context);
+    }
+}
+
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
@@ -142,6 +164,7 @@ void status_find_warnings(const struct cluster_status *status,
     check_capacity(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
+        check_conf(status, i, report, context);
         check_certificate(&status->nodes[i], now_s, report, context);
         check_clock(&status->nodes[i], median_ms, report, context);
     }

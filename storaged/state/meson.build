@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'conf_watch.c',
   'data_dir.c',
   'data_keys.c',
   'disk_probe.c',

@@ -48,6 +48,7 @@ struct block_service {
     struct pool_job sync_job;    /* in `syncs` while there are waiters */
     pthread_mutex_t lock;        /* guards what follows */
     struct sync_waiter *waiters; /* owned: for the next sync */
+    struct errmsg conf_warning;
     struct rpc_method methods[N_METHODS];
 };
 
@@ -524,6 +525,7 @@ static void serve_stats(struct rpc_request *request, void *context)
     struct outcome outcome = { 0, { "" } };
     struct block_store_stats stats;
     Gabion__ServedCalls served[4];
+    struct errmsg conf_warning;
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
@@ -551,6 +553,10 @@ static void serve_stats(struct rpc_request *request, void *context)
             service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
         reply.certificate_ends_s =
             __atomic_load_n(&service->certificate_ends_s, __ATOMIC_RELAXED);
+        (void)pthread_mutex_lock(&service->lock);
+        conf_warning = service->conf_warning;
+        (void)pthread_mutex_unlock(&service->lock);
+        reply.conf_warning = conf_warning.text;
         reply.puts = get_served(request, "PutBlock", &served[0]);
         reply.gets = get_served(request, "GetBlock", &served[1]);
         reply.syncs = get_served(request, "SyncBlocks", &served[2]);
@@ -572,6 +578,14 @@ void block_service_set_certificate(struct block_service *service,
                                    int64_t ends_s)
 {
     __atomic_store_n(&service->certificate_ends_s, ends_s, __ATOMIC_RELAXED);
+}
+
+void block_service_set_conf_warning(struct block_service *service,
+                                    const char *warning)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    errmsg_set(&service->conf_warning, "%s", warning);
+    (void)pthread_mutex_unlock(&service->lock);
 }
 
 void block_service_report_alarm(struct block_service *service,

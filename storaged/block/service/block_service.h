@@ -49,6 +49,11 @@ uint64_t block_service_load(const struct block_service *service);
 void block_service_set_certificate(struct block_service *service,
                                    int64_t ends_s);
 
+/* Set the warning about cluster.conf that NodeStats reports; it is copied.
+ * Callable from any thread. */
+void block_service_set_conf_warning(struct block_service *service,
+                                    const char *warning);
+
 /* Report this counter in NodeStats: the blocks that the mass-deletion alarm
  * holds back. It is borrowed while the server runs; call this before it starts.
  */
