@@ -447,7 +447,7 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
         return 0;
     }
     (void)pthread_mutex_lock(&file->lock);
-    is_due = file->is_closed && file->is_dirty;
+    is_due = file->is_closed_dirty || (file->is_closed && file->is_dirty);
     (void)pthread_mutex_unlock(&file->lock);
     rc = is_due ? file_flush(file) : 0;
     file_put(file);

@@ -93,8 +93,9 @@ Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
     return layout;
 }
 
-/* Leave out of `inos` those that have been opened before. Returns how many are
- * left. */
+/* Leave out of `inos` those that have been opened before, unless they are
+ * leased: a write needs the layout of a small file whatever the kernel has
+ * cached. Returns how many are left. */
 static size_t drop_opened(const struct layout_cache *ahead,
                           uint64_t *inos,
                           size_t n)
@@ -104,7 +105,8 @@ static size_t drop_opened(const struct layout_cache *ahead,
     for (size_t i = 0; i < n; i++) {
         struct inode *inode = inode_find(ahead->inodes, inos[i]);
 
-        if (inode == NULL || !inode_has_pages(inode)) {
+        if (inode == NULL || !inode_has_pages(inode) ||
+            inode_has_file_lease(ahead->inodes, inos[i])) {
             inos[n_left++] = inos[i];
         }
         inode_put(inode);

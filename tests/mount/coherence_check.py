@@ -7,7 +7,7 @@ which every answer is right:
            for the order. A listing may see each name at another moment. A file
            with a name has all bytes that were written, or none before that was
            over.
-  cells    overwritten bytes: likewise.
+  cells    overwritten bytes, an xattr, the size of a file: likewise.
   log      appended records: what was read last is their order. All must be in it
            once, and who reads must have got a part that begins it.
   count    a number under a lock: it is the order.

@@ -26,13 +26,14 @@ for name, versions in allowed.items():
         with open(f"{base}/{name}", "rb") as f:
             got = f.read()
             stat = os.fstat(f.fileno())
+            tags = [os.getxattr(f.fileno(), tag) for tag in os.listxattr(f.fileno())]
     except FileNotFoundError:
         if 0 not in versions:
             print(f"{name} is gone, it should be of version {versions}")
             problems += 1
         continue
     if not any(v and got == content_of(name, v, size_of(name, v)) and
-               stat.st_mode & 0o7777 == mode_of(name, v) and
+               stat.st_mode & 0o7777 == mode_of(name, v) and tags == [str(v).encode()] and
                stat.st_mtime_ns == mtime_of(name, v) for v in versions):
         print(f"{name}: {len(got)} bytes, mode {stat.st_mode:o} are of none of the versions {versions}")
         problems += 1

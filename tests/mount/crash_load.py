@@ -45,6 +45,10 @@ def main():
             view = memoryview(data)[lo:hi]
             while len(view) > 0:
                 view = view[os.write(fd, view):]
+        if rng.random() < 0.3:  # what is cut off must not come back
+            os.write(fd, b"surplus")
+            os.ftruncate(fd, len(data))
+        os.setxattr(fd, "user.version", str(version).encode())
         os.fchmod(fd, mode_of(name, version))
         os.utime(fd, ns=(1, mtime_of(name, version)))
         synced = rng.random() < 0.7
