@@ -237,6 +237,11 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
     if (!fs_is_writable(handle)) {
         return has_locks ? file_flush_keep_errors(handle->file) : 0;
     }
+    if (session_is_evicted(handle->client->session)) {
+        int rc = file_flush(handle->file);
+
+        return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
+    }
     return inode_is_owned(handle->inode) ? file_close(handle->file)
                                          : file_flush(handle->file);
 }
