@@ -91,9 +91,12 @@ getent passwd gabion-s3 >/dev/null ||
 %dir %{_docdir}/gabion/examples
 %{_docdir}/gabion/*.md
 %{_docdir}/gabion/docs/*
+%{_docdir}/gabion/examples/gabion-dashboard.service
 %{_bindir}/gabion
 %{_datadir}/bash-completion/completions/gabion
-%{_datadir}/gabion
+%dir %{_datadir}/gabion
+%dir %{_datadir}/gabion/monitoring
+%{_datadir}/gabion/monitoring/*
 %{_datadir}/zsh/site-functions/_gabion
 %{_mandir}/man1/gabion.1*
 %{_mandir}/man5/gabion-*.5*

@@ -16,6 +16,7 @@ install_data('systemd/gabion.tmpfiles', rename: 'gabion.conf',
   install_dir: get_option('prefix') / 'lib/tmpfiles.d')
 install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/client.conf',
   'examples/s3.conf', 'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
+  'systemd/gabion-dashboard.service',
   install_dir: get_option('datadir') / 'doc/gabion/examples')
 install_data('monitoring/alerts.yml', 'monitoring/grafana.json',
   install_dir: get_option('datadir') / 'gabion/monitoring')
