@@ -35,6 +35,7 @@ proto_sources = files(
   'shard_plan.c',
   'validate.c',
   'validate_find.c',
+  'validate_loan.c',
   'validate_map.c',
   'validate_realm.c',
   'validate_repair.c',

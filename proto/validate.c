@@ -485,7 +485,10 @@ static int validate_clone(const Gabion__Clone *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_range(op->source_offset, op->length, msg);
     }
-    return rc != 0 ? rc : validate_range(op->offset, op->length, msg);
+    if (rc == 0) {
+        rc = validate_range(op->offset, op->length, msg);
+    }
+    return rc != 0 || op->borrowed == NULL ? rc : validate_borrowed(op, msg);
 }
 
 /* The host name is logged, so it must not be able to forge a log line. */
@@ -542,6 +545,13 @@ static int validate_claim(uint64_t number, struct errmsg *msg)
                    "object number %" PRIu64 " is out of range", number);
 }
 
+static int validate_refuse(const Gabion__RefuseObjects *op, struct errmsg *msg)
+{
+    int rc = validate_object_ids(op->id, op->n_id, msg);
+
+    return rc != 0 ? rc : validate_loans(op->loan, op->n_loan, msg);
+}
+
 /* The ops that shards submit themselves. */
 static int validate_internal_body(const Gabion__Op *op, struct errmsg *msg)
 {
@@ -561,8 +571,9 @@ static int validate_internal_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_SET_LAYOUT:
         return validate_set_layout(op->set_layout, msg);
     case GABION__OP__BODY_REFUSE_OBJECTS:
-        return validate_object_ids(op->refuse_objects->id,
-                                   op->refuse_objects->n_id, msg);
+        return validate_refuse(op->refuse_objects, msg);
+    case GABION__OP__BODY_END_LOANS:
+        return validate_loans(op->end_loans->loan, op->end_loans->n_loan, msg);
     case GABION__OP__BODY_CLAIM_OBJECT:
         return validate_claim(op->claim_object->number, msg);
     case GABION__OP__BODY_MOVE_EXTENTS:
@@ -598,6 +609,8 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_allocate(op->allocate, msg);
     case GABION__OP__BODY_CLONE:
         return validate_clone(op->clone, msg);
+    case GABION__OP__BODY_LEND_OBJECTS:
+        return validate_lend(op->lend_objects, msg);
     case GABION__OP__BODY_OPEN_SESSION:
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:

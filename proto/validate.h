@@ -18,6 +18,7 @@
 #define BLOCK_LENGTH_MAX   (1u << 20)
 #define STRIPES_MAX        (OBJECT_SIZE_MAX / 4096u)
 #define METADATA_SLOTS     1024u
+#define LOAN_OBJECTS_MAX   1024u /* per LendObjects or Clone op */
 #define SHARDS_MAX         64u
 #define MAP_CLIENTS_MAX    2048u
 #define CLIENT_OPS_MIN     10u

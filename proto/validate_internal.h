@@ -89,6 +89,14 @@ MUST_CHECK int validate_remove(const Gabion__Remove *op, struct errmsg *msg);
 MUST_CHECK int validate_annotate(const Gabion__Annotate *op,
                                  struct errmsg *msg);
 
+/* Validation of loans between shards (validate_loan.c). validate_borrowed() is
+ * for a clone that has that field and a valid range. */
+MUST_CHECK int validate_lend(const Gabion__LendObjects *op, struct errmsg *msg);
+MUST_CHECK int validate_loans(Gabion__Loan *const *loans,
+                              size_t n,
+                              struct errmsg *msg);
+MUST_CHECK int validate_borrowed(const Gabion__Clone *op, struct errmsg *msg);
+
 /* Check that an otherwise valid op does not cross a realm boundary
  * (validate_realm.c). */
 MUST_CHECK int validate_realms(const Gabion__Op *op, struct errmsg *msg);

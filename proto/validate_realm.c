@@ -62,7 +62,9 @@ int validate_realms(const Gabion__Op *op, struct errmsg *msg)
         is_valid = is_same_realm(op->rename->parent, op->rename->new_parent);
         break;
     case GABION__OP__BODY_CLONE:
-        is_valid = is_same_realm(op->clone->ino, op->clone->source);
+        is_valid = is_same_realm(op->clone->ino, op->clone->source) &&
+                   (op->clone->borrowed == NULL ||
+                    are_own_objects(op->clone->borrowed->content));
         break;
     case GABION__OP__BODY_COMMIT_WRITES:
         is_valid = are_own_objects(op->commit_writes);

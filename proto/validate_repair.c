@@ -132,7 +132,13 @@ int validate_classify_request(const Gabion__JudgeObjectsRequest *request,
         const Gabion__HeldObject *object = request->object[i];
 
         rc = validate_object_id(&object->id, &id, msg);
-        if (rc == 0) {
+        if (rc == 0 && object->loan != 0) {
+            rc = REQUIRE(object_id_shard(&id) != request->shard &&
+                             object->loan <= INT64_MAX && object->damaged == 0,
+                         msg,
+                         "a lent object must be another shard's, with a valid "
+                         "loan number and no damage");
+        } else if (rc == 0) {
             rc = REQUIRE(object_id_shard(&id) == request->shard &&
                              object->damaged <= EC_BLOCKS_MAX,
                          msg,

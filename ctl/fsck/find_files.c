@@ -103,7 +103,7 @@ static int take_extents(struct finder *finder,
     return rc;
 }
 
-/* Find the extents of up to FIND_MAX objects of one shard. */
+/* Find one shard's extents on up to FIND_MAX objects. */
 static int find_extents(struct finder *finder,
                         uint32_t shard,
                         const struct damaged_object *objects,
@@ -152,31 +152,22 @@ static int compare_objects(const void *a, const void *b)
 {
     const struct object_id *first = &((const struct damaged_object *)a)->id;
     const struct object_id *second = &((const struct damaged_object *)b)->id;
-    uint32_t shard = object_id_shard(first);
-    uint32_t other = object_id_shard(second);
 
-    return shard != other ? (shard > other) - (shard < other)
-                          : object_id_compare(first, second);
+    return object_id_compare(first, second);
 }
 
+/* Clones in any shard may refer to an object. */
 static void find_all_extents(struct finder *finder,
                              struct damaged_object *objects,
                              size_t n)
 {
-    size_t first = 0;
-
     qsort(objects, n, sizeof *objects, compare_objects);
-    while (first < n) {
-        uint32_t shard = object_id_shard(&objects[first].id);
-        size_t end = first + 1;
-
-        while (end < n && end - first < FIND_MAX &&
-               object_id_shard(&objects[end].id) == shard) {
-            end++;
+    for (uint32_t shard = 0; shard < finder->map->n_shards; shard++) {
+        for (size_t first = 0; first < n; first += FIND_MAX) {
+            record_error(finder, find_extents(finder, shard, &objects[first],
+                                              n - first < FIND_MAX ? n - first
+                                                                   : FIND_MAX));
         }
-        record_error(finder,
-                     find_extents(finder, shard, &objects[first], end - first));
-        first = end;
     }
 }
 

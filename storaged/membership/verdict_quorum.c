@@ -40,6 +40,7 @@ static void fill_request(struct ballot *ballot, const struct replica_set *set)
         object_id_encode(&ballot->claims[i].id, ballot->ids[i]);
         ballot->objects[i].id =
             (ProtobufCBinaryData){ OBJECT_ID_SIZE, ballot->ids[i] };
+        ballot->objects[i].loan = ballot->claims[i].loan;
         ballot->pointers[i] = &ballot->objects[i];
     }
 }

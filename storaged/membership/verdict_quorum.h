@@ -23,6 +23,7 @@
 /* A verdict of the leader. */
 struct verdict_claim {
     struct object_id id;
+    uint64_t loan; /* as in HeldObject of metadata.proto */
     enum object_state verdict;
     uint64_t layout;   /* compared for OBJECT_HEALTHY only */
     bool is_confirmed; /* the result */

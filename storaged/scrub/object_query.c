@@ -17,6 +17,12 @@ struct request_buffer {
     uint8_t ids[CLASSIFY_OBJECTS_MAX][OBJECT_ID_SIZE];
 };
 
+/* The shard to query. */
+static uint32_t shard_of(const struct queried_object *object)
+{
+    return object->loan != 0 ? object->borrower : object_id_shard(&object->id);
+}
+
 static void fill(struct request_buffer *buffer,
                  const struct object_query *object_query,
                  const struct queried_object *objects,
@@ -24,7 +30,7 @@ static void fill(struct request_buffer *buffer,
 {
     gabion__judge_objects_request__init(&buffer->request);
     buffer->request.cluster = object_query->map->id;
-    buffer->request.shard = object_id_shard(&objects[0].id);
+    buffer->request.shard = shard_of(&objects[0]);
     buffer->request.n_object = n;
     buffer->request.object = buffer->pointers;
     for (size_t i = 0; i < n; i++) {
@@ -36,6 +42,7 @@ static void fill(struct request_buffer *buffer,
         to->id.data = buffer->ids[i];
         to->is_old = objects[i].is_old;
         to->damaged = objects[i].damaged;
+        to->loan = objects[i].loan;
         buffer->pointers[i] = to;
     }
 }
@@ -52,7 +59,7 @@ static void read_reply(const Gabion__JudgeObjectsReply *reply,
     if (reply->error != 0 || validate_classify_reply(reply, n, &msg) != 0) {
         if (log_limit_allow(&limit, 60000, &dropped)) {
             log_warn("cannot query object states shard=%u error=\"%s\"",
-                     object_id_shard(&objects[0].id),
+                     shard_of(&objects[0]),
                      reply->error != 0 ? err_text(-reply->error) : msg.text);
         }
         return;
@@ -72,7 +79,7 @@ static int query_shard(const struct object_query *object_query,
     const struct leader_call call = {
         .rpc = object_query->rpc,
         .map = object_query->map,
-        .shard = object_id_shard(&objects[0].id),
+        .shard = shard_of(&objects[0]),
         .method = "/gabion.Meta/JudgeObjects",
         .request = &buffer->request.base,
         .reply_type = &gabion__judge_objects_reply__descriptor,
@@ -99,8 +106,8 @@ static int compare_shards(const void *a, const void *b)
 {
     const struct queried_object *first = a;
     const struct queried_object *second = b;
-    uint32_t shard = object_id_shard(&first->id);
-    uint32_t other = object_id_shard(&second->id);
+    uint32_t shard = shard_of(first);
+    uint32_t other = shard_of(second);
 
     return shard != other ? (shard > other) - (shard < other)
                           : object_id_compare(&first->id, &second->id);
@@ -118,11 +125,11 @@ int object_query_run(const struct object_query *object_query,
         qsort(objects, n, sizeof *objects, compare_shards);
     }
     while (rc == 0 && from < n) {
-        uint32_t shard = object_id_shard(&objects[from].id);
+        uint32_t shard = shard_of(&objects[from]);
         size_t end = from;
 
         while (end < n && end - from < CLASSIFY_OBJECTS_MAX &&
-               object_id_shard(&objects[end].id) == shard) {
+               shard_of(&objects[end]) == shard) {
             objects[end++].verdict = 0;
         }
         rc = query_shard(object_query, buffer, objects + from, end - from);

@@ -14,8 +14,12 @@
 /* An object to query, and the shard's reply. */
 struct queried_object {
     struct object_id id;
-    bool is_old;               /* see HeldObject in metadata.proto */
-    uint32_t damaged;          /* number of its blocks found damaged */
+    bool is_old;      /* see HeldObject in metadata.proto */
+    uint32_t damaged; /* number of its blocks found damaged */
+    /* If `loan` is not 0, `borrower` is asked about that loan of the object,
+     * instead of the object's own shard. */
+    uint64_t loan;
+    uint32_t borrower;
     enum object_state verdict; /* 0: no reply */
     uint64_t layout;           /* the layout that the verdict refers to */
 };

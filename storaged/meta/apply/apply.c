@@ -163,6 +163,8 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:
     case GABION__OP__BODY_ANNOTATE:
+    case GABION__OP__BODY_LEND_OBJECTS:
+    case GABION__OP__BODY_END_LOANS:
     case GABION__OP__BODY_TXN_APPLY:
         return true;
     case GABION__OP__BODY_CREATE:
@@ -171,7 +173,9 @@ static bool is_whole(const Gabion__Op *op)
         return op->rename->replaces != 0 || op->rename->data_version != 0 ||
                op->rename->is_repeated;
     case GABION__OP__BODY_CLONE:
-        return op->clone->source_version != 0;
+        return op->clone->source_version != 0 || op->clone->borrowed != NULL;
+    case GABION__OP__BODY_REFUSE_OBJECTS:
+        return op->refuse_objects->n_loan > 0;
     case GABION__OP__BODY_TXN_BEGIN:
         return op->txn_begin->is_spare ||
                has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
@@ -238,7 +242,11 @@ static int dispatch(struct apply *apply)
     case GABION__OP__BODY_ALLOCATE:
         return apply_allocate(apply, op->allocate);
     case GABION__OP__BODY_CLONE:
-        return apply_clone(apply, op->clone);
+        return op->clone->borrowed != NULL
+                   ? apply_clone_borrowed(apply, op->clone)
+                   : apply_clone(apply, op->clone);
+    case GABION__OP__BODY_LEND_OBJECTS:
+        return apply_lend_objects(apply, op->lend_objects);
     case GABION__OP__BODY_OPEN_SESSION:
         return apply_open_session(apply, op->open_session);
     case GABION__OP__BODY_CLOSE_SESSION:
@@ -290,6 +298,8 @@ static int dispatch_own(struct apply *apply)
         return apply_set_layout(apply, op->set_layout);
     case GABION__OP__BODY_REFUSE_OBJECTS:
         return apply_refuse_objects(apply, op->refuse_objects);
+    case GABION__OP__BODY_END_LOANS:
+        return apply_end_loans(apply, op->end_loans);
     case GABION__OP__BODY_CLAIM_OBJECT:
         return apply_claim_object(apply, op->claim_object);
     case GABION__OP__BODY_MOVE_EXTENTS:

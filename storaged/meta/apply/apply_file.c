@@ -683,6 +683,24 @@ static int clone_range(struct apply *apply,
     return rc;
 }
 
+int apply_replace_range(struct apply *apply,
+                        const Gabion__CommitWrites *content,
+                        uint64_t offset,
+                        struct meta_inode *inode)
+{
+    const Gabion__FileWrite *file = content->file[0];
+    int rc = trim(apply, inode, offset, file->end);
+
+    if (rc == 0) {
+        rc = write_extents(apply, content, file, inode);
+    }
+    if (rc == 0) {
+        rc = note_rewrite(apply, content, file, inode);
+    }
+    touch_data(apply, inode);
+    return rc != 0 ? rc : finish(apply, inode);
+}
+
 /* Errors: -EISDIR, -EINVAL, -EFBIG; -EOPNOTSUPP the policies differ.
  * `*ret_length` is cut at the source's end. */
 static int check_clone(const Gabion__Clone *op,
@@ -725,7 +743,7 @@ int apply_clone(struct apply *apply, const Gabion__Clone *op)
     uint64_t length = 0;
     int rc = meta_db_owns(apply->db, op->source)
                  ? apply_get_inode(apply, op->source, &source)
-                 : -EXDEV; /* objects stay with the shard of their files */
+                 : -EXDEV; /* that needs loans: apply_loan.c */
 
     if (rc == 0) {
         rc = apply_get_inode(apply, op->ino, &inode);

@@ -209,6 +209,23 @@ MUST_CHECK int apply_commit_writes(struct apply *apply,
 MUST_CHECK int apply_allocate(struct apply *apply, const Gabion__Allocate *op);
 MUST_CHECK int apply_clone(struct apply *apply, const Gabion__Clone *op);
 
+/* Make the extents of the one file of `content` the only ones from `offset` to
+ * its `end`, write the inode and add it to the result. The objects must be in
+ * the tally. */
+MUST_CHECK int apply_replace_range(struct apply *apply,
+                                   const Gabion__CommitWrites *content,
+                                   uint64_t offset,
+                                   struct meta_inode *inode);
+
+/* apply_loan.c */
+MUST_CHECK int apply_lend_objects(struct apply *apply,
+                                  const Gabion__LendObjects *op);
+MUST_CHECK int apply_end_loans(struct apply *apply, const Gabion__EndLoans *op);
+MUST_CHECK int apply_refuse_loans(struct apply *apply,
+                                  const Gabion__RefuseObjects *op);
+MUST_CHECK int apply_clone_borrowed(struct apply *apply,
+                                    const Gabion__Clone *op);
+
 /* Handlers (apply_xattr.c). */
 MUST_CHECK int apply_set_xattr(struct apply *apply, const Gabion__SetXattr *op);
 MUST_CHECK int apply_remove_xattr(struct apply *apply,

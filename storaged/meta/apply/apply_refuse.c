@@ -47,5 +47,5 @@ int apply_refuse_objects(struct apply *apply, const Gabion__RefuseObjects *op)
             rc = meta_object_refuse(apply->db, &id);
         }
     }
-    return rc;
+    return rc != 0 ? rc : apply_refuse_loans(apply, op);
 }

@@ -3,6 +3,7 @@ storaged_sources += files(
   'apply_file.c',
   'apply_file_lock.c',
   'apply_lease.c',
+  'apply_loan.c',
   'apply_map.c',
   'apply_move.c',
   'apply_namespace.c',

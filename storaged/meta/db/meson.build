@@ -6,6 +6,7 @@ storaged_sources += files(
   'meta_extent.c',
   'meta_extra.c',
   'meta_inode.c',
+  'meta_loan.c',
   'meta_lock.c',
   'meta_migrate.c',
   'meta_object.c',

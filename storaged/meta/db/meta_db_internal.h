@@ -88,6 +88,10 @@
  * only if each comparison begins with a column. */
 #define META_IS_SPARSE "live > 0 AND size > live * 2 AND size - live >= 65536"
 
+/* Query that finds a row if loan ?2 of shard ?1 has been refused. */
+#define META_LOAN_REFUSAL \
+    "SELECT 1 FROM refused_loan WHERE owner = ?1 AND number >= ?2"
+
 /* Query for a lock, held by any owner other than owner ?4 of session ?3, that
  * conflicts with a lock of type ?7 on bytes ?5..?6 of inode ?1. */
 #define META_FILE_LOCK_CONFLICT                                    \
@@ -197,6 +201,11 @@ enum meta_statement {
     META_EXTRA_KEEP_VERSION,
     META_EXTRA_CHANGE_DRAFT,
     META_EXTRA_DELETE,
+    META_LOAN_INSERT,
+    META_LOAN_RENEW,
+    META_LOAN_DELETE,
+    META_LOAN_REFUSE,
+    META_LOAN_IS_REFUSED,
     META_STATEMENTS
 };
 

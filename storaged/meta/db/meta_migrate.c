@@ -13,6 +13,10 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     [FEATURE_LEVEL_WHOLE_FILES] =
         "CREATE TABLE inode_extra(ino INTEGER PRIMARY KEY, version_offset,"
         " draft, annotation BLOB);"
+        "CREATE TABLE loan(session INTEGER, serial INTEGER, borrower INTEGER,"
+        " number INTEGER, PRIMARY KEY (session, serial, borrower))"
+        " WITHOUT ROWID;"
+        "CREATE TABLE refused_loan(owner INTEGER PRIMARY KEY, number INTEGER);"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 

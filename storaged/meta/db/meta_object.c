@@ -94,6 +94,11 @@ int meta_object_tally_add(struct meta_object_tally *tally,
     return rc;
 }
 
+static bool is_borrowed(const struct meta_db *db, const struct object_id *id)
+{
+    return object_id_shard(id) != db->id.shard;
+}
+
 /* Whether blocks may be missing or misplaced. */
 static bool is_astray(const struct meta_db *db, const Gabion__ObjectInfo *info)
 {
@@ -105,12 +110,14 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_INSERT);
     const Gabion__ObjectInfo *info = change->created;
+    /* Only the owner learns when missing blocks have been restored. */
+    uint32_t missing = is_borrowed(db, &change->id) ? 0 : info->missing;
     int rc;
 
     meta_sql_bind(statement,
                   (int64_t[]){ (int64_t)change->id.session,
                                (int64_t)change->id.serial, (int64_t)info->size,
-                               info->k, info->m, info->unit, info->missing,
+                               info->k, info->m, info->unit, missing,
                                change->live },
                   8);
     db->counters.n_objects++;
@@ -150,6 +157,9 @@ int meta_object_flush(struct meta_db *db)
 
         rc =
             change->created != NULL ? insert(db, change) : add_live(db, change);
+        if (rc == 0 && is_borrowed(db, &change->id)) {
+            rc = meta_object_forget(db, &change->id);
+        }
     }
     meta_object_tally_reset(tally);
     return rc;
@@ -189,14 +199,37 @@ int meta_object_is_known(struct meta_db *db, const struct object_id *id)
     return find(db, META_OBJECT_GET, id);
 }
 
+int meta_object_live_size(struct meta_db *db,
+                          const struct object_id *id,
+                          uint64_t *ret_size)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_OBJECT_GET);
+    int rc;
+
+    meta_sql_bind(row, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial },
+                  2);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        *ret_size = (uint64_t)sqlite3_column_int64(row, 0);
+        rc = sqlite3_column_int64(row, 4) > 0 ? 0 : -ENOENT;
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
 /* Handle an object that has no row. */
 static int create_unknown(struct meta_db *db,
                           const struct object_id *id,
                           struct meta_object_change *change,
                           const Gabion__ObjectInfo *info)
 {
-    int rc = find(db, META_FORGOTTEN_GET, id);
+    int rc;
 
+    if (is_borrowed(db, id)) {
+        change->created = info;
+        return 0;
+    }
+    rc = find(db, META_FORGOTTEN_GET, id);
     if (rc != -ENOENT) {
         change->is_garbage = rc == 0;
         return rc;
@@ -253,6 +286,9 @@ int meta_object_mark(struct meta_db *db,
                      uint32_t lacking,
                      bool more)
 {
+    if (is_borrowed(db, id)) {
+        return 0;
+    }
     return meta_db_run(db, META_REPAIR_MARK,
                        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
                                     lacking, (int64_t)db->counters.next_mark++,
@@ -315,7 +351,8 @@ int meta_object_forget(struct meta_db *db, const struct object_id *id)
     }
     db->counters.n_objects--;
     rc = run_on(db, META_REPAIR_DELETE, id, &changed);
-    return rc != 0 || object_id_session(id) == OBJECT_SESSION_SHARD
+    return rc != 0 || object_id_session(id) == OBJECT_SESSION_SHARD ||
+                   is_borrowed(db, id)
                ? rc
                : remember(db, id);
 }

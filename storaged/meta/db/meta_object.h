@@ -9,7 +9,10 @@
  * names the objects again, minutes or days later. An object whose row is
  * deleted is therefore recorded as *forgotten* for some hours, and is *refused*
  * after that (apply_refuse.c). Objects that a shard creates itself are named
- * only once. */
+ * only once.
+ *
+ * A *borrowed* object is another shard's (apply_loan.c). It has a row here only
+ * while it has live bytes, and is never garbage or marked for repair here. */
 #pragma once
 
 #include <stdbool.h>
@@ -89,6 +92,12 @@ MUST_CHECK int meta_object_unmark(struct meta_db *db,
 /* Errors: -ENOENT the object has no row; those of SQLite */
 MUST_CHECK int meta_object_is_known(struct meta_db *db,
                                     const struct object_id *id);
+
+/* Get the size of an object that is live, not counting db's tally. Errors:
+ * -ENOENT it has no row or is garbage; those of SQLite */
+MUST_CHECK int meta_object_live_size(struct meta_db *db,
+                                     const struct object_id *id,
+                                     uint64_t *ret_size);
 
 /* From now on, refuse all unknown objects of the same session up to and
  * including `id`. */

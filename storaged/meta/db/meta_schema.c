@@ -300,6 +300,15 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXTRA_CHANGE_DRAFT] =
         "UPDATE inode_extra SET draft = ?3 WHERE ino = ?1 AND draft = ?2",
     [META_EXTRA_DELETE] = "DELETE FROM inode_extra WHERE ino = ?1",
+    [META_LOAN_INSERT] = "INSERT INTO loan VALUES (?1, ?2, ?3, ?4)",
+    [META_LOAN_RENEW] = "UPDATE loan SET number = ?4"
+                        " WHERE session = ?1 AND serial = ?2 AND borrower = ?3",
+    [META_LOAN_DELETE] = "DELETE FROM loan WHERE session = ?1 AND serial = ?2"
+                         " AND borrower = ?3 AND number = ?4",
+    [META_LOAN_REFUSE] =
+        "INSERT INTO refused_loan VALUES (?1, ?2)"
+        " ON CONFLICT (owner) DO UPDATE SET number = ?2 WHERE number < ?2",
+    [META_LOAN_IS_REFUSED] = META_LOAN_REFUSAL,
 };
 
 /* The statement that makes the root directory, where it belongs. NULL when out

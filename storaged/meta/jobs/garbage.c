@@ -13,6 +13,7 @@
 #include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
+#include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/query/meta_read.h"
 
 #define CALL_DEADLINE_MS 10000
@@ -63,6 +64,9 @@ struct garbage {
     struct waiting_list waiting; /* after the last pass */
     struct waiting_list next;    /* being gathered by this one */
     size_t waiting_index;        /* this pass's position in `waiting` */
+
+    struct loans_schedule loans;
+    int64_t loans_wait_ms; /* the result of the last loans_collect() */
 
     uint64_t long_ago; /* see note_mark(): ForgetObjects.long_ago */
     uint64_t mark;     /* the shard's next one at mark_ms; 0: not known yet */
@@ -478,6 +482,17 @@ static int note_mark(struct garbage *garbage)
     return rc;
 }
 
+/* Objects whose last loan ends become garbage. */
+static void collect_loans(struct garbage *garbage)
+{
+    const struct object_query query = { garbage->config.rpc,
+                                        garbage->config.map, is_stopping,
+                                        garbage };
+
+    garbage->loans_wait_ms =
+        loans_collect(&garbage->loans, garbage->config.shard, &query);
+}
+
 /* Go through all garbage once. */
 static int pass(struct garbage *garbage)
 {
@@ -491,6 +506,7 @@ static int pass(struct garbage *garbage)
     if (rc != 0) {
         return rc;
     }
+    collect_loans(garbage);
     end_back_offs(garbage);
     garbage->has_unconfirmed = false;
     do {
@@ -517,6 +533,12 @@ static int pass(struct garbage *garbage)
     return rc;
 }
 
+/* The shorter of two waits, either of which may be -1 for none. */
+static int64_t earlier(int64_t a_ms, int64_t b_ms)
+{
+    return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
+}
+
 static int64_t garbage_step(void *context)
 {
     static struct log_limit limit;
@@ -536,8 +558,9 @@ static int64_t garbage_step(void *context)
     if (rc < 0) {
         return GARBAGE_BACK_OFF_MAX_MS;
     }
-    return garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
-                                    : next_retry_ms(garbage);
+    return earlier(garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
+                                            : next_retry_ms(garbage),
+                   garbage->loans_wait_ms);
 }
 
 /* --------------------------------------------------------------- lifecycle */

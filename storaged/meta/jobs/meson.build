@@ -6,6 +6,7 @@ storaged_sources += files(
   'healer.c',
   'inline_copy.c',
   'instance_poll.c',
+  'loans.c',
   'object_copier.c',
   'backoff_set.c',
   'busy_files.c',

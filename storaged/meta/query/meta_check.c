@@ -25,6 +25,20 @@
 /* Whether a transaction is about to change the inode. */
 #define IS_LOCKED(ino) "((" ino ") IN (SELECT ino FROM lock WHERE name = x''))"
 
+/* The rule that an object's live bytes are those of its extents, and its size
+ * for each of its `n_loans`. */
+#define LIVE_RULE(n_loans)                                                     \
+    "SELECT printf('object %x/%x: live %d, extents of %d bytes, %d loans',"    \
+    " o.session, o.serial, o.live, coalesce(e.bytes, 0), " n_loans ")"         \
+    " FROM object o"                                                           \
+    " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM extent"     \
+    " WHERE data IS NULL GROUP BY session, serial) e ON e.session = o.session" \
+    " AND e.serial = o.serial"                                                 \
+    " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
+
+/* Whether the object with this serial is another shard's. */
+#define IS_BORROWED(serial) "(" serial " >> 56 <> " KEY("shard") ")"
+
 /* Each finds what is wrong and says it in its one column. */
 /* clang-format off */
 static const char *const rules[] = {
@@ -111,13 +125,6 @@ static const char *const rules[] = {
     " LEFT JOIN object o ON o.session = e.session AND o.serial = e.serial"
     " WHERE e.data IS NULL AND (o.size IS NULL OR e.object_offset + e.length >"
     " o.size)",
-    "SELECT printf('object %x/%x: live %d, extents of %d bytes', o.session,"
-    " o.serial, o.live, coalesce(e.bytes, 0))"
-    " FROM object o"
-    " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM extent"
-    " WHERE data IS NULL GROUP BY session, serial) e ON e.session = o.session"
-    " AND e.serial = o.serial"
-    " WHERE o.live <> coalesce(e.bytes, 0)",
 
     /* Where blocks are. */
     "SELECT printf('object %x/%x: queued for repair, but does not exist', r.session,"
@@ -227,6 +234,19 @@ static const char *const rules[] = {
 
 /* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
 static const char *const whole_rules[] = {
+    LIVE_RULE("(SELECT count(*) FROM loan l"
+    " WHERE l.session = o.session AND l.serial = o.serial)"),
+    "SELECT printf('object %x/%x: is lent to shard %d, but does not exist or is"
+    " borrowed', session, serial, borrower)"
+    " FROM loan LEFT JOIN object USING (session, serial)"
+    " WHERE size IS NULL OR " IS_BORROWED("serial"),
+    "SELECT printf('object %x/%x: is borrowed, but has no live bytes', session,"
+    " serial)"
+    " FROM object"
+    " WHERE live = 0 AND " IS_BORROWED("serial"),
+    "SELECT printf('counters: loan %d is in use', next_mark + 1)"
+    " FROM counter"
+    " WHERE next_mark < (SELECT max(number) FROM loan)",
     "SELECT printf('inode %d: has an annotation or content version, but does"
     " not exist', ino)"
     " FROM inode_extra"
@@ -332,6 +352,9 @@ static int run_rules(struct check *check)
     if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
         rc = run_list(check, whole_rules,
                       sizeof whole_rules / sizeof whole_rules[0]);
+    } else if (rc == 0) {
+        rc =
+            meta_check_rule(check->sql.handle, LIVE_RULE("0"), check->findings);
     }
     return rc;
 }

@@ -63,6 +63,8 @@ enum reader_statement {
     /* Prepared by meta_reader_prepare_whole(). */
     READ_INFO = READ_BASE_STATEMENTS,
     READ_BY_NAME,
+    READ_COSTLY_LOANS,
+    READ_LOAN_REFUSAL,
     READ_STATEMENTS
 };
 

@@ -49,8 +49,9 @@ int meta_read_objects(struct meta_reader *reader,
     return read_rows(meta_reader_statement(reader, READ_OBJECTS,
                                            (int64_t[]){ (int64_t)after->session,
                                                         (int64_t)after->serial,
-                                                        (int64_t)limit },
-                                           3),
+                                                        (int64_t)limit,
+                                                        reader->db->id.shard },
+                                           4),
                      limit, ret_objects, ret_n);
 }
 
@@ -72,6 +73,36 @@ int meta_read_repairs(struct meta_reader *reader,
                          (int64_t)after->id.serial, (int64_t)limit },
             4),
         limit, ret_objects, ret_n);
+}
+
+int meta_read_costly_loans(struct meta_reader *reader,
+                           const struct meta_loan *after,
+                           size_t limit,
+                           struct meta_loan *ret_loans,
+                           size_t *ret_n)
+{
+    int rc = meta_reader_prepare_whole(reader);
+    sqlite3_stmt *rows;
+
+    *ret_n = 0;
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc;
+    }
+    rows = meta_reader_statement(reader, READ_COSTLY_LOANS,
+                                 (int64_t[]){ (int64_t)after->object.session,
+                                              (int64_t)after->object.serial,
+                                              after->borrower, (int64_t)limit },
+                                 4);
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_loans[(*ret_n)++] = (struct meta_loan){
+            .object = { .session = (uint64_t)sqlite3_column_int64(rows, 0),
+                        .serial = (uint64_t)sqlite3_column_int64(rows, 1) },
+            .borrower = (uint32_t)sqlite3_column_int64(rows, 2),
+            .number = (uint64_t)sqlite3_column_int64(rows, 3),
+        };
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int meta_read_target_layout(struct meta_reader *reader,

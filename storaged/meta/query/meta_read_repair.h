@@ -11,6 +11,7 @@
 #include "common/err.h"
 #include "common/object_id.h"
 #include "storaged/meta/db/meta_db.h"
+#include "storaged/meta/db/meta_loan.h"
 
 struct meta_stored_object {
     struct object_id id;
@@ -24,8 +25,8 @@ struct meta_stored_object {
     uint64_t mark;  /* number of the latest mark; 0: not marked */
 };
 
-/* List the live objects that follow `after` (NULL: from the first), in
- * ascending order. */
+/* List the shard's own live objects that follow `after` (NULL: from the first),
+ * in ascending order. */
 MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  const struct object_id *after,
                                  size_t limit,
@@ -46,3 +47,11 @@ MUST_CHECK int meta_read_repairs(struct meta_reader *reader,
 MUST_CHECK int meta_read_target_layout(struct meta_reader *reader,
                                        uint64_t *ret_layout,
                                        uint64_t *ret_pass);
+
+/* Up to `limit` loans after `after`, whose objects have less than half of their
+ * bytes live if loans are not counted. A zeroed `after` is before the first. */
+MUST_CHECK int meta_read_costly_loans(struct meta_reader *reader,
+                                      const struct meta_loan *after,
+                                      size_t limit,
+                                      struct meta_loan *ret_loans,
+                                      size_t *ret_n);

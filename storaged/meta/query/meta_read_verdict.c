@@ -66,6 +66,32 @@ int meta_read_verdicts(struct meta_reader *reader,
     return rc != 0 ? rc : end_rc;
 }
 
+/* A refusal is permanent, so it is read first: it still holds at the moment at
+ * which the object is found to have no row. */
+int meta_read_loan_verdict(struct meta_reader *reader,
+                           const struct object_id *id,
+                           uint64_t loan,
+                           uint32_t *ret_verdict)
+{
+    int rc = meta_reader_prepare_whole(reader);
+    uint32_t unused;
+
+    if (rc == 0) {
+        rc = meta_reader_integer(
+            reader, READ_LOAN_REFUSAL,
+            (int64_t[]){ object_id_shard(id), (int64_t)loan }, 2, NULL);
+    }
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    unused = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
+    rc = meta_reader_integer(
+        reader, READ_HELD,
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2, NULL);
+    *ret_verdict = rc == -ENOENT ? unused : OBJECT_HEALTHY;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int meta_read_kept_until(struct meta_reader *reader, int64_t *ret_ns)
 {
     uint64_t ns = 0;

@@ -18,6 +18,15 @@ MUST_CHECK int meta_read_verdicts(struct meta_reader *reader,
                                   uint32_t *ret_verdicts,
                                   uint64_t *ret_layout);
 
+/* Read the verdict on another shard's object that has been lent to this one
+ * under the number `loan`: OBJECT_HEALTHY if files here refer to it, otherwise
+ * OBJECT_REFUSED or OBJECT_UNKNOWN for the loan. Errors: -EOPNOTSUPP the
+ * feature level is too low; -EIO, -EBADMSG */
+MUST_CHECK int meta_read_loan_verdict(struct meta_reader *reader,
+                                      const struct object_id *id,
+                                      uint64_t loan,
+                                      uint32_t *ret_verdict);
+
 /* The time, in nanoseconds since the epoch, until which blocks of unknown
  * objects must be kept because the database was restored from a backup
  * (meta_restore.h); 0 if it was not. Errors: -EIO, -EBADMSG */

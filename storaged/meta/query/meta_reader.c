@@ -56,6 +56,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " r.margin FROM object o LEFT JOIN repair r"
         " ON r.session = o.session AND r.serial = o.serial"
         " WHERE (o.session, o.serial) > (?1, ?2) AND o.live > 0"
+        " AND o.serial >> 56 = ?4" /* OBJECT_SHARD_SHIFT */
         " ORDER BY o.session, o.serial LIMIT ?3",
     [READ_ALL_EXTENTS] =
         "SELECT ino, offset, length, session, serial, object_offset FROM extent"
@@ -137,6 +138,14 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " (SELECT " META_INODE_COLUMNS " FROM inode) AS i ON i.ino = d.ino"
         " LEFT JOIN inode_extra AS x ON x.ino = d.ino"
         " WHERE d.parent = ?1 AND d.name >= ?2 ORDER BY d.name",
+    [READ_COSTLY_LOANS] =
+        "SELECT l.session, l.serial, l.borrower, l.number FROM loan l"
+        " CROSS JOIN object o ON o.session = l.session AND o.serial = l.serial"
+        " WHERE (l.session, l.serial, l.borrower) > (?1, ?2, ?3)"
+        " AND o.size > 2 * (o.live - o.size * (SELECT count(*) FROM loan"
+        " WHERE session = l.session AND serial = l.serial))"
+        " ORDER BY l.session, l.serial, l.borrower LIMIT ?4",
+    [READ_LOAN_REFUSAL] = META_LOAN_REFUSAL,
 };
 
 int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)

@@ -48,6 +48,7 @@ static bool is_of_mounts(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_GIVE_LEASES ||
            op->body_case == GABION__OP__BODY_NOTE_READS ||
            op->body_case == GABION__OP__BODY_LOCK_FILE ||
+           op->body_case == GABION__OP__BODY_LEND_OBJECTS ||
            (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
             op->body_case <= GABION__OP__BODY_ANNOTATE);
 }
@@ -145,9 +146,14 @@ static uint64_t room_for(const Gabion__Op *op)
                    ? OP_BYTES + op->create->presets->annotation.len
                    : OP_BYTES;
     case GABION__OP__BODY_LINK:
-    case GABION__OP__BODY_CLONE:
     case GABION__OP__BODY_CREATE_DRAFT:
         return OP_BYTES;
+    case GABION__OP__BODY_CLONE:
+        return op->clone->borrowed != NULL
+                   ? OP_BYTES + room_for_extents(op->clone->borrowed->content)
+                   : OP_BYTES;
+    case GABION__OP__BODY_LEND_OBJECTS:
+        return OP_BYTES + EXTENT_BYTES * op->lend_objects->n_id;
     case GABION__OP__BODY_LOCK_FILE:
         return op->lock_file->type != 0 ? OP_BYTES : 0;
     case GABION__OP__BODY_SET_XATTR:
@@ -377,8 +383,10 @@ static void submit_done(struct shard_request *request)
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
-    uint64_t overrides =
-        recall_break_deadlock(submit->config.recall, request->op[0]->session);
+    uint64_t overrides = request->n_op > 0
+                             ? recall_break_deadlock(submit->config.recall,
+                                                     request->op[0]->session)
+                             : 0;
 
     for (size_t i = 0; i < request->n_op; i++) {
         Gabion__Op *op = request->op[i];

@@ -29,6 +29,8 @@ struct judging {
     Gabion__RefuseObjects refuse_body;
     ProtobufCBinaryData
         refused[CLASSIFY_OBJECTS_MAX]; /* point into the request */
+    Gabion__Loan loans[CLASSIFY_OBJECTS_MAX];
+    Gabion__Loan *refused_loans[CLASSIFY_OBJECTS_MAX];
     Gabion__Op mark;
     Gabion__MarkObjects mark_body;
     Gabion__MarkedObject marked[CLASSIFY_OBJECTS_MAX];
@@ -63,6 +65,22 @@ static void end(struct judging *judging, int rc, const char *detail)
     free(judging);
 }
 
+/* Replace the verdicts on objects that other shards have lent to this one. */
+static int look_at_loans(struct judging *judging, struct meta_reader *reader)
+{
+    const Gabion__JudgeObjectsRequest *request = request_of(judging);
+    int rc = 0;
+
+    for (size_t i = 0; i < judging->n && rc == 0; i++) {
+        if (request->object[i]->loan != 0) {
+            rc = meta_read_loan_verdict(reader, &judging->ids[i],
+                                        request->object[i]->loan,
+                                        &judging->verdicts[i]);
+        }
+    }
+    return rc;
+}
+
 static int look(struct judging *judging)
 {
     struct meta_reader *reader;
@@ -71,6 +89,9 @@ static int look(struct judging *judging)
     if (rc == 0) {
         rc = meta_read_verdicts(reader, judging->ids, judging->n,
                                 judging->verdicts, &judging->layout);
+        if (rc == 0) {
+            rc = look_at_loans(judging, reader);
+        }
         if (rc == 0) {
             rc = meta_read_kept_until(reader, &judging->kept_until_ns);
         }
@@ -119,6 +140,23 @@ static void submitted(struct shard_request *submission)
     shard_read(judging->shard, &judging->read);
 }
 
+static void add_refusal(struct judging *judging,
+                        const Gabion__HeldObject *object)
+{
+    Gabion__RefuseObjects *body = &judging->refuse_body;
+    Gabion__Loan *loan = &judging->loans[body->n_loan];
+
+    if (object->loan == 0) {
+        judging->refused[body->n_id++] = object->id;
+        return;
+    }
+    gabion__loan__init(loan);
+    loan->id = object->id;
+    loan->borrower = shard_number(judging->shard);
+    loan->number = object->loan;
+    judging->refused_loans[body->n_loan++] = loan;
+}
+
 /* Collect the objects to refuse or mark. An object that was unknown at the
  * first read may exist by now; the op skips it. */
 static void gather(struct judging *judging)
@@ -131,7 +169,7 @@ static void gather(struct judging *judging)
 
         if (judging->verdicts[i] == OBJECT_UNKNOWN && object->is_old &&
             may_refuse) {
-            judging->refused[judging->refuse_body.n_id++] = object->id;
+            add_refusal(judging, object);
         }
         if (object->damaged > 0 && judging->verdicts[i] <= OBJECT_MISPLACED) {
             Gabion__MarkedObject *marked =
@@ -158,7 +196,8 @@ static void submit(struct judging *judging)
     gabion__op__init(&judging->refuse);
     gabion__op__init(&judging->mark);
     gather(judging);
-    if (judging->refuse_body.n_id > 0) {
+    if (judging->refuse_body.n_id > 0 || judging->refuse_body.n_loan > 0) {
+        judging->refuse_body.loan = judging->refused_loans;
         judging->refuse_body.id = judging->refused;
         judging->refuse.body_case = GABION__OP__BODY_REFUSE_OBJECTS;
         judging->refuse.refuse_objects = &judging->refuse_body;

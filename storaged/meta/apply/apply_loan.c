@@ -1,0 +1,147 @@
+/* Loans, which let files refer to objects of other shards.
+ *
+ * The *owner* of an object is the shard in its id. It alone repairs and frees
+ * the object. To clone a range of another shard's file, a client reads its
+ * extents, has the owners *lend* their objects to the target's shard (the
+ * *borrower*), and sends the extents there with the numbers of the loans. A
+ * loan counts as live bytes of the whole object. The borrower has a row for the
+ * object as long as its extents refer to it.
+ *
+ * Nothing is sent when a clone is deleted or never arrives. Instead the owner
+ * asks the borrower about each loan that keeps dead bytes alive (jobs/loans.h).
+ * A borrower without a row first *refuses* all loans of that owner up to this
+ * number, permanently, and only then replies. The owner ends the loan unless it
+ * has been renewed under a higher number. No crash or lost reply can therefore
+ * leak an object: the loan stays listed and is queried again.
+ *
+ * Claim: while a borrower has a row for an object, the owner has a loan of it.
+ *
+ * Proof: the row was created with a loan n that the borrower had not refused.
+ * The owner recorded n before the client knew it, and a loan's number only
+ * rises. So the loan can end only as a number m >= n, after the borrower had
+ * refused m and had no row, in one state of its database. That state is not
+ * before the row's creation, at which n was not refused. So the row has been
+ * deleted.
+ *
+ * A restore from a backup rolls back both shards to one moment, and ends all
+ * sessions. A clone must use loans of its own session, so none can come with a
+ * loan that the restore has undone. */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_loan.h"
+
+int apply_lend_objects(struct apply *apply, const Gabion__LendObjects *op)
+{
+    struct meta_db *db = apply->db;
+    struct meta_loan loan = { .borrower = op->borrower,
+                              .number = db->counters.next_mark + 1 };
+    int rc = op->borrower != db->id.shard ? 0 : -EINVAL;
+
+    for (size_t i = 0; rc == 0 && i < op->n_id; i++) {
+        uint64_t size;
+
+        object_id_decode(op->id[i].data, &loan.object);
+        rc = object_id_shard(&loan.object) == db->id.shard
+                 ? meta_object_live_size(db, &loan.object, &size)
+                 : -EINVAL;
+    }
+    if (rc != 0) {
+        return rc == -ENOENT ? -ETIME : rc;
+    }
+    db->counters.next_mark++;
+    for (size_t i = 0; rc == 0 && i < op->n_id; i++) {
+        object_id_decode(op->id[i].data, &loan.object);
+        rc = meta_loan_grant(db, &loan);
+    }
+    apply->result->loan = loan.number;
+    return rc;
+}
+
+int apply_end_loans(struct apply *apply, const Gabion__EndLoans *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_loan; i++) {
+        struct meta_loan loan = { .borrower = op->loan[i]->borrower,
+                                  .number = op->loan[i]->number };
+
+        object_id_decode(op->loan[i]->id.data, &loan.object);
+        rc = meta_loan_end(apply->db, &loan);
+    }
+    return rc;
+}
+
+int apply_refuse_loans(struct apply *apply, const Gabion__RefuseObjects *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_loan; i++) {
+        struct object_id id;
+
+        object_id_decode(op->loan[i]->id.data, &id);
+        rc = meta_object_is_known(apply->db, &id);
+        if (rc == -ENOENT) {
+            rc = meta_loan_refuse(apply->db, object_id_shard(&id),
+                                  op->loan[i]->number);
+        }
+    }
+    return rc;
+}
+
+/* Add an object to the tally. One that is live here needs no loan. Errors:
+ * -ETIME its loan is missing or refused, or it is this shard's and not live */
+static int borrow(struct meta_db *db,
+                  const Gabion__ObjectInfo *info,
+                  uint64_t loan)
+{
+    struct object_id id;
+    uint64_t size;
+    int rc;
+
+    object_id_decode(info->id.data, &id);
+    rc = meta_object_live_size(db, &id, &size);
+    if (rc == -ENOENT) {
+        rc = object_id_shard(&id) != db->id.shard && loan != 0
+                 ? meta_loan_check(db, object_id_shard(&id), loan)
+                 : -ETIME;
+    }
+    return rc != 0 ? rc : meta_object_create(db, info);
+}
+
+static int check_target(struct apply *apply,
+                        const Gabion__Clone *op,
+                        struct meta_inode *ret_inode)
+{
+    int rc = apply_get_inode(apply, op->ino, ret_inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (!S_ISREG(ret_inode->mode)) {
+        return meta_inode_is_directory(ret_inode) ? -EISDIR : -EINVAL;
+    }
+    if (ret_inode->policy != op->borrowed->policy) {
+        return -EOPNOTSUPP;
+    }
+    return op->borrowed->session == apply->op->session ? 0 : -ETIME;
+}
+
+int apply_clone_borrowed(struct apply *apply, const Gabion__Clone *op)
+{
+    const Gabion__CommitWrites *content = op->borrowed->content;
+    struct meta_inode inode;
+    int rc = check_target(apply, op, &inode);
+
+    for (size_t i = 0; rc == 0 && i < content->n_object; i++) {
+        rc = borrow(apply->db, content->object[i], op->borrowed->loan[i]);
+    }
+    if (rc == 0) {
+        rc = apply_replace_range(apply, content, op->offset, &inode);
+    }
+    if (rc == 0) {
+        apply->result->length = op->length;
+    }
+    return rc;
+}

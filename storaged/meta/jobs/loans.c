@@ -1,0 +1,185 @@
+#include "storaged/meta/jobs/loans.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "storaged/membership/verdict_quorum.h"
+#include "storaged/meta/query/meta_read_repair.h"
+
+#define BATCH CLASSIFY_OBJECTS_MAX
+
+/* The pause between passes doubles within these bounds while they end nothing.
+ * It is also at least this multiple of the last pass's duration. */
+#define PAUSE_MIN_MS 2000
+#define PAUSE_MAX_MS 30000
+#define PAUSE_FACTOR 10
+
+#define LOG_PERIOD_MS 60000
+
+struct pass {
+    struct shard *shard;              /* borrowed */
+    const struct object_query *query; /* borrowed */
+    size_t n_listed;                  /* in all batches */
+    size_t n_ended;
+
+    /* The current batch. */
+    struct meta_loan loans[BATCH];
+    struct queried_object objects[BATCH];
+    struct verdict_claim claims[BATCH];
+    uint8_t ids[BATCH][OBJECT_ID_SIZE];
+    Gabion__Loan ended[BATCH];
+    Gabion__Loan *pointers[BATCH];
+};
+
+/* End the loans of the confirmed claims, of which there are up to `n`. */
+static int end_confirmed(struct pass *pass, uint32_t borrower, size_t n)
+{
+    Gabion__EndLoans body = GABION__END_LOANS__INIT;
+
+    body.loan = pass->pointers;
+    for (size_t i = 0; i < n; i++) {
+        Gabion__Loan *loan = &pass->ended[i];
+
+        if (pass->claims[i].is_confirmed) {
+            gabion__loan__init(loan);
+            object_id_encode(&pass->claims[i].id, pass->ids[i]);
+            loan->id = (ProtobufCBinaryData){ OBJECT_ID_SIZE, pass->ids[i] };
+            loan->borrower = borrower;
+            loan->number = pass->claims[i].loan;
+            body.loan[body.n_loan++] = loan;
+        }
+    }
+    pass->n_ended += body.n_loan;
+    return body.n_loan == 0 ? 0
+                            : shard_run_op(pass->shard, clock_real_ns(),
+                                           GABION__OP__BODY_END_LOANS, &body);
+}
+
+/* End those of the `n` queried loans that `borrower` has refused. A client may
+ * name a borrower that does not exist, which can use none. */
+static int end_refused(struct pass *pass, uint32_t borrower, size_t n)
+{
+    const struct object_query *query = pass->query;
+    const struct replica_set set = { query->rpc, query->map, borrower,
+                                     query->should_abort, query->context };
+    bool exists = borrower < query->map->n_shards;
+    size_t n_claims = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct queried_object *object = &pass->objects[i];
+
+        if (object->borrower == borrower &&
+            (object->verdict == OBJECT_REFUSED || !exists)) {
+            pass->claims[n_claims++] =
+                (struct verdict_claim){ .id = object->id,
+                                        .loan = object->loan,
+                                        .verdict = OBJECT_REFUSED,
+                                        .is_confirmed = !exists };
+        }
+    }
+    if (exists && n_claims > 0) {
+        rc = verdict_quorum_confirm(&set, pass->claims, n_claims);
+    }
+    return rc != 0 ? rc : end_confirmed(pass, borrower, n_claims);
+}
+
+static int query_batch(struct pass *pass, size_t n)
+{
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        pass->objects[i] =
+            (struct queried_object){ .id = pass->loans[i].object,
+                                     .is_old = true,
+                                     .borrower = pass->loans[i].borrower,
+                                     .loan = pass->loans[i].number };
+    }
+    rc = object_query_run(pass->query, pass->objects, n);
+    for (uint32_t borrower = 0; rc == 0 && borrower < SHARDS_MAX; borrower++) {
+        rc = end_refused(pass, borrower, n);
+    }
+    return rc;
+}
+
+static int run_pass(struct pass *pass)
+{
+    struct meta_loan after = { .number = 0 };
+    size_t n = BATCH;
+    int rc = 0;
+
+    while (rc == 0 && n == BATCH) {
+        struct meta_reader *reader;
+
+        rc = shard_reader_take(pass->shard, &reader);
+        if (rc == 0) {
+            rc = meta_read_costly_loans(reader, &after, BATCH, pass->loans, &n);
+            shard_reader_release(pass->shard, reader);
+        }
+        if (rc == 0 && n > 0) {
+            after = pass->loans[n - 1];
+            pass->n_listed += n;
+            rc = query_batch(pass, n);
+        }
+    }
+    return rc;
+}
+
+static void log_failure(struct shard *shard, int rc)
+{
+    static struct log_limit limit;
+    uint64_t n_dropped;
+
+    if (rc != -EREMCHG && rc != -ECANCELED &&
+        log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
+        log_warn("cannot check the objects lent to other shards, will retry "
+                 "shard=%" PRIu32 " error=\"%s\"",
+                 shard_number(shard), err_text(rc));
+    }
+}
+
+static void run_and_schedule(struct loans_schedule *schedule,
+                             struct shard *shard,
+                             const struct object_query *query)
+{
+    struct pass *pass = malloc(sizeof *pass);
+    int64_t begin_ms = clock_mono_ms();
+    bool is_futile = false;
+    int64_t end_ms;
+    int rc = -ENOMEM;
+
+    if (pass != NULL) {
+        pass->shard = shard;
+        pass->query = query;
+        pass->n_listed = pass->n_ended = 0;
+        rc = run_pass(pass);
+        is_futile = pass->n_listed > 0 && pass->n_ended == 0;
+        schedule->is_wanted = rc != 0 || pass->n_listed > pass->n_ended;
+        free(pass);
+    }
+    if (rc != 0) {
+        log_failure(shard, rc);
+    }
+    schedule->pause_ms =
+        MAX(PAUSE_MIN_MS,
+            is_futile ? MIN(2 * schedule->pause_ms, PAUSE_MAX_MS) : 0);
+    end_ms = clock_mono_ms();
+    schedule->due_ms =
+        end_ms + MAX(schedule->pause_ms, PAUSE_FACTOR * (end_ms - begin_ms));
+}
+
+int64_t loans_collect(struct loans_schedule *schedule,
+                      struct shard *shard,
+                      const struct object_query *query)
+{
+    schedule->is_wanted = true;
+    if (clock_mono_ms() >= schedule->due_ms) {
+        run_and_schedule(schedule, shard, query);
+    }
+    return schedule->is_wanted ? MAX(schedule->due_ms - clock_mono_ms(), 0)
+                               : -1;
+}
