@@ -8,6 +8,7 @@
  * if no page is stale, and otherwise on another thread. Thread-safe. */
 #pragma once
 
+#include "client/data/read_view.h"
 #include "client/fs.h"
 
 struct fs_cache_hooks {
@@ -83,11 +84,13 @@ struct fs_io {
     bool may_continue;
 };
 
-/* As fs_read(). */
+/* As fs_read(), but the result is in `view`, which must be empty. It may refer
+ * to `buffer`, which has room for the whole read, and to the client's cache.
+ * After success the caller passes the data on and calls read_view_close(). */
 MUST_CHECK int fs_cache_read(struct fs_file *file,
                              const struct fs_io *io,
-                             void *data,
-                             size_t *ret_length);
+                             void *buffer,
+                             struct read_view *view);
 
 /* As fs_write() or fs_append(). Concurrent appends to a file must be parts of
  * one write, and are applied in the order of their offsets. On success `done`

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "client/file/file_fence.h"
+#include "client/file/file_read.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -14,12 +15,18 @@
 
 /* -------------------------------------------------------------------- read */
 
+/* Where a read puts its data. */
+struct read_target {
+    void *buffer;           /* borrowed */
+    struct read_view *view; /* borrowed; NULL: all data is copied to `buffer` */
+    size_t length;          /* of that data */
+};
+
 /* Every read revalidates the file, because direct reads and page faults do not
  * request the attributes first. Under a lease that needs no RPC. */
 static int read_current(const struct fs_file *handle,
                         const struct fs_io *io,
-                        void *data,
-                        size_t *ret_length)
+                        struct read_target *target)
 {
     Gabion__Attr attr;
     int rc = fs_attr_get(handle->client, handle->inode, &attr);
@@ -31,27 +38,40 @@ static int read_current(const struct fs_file *handle,
         inode_pages_begin_read(handle->inode);
         inode_pages_fill(handle->inode, attr.data_version);
     }
-    rc = file_read(handle->file, io->offset, io->size, data, ret_length);
+    rc = target->view != NULL
+             ? file_read_view(handle->file, io->offset, io->size,
+                              target->buffer, target->view)
+             : file_read(handle->file, io->offset, io->size, target->buffer,
+                         &target->length);
     if (io->is_cached) {
         inode_pages_end_read(handle->inode);
     }
     return rc;
 }
 
-int fs_cache_read(struct fs_file *file,
-                  const struct fs_io *io,
-                  void *data,
-                  size_t *ret_length)
+static int read_io(struct fs_file *file,
+                   const struct fs_io *io,
+                   struct read_target *target)
 {
     int rc = fs_check_locks(file);
 
     if (rc == 0) {
-        rc = read_current(file, io, data, ret_length);
+        rc = read_current(file, io, target);
     }
     if (rc == 0 && !io->no_atime) {
         (void)atime_writer_record(file->client->atimes, file->inode);
     }
     return fs_log_failure(file, "read", rc);
+}
+
+int fs_cache_read(struct fs_file *file,
+                  const struct fs_io *io,
+                  void *buffer,
+                  struct read_view *view)
+{
+    struct read_target target = { .buffer = buffer, .view = view };
+
+    return read_io(file, io, &target);
 }
 
 int fs_read(struct fs_file *file,
@@ -63,8 +83,13 @@ int fs_read(struct fs_file *file,
     const struct fs_io io = { .offset = offset,
                               .size = size,
                               .no_atime = (file->flags & O_NOATIME) != 0 };
+    struct read_target target = { .buffer = data };
+    int rc = read_io(file, &io, &target);
 
-    return fs_cache_read(file, &io, data, ret_length);
+    if (rc == 0) {
+        *ret_length = target.length;
+    }
+    return rc;
 }
 
 /* ------------------------------------------------------------------- write */

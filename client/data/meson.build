@@ -5,6 +5,7 @@ client_sources += files(
   'log_copy.c',
   'pending.c',
   'read_cache.c',
+  'read_view.c',
   'readahead.c',
   'source.c',
   'stripe_log.c',

@@ -28,11 +28,11 @@ enum entry_state {
     ENTRY_FAILED, /* not in the table; freed on the last unpin */
 };
 
-struct entry {
-    struct pool_job job;         /* first, so that run() can cast it */
-    struct read_cache *cache;    /* borrowed */
-    struct hash_link link;       /* not while FAILED */
-    TAILQ_ENTRY(entry) lru_link; /* not while FAILED */
+struct read_chunk {
+    struct pool_job job;              /* first, so that run() can cast it */
+    struct read_cache *cache;         /* borrowed */
+    struct hash_link link;            /* not while FAILED */
+    TAILQ_ENTRY(read_chunk) lru_link; /* not while FAILED */
     struct object_info object;
     uint64_t index;   /* of the chunk in the object */
     uint8_t *data;    /* owned: chunk bytes */
@@ -63,7 +63,7 @@ struct read_cache {
     uint64_t hits;            /* see read_cache_stats, as the next ones */
     uint64_t misses;
     uint64_t bytes;
-    TAILQ_HEAD(, entry) lru;           /* owned, least recently used first */
+    TAILQ_HEAD(, read_chunk) lru;      /* owned, least recently used first */
     struct touched touched[N_TOUCHED]; /* by hash */
     struct hash_table entries;         /* by object and index */
 };
@@ -106,12 +106,12 @@ static uint64_t hash_of(const struct object_id *id, uint64_t index)
     return (h * 0x9e3779b97f4a7c15u) >> 32;
 }
 
-static struct entry *find(struct read_cache *cache,
-                          const struct object_id *id,
-                          uint64_t index)
+static struct read_chunk *find(struct read_cache *cache,
+                               const struct object_id *id,
+                               uint64_t index)
 {
     HASH_TABLE_FOR_EACH_MATCH (link, &cache->entries, hash_of(id, index)) {
-        struct entry *entry = HASH_ENTRY(link, struct entry, link);
+        struct read_chunk *entry = HASH_ENTRY(link, struct read_chunk, link);
 
         if (entry->index == index &&
             object_id_compare(&entry->object.id, id) == 0) {
@@ -122,7 +122,7 @@ static struct entry *find(struct read_cache *cache,
 }
 
 /* Remove the entry from the cache without freeing it. */
-static void unlink_entry(struct read_cache *cache, struct entry *entry)
+static void unlink_entry(struct read_cache *cache, struct read_chunk *entry)
 {
     hash_table_remove(&cache->entries, &entry->link);
     TAILQ_REMOVE(&cache->lru, entry, lru_link);
@@ -132,7 +132,7 @@ static void unlink_entry(struct read_cache *cache, struct entry *entry)
     }
 }
 
-static void free_entry(struct entry *entry)
+static void free_entry(struct read_chunk *entry)
 {
     free(entry->data);
     free(entry);
@@ -144,7 +144,7 @@ void read_cache_free(struct read_cache *cache)
         return;
     }
     HASH_TABLE_FOR_EACH (link, &cache->entries) {
-        struct entry *entry = HASH_ENTRY(link, struct entry, link);
+        struct read_chunk *entry = HASH_ENTRY(link, struct read_chunk, link);
 
         assert(entry->pins == 0);
         free_entry(entry);
@@ -161,11 +161,11 @@ void read_cache_free(struct read_cache *cache)
  * handed over for reuse; NULL otherwise. */
 static uint8_t *evict(struct read_cache *cache, size_t size)
 {
-    struct entry *entry = TAILQ_FIRST(&cache->lru);
+    struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
     uint8_t *reuse = NULL;
 
     while (entry != NULL && cache->used + size > cache->limit) {
-        struct entry *newer = TAILQ_NEXT(entry, lru_link);
+        struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0) {
             unlink_entry(cache, entry);
@@ -181,13 +181,13 @@ static uint8_t *evict(struct read_cache *cache, size_t size)
 }
 
 /* A new entry in the cache, pinned once. NULL when out of memory. */
-static struct entry *add(struct read_cache *cache,
-                         const struct object_info *object,
-                         uint64_t index)
+static struct read_chunk *add(struct read_cache *cache,
+                              const struct object_info *object,
+                              uint64_t index)
 {
     size_t chunk = read_cache_chunk_size(object);
     uint64_t left = object->size - index * chunk;
-    struct entry *entry = calloc(1, sizeof *entry);
+    struct read_chunk *entry = calloc(1, sizeof *entry);
 
     if (entry == NULL) {
         return NULL;
@@ -216,7 +216,7 @@ static struct entry *add(struct read_cache *cache,
     return entry;
 }
 
-static void unpin(struct entry *entry)
+static void unpin(struct read_chunk *entry)
 {
     assert(entry->pins > 0);
     entry->pins--;
@@ -227,7 +227,7 @@ static void unpin(struct entry *entry)
 
 /* Read the pinned entry, whose state is LOADING. The lock is dropped
  * meanwhile. */
-static void load(struct read_cache *cache, struct entry *entry)
+static void load(struct read_cache *cache, struct read_chunk *entry)
 {
     uint64_t chunk = read_cache_chunk_size(&entry->object);
     struct io_sample sample;
@@ -302,7 +302,7 @@ bool read_cache_should_use(struct read_cache *cache,
 
 static void run_ahead(struct pool_job *job)
 {
-    struct entry *entry = (struct entry *)job;
+    struct read_chunk *entry = (struct read_chunk *)job;
     struct read_cache *cache = entry->cache;
 
     (void)pthread_mutex_lock(&cache->lock);
@@ -314,15 +314,16 @@ static void run_ahead(struct pool_job *job)
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
-int read_cache_read(struct read_cache *cache,
-                    const struct object_info *object,
-                    uint64_t offset,
-                    size_t length,
-                    uint8_t *target)
+int read_cache_pin(struct read_cache *cache,
+                   const struct object_info *object,
+                   uint64_t offset,
+                   size_t length,
+                   struct read_chunk **ret_chunk,
+                   uint8_t **ret_data)
 {
     uint64_t chunk = read_cache_chunk_size(object);
     uint64_t index = offset / chunk;
-    struct entry *entry;
+    struct read_chunk *entry;
     int rc;
 
     (void)pthread_mutex_lock(&cache->lock);
@@ -355,15 +356,41 @@ int read_cache_read(struct read_cache *cache,
         (void)pthread_cond_wait(&cache->done, &cache->lock);
     }
     rc = entry->rc;
-    cache->bytes += rc == 0 ? length : 0;
-    (void)pthread_mutex_unlock(&cache->lock);
     if (rc == 0) {
         assert(offset - index * chunk + length <= entry->size);
-        memcpy(target, entry->data + (offset - index * chunk), length);
+        cache->bytes += length;
+        *ret_chunk = entry;
+        *ret_data = entry->data + (offset - index * chunk);
+    } else {
+        unpin(entry);
     }
-    (void)pthread_mutex_lock(&cache->lock);
-    unpin(entry);
     (void)pthread_mutex_unlock(&cache->lock);
+    return rc;
+}
+
+void read_cache_unpin(struct read_chunk *chunk)
+{
+    struct read_cache *cache = chunk->cache;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    unpin(chunk);
+    (void)pthread_mutex_unlock(&cache->lock);
+}
+
+int read_cache_read(struct read_cache *cache,
+                    const struct object_info *object,
+                    uint64_t offset,
+                    size_t length,
+                    uint8_t *target)
+{
+    struct read_chunk *chunk;
+    uint8_t *data;
+    int rc = read_cache_pin(cache, object, offset, length, &chunk, &data);
+
+    if (rc == 0) {
+        memcpy(target, data, length);
+        read_cache_unpin(chunk);
+    }
     return rc;
 }
 
@@ -379,7 +406,7 @@ void read_cache_prefetch(struct read_cache *cache,
                          uint64_t offset)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
-    struct entry *entry = NULL;
+    struct read_chunk *entry = NULL;
 
     (void)pthread_mutex_lock(&cache->lock);
     if (find(cache, &object->id, index) == NULL &&

@@ -17,6 +17,7 @@
 #define READ_CHUNK_MAX (1u << 20)
 
 struct read_cache;
+struct read_chunk;
 
 /* Create a cache of at most about `limit` bytes. `objio` and `window` are
  * borrowed. Errors: -ENOMEM */
@@ -51,6 +52,16 @@ MUST_CHECK int read_cache_read(struct read_cache *cache,
                                uint64_t offset,
                                size_t length,
                                uint8_t *target);
+
+/* As read_cache_read(), but instead of a copy `*ret_data` points to the bytes.
+ * They stay valid until the caller unpins `*ret_chunk`. */
+MUST_CHECK int read_cache_pin(struct read_cache *cache,
+                              const struct object_info *object,
+                              uint64_t offset,
+                              size_t length,
+                              struct read_chunk **ret_chunk,
+                              uint8_t **ret_data);
+void read_cache_unpin(struct read_chunk *chunk);
 
 /* How many bytes one sequential reader should read ahead at most. */
 uint64_t read_cache_ahead_max(struct read_cache *cache);

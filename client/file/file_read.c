@@ -1,4 +1,6 @@
 /* Reading a file: pending data from memory, committed data from objects. */
+#include "client/file/file_read.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -15,6 +17,9 @@
  * small files are read (read_cache_should_use()). */
 #define RUN_MIN ((size_t)64 << 10)
 
+/* A shorter piece is cheaper to copy than to add to a view. */
+#define LEND_MIN ((size_t)16 << 10)
+
 /* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
 
@@ -22,10 +27,11 @@
 struct read {
     struct file *file;
     uint64_t offset;
-    size_t length;   /* cut at the end of the file */
-    uint8_t *target; /* borrowed */
-    bool use_cache;  /* the read is part of something sequential */
-    bool is_whole;   /* it is all of the file */
+    size_t length;          /* cut at the end of the file */
+    uint8_t *target;        /* borrowed */
+    struct read_view *view; /* borrowed; NULL: everything goes to target */
+    bool use_cache;         /* the read is part of something sequential */
+    bool is_whole;          /* it is all of the file */
     bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
@@ -317,13 +323,49 @@ int file_store_fetch(struct file_store *store,
     }
 }
 
+/* Add the piece to the view if the cache has its chunk or is loading it. */
+static bool lend(struct read *read, struct fetch_piece *piece)
+{
+    struct read_cache *cache = read->file->store->cache;
+    struct read_chunk *chunk;
+    uint8_t *data;
+
+    if (read->view == NULL || read->view->n_chunks == READ_VIEW_CHUNKS_MAX ||
+        !piece->use_cache || piece->length < LEND_MIN ||
+        !read_cache_has(cache, &piece->object, piece->offset)) {
+        return false;
+    }
+    if (read_cache_pin(cache, &piece->object, piece->offset, piece->length,
+                       &chunk, &data) != 0) {
+        piece->use_cache = false; /* do not wait for the chunk a second time */
+        return false;
+    }
+    read_view_extend(read->view, read->target,
+                     (size_t)(piece->target - read->target));
+    read_view_add(read->view, chunk, data, piece->length);
+    return true;
+}
+
 static int fetch(struct read *read)
 {
     struct file_store *store = read->file->store;
+    size_t n_left = 0;
+    int rc;
 
     fetch_ahead(store->cache, read->ahead, read->n_ahead);
     read->n_ahead = 0;
-    return file_store_fetch(store, read->pieces, read->n_pieces);
+    for (size_t i = 0; i < read->n_pieces; i++) {
+        if (!lend(read, &read->pieces[i])) {
+            read->pieces[n_left++] = read->pieces[i];
+        }
+    }
+    rc = file_store_fetch(store, read->pieces, n_left);
+    if (read->view != NULL && rc == 0) {
+        read_view_extend(read->view, read->target, read->length);
+    } else if (read->view != NULL) {
+        read_view_close(read->view);
+    }
+    return rc;
 }
 
 /* Whether the layout has changed. An unreadable object may have been replaced
@@ -345,6 +387,38 @@ static bool has_changed(struct file *file, uint64_t version)
     return changed;
 }
 
+static int run_read(struct read *read, size_t length)
+{
+    struct file *file = read->file;
+    uint64_t version = 0;
+    int rc = 0;
+
+    for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+        (void)pthread_mutex_lock(&file->lock);
+        version = file->layout_version;
+        (void)pthread_mutex_unlock(&file->lock);
+        rc = prepare(read, length);
+        if (rc == 0) {
+            rc = fetch(read);
+        }
+        forget_pieces(read);
+        if (rc != -EIO) {
+            break;
+        }
+        if (has_changed(file, version)) {
+            read->is_current = false;
+        } else if (read->is_current) {
+            break;
+        } else {
+            read->is_current = true;
+        }
+    }
+    free(read->pieces);
+    free(read->sources);
+    free(read->ahead);
+    return rc;
+}
+
 int file_read(struct file *file,
               uint64_t offset,
               size_t length,
@@ -352,35 +426,24 @@ int file_read(struct file *file,
               size_t *ret_length)
 {
     struct read read = { .file = file, .offset = offset };
-    uint64_t version = 0;
-    int rc = 0;
+    int rc;
 
     read.target = target;
-    for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        (void)pthread_mutex_lock(&file->lock);
-        version = file->layout_version;
-        (void)pthread_mutex_unlock(&file->lock);
-        rc = prepare(&read, length);
-        if (rc == 0) {
-            rc = fetch(&read);
-        }
-        forget_pieces(&read);
-        if (rc != -EIO) {
-            break;
-        }
-        if (has_changed(file, version)) {
-            read.is_current = false;
-        } else if (read.is_current) {
-            break;
-        } else {
-            read.is_current = true;
-        }
-    }
-    free(read.pieces);
-    free(read.sources);
-    free(read.ahead);
+    rc = run_read(&read, length);
     if (rc == 0) {
         *ret_length = read.length;
     }
     return rc;
+}
+
+int file_read_view(struct file *file,
+                   uint64_t offset,
+                   size_t length,
+                   uint8_t *buffer,
+                   struct read_view *view)
+{
+    struct read read = { .file = file, .offset = offset, .view = view };
+
+    read.target = buffer;
+    return run_read(&read, length);
 }

@@ -100,18 +100,19 @@ void ops_read(fuse_req_t req,
               struct fuse_file_info *fi)
 {
     const struct fs_io io = decode_io(fi, size, offset);
+    struct read_view view = { .n_iov = 0 };
     char *data = malloc(size);
-    size_t length;
     int rc;
 
     (void)node;
     (void)ops_begin(req);
-    rc = data != NULL ? fs_cache_read(ops_handle(fi), &io, data, &length)
+    rc = data != NULL ? fs_cache_read(ops_handle(fi), &io, data, &view)
                       : -ENOMEM;
     if (rc != 0) {
         ops_reply_error(req, rc);
     } else {
-        (void)fuse_reply_buf(ops_end(req), data, length);
+        (void)fuse_reply_iov(ops_end(req), view.iov, (int)view.n_iov);
+        read_view_close(&view);
     }
     free(data);
 }

@@ -1,8 +1,10 @@
-/* How many transfers it takes to read files that have many extents. */
+/* How many transfers and copies it takes to read files. */
 #include <string.h>
 
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
+
+#include "client/file/file_read.h"
 
 /* What rsync --sparse leaves of pages that are partly zero. */
 #define PAGE      (8u * KIB)
@@ -109,6 +111,66 @@ START_TEST(scattered_pages_do_not_read_their_chunks_ahead)
 }
 END_TEST
 
+/* Read the range as a view and compare it. Returns how many of its bytes were
+ * not copied. */
+static size_t expect_view(struct file *file, size_t offset, size_t length)
+{
+    struct read_view view = { .n_iov = 0 };
+    size_t n_lent = 0;
+    size_t done = 0;
+
+    ck_assert_int_eq(file_read_view(file, offset, length, buffer, &view), 0);
+    for (size_t i = 0; i < view.n_iov; i++) {
+        const struct iovec *part = &view.iov[i];
+
+        ck_assert(
+            memcmp(part->iov_base, bytes + offset + done, part->iov_len) == 0);
+        n_lent += part->iov_base != buffer + done ? part->iov_len : 0;
+        done += part->iov_len;
+    }
+    ck_assert_uint_eq(done, offset + length < SIZE ? length : SIZE - offset);
+    read_view_close(&view);
+    return n_lent;
+}
+
+START_TEST(a_view_refers_to_the_chunks_that_were_read_ahead)
+{
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(file_write(file, 0, SIZE, bytes, false), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    (void)expect_view(file, 0, MIB / 2);
+    ck_assert_uint_eq(expect_view(file, MIB / 2, MIB), MIB);
+
+    /* Pending data in the middle of a chunk, and more chunks than fit. */
+    memset(bytes + 2 * MIB + 20000, 7, 100);
+    ck_assert_int_eq(
+        file_write(file, 2 * MIB + 20000, 100, bytes + 2 * MIB + 20000, false),
+        0);
+    ck_assert_uint_gt(expect_view(file, 3 * MIB / 2, SIZE), 0);
+    ck_assert_uint_gt(expect_view(file, 0, SIZE), 0);
+    ck_assert_uint_eq(expect_view(file, SIZE, MIB), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+}
+END_TEST
+
+/* The cache asserts in the end that no chunk is pinned. */
+START_TEST(a_failed_read_leaves_its_view_empty)
+{
+    struct read_view view = { .n_iov = 0 };
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(file_write(file, 0, SIZE, bytes, false), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    (void)expect_view(file, 0, MIB);
+    file_fake_set_all(fake, FAKE_GONE);
+    ck_assert_int_lt(file_read_view(file, 0, SIZE, buffer, &view), 0);
+    ck_assert(view.n_iov == 0 && view.n_chunks == 0);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_read");
@@ -120,5 +182,8 @@ int main(void)
         tcase, a_sequential_read_of_a_sparse_file_gets_whole_blocks, 0, 3);
     tcase_add_test(tcase, overwritten_pages_take_one_get_for_each_object);
     tcase_add_test(tcase, scattered_pages_do_not_read_their_chunks_ahead);
+    tcase_add_test(tcase, a_view_refers_to_the_chunks_that_were_read_ahead);
+    tcase = new_case(suite, "failure", setup_slow);
+    tcase_add_test(tcase, a_failed_read_leaves_its_view_empty);
     return run_suite(suite);
 }

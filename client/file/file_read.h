@@ -1,0 +1,14 @@
+/* Reading a file without copying what the read cache has. */
+#pragma once
+
+#include "client/data/read_view.h"
+#include "client/file/file.h"
+
+/* As file_read(), but the result is in `view`, which must be empty. Only some
+ * of `buffer` may be written to. The caller closes the view soon, because its
+ * chunks cannot be evicted; after an error it is empty. */
+MUST_CHECK int file_read_view(struct file *file,
+                              uint64_t offset,
+                              size_t length,
+                              uint8_t *buffer,
+                              struct read_view *view);
