@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/cpu_load.h"
 #include "common/log.h"
+#include "common/thread/cpu_load.h"
 #include "proto/cluster_client.h"
 
 #include "client/cluster/restrictions.h"

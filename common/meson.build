@@ -8,7 +8,6 @@ common_sources = files(
   'config.c',
   'config_address.c',
   'config_value.c',
-  'cpu_load.c',
   'crc.c',
   'encoding.c',
   'err.c',

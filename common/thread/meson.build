@@ -1,4 +1,5 @@
 common_sources += files(
+  'cpu_load.c',
   'job_local.c',
   'shared_worker.c',
   'thread_pool.c',

@@ -1,4 +1,4 @@
-#include "common/cpu_load.h"
+#include "common/thread/cpu_load.h"
 
 #include <fcntl.h>
 #include <pthread.h>
