@@ -10,10 +10,12 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
 #include "proto/cluster_client.h"
 
 #include "client/cluster/restrictions.h"
+#include "client/file/default_policy.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -258,6 +260,9 @@ static int follow_map(void *context, struct cluster_map *newer)
     if (rc == 0) {
         apply_limits(client, newer);
         statfs_cache_set_map(client->statfs, newer);
+        __atomic_store_n(&client->default_policy,
+                         policy_pack(newer->policy.k, newer->policy.m),
+                         __ATOMIC_RELAXED);
         policies_set_map(client->policies, newer);
         mount_keys_set_map(client->keys, newer);
         objio_set_placement(client->objio, newer->placement,
@@ -325,6 +330,7 @@ static int open_files(struct client *client)
                        mount_keys_ring(client->keys));
     rc = file_store_new(&config, &client->files);
     if (rc == 0) {
+        default_policy_follow(client->files, &client->default_policy);
         inode_table_set_store(client->inodes, client->files);
     }
     return rc;

@@ -18,6 +18,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
+#include "client/file/default_policy.h"
 #include "client/file/file_impl.h"
 
 /* Inline bytes at which an open file is compacted, and the limits of one
@@ -83,7 +84,8 @@ static bool has_room(const struct compaction *compaction)
 /* Copy what the layout has inline to a new object. */
 static int copy_locked(struct file *file, struct compaction *compaction)
 {
-    const struct log_env *env = file_store_env(file->store, file->policy);
+    const struct log_env *env = file_store_env(
+        file->store, default_policy_resolve(file->store, file->policy));
     struct map_extent extent = { .length = 0 };
     int rc = env != NULL ? log_object_new(env, file->log.pool, NULL, NULL,
                                           &compaction->object)

@@ -117,17 +117,18 @@ struct policy_env {
 
 struct file_store {
     struct file_store_config config;
-    struct log_env env;          /* of the default policy */
-    struct log_outage outage;    /* for env */
-    struct io_window *writes;    /* owned */
-    struct io_window *reads;     /* owned */
-    struct write_memory *memory; /* owned */
-    struct read_cache *cache;    /* owned */
-    struct unsynced *unsynced;   /* owned */
-    bool is_failing;             /* atomic: the last commit attempt failed */
-    size_t n_left;               /* atomic: files with is_closed_dirty set */
-    uint64_t short_bytes;        /* atomic: buffers held by short objects */
-    uint64_t n_cursors;          /* atomic: layout cursors that may cache */
+    struct log_env env;            /* of the configured policy */
+    const uint32_t *newest_policy; /* see default_policy_follow(); or NULL */
+    struct log_outage outage;      /* for env */
+    struct io_window *writes;      /* owned */
+    struct io_window *reads;       /* owned */
+    struct write_memory *memory;   /* owned */
+    struct read_cache *cache;      /* owned */
+    struct unsynced *unsynced;     /* owned */
+    bool is_failing;               /* atomic: the last commit attempt failed */
+    size_t n_left;                 /* atomic: files with is_closed_dirty set */
+    uint64_t short_bytes;          /* atomic: buffers held by short objects */
+    uint64_t n_cursors;            /* atomic: layout cursors that may cache */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */

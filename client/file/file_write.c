@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "client/file/default_policy.h"
 #include "client/file/file_impl.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
@@ -167,18 +168,19 @@ static int move_small(struct file *file)
 /* Start a new object if the file's policy has changed. */
 static int follow_policy(struct file *file)
 {
+    uint32_t policy = default_policy_resolve(file->store, file->policy);
     const struct log_env *env;
 
-    if (file->log_policy == file->policy) {
+    if (file->log_policy == policy) {
         return 0;
     }
-    env = file_store_env(file->store, file->policy);
+    env = file_store_env(file->store, policy);
     if (env == NULL) {
         return -ENOMEM;
     }
     stripe_log_seal(&file->log);
     file->log.env = env;
-    file->log_policy = file->policy;
+    file->log_policy = policy;
     return 0;
 }
 

@@ -1,4 +1,5 @@
 client_sources += files(
+  'default_policy.c',
   'file.c',
   'file_change.c',
   'file_fence.c',
