@@ -1,10 +1,13 @@
 /* The command line of gabion. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <check.h>
 
+#include "ctl/argument_values.h"
 #include "ctl/arguments.h"
 #include "tests/run_suite.h"
 
@@ -149,6 +152,31 @@ static const struct {
       COMMAND_S3_USER_REMOVE,
       "a:1",
       false },
+    { { "mounts", "--cluster", " a, b c\n" },
+      COMMAND_MOUNTS_LIST,
+      "a:7700 b:7700 c:7700",
+      false },
+    { { "mounts", "evict", "4", "web1", "--cluster=a:1" },
+      COMMAND_MOUNTS_EVICT,
+      "a:1",
+      false },
+    { { "config", "get", "--json", "--cluster=a:1" },
+      COMMAND_CONFIG_GET,
+      "a:1",
+      true },
+    { { "node", "maintenance", "a", "--for", "1h 30m", "--cluster=a:1" },
+      COMMAND_NODE_MAINTENANCE,
+      "a:1",
+      false },
+    { { "node", "token", "3", "--authority=g", "--valid", "2d" },
+      COMMAND_NODE_TOKEN,
+      "",
+      false },
+    { { "client", "add", "pc", "f", "--authority=g", "--squash=none",
+        "--cluster=a:1" },
+      COMMAND_CLIENT_ADD,
+      "a:1",
+      false },
     { { "--version" }, COMMAND_VERSION, "", false },
     { { "version" }, COMMAND_VERSION, "", false },
 };
@@ -176,7 +204,21 @@ static const struct {
     const char *says;
 } bad[] = {
     { { NULL }, "missing command" },
-    { { "stats" }, "'stats'" },
+    { { "stats" }, "'stats' (did you mean 'status'?)" },
+    { { "nodes", "list" }, "did you mean 'node'" },
+    { { "drain", "3" }, "did you mean 'node drain'" },
+    { { "node", "maint", "3" }, "did you mean 'maintenance'" },
+    { { "mounts", "evcit", "3" }, "did you mean 'evict'" },
+    { { "xyzzy" }, "'xyzzy': see" },
+    { { "status", "-json" }, "did you mean '--json'" },
+    { { "config", "set" }, "a setting and its value" },
+    { { "node", "maintenance", "3", "--for=31d" }, "from 1s to 30d" },
+    { { "node", "maintenance", "3", "--for=1h", "--cancel" }, "combined" },
+    { { "node", "join",
+        "AQABAAABm012345678901234567890123456789012345678901234567890123456789"
+        "0",
+        "a" },
+      "incomplete join token" },
     { { "" }, "''" },
     { { "status" }, "give --cluster" },
     { { "policy" }, "a path on" },
@@ -318,6 +360,63 @@ START_TEST(cluster_is_that_of_the_environment)
 }
 END_TEST
 
+START_TEST(a_pasted_token_is_trimmed)
+{
+    char *token = NULL;
+
+    ck_assert_int_eq(
+        argument_clean_token(" \"Ab-c\r\n  d_9\"\xc2\xa0\n", &token), 0);
+    ck_assert_str_eq(token, "Ab-cd_9");
+    free(token);
+}
+END_TEST
+
+static void put_file(const char *name, const char *text)
+{
+    FILE *file = fopen(name, "w");
+
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_ge(fputs(text, file), 0);
+    ck_assert_int_eq(fclose(file), 0);
+}
+
+/* `cluster` is an option, or NULL. */
+static void check_defaults(const char *cluster,
+                           const char *seed,
+                           const char *identity)
+{
+    const char *const words[] = { "status", cluster, NULL };
+    struct arguments arguments;
+    struct errmsg msg;
+
+    ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
+    ck_assert_str_eq(arguments.seeds[arguments.n_seeds - 1], seed);
+    ck_assert_pstr_eq(arguments.identity, identity);
+    arguments_clear(&arguments);
+}
+
+START_TEST(the_files_of_a_node_are_the_defaults_for_its_cluster)
+{
+    char dir[] = "/tmp/gabion-test-arguments-XXXXXX";
+
+    ck_assert_int_eq(chdir(mkdtemp(dir)), 0);
+    ck_assert_int_eq(setenv("GABION_CONFIG_DIR", ".", 1), 0);
+    put_file("cluster.conf", "[cluster]\nnew_key = 1\n[node 1]\naddress = "
+                             "a\n[node 2]\naddress = b:2\n");
+    check_defaults(NULL, "b:2", NULL);
+    put_file("node-2.pem", "");
+    check_defaults(NULL, "b:2", "./node-2.pem");
+    put_file("admin.pem", "");
+    check_defaults(NULL, "b:2", "./admin.pem");
+    check_defaults("--identity=f", "b:2", "f");
+    check_defaults("--cluster=a", "a:7700", "./admin.pem");
+    check_defaults("--cluster=other", "other:7700", NULL);
+    ck_assert(unlink("cluster.conf") == 0 && unlink("node-2.pem") == 0 &&
+              unlink("admin.pem") == 0 && chdir("/") == 0 && rmdir(dir) == 0);
+    ck_assert_int_eq(setenv("GABION_CONFIG_DIR", "/nonexistent", 1), 0);
+}
+END_TEST
+
 START_TEST(clients_are_confined)
 {
     static const char *const words[][ARGS_MAX] = {
@@ -393,6 +492,7 @@ int main(void)
     TCase *tcase = tcase_create("arguments");
 
     (void)unsetenv("GABION_CLUSTER");
+    (void)unsetenv("GABION_IDENTITY");
     (void)setenv("GABION_CONFIG_DIR", "/nonexistent", 1);
     tcase_add_loop_test(tcase, good_command_lines_are_understood, 0, N(good));
     tcase_add_loop_test(tcase, help_is_about_what_was_asked, 0, N(topics));
@@ -401,6 +501,8 @@ int main(void)
     tcase_add_loop_test(tcase, owners_are_names_or_numbers, 0, N(owners));
     tcase_add_test(tcase, limits_that_are_not_given_are_not_set);
     tcase_add_loop_test(tcase, bad_command_lines_are_refused, 0, N(bad));
+    tcase_add_test(tcase, a_pasted_token_is_trimmed);
+    tcase_add_test(tcase, the_files_of_a_node_are_the_defaults_for_its_cluster);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -303,6 +303,26 @@ START_TEST(missing_blocks_are_made_again)
 }
 END_TEST
 
+/* The limit allows a burst of one second, so these bytes need another half. */
+START_TEST(restoring_keeps_to_the_repair_limit)
+{
+    struct wire wire;
+    int64_t start_ms;
+
+    put_all(1);
+    put_all(2);
+    wire_init(&wire, 1);
+    ck_assert_int_eq(restore(&wire, 1 - other_index(1), 0), 0);
+    map->repair_bytes_per_s = restore_service_bytes(service) * 2 / 3;
+    ck_assert_int_eq(restore_service_set_map(service, map), 0);
+    wire_init(&wire, 2);
+    start_ms = clock_mono_ms();
+    ck_assert_int_eq(restore(&wire, 1 - other_index(2), 0), 0);
+    ck_assert_int_ge(clock_mono_ms() - start_ms, 450);
+    check_restored(2);
+}
+END_TEST
+
 /* By its own map the node may be about to delete what it has. */
 START_TEST(a_block_does_not_count_as_restored_under_another_map)
 {
@@ -384,6 +404,7 @@ int main(void)
     tcase_add_test(tcase, what_is_nowhere_is_not_made_up);
     tcase_add_test(tcase, wrong_questions_are_refused);
     tcase_add_test(tcase, a_service_that_stops_restores_no_more);
+    tcase_add_test(tcase, restoring_keeps_to_the_repair_limit);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
