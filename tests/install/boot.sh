@@ -1,7 +1,7 @@
 #!/bin/bash
 # A machine that is a node and mounts its cluster, by systemd from boot to shutdown:
 # what programs had not saved is there after it, a node that is missing at boot or
-# hangs at shutdown does not keep the machine.
+# hangs at shutdown does not keep the machine. The unit of an added disk may write to it.
 #
 # The machine is this one's /usr with the installed build, and an /etc of its own.
 #
@@ -104,4 +104,13 @@ echo "  took $((SECONDS - start)) s"
 boot
 [ -z "$(has_failed)" ] || fail "after the boot: $(has_failed)"
 [ "$(inside cat /mnt/gabion/first)" = kept ] || fail "what was saved is lost"
+
+echo "a second disk, and its replacement"
+inside sh -euc 'mkdir /srv/disk2 /srv/ssd /home /home/disk3
+gabion disk add /srv/disk2 --metadata /srv/ssd
+test -e /srv/disk2/superblock
+systemctl stop gabion-storaged@2
+gabion disk replace 2 /home/disk3
+test -e /home/disk3/superblock
+systemctl is-enabled gabion-storaged@2' >"$work/said" 2>&1 || fail "the units of other disks"
 power_off 60

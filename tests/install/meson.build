@@ -5,3 +5,4 @@ foreach release : ['bookworm', 'trixie']
 endforeach
 test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
+test('hosts', files('hosts.sh'), args: [meson.project_build_root()], suite: 'install', priority: 100, timeout: 1200)
