@@ -47,6 +47,12 @@ class Possibilities:
         if is_certain:
             self.size_max = op.length
 
+    def punch(self, op: Op, is_certain: bool) -> None:
+        for page in self.pages[op.offset:op.offset + op.length]:
+            if is_certain:
+                page.clear()
+            page.add(HOLE)
+
     def _grow(self, size: int) -> None:
         self.pages.extend({HOLE} for _ in range(len(self.pages), size))
         self.size_max = max(self.size_max, size)
@@ -89,6 +95,8 @@ def _replay(history: FileHistory, read: Op) -> Possibilities:
             break
         if op.kind == "write":
             possible.write(op, history.must_see(read, op), history.may_be_unreadable(op))
+        elif op.kind == "punch":
+            possible.punch(op, history.must_see(read, op))
         else:
             possible.truncate(op, history.must_see(read, op))
     return possible

@@ -16,7 +16,7 @@ class Op:
     """One open-to-close use of a file. Offsets and lengths are in units of content."""
 
     id: int
-    kind: str  # read, write, truncate, append, rename
+    kind: str  # read, write, truncate, punch, append, rename
     file: str  # relative to the round's directory; the first component names the workload
     mount: str
     start: float

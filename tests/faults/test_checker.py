@@ -114,6 +114,13 @@ class Pages(HistoryTest):
         self.accepts(Run(write.id, 0, 1), Run(ZEROS, 0, 1))
         self.rejects("stale", write)
 
+    def test_punched_bytes_do_not_come_back(self) -> None:
+        write = self.add("write", 2)
+        self.add("punch", 5, offset=1)
+        self.accepts(Run(write.id, 0, 1), Run(ZEROS, 0, 1))
+        self.rejects("stale", write)
+        self.rejects("wrong size", Run(write.id, 0, 1))
+
     def test_eintr_from_fsync_is_rejected(self) -> None:
         self.add("write", 1, ok=False).error = "fsync: EINTR"
         self.rejects("interrupted")

@@ -24,6 +24,7 @@ from .history import Op
 WORKLOADS = ("pages", "appends", "renames", "locks")
 MOUNTS = ("mount1", "mount2", "mount3")
 OPS_PER_PROGRAM = 100_000
+PUNCH_HOLE_KEEP_SIZE = 3  # the mode of fallocate(2)
 
 # Programs move on to new files at this interval, so that files are also created under faults.
 GENERATION_SECONDS = 8
@@ -59,6 +60,12 @@ def _write(fd: int, op: Op) -> None:
         raise OSError(errno.EIO, "short write")
 
 
+def _punch(fd: int, op: Op) -> None:
+    offset, length = (ctypes.c_int64(n * content.PAGE) for n in (op.offset, op.length))
+    if _libc.fallocate64(fd, PUNCH_HOLE_KEEP_SIZE, offset, length) != 0:
+        raise OSError(ctypes.get_errno(), "fallocate")
+
+
 class Program:
     """Each public method performs one random step of the workload of that name."""
 
@@ -71,7 +78,7 @@ class Program:
         self._kept: dict[str, int] = {}  # descriptors that stay open between reads
 
     def pages(self) -> None:
-        """Write, overwrite and truncate this mount's files; read those of all mounts."""
+        """Write, overwrite, truncate and punch this mount's files; read those of all mounts."""
         name = f"file{self._generation() - self._random.randrange(2)}"
         if self._random.random() < 0.4:
             owner = self._random.choice(MOUNTS if self._is_sharing() else (self._mount,))
@@ -145,9 +152,9 @@ class Program:
 
     def _new_change(self, file: str) -> Op:
         """Choose among the sizes that are stored inline, in part of a stripe and in several."""
-        op = self._new("truncate" if self._random.random() < 0.2 else "write", file)
+        op = self._new(self._random.choices(("write", "truncate", "punch"), (7, 2, 1))[0], file)
         scale = self._random.choice((2, 2, 16, 16, 16, 64, 64, 300))
-        if op.kind == "write":
+        if op.kind != "truncate":
             op.offset = self._random.randrange(min(scale, 64))
         op.length = self._random.randint(0 if op.kind == "truncate" else 1, scale)
         return op
@@ -155,6 +162,8 @@ class Program:
     def _change(self, fd: int, op: Op) -> None:
         if op.kind == "truncate":
             os.ftruncate(fd, op.length * content.PAGE)
+        elif op.kind == "punch":
+            _punch(fd, op)
         else:
             os.lseek(fd, op.offset * content.PAGE, os.SEEK_SET)
             _write(fd, op)

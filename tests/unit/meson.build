@@ -200,6 +200,9 @@ unit_tests = {
   '../sim/mount/test_mount_replace.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
     'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
     'sim/mount/thread_sim.c'],
+  '../sim/mount/test_mount_inodes.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
+    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
+    'sim/mount/thread_sim.c'],
   '../sim/mount/test_mount_order.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
     'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
     'sim/mount/thread_sim.c'],
@@ -239,7 +242,8 @@ wrapped = {
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed', 'file_store_lacks_nodes', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
-    'cluster_client_new', 'map_watch_new', 'meta_call_run', 'meta_call_scatter', 'rpc_client_free',
+    'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'meta_call_run', 'meta_call_scatter',
+    'rpc_client_free',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot'],
   'replica_divergence': ['rpc_call_start'],
   'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot',
@@ -251,6 +255,7 @@ wrapped = {
   'whole_names': ['meta_client_inspect'],
 }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
+wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 

@@ -143,6 +143,7 @@ __typeof__(block_client_new) __wrap_block_client_new;
 __typeof__(block_client_free) __wrap_block_client_free;
 __typeof__(block_client_io) __wrap_block_client_io;
 __typeof__(map_watch_new) __wrap_map_watch_new;
+__typeof__(map_watch_newest) __wrap_map_watch_newest;
 
 static uint32_t shards_of_map;
 static struct file_nodes *nodes; /* of all mounts */
@@ -226,6 +227,17 @@ int __wrap_map_watch_new(struct rpc_client *rpc,
     (void)context;
     *ret_watch = NULL;
     return 0;
+}
+
+struct cluster_map *__wrap_map_watch_newest(struct map_watch *watch)
+{
+    struct cluster_map *map;
+    int rc;
+
+    (void)watch;
+    rc = __wrap_cluster_client_get_map(NULL, NULL, &map, NULL);
+    assert(rc == 0);
+    return map;
 }
 
 /* ------------------------------------------------------------------ requests

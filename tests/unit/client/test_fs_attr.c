@@ -1,11 +1,16 @@
 /* client/fs.h: attributes, xattrs and policies. */
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "common/clock.h"
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
+
+#include "client/client.h"
+#include "client/fs_whole.h"
 
 START_TEST(setattr_changes_only_what_is_specified)
 {
@@ -131,6 +136,80 @@ START_TEST(only_the_owner_sets_a_valid_policy)
 }
 END_TEST
 
+/* Make the caller's client lease the file, if it takes leases. */
+static void change_often(const struct fs_caller *caller, uint64_t ino)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MODE, .mode = 0600 };
+    int64_t deadline_ms = clock_mono_ms() + 60000;
+    struct fs_entry entry;
+
+    OK(fs_lookup(caller->client, ino, ".", &entry));
+    do {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        OK(fs_setattr(caller, ino, &set, &entry.attr));
+    } while (caller->client->leases != NULL &&
+             !inode_has_file_lease(caller->client->inodes, ino));
+}
+
+START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
+{
+    const struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 2 };
+    struct fs_info info;
+    struct fs_attr attr;
+    uint64_t ino;
+
+    (void)begin(_i);
+    ino = make_file("f", "text");
+    ck_assert_uint_eq(find(&b, "f"), ino);
+    change_often(&a, ino);
+    OK(fs_setattr(&a, ino, &set, &attr));
+    OK(fs_whole_lookup(b.client, (struct fs_name){ dir, "f" }, &info));
+    ck_assert_uint_eq(info.size, 2);
+    ck_assert_uint_eq(info.mode, S_IFREG | 0600);
+    fs_info_clear(&info);
+}
+END_TEST
+
+static void *close_file(void *file)
+{
+    return fs_close(file, NULL, NULL) == 0 ? NULL : file;
+}
+
+START_TEST(clients_that_write_each_others_leased_files_do_not_deadlock)
+{
+    struct fs_file *files[2];
+    pthread_t threads[2];
+    uint64_t f;
+    uint64_t g;
+
+    (void)begin(_i);
+    f = make_file("f", "old");
+    g = make_file("g", "old");
+    ck_assert_uint_eq(find(&b, "g"), g);
+    files[0] = open_file(&a, f, O_WRONLY);
+    files[1] = open_file(&b, g, O_WRONLY);
+    OK(fs_write(&a, files[0], 0, "NEW", 3));
+    OK(fs_write(&b, files[1], 0, "NEW", 3));
+    OK(fs_fsync(files[0]));
+    OK(fs_fsync(files[1]));
+    change_often(&a, g);
+    change_often(&b, f);
+    OK(fs_write(&a, files[0], 0, "new", 3));
+    OK(fs_write(&b, files[1], 0, "new", 3));
+    for (size_t i = 0; i < 2; i++) {
+        OK(pthread_create(&threads[i], NULL, close_file, files[i]));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        void *failed;
+
+        OK(pthread_join(threads[i], &failed));
+        ck_assert_ptr_null(failed);
+    }
+    expect_file(&a, "g", "new");
+    expect_file(&b, "f", "new");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -138,6 +217,8 @@ int main(void)
         a_write_clears_setid_bits_as_on_linux,
         xattrs_are_set_read_listed_and_removed,
         only_the_owner_sets_a_valid_policy,
+        whole_file_clients_see_the_changes_of_a_leased_file,
+        clients_that_write_each_others_leased_files_do_not_deadlock,
         NULL,
     };
     Suite *suite = suite_create("fs_attr");
