@@ -5,7 +5,8 @@
  * a directory after another, so the directory's entries are fetched instead,
  * with their attributes (client/inode/dir_cache.h). A directory whose inode is
  * in another shard than its name needs an RPC to that shard anyway, which then
- * also fetches its entries. The result is one RPC per directory.
+ * also fetches its entries. The result is one RPC per directory, and one for
+ * each other shard that has files of it.
  *
  * Replies are cached under the leases that come with them. The kernel caches
  * hardly any names (see inode_lease.c), so most lookups end in that cache. */
@@ -106,6 +107,36 @@ static int try_page(struct lookup *lookup,
     return rc;
 }
 
+/* If the inode is in another shard than its name, so are probably the next ones
+ * in the page. Directories are left to try_child_listing(). */
+static int try_other_shard(struct lookup *lookup, struct dir_page *page)
+{
+    struct client *client = lookup->client;
+    uint64_t ino = inode_number(lookup->inode);
+    uint32_t shard = meta_client_shard(client->meta, ino);
+    const struct dir_page_attrs *attrs = dir_page_attrs_of(page, shard);
+    int rc;
+
+    if (lookup->has_attr || lookup->is_directory ||
+        shard == meta_client_shard(client->meta, lookup->parent)) {
+        return 0;
+    }
+    if (attrs != NULL) {
+        set_attr(lookup, attrs->request_stamp,
+                 dir_page_attrs_find(attrs, ino, client->inodes));
+        return 0;
+    }
+    rc = leases_flush_inode(client->leases, ino);
+    if (rc == 0) {
+        rc = dir_page_fetch_attrs(page, client->meta, client->inodes, ino,
+                                  &attrs);
+    }
+    if (rc == 0) {
+        set_attr(lookup, attrs->request_stamp, attrs->reply->attr);
+    }
+    return rc;
+}
+
 static int try_cached_pages(struct lookup *lookup)
 {
     uint64_t ino = lookup->inode != NULL ? inode_number(lookup->inode) : 0;
@@ -117,6 +148,9 @@ static int try_cached_pages(struct lookup *lookup)
         return rc == -EREMOTE ? 0 : rc;
     }
     rc = try_page(lookup, page, false);
+    if (rc == 0 && lookup->inode != NULL) {
+        rc = try_other_shard(lookup, page);
+    }
     dir_page_unref(page);
     return rc;
 }

@@ -183,18 +183,21 @@ static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
     ret_attr->base.unknown_fields = NULL;
 }
 
-static int call_for_attr(struct meta_client *client,
-                         uint64_t ino,
-                         const char *method,
-                         ProtobufCMessage *request,
-                         Gabion__Attr *ret_attr,
-                         bool *ret_shared)
+int meta_client_find_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          bool *ret_shared)
 {
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     const Gabion__AttrReply *reply;
     void *message;
-    int rc = read_shard(client, ino, method, request,
-                        &gabion__attr_reply__descriptor, &message);
+    int rc;
 
+    request.parent = parent;
+    request.name = wire_text(name);
+    rc = read_shard(client, parent, "/gabion.Meta/Lookup", &request.base,
+                    &gabion__attr_reply__descriptor, &message);
     if (rc != 0) {
         return rc;
     }
@@ -206,20 +209,6 @@ static int call_for_attr(struct meta_client *client,
     *ret_shared = reply->is_shared;
     protobuf_c_message_free_unpacked(message, NULL);
     return 0;
-}
-
-int meta_client_find_name(struct meta_client *client,
-                          uint64_t parent,
-                          const char *name,
-                          Gabion__Attr *ret_attr,
-                          bool *ret_shared)
-{
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-
-    request.parent = parent;
-    request.name = wire_text(name);
-    return call_for_attr(client, parent, "/gabion.Meta/Lookup", &request.base,
-                         ret_attr, ret_shared);
 }
 
 bool meta_client_attr_is_partial(const struct meta_client *client,
@@ -254,23 +243,55 @@ int meta_client_lookup(struct meta_client *client,
     return -EIO;
 }
 
+/* Sane attributes of requested inodes only, in the order of the request. */
+static bool are_attrs_sane(const Gabion__AttrReply *reply,
+                           const Gabion__GetAttrRequest *request)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < request->n_also && n < reply->n_also; i++) {
+        n += reply->also[n]->ino == request->also[i] &&
+             is_attr_sane(reply->also[n]);
+    }
+    return n == reply->n_also && reply->attr != NULL &&
+           is_attr_sane(reply->attr) && reply->attr->ino == request->ino;
+}
+
+int meta_client_get_attrs(struct meta_client *client,
+                          uint64_t ino,
+                          uint64_t *also,
+                          size_t n,
+                          Gabion__AttrReply **ret_reply)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    void *reply;
+    int rc;
+
+    request.ino = ino;
+    request.also = also;
+    request.n_also = n;
+    rc = read_shard(client, ino, "/gabion.Meta/GetAttr", &request.base,
+                    &gabion__attr_reply__descriptor, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    if (!are_attrs_sane(reply, &request)) {
+        return reject(reply);
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
 int meta_client_get_attr(struct meta_client *client,
                          uint64_t ino,
                          Gabion__Attr *ret_attr)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    Gabion__Attr attr;
-    bool is_shared;
-    int rc;
+    Gabion__AttrReply *reply;
+    int rc = meta_client_get_attrs(client, ino, NULL, 0, &reply);
 
-    request.ino = ino;
-    rc = call_for_attr(client, ino, "/gabion.Meta/GetAttr", &request.base,
-                       &attr, &is_shared);
-    if (rc == 0 && attr.ino != ino) {
-        rc = -EPROTO;
-    }
     if (rc == 0) {
-        *ret_attr = attr;
+        copy_attr(reply->attr, ret_attr);
+        gabion__attr_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }

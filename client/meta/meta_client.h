@@ -93,6 +93,15 @@ MUST_CHECK int meta_client_get_attr(struct meta_client *client,
                                     uint64_t ino,
                                     Gabion__Attr *ret_attr);
 
+/* Get the attributes of `ino`, and in AttrReply.also those of the `n` inodes in
+ * `also` that are available at once. These must be ascending, in the same
+ * shard, and at most ATTRS_ALSO_MAX. */
+MUST_CHECK int meta_client_get_attrs(struct meta_client *client,
+                                     uint64_t ino,
+                                     uint64_t *also,
+                                     size_t n,
+                                     Gabion__AttrReply **ret_reply);
+
 /* Look up a name at the directory's shard only. For an inode in another shard,
  * or a leased directory, that shard knows only the number and type.
  * meta_client_attr_is_partial() detects such partial attributes. `*ret_shared`

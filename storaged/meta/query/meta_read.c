@@ -192,6 +192,55 @@ static int check_attr(struct meta_reader *reader,
     return meta_reader_check_inode(reader, request->ino);
 }
 
+/* Other inodes are not worth a recall. */
+static int fill_also(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__GetAttrRequest *request = request_ptr;
+    Gabion__AttrReply *reply = reply_ptr;
+    int rc = 0;
+
+    reply->also = calloc(request->n_also, sizeof(Gabion__Attr *));
+    if (reply->also == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; (rc == 0 || rc == -ENOENT) && i < request->n_also; i++) {
+        struct meta_inode inode;
+
+        rc = meta_reader_inode(reader, request->also[i], &inode);
+        if (rc == 0 && !meta_reader_is_leased(&inode, request->session)) {
+            rc = set_attr(&reply->also[reply->n_also], &inode);
+            reply->n_also += rc == 0;
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Omit the inodes that transactions have locked. */
+static int check_also(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    Gabion__AttrReply *reply = reply_ptr;
+    size_t n = 0;
+    int first_rc = 0;
+
+    (void)request_ptr;
+    for (size_t i = 0; i < reply->n_also; i++) {
+        int rc = meta_reader_check_inode(reader, reply->also[i]->ino);
+
+        if (rc == 0) {
+            reply->also[n++] = reply->also[i];
+        } else {
+            gabion__attr__free_unpacked(reply->also[i], NULL);
+            first_rc = first_rc != 0 || rc == -EINPROGRESS ? first_rc : rc;
+        }
+    }
+    reply->n_also = n;
+    return first_rc;
+}
+
 int meta_read_attr(struct meta_reader *reader,
                    const Gabion__GetAttrRequest *request,
                    Gabion__AttrReply **ret_reply)
@@ -215,6 +264,9 @@ int meta_read_attr(struct meta_reader *reader,
         if (rc == 0) {
             rc = set_attr(&reply->attr, &inode);
         }
+    }
+    if (rc == 0 && request->n_also > 0) {
+        rc = meta_reader_run(reader, fill_also, check_also, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

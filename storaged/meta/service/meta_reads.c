@@ -86,7 +86,7 @@ static int read_attr(struct meta_reader *reader,
 {
     const Gabion__GetAttrRequest *request = message;
 
-    if (!is_ino(request->ino)) {
+    if (!is_ino(request->ino) || request->n_also > ATTRS_ALSO_MAX) {
         return -EINVAL;
     }
     return meta_read_attr(reader, request, &ret_reply->attr);

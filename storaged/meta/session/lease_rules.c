@@ -137,6 +137,18 @@ static uint64_t after_inode(struct shared_leases *shared_leases,
     return session;
 }
 
+static uint64_t after_get_attr(struct shared_leases *shared_leases,
+                               uint64_t commit_seq,
+                               const Gabion__GetAttrRequest *request,
+                               Gabion__AttrReply *reply)
+{
+    for (size_t i = 0; i < reply->n_also; i++) {
+        grant_attr(shared_leases, request->session, commit_seq, reply->also[i]);
+    }
+    return after_inode(shared_leases, commit_seq, request->session,
+                       request->ino, reply->attr);
+}
+
 static void after_query(struct shared_leases *shared_leases,
                         uint64_t commit_seq,
                         uint64_t session,
@@ -187,7 +199,6 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
                           ProtobufCMessage *reply)
 {
     const ProtobufCMessageDescriptor *type = request->descriptor;
-    const Gabion__GetAttrRequest *attr = (const void *)request;
     const Gabion__GetLayoutRequest *layout = (const void *)request;
     const Gabion__GetXattrRequest *xattr = (const void *)request;
 
@@ -208,8 +219,8 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
                           (const void *)reply);
     }
     if (type == &gabion__get_attr_request__descriptor) {
-        return after_inode(shared_leases, commit_seq, attr->session, attr->ino,
-                           ((Gabion__AttrReply *)reply)->attr);
+        return after_get_attr(shared_leases, commit_seq, (const void *)request,
+                              (void *)reply);
     }
     if (type == &gabion__get_layout_request__descriptor) {
         return after_inode(shared_leases, commit_seq, layout->session,

@@ -162,6 +162,20 @@ START_TEST(only_what_is_below_is_read)
 }
 END_TEST
 
+START_TEST(further_inodes_of_a_query_are_checked)
+{
+    for (uint32_t realm = REST; realm < REALMS; realm++) {
+        Gabion__GetAttrRequest attr = GABION__GET_ATTR_REQUEST__INIT;
+
+        attr.ino = ino_of(A);
+        attr.also = (uint64_t[]){ ino_of(A), ino_of(realm) };
+        attr.n_also = 2;
+        ck_assert_int_eq(check(&attr.base, "is not in /a") == 0,
+                         realm == A || realm == B);
+    }
+}
+END_TEST
+
 START_TEST(no_way_leads_up)
 {
     Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
@@ -575,6 +589,7 @@ int main(void)
     tcase_add_loop_test(tc, only_what_is_below_is_changed_or_locked, 0,
                         N_CHANGES + N_LOCKS);
     tcase_add_test(tc, only_what_is_below_is_read);
+    tcase_add_test(tc, further_inodes_of_a_query_are_checked);
     tcase_add_test(tc, no_way_leads_up);
     tcase_add_test(tc, every_range_of_a_get_is_checked);
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
