@@ -65,6 +65,13 @@ MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
  * commits are failing. */
 bool file_store_has_closed(struct file_store *store);
 
+/* For each of the first `n_shards` shards, which must include all that have
+ * files, the op position (file_meta.now()) of its oldest pending data, or
+ * UINT64_MAX if it has none. */
+void file_store_dirty_since(struct file_store *store,
+                            size_t n_shards,
+                            uint64_t *ret_since);
+
 /* Whether too few nodes are reachable to store data. */
 bool file_store_lacks_nodes(struct file_store *store);
 

@@ -93,6 +93,23 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
     return since;
 }
 
+void file_store_dirty_since(struct file_store *store,
+                            size_t n_shards,
+                            uint64_t *ret_since)
+{
+    for (size_t i = 0; i < n_shards; i++) {
+        ret_since[i] = OP_POSITION_NONE;
+    }
+    (void)pthread_mutex_lock(&store->lock);
+    for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
+         file = TAILQ_NEXT(file, dirty_link)) {
+        uint64_t *since = &ret_since[file_shard(file)];
+
+        *since = earlier(*since, file->since);
+    }
+    (void)pthread_mutex_unlock(&store->lock);
+}
+
 uint64_t file_order_position(const struct flush_item *items,
                              size_t n,
                              uint64_t now)

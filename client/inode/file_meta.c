@@ -553,7 +553,10 @@ static int submit_commit(struct file_meta_rpc *meta,
     op.commit_writes = &commit->body;
     for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
         inode_change_begin_before(meta->inodes, commit->files[i].ino,
-                                  what->op_position, &commit->changes[i]);
+                                  session_commit_position(meta->session,
+                                                          commit->files[i].ino,
+                                                          what->op_position),
+                                  &commit->changes[i]);
         commit->changes[i].has_extents =
             commit->files[i].n_extent > 0 || commit->files[i].n_hole > 0;
     }

@@ -232,6 +232,10 @@ void inode_end_owned(struct inode *inode);
 /* Wait until those changes have ended on the shard's disowned inodes. */
 void inode_await_disowned(struct inode_table *table, uint32_t shard);
 
+/* Disown the inode, for a caller that cannot wait. Returns false if such a
+ * change is still in progress. */
+bool inode_try_disown(struct inode_table *table, uint64_t ino);
+
 /* Call at opendir. Returns whether the kernel may cache the directory's
  * listing, which it keeps until this mount changes it. `*ret_valid`: the
  * listing that the kernel has already cached is still valid. */

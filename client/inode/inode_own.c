@@ -114,6 +114,19 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     return was_own;
 }
 
+bool inode_try_disown(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    bool is_idle;
+
+    (void)inode_disown(table, ino);
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_idle = inode == NULL || inode->n_owned_uses == 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_idle;
+}
+
 void inode_disown_all(struct inode_table *table)
 {
     (void)pthread_mutex_lock(&table->lock);

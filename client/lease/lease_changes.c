@@ -215,7 +215,8 @@ static bool may_move(const struct leases *leases,
                                 : !is_seen_elsewhere(leases, moved->ino);
 }
 
-/* Only a shard that holds all the inodes can check the data version. */
+/* Only a shard that holds all the inodes can check the data version. Across
+ * shards, the file and its data must therefore be committed. */
 static bool may_replace(const struct leases *leases,
                         const struct leases_replacement *rename,
                         const struct rename_ends *ends)
@@ -226,8 +227,9 @@ static bool may_replace(const struct leases *leases,
                !S_ISDIR(ends->victim.type) &&
                !is_seen_elsewhere(leases, ends->victim.ino);
 
-    for (size_t i = 1; i < ends->n_inos; i++) {
-        may = may && lease_is_same_shard(leases, rename->parent, ends->inos[i]);
+    if (may && !lease_is_in_one_shard(leases, ends->inos, ends->n_inos)) {
+        may = session_last_deferred_on(leases->config.session, rename->ino,
+                                       UINT64_MAX) == 0;
     }
     return may && session_feature_level(leases->config.session, shard) >=
                       FEATURE_LEVEL_WHOLE_FILES;

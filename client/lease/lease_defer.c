@@ -8,11 +8,14 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "common/feature.h"
+#include "proto/ino.h"
+
 #include "client/lease/leases_internal.h"
 
-bool lease_can_defer(const struct leases *leases,
-                     const uint64_t *inos,
-                     size_t n_inos)
+bool lease_is_in_one_shard(const struct leases *leases,
+                           const uint64_t *inos,
+                           size_t n_inos)
 {
     for (size_t i = 1; i < n_inos; i++) {
         if (!lease_is_same_shard(leases, inos[0], inos[i])) {
@@ -20,6 +23,86 @@ bool lease_can_defer(const struct leases *leases,
         }
     }
     return true;
+}
+
+/* No other mount's lease may block an op that crosses shards, because a shard
+ * detects only the deadlocks within itself. */
+bool lease_can_defer(const struct leases *leases,
+                     const uint64_t *inos,
+                     size_t n_inos)
+{
+    bool can = true;
+
+    if (lease_is_in_one_shard(leases, inos, n_inos)) {
+        return true;
+    }
+    for (size_t i = 0; can && i < n_inos; i++) {
+        uint32_t shard = meta_client_shard(leases->config.meta, inos[i]);
+        Gabion__Attr attr;
+
+        can = ino_realm(inos[i]) == ino_realm(inos[0]) &&
+              session_feature_level(leases->config.session, shard) >=
+                  FEATURE_LEVEL_WHOLE_FILES &&
+              (leased_dirs_has(leases->dirs, inos[i]) ||
+               lease_own_attr(leases, inos[i], &attr) == 0);
+    }
+    return can;
+}
+
+/* The inode gets a name in the directory. If that is in another shard, a recall
+ * of it does not flush the inode's later changes, so the inode needs a lease of
+ * its own to stay owned. Errors: -EREMOTE */
+static int add_name(const struct leases *leases,
+                    uint64_t ino,
+                    uint64_t directory,
+                    uint32_t *ret_type)
+{
+    struct inode_table *inodes = leases->config.inodes;
+    Gabion__Attr attr;
+
+    if (leased_dirs_has(leases->dirs, ino)) {
+        *ret_type = S_IFDIR;
+        return 0;
+    }
+    if (lease_own_attr(leases, ino, &attr) != 0) {
+        return -EREMOTE;
+    }
+    *ret_type = attr.mode & S_IFMT;
+    return lease_is_same_shard(leases, ino, directory) ||
+                   inode_has_file_lease(inodes, ino) ||
+                   inode_try_disown(inodes, ino)
+               ? 0
+               : -EREMOTE;
+}
+
+/* Defer a Link, Unlink or Rename. Errors: -EREMOTE; those of
+ * session_defer_across() */
+static int defer_across(const struct leases *leases,
+                        const Gabion__Op *op,
+                        const uint64_t *inos,
+                        size_t n_inos)
+{
+    Gabion__CrossShard cross = GABION__CROSS_SHARD__INIT;
+    uint64_t dirty_since[SHARDS_MAX];
+    Gabion__Op copy = *op;
+    Gabion__Rename rename;
+    int rc = 0;
+
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        rc = add_name(leases, op->link->ino, op->link->parent, &cross.type);
+    } else if (op->body_case == GABION__OP__BODY_RENAME) {
+        rename = *op->rename;
+        rename.data_version = 0; /* it replaces only with committed data */
+        copy.rename = &rename;
+        rc = add_name(leases, rename.ino, rename.new_parent, &cross.type);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    copy.cross_shard = &cross;
+    file_store_dirty_since(leases->config.files, SHARDS_MAX, dirty_since);
+    return session_defer_across(leases->config.session, &copy, inos, n_inos,
+                                dirty_since);
 }
 
 int lease_defer(const struct leases *leases,
@@ -34,7 +117,9 @@ int lease_defer(const struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    rc = session_defer(leases->config.session, op, inos, n_inos);
+    rc = lease_is_in_one_shard(leases, inos, n_inos)
+             ? session_defer(leases->config.session, op, inos, n_inos)
+             : defer_across(leases, op, inos, n_inos);
     if (rc != 0) {
         inode_deferred_done(leases->config.inodes, inos, n_inos);
         return rc == -EAGAIN ? -EREMOTE : rc;

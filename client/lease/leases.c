@@ -16,12 +16,32 @@
 
 /* ---------------------------------------------------------------- flushing */
 
+/* Commit the data of the shard's borrower, if some is older than the ops that
+ * it has deferred for this shard. */
+static int commit_borrower(struct leases *leases, uint32_t shard)
+{
+    uint64_t since[SHARDS_MAX];
+    uint32_t borrower;
+    uint64_t lent = session_last_loan(leases->config.session, shard, &borrower);
+
+    if (lent == 0) {
+        return 0;
+    }
+    file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
+    return since[borrower] < lent
+               ? file_store_commit(leases->config.files, borrower)
+               : 0;
+}
+
 int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
     /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
-    int rc = file_store_commit(leases->config.files, shard);
+    int rc = shard != UINT32_MAX ? commit_borrower(leases, shard) : 0;
 
+    if (!file_error_is_transient(rc)) {
+        rc = file_store_commit(leases->config.files, shard);
+    }
     if (file_error_is_transient(rc)) {
         return rc; /* the ops would fail too */
     }

@@ -123,7 +123,12 @@ void leases_forget_locked(struct leases *leases, uint64_t ino);
  *
  * leased_dirs must be locked for all of these. */
 
-/* Whether an op that affects these inodes can be deferred. */
+bool lease_is_in_one_shard(const struct leases *leases,
+                           const uint64_t *inos,
+                           size_t n_inos);
+
+/* Whether an op that affects these inodes can be deferred. If they are in
+ * several shards, it must be a Link, Unlink or Rename. */
 bool lease_can_defer(const struct leases *leases,
                      const uint64_t *inos,
                      size_t n_inos);

@@ -8,6 +8,7 @@ client_sources += files(
   'session_defer.c',
   'session_evict.c',
   'session_heartbeat.c',
+  'session_loans.c',
   'session_marker.c',
   'session_numbers.c',
   'session_queue.c',

@@ -176,9 +176,9 @@ uint64_t session_last_deferred_on(struct session *session,
  * copied and stamped with the current time. It must involve only one shard.
  * `inos` lists the affected inodes; the first one selects the shard. Does not
  * block.
- * Errors: -EAGAIN the queue is full, or the shard has recently failed to accept
- *         it: submit the op directly instead
- *         -ENOMEM */
+ * Errors: -EAGAIN the queue is full, the shard has recently failed to accept
+ *         it, or the shard is lent (session_defer_across()): submit the op
+ * directly instead -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
@@ -192,6 +192,30 @@ MUST_CHECK int session_defer_after(struct session *session,
                                    const uint64_t *inos,
                                    size_t n_inos,
                                    uint64_t last);
+
+/* As session_defer(), for an op with Op.cross_shard. It joins the queue of one
+ * shard, which borrows the op's other shards until it has been sent.
+ * `dirty_since` has, by shard, the position (session_last_deferred()) of the
+ * oldest uncommitted data, or UINT64_MAX if there is none.
+ * Additional cause of -EAGAIN: more than one of the shards has pending work. */
+MUST_CHECK int session_defer_across(struct session *session,
+                                    const Gabion__Op *op,
+                                    const uint64_t *inos,
+                                    size_t n_inos,
+                                    const uint64_t dirty_since[SHARDS_MAX]);
+
+/* The latest op that has borrowed the shard, and in `*ret_borrower` its queue;
+ * 0 if there was none. The borrower's older data belongs to that op. */
+uint64_t session_last_loan(struct session *session,
+                           uint32_t shard,
+                           uint32_t *ret_borrower);
+
+/* The position up to which the deferred ops on the file precede a commit by
+ * session_submit_writes() with this `last`. Those in a borrower's queue do not.
+ */
+uint64_t session_commit_position(struct session *session,
+                                 uint64_t ino,
+                                 uint64_t last);
 
 /* The number of deferred ops that have not reached their shards. */
 size_t session_n_deferred(struct session *session);

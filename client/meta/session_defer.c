@@ -14,6 +14,7 @@
  * recognized. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -454,7 +455,7 @@ int session_flush_all(struct session *session)
                : 0;
 }
 
-static int flush_shard(struct session *session,
+static int flush_queue(struct session *session,
                        uint32_t index,
                        uint64_t last,
                        int64_t deadline_ms)
@@ -478,15 +479,32 @@ static int flush_shard(struct session *session,
     return rc;
 }
 
+/* Send the ops up to `last` that involve the shard, whichever queue has them.
+ */
+static int flush_shard(struct session *session,
+                       uint32_t index,
+                       uint64_t last,
+                       int64_t deadline_ms)
+{
+    uint32_t borrower;
+    uint64_t lent = session_last_loan(session, index, &borrower);
+    int rc = lent != 0
+                 ? flush_queue(session, borrower, MIN(last, lent), deadline_ms)
+                 : 0;
+
+    return rc != 0 ? rc : flush_queue(session, index, last, deadline_ms);
+}
+
 int session_flush(struct session *session, uint32_t shard, uint64_t last)
 {
     int64_t deadline_ms = meta_client_deadline_ms(session->config.meta);
     int first_rc = 0;
 
+    if (shard != UINT32_MAX) {
+        return flush_shard(session, shard, last, deadline_ms);
+    }
     for (uint32_t i = 0; i < session->n_shards; i++) {
-        int rc = shard == UINT32_MAX || shard == i
-                     ? flush_shard(session, i, last, deadline_ms)
-                     : 0;
+        int rc = flush_queue(session, i, last, deadline_ms);
 
         first_rc = first_rc != 0 ? first_rc : rc;
     }
@@ -502,7 +520,7 @@ void session_flush_reachable(struct session *session, uint64_t last)
         is_stuck = session_queue_is_stuck_locked(&session->shards[i]);
         (void)pthread_mutex_unlock(&session->lock);
         if (!is_stuck) {
-            int rc = flush_shard(session, i, last,
+            int rc = flush_queue(session, i, last,
                                  clock_mono_ms() + SESSION_SLOW_MS);
 
             (void)rc; /* they stay deferred */

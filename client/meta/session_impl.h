@@ -20,6 +20,15 @@ struct ino_range {
 
 TAILQ_HEAD(deferred_queue, deferred);
 
+/* The latest loan of a shard to another shard's queue: see session_loans.c. */
+struct session_loan {
+    uint32_t borrower;
+    size_t n_ops;   /* in the borrower's queue that involve the lent shard */
+    uint64_t first; /* order of the op that began the loan */
+    uint64_t last;  /* order of its latest op; 0: the shard was never lent */
+    int64_t wanted_until_ms; /* no new op borrows the shard before this */
+};
+
 /* The session's state for one shard. */
 struct session_shard {
     /* Guarded by the session's lock. */
@@ -41,7 +50,8 @@ struct session_shard {
     size_t n_deferred;
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */
-    bool is_stuck;            /* the last send failed */
+    struct session_loan loan;
+    bool is_stuck; /* the last send failed */
 
     /* Guarded by beat_lock. */
     uint64_t beat_number;  /* session that the members below refer to */
@@ -77,12 +87,13 @@ struct given_up {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;  /* see session_last_deferred() */
-    Gabion__Op *op;  /* owned, unless synchronous */
-    size_t size;     /* of the packed op */
-    uint64_t number; /* of the session */
-    bool was_sent;   /* in a lost session, which may have applied it */
-    bool is_replay;  /* resubmitted after a lost session */
+    uint64_t order;    /* see session_last_deferred() */
+    Gabion__Op *op;    /* owned, unless synchronous */
+    size_t size;       /* of the packed op */
+    uint64_t borrowed; /* bit i set: it borrows shard i */
+    uint64_t number;   /* of the session */
+    bool was_sent;     /* in a lost session, which may have applied it */
+    bool is_replay;    /* resubmitted after a lost session */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
     struct session_result *result;        /* the waiter's, borrowed; or NULL */
     int rc;                               /* for the waiter */
@@ -214,6 +225,34 @@ void session_queue_withdraw_locked(struct session_shard *shard,
 
 /* Free the deferred ops that will never be sent. */
 void session_drop_deferred(struct session *session);
+
+/* session_loans.c -----------------------------------------------------------
+ */
+
+/* Whether the shard is lent, so that an op of its own cannot be deferred. Call
+ * only for such an op. */
+bool session_loan_excludes_locked(struct session_shard *shard);
+
+/* Choose the queue of an op that involves the `shards`, a bit mask. `*index` is
+ * the preferred one on entry. `dirty_since`: as in session_defer_across().
+ * Errors: -EAGAIN no queue may take the op */
+MUST_CHECK int session_loan_choose_locked(const struct session *session,
+                                          uint64_t shards,
+                                          const uint64_t *dirty_since,
+                                          uint32_t *index);
+
+/* Record that the op has joined the queue `index`; that it has left it. */
+void session_loan_begin_locked(struct session *session,
+                               uint32_t index,
+                               uint64_t shards,
+                               struct deferred *deferred);
+void session_loan_end_locked(struct session *session,
+                             const struct deferred *deferred);
+
+/* The queue that has the deferred ops of the shard: its borrower's or its own.
+ */
+uint32_t session_loan_queue_locked(const struct session *session,
+                                   uint32_t index);
 
 /* session_defer.c -----------------------------------------------------------
  */

@@ -82,7 +82,9 @@ void session_deferred_free(struct deferred *deferred)
 }
 
 /* A copy of the op. NULL when out of memory. */
-static struct deferred *copy_op(const Gabion__Op *op)
+static struct deferred *copy_op(const Gabion__Op *op,
+                                const uint64_t *inos,
+                                size_t n_inos)
 {
     struct deferred *deferred = calloc(1, sizeof *deferred);
     size_t size = gabion__op__get_packed_size(op);
@@ -94,9 +96,13 @@ static struct deferred *copy_op(const Gabion__Op *op)
         deferred->size = size;
     }
     free(bytes);
-    if (deferred != NULL && deferred->op == NULL) {
+    if (deferred == NULL || deferred->op == NULL) {
         free(deferred);
         return NULL;
+    }
+    memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
+    if (deferred->op->now_ns == 0) {
+        deferred->op->now_ns = clock_real_ns();
     }
     return deferred;
 }
@@ -127,6 +133,7 @@ void session_queue_take_locked(struct session *session,
     TAILQ_REMOVE(&shard->queue, first, link);
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
+    session_loan_end_locked(session, first);
 }
 
 /* Whether the current send has had no reply for this long. */
@@ -162,6 +169,25 @@ bool session_has_unreachable_shard(struct session *session)
     return lacks;
 }
 
+static bool is_responsive_locked(const struct session_shard *shard)
+{
+    return session_overdue_ms_locked(shard) <= SESSION_SLOW_MS &&
+           !is_unanswered_locked(shard, SESSION_SLOW_MS);
+}
+
+/* Whether all shards whose ops share a queue with this one's are responsive. */
+static bool is_reachable_locked(const struct session *session, uint32_t index)
+{
+    uint32_t queue = session_loan_queue_locked(session, index);
+    bool is = session->shards[index].number == session->number;
+
+    for (uint32_t i = 0; is && i < session->n_shards; i++) {
+        is = session_loan_queue_locked(session, i) != queue ||
+             is_responsive_locked(&session->shards[i]);
+    }
+    return is;
+}
+
 /* Shards that fail together are detected within one heartbeat period. When the
  * first counts as unreachable, none of them has replied recently. */
 size_t session_list_reachable(struct session *session,
@@ -175,9 +201,7 @@ size_t session_list_reachable(struct session *session,
         const struct session_shard *shard = &session->shards[i];
 
         is_any_away = is_any_away || is_away_locked(shard);
-        if (shard->number == session->number &&
-            session_overdue_ms_locked(shard) <= SESSION_SLOW_MS &&
-            !is_unanswered_locked(shard, SESSION_SLOW_MS)) {
+        if (is_reachable_locked(session, i)) {
             ret_shards[n++] = i;
         }
     }
@@ -212,6 +236,7 @@ static int enqueue_locked(struct session *session,
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
         session_queue_is_stuck_locked(shard) ||
+        session_loan_excludes_locked(shard) ||
         (next != NULL && (shard->is_sending || next->op->sequence != 0))) {
         return -EAGAIN;
     }
@@ -236,18 +261,48 @@ int session_defer_after(struct session *session,
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct session_shard *shard = &session->shards[index];
-    struct deferred *deferred = copy_op(op);
+    struct deferred *deferred = copy_op(op, inos, n_inos);
     int rc;
 
     if (deferred == NULL) {
         return -ENOMEM;
     }
-    memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
-    if (deferred->op->now_ns == 0) {
-        deferred->op->now_ns = clock_real_ns();
-    }
     (void)pthread_mutex_lock(&session->lock);
     rc = enqueue_locked(session, shard, deferred, last);
+    (void)pthread_mutex_unlock(&session->lock);
+    if (rc != 0) {
+        session_deferred_free(deferred);
+    }
+    return rc;
+}
+
+int session_defer_across(struct session *session,
+                         const Gabion__Op *op,
+                         const uint64_t *inos,
+                         size_t n_inos,
+                         const uint64_t dirty_since[SHARDS_MAX])
+{
+    uint32_t index = meta_client_shard(session->config.meta, inos[0]);
+    struct deferred *deferred = copy_op(op, inos, n_inos);
+    uint64_t shards = 0;
+    int rc;
+
+    if (deferred == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n_inos; i++) {
+        shards |= UINT64_C(1)
+                  << meta_client_shard(session->config.meta, inos[i]);
+    }
+    (void)pthread_mutex_lock(&session->lock);
+    rc = session_loan_choose_locked(session, shards, dirty_since, &index);
+    if (rc == 0) {
+        rc = enqueue_locked(session, &session->shards[index], deferred,
+                            UINT64_MAX);
+    }
+    if (rc == 0) {
+        session_loan_begin_locked(session, index, shards, deferred);
+    }
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {
         session_deferred_free(deferred);
@@ -290,6 +345,7 @@ uint64_t session_last_deferred_on(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     if (*concern_of(session, ino) != 0) {
+        index = session_loan_queue_locked(session, index);
         next = TAILQ_FIRST(&session->shards[index].queue);
     }
     for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {

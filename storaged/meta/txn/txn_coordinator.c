@@ -227,6 +227,9 @@ static bool take_over(struct txn_coordinator *c,
                 ops[old->request->n_op - 1]->sequence) {
             c->host->answer(c->context, old->cookie, -ETIMEDOUT, NULL, 0);
             old->cookie = cookie;
+            for (size_t i = 0; i < old->request->n_op; i++) {
+                old->request->op[i]->overrides = ops[i]->overrides;
+            }
             return true;
         }
     }

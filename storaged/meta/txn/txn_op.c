@@ -12,7 +12,7 @@
  * entries, and not only peeks. */
 #define WAIT_MS_MIN       2
 #define WAIT_MS_MAX       64
-#define BATCH_WAIT_MS_MAX 512
+#define BATCH_WAIT_MS_MAX 128
 
 /* ------------------------------------------------------------------ calls */
 

@@ -2,8 +2,10 @@
  * client/meta/shard_routes.c. */
 #include "tests/sim/mount/calls_sim.h"
 
+#include <assert.h>
 #include <errno.h>
 
+#include "proto/validate.h"
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
@@ -62,6 +64,38 @@ static bool has_commit(const Gabion__SubmitRequest *request)
     return has;
 }
 
+/* Whether an op crosses to a shard without a leader. The shard that receives it
+ * would wait. It also checks that those ops are valid. */
+static bool lacks_participant(const Gabion__SubmitRequest *request)
+{
+    bool lacks = false;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        const Gabion__Op *op = request->op[i];
+        uint64_t inos[3];
+
+        if (op->cross_shard == NULL) {
+            continue;
+        }
+        assert(validate_op(op, NULL) == 0);
+        if (op->body_case == GABION__OP__BODY_RENAME) {
+            inos[0] = op->rename->parent;
+            inos[1] = op->rename->new_parent;
+            inos[2] = op->rename->ino;
+        } else if (op->body_case == GABION__OP__BODY_LINK) {
+            inos[0] = op->link->parent;
+            inos[1] = inos[2] = op->link->ino;
+        } else {
+            inos[0] = op->unlink->parent;
+            inos[1] = inos[2] = op->unlink->ino;
+        }
+        for (size_t j = 0; j < 3; j++) {
+            lacks = lacks || !shards_sim_serves(inos[j]);
+        }
+    }
+    return lacks;
+}
+
 /* shards_sim_serve() behind the fault. Errors also: -EREMCHG for a timeout */
 static int serve(const struct meta_caller *caller,
                  const struct meta_call *call,
@@ -74,6 +108,7 @@ static int serve(const struct meta_caller *caller,
     int rc;
 
     if (fault == CALLS_SIM_PARTITION ||
+        (is_submit && lacks_participant((const void *)call->request)) ||
         (fault == CALLS_SIM_LOSE_COMMITS && is_submit &&
          has_commit((const void *)call->request))) {
         return -EREMCHG;

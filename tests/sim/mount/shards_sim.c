@@ -270,6 +270,7 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     copy.sequence = known->sequence + 1;
     copy.acked = known->sequence;
     copy.n_given_up = 0;
+    copy.cross_shard = NULL; /* one database has all shards */
     result = apply(&copy);
     if (result->error == EINPROGRESS) {
         return result;
@@ -588,6 +589,11 @@ bool shards_sim_loses(const struct meta_call *call)
         copy_late(call);
     }
     return is_lost;
+}
+
+bool shards_sim_serves(uint64_t ino)
+{
+    return thread_sim_now_ns() >= service.down_until_ns[shard_of(ino)];
 }
 
 uint32_t shards_sim_count(void)

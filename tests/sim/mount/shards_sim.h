@@ -38,3 +38,4 @@ int shards_sim_serve(const struct meta_call *call,
                      ProtobufCMessage **ret_reply);
 bool shards_sim_loses(const struct meta_call *call);
 uint32_t shards_sim_count(void);
+bool shards_sim_serves(uint64_t ino); /* the inode's shard has a leader */

@@ -1,0 +1,147 @@
+/* Choosing the queue of a deferred op that involves several shards.
+ *
+ * Each shard must get the mount's changes in call order, and queues are sent
+ * independently of each other. So such an op joins one queue, which *borrows*
+ * the op's other shards until the op has its reply:
+ *
+ * 1. A shard is lent only while it has no ops and no dirty data of its own, and
+ *    to one queue at a time.
+ * 2. No op joins the queue of a lent shard.
+ * 3. Flushing a lent shard flushes the ops of its borrower.
+ *
+ * An op that these rules exclude is submitted directly, after a flush that ends
+ * all loans. A shard whose own op was excluded is not lent for a while, so that
+ * one program's renames do not slow another's local work. */
+#include <errno.h>
+
+#include "common/clock.h"
+
+#include "client/meta/session_impl.h"
+
+/* How long a shard is not lent after a loan has excluded one of its ops. */
+#define WANTED_MS 1000
+
+#define NO_QUEUE UINT32_MAX
+
+static bool is_in(uint64_t shards, uint32_t index)
+{
+    return (shards >> index & 1) != 0;
+}
+
+bool session_loan_excludes_locked(struct session_shard *shard)
+{
+    if (shard->loan.n_ops > 0) {
+        shard->loan.wanted_until_ms = clock_mono_ms() + WANTED_MS;
+    }
+    return shard->loan.n_ops > 0;
+}
+
+/* Ops that went ahead of their data, for lack of nodes, keep the loan open
+ * until that data is committed. */
+static bool is_lent(const struct session_loan *loan,
+                    const uint64_t *dirty_since)
+{
+    return loan->n_ops > 0 || dirty_since[loan->borrower] < loan->last;
+}
+
+/* Note that the op must join this queue. Returns false on a conflict. */
+static bool require(uint32_t *queue, uint32_t required)
+{
+    bool is_possible = *queue == NO_QUEUE || *queue == required;
+
+    *queue = required;
+    return is_possible;
+}
+
+int session_loan_choose_locked(const struct session *session,
+                               uint64_t shards,
+                               const uint64_t *dirty_since,
+                               uint32_t *index)
+{
+    int64_t now_ms = clock_mono_ms();
+    uint32_t queue = NO_QUEUE;
+    bool is_possible = true;
+
+    for (uint32_t i = 0; is_possible && i < session->n_shards; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        if (!is_in(shards, i)) {
+            continue;
+        }
+        if (session_queue_is_stuck_locked(shard) ||
+            session_overdue_ms_locked(shard) > SESSION_SLOW_MS) {
+            return -EAGAIN;
+        }
+        if (shard->n_deferred > 0 || shard->is_sending ||
+            dirty_since[i] != UINT64_MAX ||
+            now_ms < shard->loan.wanted_until_ms) {
+            is_possible = require(&queue, i);
+        }
+        if (is_possible && is_lent(&shard->loan, dirty_since)) {
+            is_possible = require(&queue, shard->loan.borrower);
+        }
+    }
+    *index = queue != NO_QUEUE ? queue : *index;
+    return is_possible ? 0 : -EAGAIN;
+}
+
+void session_loan_begin_locked(struct session *session,
+                               uint32_t index,
+                               uint64_t shards,
+                               struct deferred *deferred)
+{
+    deferred->borrowed = shards & ~(UINT64_C(1) << index);
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        struct session_loan *loan = &session->shards[i].loan;
+
+        if (is_in(deferred->borrowed, i)) {
+            loan->first = loan->n_ops == 0 ? deferred->order : loan->first;
+            loan->last = deferred->order;
+            loan->borrower = index;
+            loan->n_ops++;
+        }
+    }
+}
+
+void session_loan_end_locked(struct session *session,
+                             const struct deferred *deferred)
+{
+    for (uint32_t i = 0; deferred->borrowed != 0 && i < session->n_shards;
+         i++) {
+        session->shards[i].loan.n_ops -= is_in(deferred->borrowed, i);
+    }
+}
+
+uint32_t session_loan_queue_locked(const struct session *session,
+                                   uint32_t index)
+{
+    const struct session_loan *loan = &session->shards[index].loan;
+
+    return loan->n_ops > 0 ? loan->borrower : index;
+}
+
+uint64_t session_last_loan(struct session *session,
+                           uint32_t shard,
+                           uint32_t *ret_borrower)
+{
+    uint64_t last;
+
+    (void)pthread_mutex_lock(&session->lock);
+    last = session->shards[shard].loan.last;
+    *ret_borrower = session->shards[shard].loan.borrower;
+    (void)pthread_mutex_unlock(&session->lock);
+    return last;
+}
+
+uint64_t session_commit_position(struct session *session,
+                                 uint64_t ino,
+                                 uint64_t last)
+{
+    uint32_t index = meta_client_shard(session->config.meta, ino);
+    const struct session_loan *loan = &session->shards[index].loan;
+
+    (void)pthread_mutex_lock(&session->lock);
+    last = loan->n_ops > 0 && loan->first <= last ? loan->first - 1 : last;
+    (void)pthread_mutex_unlock(&session->lock);
+    return last;
+}
