@@ -23,7 +23,9 @@
 /* Approximate memory of a name in the table. */
 #define ENTRY_SIZE 128u
 
-/* Entries whose cookies differ by at most this much count as neighbours. */
+/* A program follows the listing if NEAR_RUN steps in a row have each advanced
+ * by at most COOKIES_NEAR. */
+#define NEAR_RUN     2u
 #define COOKIES_NEAR 64u
 
 struct leased_dir;
@@ -48,9 +50,10 @@ struct leased_dir {
     uint64_t scanned;
     uint64_t n_initial; /* names at the shard when the lease was taken */
     struct name_filter filter;
-    uint64_t version; /* changes when a name is removed */
-    uint64_t first_version;
-    uint64_t last_stat; /* see leased_dirs_note_stat() */
+    uint64_t version;       /* changes when a name is removed */
+    uint64_t first_version; /* when the lease was taken */
+    uint64_t last_stat;     /* cookie; see leased_dirs_note_stat() */
+    unsigned n_near;        /* steps in a row that followed the listing */
 };
 
 struct leased_dirs {
@@ -246,29 +249,42 @@ int leased_dirs_find(const struct leased_dirs *dirs,
     return 0;
 }
 
+/* Add a name that is not in the table. Errors: -ENOMEM */
+static int add_entry(struct leased_dirs *dirs,
+                     struct leased_dir *dir,
+                     const char *name,
+                     const struct leased_name *what,
+                     uint64_t cookie)
+{
+    size_t size = strlen(name) + 1;
+    struct entry *entry = calloc(1, sizeof *entry + size);
+
+    if (entry == NULL) {
+        return -ENOMEM;
+    }
+    entry->dir = dir;
+    entry->what = *what;
+    entry->cookie = cookie;
+    memcpy(entry->name, name, size);
+    hash_table_insert(&dirs->names, &entry->link, hash_name(dir->ino, name));
+    LIST_INSERT_HEAD(&dir->names, entry, dir_link);
+    dir->n_names++;
+    return 0;
+}
+
 int leased_dirs_put(struct leased_dirs *dirs,
                     uint64_t parent,
                     const char *name,
                     const struct leased_name *what)
 {
+    struct leased_dir *dir = find_dir(dirs, parent);
     struct entry *entry = find_entry(dirs, parent, name);
-    size_t size = strlen(name) + 1;
 
-    if (entry != NULL) {
-        entry->what = *what;
-        return 0;
-    }
-    entry = calloc(1, sizeof *entry + size);
+    assert(dir != NULL);
     if (entry == NULL) {
-        return -ENOMEM;
+        return add_entry(dirs, dir, name, what, 0);
     }
-    entry->dir = find_dir(dirs, parent);
-    assert(entry->dir != NULL);
     entry->what = *what;
-    memcpy(entry->name, name, size);
-    hash_table_insert(&dirs->names, &entry->link, hash_name(parent, name));
-    LIST_INSERT_HEAD(&entry->dir->names, entry, dir_link);
-    entry->dir->n_names++;
     return 0;
 }
 
@@ -292,17 +308,18 @@ uint64_t leased_dirs_note_stat(struct leased_dirs *dirs,
                                const char *name)
 {
     const struct entry *entry = find_entry(dirs, parent, name);
-    uint64_t last;
+    struct leased_dir *dir;
+    bool is_near;
 
     if (entry == NULL || entry->cookie == 0) {
         return 0;
     }
-    last = entry->dir->last_stat;
-    entry->dir->last_stat = entry->cookie;
-    return last != 0 && last < entry->cookie &&
-                   entry->cookie - last <= COOKIES_NEAR
-               ? entry->cookie
-               : 0;
+    dir = entry->dir;
+    is_near = dir->last_stat < entry->cookie &&
+              entry->cookie - dir->last_stat <= COOKIES_NEAR;
+    dir->n_near = is_near ? dir->n_near + 1 : 0;
+    dir->last_stat = entry->cookie;
+    return dir->n_near >= NEAR_RUN ? entry->cookie : 0;
 }
 
 /* ---------------------------------------------------------------- scanning */
@@ -341,12 +358,7 @@ static int add_scanned(struct leased_dirs *dirs,
         return 0;
     }
     if (is_loaded) {
-        int rc = leased_dirs_put(dirs, dir->ino, name, &what);
-
-        if (rc == 0) {
-            find_entry(dirs, dir->ino, name)->cookie = entry->cookie;
-        }
-        return rc;
+        return add_entry(dirs, dir, name, &what, entry->cookie);
     }
     if (dir->filter.bits == NULL) {
         if (name_filter_init(&dir->filter, dir->n_initial) != 0) {

@@ -129,7 +129,7 @@ void leased_dirs_add_page(struct leased_dirs *dirs,
                           const Gabion__ReadDirReply *page);
 
 /* Record that the attributes of a name's inode are needed. Returns the name's
- * cookie if the previous such name came shortly before it in the listing, and
+ * cookie if the previous such names came shortly before it in the listing, and
  * otherwise 0. */
 uint64_t leased_dirs_note_stat(struct leased_dirs *dirs,
                                uint64_t parent,
