@@ -457,6 +457,10 @@ int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
         if (rc == 0 && file->set != NULL) {
             rc = validate_file_set(file, msg);
         }
+        for (size_t j = 0; j < file->n_hole && rc == 0; j++) {
+            rc = validate_range(file->hole[j]->offset, file->hole[j]->length,
+                                msg);
+        }
     }
     return rc;
 }
@@ -511,6 +515,11 @@ static int validate_give(const Gabion__GiveLeases *op, struct errmsg *msg)
     int rc = REQUIRE(op->n_ino <= GIVE_LEASES_MAX, msg, "too many leases: %zu",
                      op->n_ino);
 
+    if (rc == 0) {
+        rc = REQUIRE((unsigned)op->kinds <=
+                         GABION__LEASE_KINDS__LEASES_OF_INODES,
+                     msg, "unknown kind of lease %d", (int)op->kinds);
+    }
     return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
 }
 

@@ -1,6 +1,6 @@
-"""Make, link, rename, remove, list, read, write, append and lock in directories
-that programs on other mounts use at the same time, and note each call with its
-begin and end for coherence_check.py.
+"""Make, link, rename, remove, list, read, write, append, truncate, set xattrs and lock
+in directories that programs on other mounts use at the same time, and note each
+call with its begin and end for coherence_check.py.
 
     coherence_load.py BASE MOUNT JOURNAL CONTROL SEED
 
@@ -29,6 +29,8 @@ NAMES = [f"{directory}/{name}" for directory in "ab" for name in "xyz"]
 RECORD = 20
 CELL = 512
 BIG = 20000  # more than a file may have to be kept with the metadata
+XATTR_CELL = "xattr"
+SIZE_CELL = "size"
 DIED = (errno.ENOTCONN, errno.ECONNABORTED)
 
 
@@ -192,6 +194,40 @@ class Load:
 
         self.call("value", [cell], read)
 
+    # An xattr and the size of a file are cells too.
+
+    def write_xattr(self, _):
+        value = self.unique(RECORD)
+
+        def write():
+            with self.opened("tagged", os.O_RDONLY) as fd:
+                os.setxattr(fd, "user.cell", value.encode())
+
+        self.call("write", [XATTR_CELL, value], write)
+
+    def read_xattr(self, _):
+        def read():
+            with self.opened("tagged", os.O_RDONLY) as fd:
+                return os.getxattr(fd, "user.cell").decode() if os.listxattr(fd) else ""
+
+        self.call("value", [XATTR_CELL], read)
+
+    def write_size(self, _):
+        size = self.rng.randrange(1, 10**9)
+
+        def write():
+            with self.opened("sized", os.O_WRONLY) as fd:
+                os.ftruncate(fd, size)
+
+        self.call("write", [SIZE_CELL, str(size)], write)
+
+    def read_size(self, _):
+        def read():
+            with self.opened("sized", os.O_RDONLY) as fd:
+                return str(os.fstat(fd).st_size or "")
+
+        self.call("value", [SIZE_CELL], read)
+
     def count(self, _):
         """Add one under a lock; what is noted is the time in which it was held."""
         lock = fcntl.lockf if int(self.place.split(".")[0]) % 2 else fcntl.flock
@@ -228,7 +264,8 @@ class Load:
         self.go_to_place(*phase)
         kinds = [self.create] * 4 + [self.stat] * 4 + [self.read, self.rename, self.list] * 2 + [
             self.unlink, self.unlink, self.link, self.replace, self.change, self.append,
-            self.read_log, self.write_cell, self.read_cell, self.count]
+            self.read_log, self.write_cell, self.read_cell, self.count, self.write_xattr, self.read_xattr,
+            self.write_size, self.read_size]
         for _ in range(10):
             self.rng.choice(kinds)(self.rng.choice(NAMES))
 
