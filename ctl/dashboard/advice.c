@@ -421,7 +421,7 @@ static void advise_repair(struct advice *advice)
 {
     const struct sample *sample = advice->sample;
     const struct repair_status *repair = &sample->status.repair;
-    uint64_t n = sample->n_repair;
+    uint64_t n = sample->repair.n_objects;
 
     if (n > 0 && !sample_is_rebalancing(sample)) {
         bool is_waiting = repair->n_nodes_needed > 0 ||
@@ -437,6 +437,10 @@ static void advise_repair(struct advice *advice)
                        ? "the repair waits for the missing nodes."
                        : "the cluster is rebuilding the missing blocks.");
         add_command(advice, "wait for the end", "gabion repair");
+        if (!is_waiting && sample->status.map->repair_bytes_per_s != 0) {
+            add_command(advice, "to finish sooner, lift the bandwidth limit",
+                        "gabion config set repair_limit 0");
+        }
     } else if (repair->n_unverified > 0 ||
                (repair->n_unchecked_shards > 0 &&
                 sample->status.shards[0].leader != NULL)) {

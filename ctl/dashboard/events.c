@@ -42,6 +42,7 @@ enum node_event {
     NODE_EMPTY,
     NODE_UP,
     NODE_RESTARTED,
+    NODE_WIPED,
     NODE_DAMAGED,
     N_NODE_EVENTS
 };
@@ -61,6 +62,7 @@ static const struct {
     [NODE_EMPTY] = { "empty", SEVERITY_GOOD, "finished draining" },
     [NODE_UP] = { "up", SEVERITY_GOOD, "came up" },
     [NODE_RESTARTED] = { NULL, SEVERITY_INFO, "restarted" },
+    [NODE_WIPED] = { NULL, SEVERITY_WARNING, "started with an empty disk" },
     [NODE_DAMAGED] = { NULL, SEVERITY_WARNING, "found damaged blocks" },
 };
 
@@ -74,6 +76,7 @@ static void compare_node(const struct comparison *comparison,
     const struct node_sample *node = &comparison->now->nodes[i];
     const struct node_sample *was = sample_find_node(before, status->id);
     const struct node_status *old_status;
+    uint64_t incarnation;
 
     if (was == NULL) {
         node_set_add(&sets[NODE_ADDED], status->id);
@@ -88,6 +91,11 @@ static void compare_node(const struct comparison *comparison,
         }
     }
     old_status = &before->status.nodes[was - before->nodes];
+    incarnation = before->status.map->nodes[was - before->nodes].incarnation;
+    if (incarnation != 0 &&
+        incarnation != comparison->now->status.map->nodes[i].incarnation) {
+        node_set_add(&sets[NODE_WIPED], status->id);
+    }
     if (!old_status->up || !status->up) {
         return;
     }
@@ -209,10 +217,11 @@ static void compare_repair(const struct comparison *comparison)
     const struct sample *before = comparison->before;
     const struct sample *now = comparison->now;
 
-    if (before->n_repair_max == 0 && now->n_repair_max > 0) {
+    if (before->repair.n_objects_max == 0 && now->repair.n_objects_max > 0) {
         record(comparison, SEVERITY_INFO, "objects were queued for %s",
                sample_is_rebalancing(now) ? "rebalancing" : "repair");
-    } else if (before->n_repair_max > 0 && now->n_repair_max == 0) {
+    } else if (before->repair.n_objects_max > 0 &&
+               now->repair.n_objects_max == 0) {
         record(comparison, SEVERITY_GOOD,
                "all blocks are on their assigned nodes");
     }
@@ -234,9 +243,8 @@ static void compare_scrub(const struct comparison *comparison)
         const struct node_sample *was =
             sample_find_node(comparison->before, now->status.nodes[i].id);
 
-        has_ended |=
-            was != NULL && now->nodes[i].scrubbed_s > was->scrubbed_s &&
-            (int64_t)now->nodes[i].scrubbed_s >= comparison->before->time_s;
+        has_ended |= was != NULL && was->since_s == now->nodes[i].since_s &&
+                     now->nodes[i].scrubbed_s > was->scrubbed_s;
     }
     if (has_ended && now->scrub.n_nodes == 0) {
         record(comparison, SEVERITY_INFO, "a scrub finished");

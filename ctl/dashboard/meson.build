@@ -5,6 +5,7 @@ ctl_sources += files(
   'history.c',
   'login.c',
   'node_set.c',
+  'repair_progress.c',
   'sample.c',
   'view.c',
   'web_server.c',

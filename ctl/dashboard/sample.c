@@ -202,18 +202,15 @@ static void describe_nodes(struct sample *sample, const struct sample *before)
     }
 }
 
-static void count_repairs(struct sample *sample, const struct sample *before)
+static void follow_repair(struct sample *sample, const struct sample *before)
 {
-    const struct repair_status *repair = &sample->status.repair;
+    double seconds = 0;
 
-    sample->n_repair =
-        repair->n_objects - MIN(repair->n_lost, repair->n_objects);
-    sample->n_repair_max = sample->n_repair;
-    /* A shard that is still checking its blocks may queue more objects. */
-    if (before != NULL &&
-        (sample->n_repair > 0 || repair->n_unchecked_shards > 0)) {
-        sample->n_repair_max = MAX(sample->n_repair, before->n_repair_max);
+    if (before != NULL) {
+        sample->repair = before->repair;
+        seconds = (double)(sample->mono_ms - before->mono_ms) / 1000;
     }
+    repair_progress_update(&sample->repair, &sample->status, seconds);
 }
 
 /* Nodes that do not reply keep their previous figures. */
@@ -266,7 +263,7 @@ static int fill(struct sampler *sampler,
         return -ENOMEM;
     }
     describe_nodes(sample, before);
-    count_repairs(sample, before);
+    follow_repair(sample, before);
     query_space(sampler, sample);
     query_mounts(sampler, sample, before);
     return query_scrub(sampler->rpc, sample);

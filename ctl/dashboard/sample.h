@@ -12,6 +12,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
+#include "ctl/dashboard/repair_progress.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "proto/cluster_space.h"
@@ -42,9 +43,8 @@ struct sample {
     size_t n_up;               /* nodes that replied */
     uint64_t total, available; /* bytes, as in `gabion df`; 0: not known */
     struct scrub_progress scrub;
-    uint64_t n_repair;     /* objects that are queued for repair and not lost */
-    uint64_t n_repair_max; /* highest n_repair since it was last 0 */
-    json_t *mounts;        /* counted: as in `gabion mounts --json`, or NULL */
+    struct repair_progress repair;
+    json_t *mounts; /* counted: as in `gabion mounts --json`, or NULL */
     /* Why `mounts` is NULL or from an earlier sample; "" if it is current. */
     struct errmsg mounts_failure;
 };

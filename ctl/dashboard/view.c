@@ -104,12 +104,12 @@ static json_t *repair_json(const struct sample *sample)
     const struct repair_status *repair = &sample->status.repair;
     json_t *object = json_object();
 
-    json_put(&object, "objects", json_uint(sample->n_repair));
-    json_put(&object, "objects_max", json_uint(sample->n_repair_max));
+    json_put(&object, "objects", json_uint(sample->repair.n_objects));
+    json_put(&object, "done", json_real(sample->repair.done));
     json_put(&object, "rebalancing",
              json_boolean(sample_is_rebalancing(sample)));
     json_put(&object, "bytes_per_s", json_uint(repair->bytes_per_s));
-    json_put(&object, "left_s", json_uint(repair->left_s));
+    json_put(&object, "left_s", json_uint(sample->repair.left_s));
     json_put(&object, "nodes_needed", json_integer(repair->n_nodes_needed));
     json_put(&object, "absent", json_integer(repair->n_absent));
     json_put(&object, "unchecked_shards",

@@ -3,6 +3,9 @@ import { element, time } from "./format.js";
 
 const COLORS = ["#2f7fd8", "#1aa58b", "#a463d6", "#d9822b"];
 
+// The library's own legend sets inline styles, which the content security policy forbids.
+if (window.Dygraph) Dygraph.PLUGINS = Dygraph.PLUGINS.filter((p) => p !== Dygraph.Plugins.Legend);
+
 export class Chart {
   // `card` has the elements .legend and .chart. `series` maps the name of each line to its column
   // in the rows. `options` are for dygraphs.
@@ -43,8 +46,6 @@ export class Chart {
       strokeWidth: 1.6,
       fillAlpha: 0.12,
       includeZero: true,
-      legend: "never",
-      showLabelsOnHighlight: false,
       interactionModel: {},
       gridLineColor: "rgba(128, 140, 155, 0.35)",
       axisLineColor: "rgba(128, 140, 155, 0.35)",

@@ -191,13 +191,12 @@ function repairTasks({ repair, shards }) {
     const summary = !isKnown ? "unknown" : repair.unchecked_shards > 0 ? "checking blocks" : "idle";
     return [task("Repair", summary), task("Rebalance", isKnown ? "idle" : "unknown")];
   }
-  const done = 1 - repair.objects / repair.objects_max;
   const summary = repair.nodes_needed > 0 ? `waiting for ${count(repair.nodes_needed, "more node")}`
     : repair.absent > 0 && repair.bytes_per_s === 0 ? "waiting for nodes"
       : timeLeft(repair.left_s);
   return [
-    task(names[0], summary, done,
-      `${percent(done)} done, ${count(repair.objects, "object")} to go, ${rate(repair.bytes_per_s)}`),
+    task(names[0], summary, repair.done,
+      `${percent(repair.done)} done, ${count(repair.objects, "object")} queued, ${rate(repair.bytes_per_s)}`),
     task(names[1], repair.rebalancing ? "idle" : "part of the repair"),
   ];
 }

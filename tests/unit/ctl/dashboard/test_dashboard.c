@@ -189,7 +189,7 @@ END_TEST
 
 START_TEST(a_rebalance_is_no_problem_but_a_repair_is)
 {
-    now.sample.n_repair = 30;
+    now.sample.repair.n_objects = 30;
     CHECK_ADVICE(0, "[]");
     now.sample.status.repair.margin = 1;
     CHECK_ADVICE(1, "warning", "30 objects", "is rebuilding");
@@ -220,6 +220,40 @@ START_TEST(a_long_list_of_nodes_is_cut)
     }
     ck_assert_ptr_nonnull(
         strstr(node_set_text(&set).text, ", 4294967288 and 8 more"));
+}
+END_TEST
+
+/* ------------------------------------------------------------------- repair */
+
+START_TEST(progress_is_estimated_until_a_batch_ends)
+{
+    struct cluster_status *status = &now.sample.status;
+    struct repair_progress progress = { 0 };
+
+    /* Each object has six blocks of 1000 bytes, and 100 objects lack one. */
+    now.shard.replicas[0].n_objects = 200;
+    now.statuses[0].block_bytes = UINT64_C(200) * 6000;
+    status->repair.n_objects = 100;
+    status->repair.margin = 1;
+    repair_progress_update(&progress, status, 0);
+    ck_assert_uint_eq(progress.left_s, 0);
+
+    status->repair.bytes_per_s = 500;
+    repair_progress_update(&progress, status, 50);
+    ck_assert_double_eq_tol(progress.done, 0.25, 1e-6);
+    ck_assert_uint_eq(progress.left_s, 151);
+    repair_progress_update(&progress, status, 9999);
+    ck_assert_double_lt(progress.done, 1);
+
+    status->repair.n_objects = 40;
+    status->repair.left_s = 7;
+    repair_progress_update(&progress, status, 2);
+    ck_assert_double_eq_tol(progress.done, 0.6, 1e-6);
+    ck_assert_uint_eq(progress.left_s, 7);
+
+    status->repair.n_objects = 0;
+    repair_progress_update(&progress, status, 2);
+    ck_assert_uint_eq(progress.n_objects_max, 0);
 }
 END_TEST
 
@@ -329,6 +363,7 @@ int main(void)
     tcase_add_test(tc, a_rebalance_is_no_problem_but_a_repair_is);
     tcase_add_test(tc, fast_growth_is_reported_before_the_cluster_is_full);
     tcase_add_test(tc, a_long_list_of_nodes_is_cut);
+    tcase_add_test(tc, progress_is_estimated_until_a_batch_ends);
     tcase_add_test(tc, only_changes_are_events);
     tcase_add_test(tc, the_oldest_events_are_dropped);
     tcase_add_test(tc, activity_is_summed_over_the_nodes_that_kept_running);
