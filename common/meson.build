@@ -5,9 +5,6 @@ common_sources = files(
   'checksum.c',
   'clock.c',
   'command_line.c',
-  'config.c',
-  'config_address.c',
-  'config_value.c',
   'crc.c',
   'encoding.c',
   'err.c',
@@ -23,6 +20,7 @@ common_sources = files(
   'suggestion.c',
   'token_bucket.c',
 )
+subdir('config')
 subdir('thread')
 subdir('tls')
 subdir('crypto')
@@ -31,7 +29,7 @@ subdir('rpc')
 
 common_lib = static_library('common', common_sources,
   include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],
-  dependencies: [threads, protobuf_c, grpc, openssl, inih, microhttpd, isal, jerasure],
+  dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure],
   cpp_args: '-std=c++17')
 common = declare_dependency(
   link_with: common_lib,

@@ -7,7 +7,7 @@ License:        Apache-2.0
 Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  gcc, meson >= 1.0, python3, protobuf-c-compiler, systemd-rpm-macros
-BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(inih), pkgconfig(libisal)
+BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(libisal)
 BuildRequires:  pkgconfig(expat), pkgconfig(jansson)
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22
 BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), pkgconfig(openssl) >= 3.0

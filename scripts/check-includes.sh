@@ -7,7 +7,7 @@ bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program.
-shared=(common common/{thread,tls,crypto,object,rpc} proto)
+shared=(common common/{config,thread,tls,crypto,object,rpc} proto)
 library=(client/{meta,cluster,data,file,inode,lease,lock} client client/whole)
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gateway)
@@ -64,7 +64,6 @@ home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^common/checksum\.c'
-home 'ini\.h' '^common/config\.c'
 home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
 home 'microhttpd' '^(common/metrics_http\.c|gateway/http/|ctl/dashboard/web_server\.c)'
 home 'expat' '^gateway/protocol/xml_reader\.c'

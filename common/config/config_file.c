@@ -1,3 +1,4 @@
+/* The file reader of common/config.h. */
 #include "common/config.h"
 
 #include <ctype.h>

@@ -1,0 +1,5 @@
+common_sources += files(
+  'config_address.c',
+  'config_file.c',
+  'config_value.c',
+)
