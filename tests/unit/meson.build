@@ -91,6 +91,8 @@ unit_tests = {
   'proto/test_validate.c': ['lib/valid_op.c'],
   'proto/test_validate_messages.c': ['lib/valid_op.c'],
   'storaged/test_daemon_options.c': [],
+  'storaged/membership/test_admin_change.c': [],
+  'test_config_files.c': [],
   'storaged/test_journal.c': [],
   'storaged/test_node.c': [],
   'storaged/test_notify.c': [],
