@@ -1,6 +1,4 @@
 /* The file reader of common/config.h. */
-#include "common/config.h"
-
 #include <ctype.h>
 #include <errno.h>
 #include <iconv.h>
@@ -9,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/config.h"
 #include "common/suggestion.h"
 
 #define FILE_SIZE_MAX   ((size_t)16 << 20)

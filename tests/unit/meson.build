@@ -70,6 +70,7 @@ unit_tests = {
   'common/tls/test_identity.c': ['lib/identity_files.c'],
   'common/tls/test_join_token.c': ['lib/identity_files.c'],
   'ctl/test_arguments.c': [],
+  'ctl/dashboard/test_dashboard.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
   'ctl/test_scrub.c': ['lib/block_fixture.c'],
   'ctl/fsck/test_crossings.c': ['lib/cluster_oracle.c', 'lib/crossing_lists.c'],
