@@ -97,6 +97,21 @@ int fuse_reply_buf(fuse_req_t req, const char *data, size_t size)
     return reply(req, 0);
 }
 
+int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int n)
+{
+    req->data = NULL;
+    req->size = 0;
+    for (int i = 0; i < n; i++) {
+        char *data = realloc(req->data, req->size + iov[i].iov_len + 1);
+
+        assert(data != NULL);
+        memcpy(data + req->size, iov[i].iov_base, iov[i].iov_len);
+        req->data = data;
+        req->size += iov[i].iov_len;
+    }
+    return req->data != NULL ? reply(req, 0) : fuse_reply_buf(req, "", 0);
+}
+
 int fuse_lowlevel_notify_inval_inode(struct fuse_session *session,
                                      fuse_ino_t node,
                                      off_t offset,
