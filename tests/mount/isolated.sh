@@ -42,7 +42,8 @@ mend() {
 start_clients() {
     local host
     for host in 101 102 103; do
-        inside "$host" "${dev_cluster[@]}" mount "$work/mnt$host" "timeout=$([ "$host" -eq 101 ] && echo 2s || echo 30s)" >/dev/null
+        inside "$host" "${dev_cluster[@]}" mount "$work/mnt$host" \
+            "dir_placement=spread,timeout=$([ "$host" -eq 101 ] && echo 2s || echo 30s)" >/dev/null
     done
     touch "$work/mnt102/register"
     python3 "$here/isolated.py" write "$work/mnt102/register" "$work/writes" 2>"$work/writes.err" &
