@@ -119,6 +119,9 @@ bool sim_draft_stated(struct sim_world *world,
     if (source.ino == 0 || source.ino == source.parent) {
         return false;
     }
+    if (sim_one_in(world, 15)) { /* a client may lie, also about a directory */
+        source.type = S_IFIFO;
+    }
     if (choice == 0) {
         make_unlink(&source, draft);
     } else if (choice <= 2 && !S_ISDIR(source.type)) {
@@ -139,6 +142,15 @@ static uint64_t inode_errors(struct model *model, uint64_t ino, int error)
     const struct model_inode *inode = model_inode(model, ino);
 
     return inode == NULL || inode->attr.nlink == 0 ? MODEL_ERROR(error) : 0;
+}
+
+static uint64_t type_errors(struct model *model, uint64_t ino, uint32_t type)
+{
+    const struct model_inode *inode = model_inode(model, ino);
+
+    return inode != NULL && (inode->attr.mode & S_IFMT) != type
+               ? MODEL_ERROR(ENOENT)
+               : 0;
 }
 
 static uint64_t name_errors(struct model *model,
@@ -170,6 +182,7 @@ static uint64_t unlink_errors(struct model *model, const Gabion__Unlink *op)
     const struct model_inode *inode = model_inode(model, op->ino);
 
     return name_errors(model, &name, ENOENT) |
+           type_errors(model, op->ino, op->directory ? S_IFDIR : S_IFREG) |
            (inode != NULL && inode->n_entries > 0 ? MODEL_ERROR(ENOTEMPTY) : 0);
 }
 
@@ -180,9 +193,11 @@ uint64_t sim_stated_errors(struct model *model, const Gabion__Op *op)
                                             0 };
 
         return inode_errors(model, op->link->ino, ENOENT) |
+               type_errors(model, op->link->ino, op->cross_shard->type) |
                name_errors(model, &name, EEXIST);
     }
     return op->body_case == GABION__OP__BODY_RENAME
-               ? rename_errors(model, op->rename)
+               ? rename_errors(model, op->rename) |
+                     type_errors(model, op->rename->ino, op->cross_shard->type)
                : unlink_errors(model, op->unlink);
 }

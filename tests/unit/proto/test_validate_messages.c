@@ -8,6 +8,8 @@
 #include <check.h>
 
 #include "common/object/ec.h"
+#include "proto/ino.h"
+#include "proto/wire.h"
 #include "tests/lib/valid_op.h"
 #include "tests/run_suite.h"
 
@@ -456,6 +458,47 @@ END_TEST
 
 #define N(table) ((int)(sizeof(table) / sizeof *(table)))
 
+static const struct {
+    uint64_t new_parent, ino, replaces;
+    uint32_t type, flags, realm;
+    int rc;
+} stated_renames[] = {
+    { 11, 20, 0, S_IFREG, 1, 0, 0 },
+    { 11, 20, 21, S_IFLNK, 0, 0, 0 },
+    { 10, 20, 0, S_IFDIR, 0, 0, 0 },
+    { 11, 20, 0, S_IFDIR, 0, 0, -EINVAL },  /* needs a cycle check */
+    { 10, 20, 21, S_IFDIR, 0, 0, -EINVAL }, /* replaces with a directory */
+    { 11, 0, 0, S_IFREG, 0, 0, -EINVAL },   /* states no inode */
+    { 11, 20, 0, 0, 0, 0, -EINVAL },        /* states no type */
+    { 11, 20, 20, S_IFREG, 0, 0, -EINVAL }, /* replaces itself */
+    { 11, 20, 0, S_IFREG, 2, 0, -EINVAL },  /* exchanges */
+    { 11, 20, 0, S_IFREG, 0, 1, -EINVAL },  /* an inode of another realm */
+};
+
+START_TEST(only_plain_renames_cross_shards_without_planning)
+{
+    Gabion__CrossShard cross = GABION__CROSS_SHARD__INIT;
+    Gabion__Rename body = GABION__RENAME__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.parent = 10;
+    body.name = wire_text("old");
+    body.new_parent = stated_renames[_i].new_parent;
+    body.new_name = wire_text("new");
+    body.ino = ino_in_realm(stated_renames[_i].ino, stated_renames[_i].realm);
+    body.replaces = stated_renames[_i].replaces;
+    body.flags = stated_renames[_i].flags;
+    cross.type = stated_renames[_i].type;
+    op.session = 1;
+    op.sequence = 2;
+    op.body_case = GABION__OP__BODY_RENAME;
+    op.rename = &body;
+    ck_assert_int_eq(validate_op(&op, NULL), 0);
+    op.cross_shard = &cross;
+    ck_assert_int_eq(validate_op(&op, NULL), stated_renames[_i].rc);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("validate_messages");
@@ -466,6 +509,8 @@ int main(void)
                         GABION__OP__BODY_TXN_BEGIN,
                         GABION__OP__BODY_TXN_FORGET + 1);
     tcase_add_test(tcase, a_shard_asks_in_a_form_of_its_own);
+    tcase_add_loop_test(tcase, only_plain_renames_cross_shards_without_planning,
+                        0, N(stated_renames));
     tcase_add_test(tcase, a_submit_is_of_one_session_in_order);
     tcase_add_test(tcase, objects_are_judged_by_their_shard);
     tcase_add_test(tcase, lists_of_objects_go_on);
