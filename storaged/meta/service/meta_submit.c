@@ -383,16 +383,11 @@ static void submit_done(struct shard_request *request)
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
-    uint64_t overrides = request->n_op > 0
-                             ? recall_break_deadlock(submit->config.recall,
-                                                     request->op[0]->session)
-                             : 0;
-
+    recall_break_deadlock(submit->config.recall, request->op, request->n_op);
     for (size_t i = 0; i < request->n_op; i++) {
         Gabion__Op *op = request->op[i];
 
         op->follows = i > 0;
-        op->overrides = overrides;
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
                 recall_is_contended(submit->config.recall, op->take_lease->ino);

@@ -262,14 +262,34 @@ bool recall_is_contended(struct recall *recall, uint64_t ino)
     return is_wanted;
 }
 
-uint64_t recall_break_deadlock(struct recall *recall, uint64_t session)
+/* Whether a mount defers or queues such an op without owning its file, so that
+ * it can hold up the release of that mount's leases. */
+static bool is_queued(const Gabion__Op *op)
 {
-    uint64_t holder;
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES ||
+           (op->body_case == GABION__OP__BODY_UNLINK && op->unlink->ino != 0) ||
+           (op->body_case == GABION__OP__BODY_RENAME && op->rename->ino != 0);
+}
 
+void recall_break_deadlock(struct recall *recall,
+                           Gabion__Op *const *ops,
+                           size_t n_ops)
+{
+    int64_t now_ms = clock_mono_ms();
+    uint64_t in_cycle;
+    uint64_t overdue;
+
+    if (n_ops == 0) {
+        return;
+    }
     (void)pthread_mutex_lock(&recall->lock);
-    holder = lease_waits_break(&recall->waits, session, clock_mono_ms());
+    in_cycle = lease_waits_break(&recall->waits, ops[0]->session, now_ms);
+    overdue = lease_waits_overdue(&recall->waits, ops[0]->session, now_ms);
     (void)pthread_mutex_unlock(&recall->lock);
-    return holder;
+    for (size_t i = 0; i < n_ops; i++) {
+        ops[i]->overrides =
+            in_cycle == 0 && is_queued(ops[i]) ? overdue : in_cycle;
+    }
 }
 
 void recall_lead(struct recall *recall, bool leads)

@@ -48,9 +48,10 @@ void recall_report_conflict(struct recall *recall,
  * RECALL_COOLDOWN_MS. */
 bool recall_is_contended(struct recall *recall, uint64_t ino);
 
-/* The value for Op.overrides of the session's next request; see lease_waits.h.
- */
-uint64_t recall_break_deadlock(struct recall *recall, uint64_t session);
+/* Set Op.overrides in the ops of one session's request; see lease_waits.h. */
+void recall_break_deadlock(struct recall *recall,
+                           Gabion__Op *const *ops,
+                           size_t n_ops);
 
 /* Serve and consume an AwaitRecall request of a live session. `txns` provides
  * the timer. */

@@ -9,17 +9,20 @@ void lease_waits_add(struct lease_waits *waits,
                      int64_t now_ms)
 {
     struct lease_wait *slot = &waits->waits[0];
+    int64_t since_ms = now_ms;
 
     for (size_t i = 0; i < LEASE_WAITS_MAX; i++) {
         struct lease_wait *wait = &waits->waits[i];
 
         if (wait->waiter == waiter && wait->holder == holder) {
             slot = wait;
+            since_ms = now_ms < wait->until_ms ? wait->since_ms : now_ms;
             break;
         }
         slot = wait->until_ms < slot->until_ms ? wait : slot;
     }
-    *slot = (struct lease_wait){ waiter, holder, now_ms + LEASE_WAIT_MS };
+    *slot =
+        (struct lease_wait){ waiter, holder, since_ms, now_ms + LEASE_WAIT_MS };
 }
 
 /* Whether a chain of waits leads from one session to the other. */
@@ -59,6 +62,21 @@ uint64_t lease_waits_break(struct lease_waits *waits,
         if (wait->waiter == waiter && now_ms < wait->until_ms &&
             waits_for(waits, wait->holder, waiter, now_ms)) {
             wait->until_ms = 0;
+            return wait->holder;
+        }
+    }
+    return 0;
+}
+
+uint64_t lease_waits_overdue(const struct lease_waits *waits,
+                             uint64_t waiter,
+                             int64_t now_ms)
+{
+    for (size_t i = 0; i < LEASE_WAITS_MAX; i++) {
+        const struct lease_wait *wait = &waits->waits[i];
+
+        if (wait->waiter == waiter && now_ms < wait->until_ms &&
+            now_ms - wait->since_ms >= LEASE_WAIT_OVERDUE_MS) {
             return wait->holder;
         }
     }

@@ -6,6 +6,10 @@
  * which session's ops wait for which holder. If the waits form a cycle, it lets
  * one session's ops pass (Op.overrides).
  *
+ * A cycle can also span shards, because a mount may have ops of one shard in
+ * the queue of another. No leader sees such a cycle, so it is assumed when a
+ * wait lasts too long.
+ *
  * Zero-initialise. Not thread-safe. */
 #pragma once
 
@@ -14,12 +18,16 @@
 /* A blocked op is retried, and so reported again, well within this time. */
 #define LEASE_WAIT_MS 500
 
+/* Longer than a session outlives its mount, so the holder is alive. */
+#define LEASE_WAIT_OVERDUE_MS 20000
+
 #define LEASE_WAITS_MAX 256u
 
 struct lease_waits {
     struct lease_wait {
         uint64_t waiter; /* session */
         uint64_t holder; /* session */
+        int64_t since_ms;
         int64_t until_ms;
     } waits[LEASE_WAITS_MAX];
 };
@@ -36,3 +44,9 @@ void lease_waits_add(struct lease_waits *waits,
 uint64_t lease_waits_break(struct lease_waits *waits,
                            uint64_t waiter,
                            int64_t now_ms);
+
+/* A session for which `waiter` has been waiting for LEASE_WAIT_OVERDUE_MS; 0 if
+ * there is none. */
+uint64_t lease_waits_overdue(const struct lease_waits *waits,
+                             uint64_t waiter,
+                             int64_t now_ms);

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "proto/ino.h"
 #include "storaged/meta/service/recall.h"
+#include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/session/session_limits.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
@@ -655,6 +656,26 @@ START_TEST(a_session_has_only_so_many_locks_and_leases)
 }
 END_TEST
 
+/* A wait that has ended in between starts again. */
+START_TEST(a_wait_without_a_visible_cycle_becomes_overdue)
+{
+    struct lease_waits waits = { 0 };
+    int64_t now_ms = 1000;
+
+    lease_waits_add(&waits, 1, 2, now_ms);
+    now_ms += LEASE_WAIT_OVERDUE_MS;
+    for (int64_t end_ms = now_ms + LEASE_WAIT_OVERDUE_MS; now_ms < end_ms;
+         now_ms += 100) {
+        lease_waits_add(&waits, 1, 2, now_ms);
+        ck_assert_uint_eq(lease_waits_overdue(&waits, 1, now_ms), 0);
+    }
+    ck_assert_uint_eq(lease_waits_overdue(&waits, 1, now_ms), 2);
+    ck_assert_uint_eq(lease_waits_overdue(&waits, 2, now_ms), 0);
+    ck_assert_uint_eq(lease_waits_overdue(&waits, 1, now_ms + LEASE_WAIT_MS),
+                      0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease");
@@ -678,6 +699,7 @@ int main(void)
     tcase_add_test(tcase, sessions_that_fight_for_a_directory_all_get_on);
     tcase_add_test(tcase, a_client_has_only_so_many_sessions);
     tcase_add_test(tcase, a_session_has_only_so_many_locks_and_leases);
+    tcase_add_test(tcase, a_wait_without_a_visible_cycle_becomes_overdue);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
