@@ -17,12 +17,14 @@ struct backend {
     struct client_load *load; /* of the S3 requests */
 };
 
-/* Make one attempt to connect. `options` and the program's `version` are
+/* Make one attempt to connect. `options`, the program's `version` and the
+ * gateway's `address` are
  * borrowed until backend_free(). For `is_interrupted`, see fs_connect().
  * Errors, described in `msg`: those of fs_connect(); -EPERM the identity is not
  * an administrator's */
 MUST_CHECK int backend_new(const struct gateway_options *options,
                            const char *version,
+                           const char *address,
                            bool (*is_interrupted)(void),
                            struct backend **ret_backend,
                            struct errmsg *msg);

@@ -111,8 +111,8 @@ static int wait_for_cluster(const struct gateway_options *options,
     struct errmsg logged = { "" };
 
     do {
-        int rc = backend_new(options, GABION_VERSION, is_interrupted,
-                             ret_backend, msg);
+        int rc = backend_new(options, GABION_VERSION, service_address(service),
+                             is_interrupted, ret_backend, msg);
 
         if (rc == 0 || !is_transient(rc)) {
             return rc;

@@ -30,7 +30,8 @@ struct service {
     const struct backend *backend;         /* atomic, borrowed; may be NULL */
     int64_t healthy_until_ms;              /* atomic */
     uint64_t next_request_number;          /* atomic */
-    struct arena arena;                    /* for the TLS files */
+    struct arena arena;                    /* for the TLS files and `address` */
+    const char *address; /* in `arena`: see service_address() */
     struct memory_pool memory;
     struct memory_trimmer trimmer;
     struct access_log access_log;
@@ -301,6 +302,10 @@ int service_new(const struct gateway_options *options,
         service_free(service);
         return rc;
     }
+    service->address =
+        arena_printf(&service->arena, "%.*s:%d",
+                     (int)(strrchr(options->listen, ':') - options->listen),
+                     options->listen, http_server_port(service->server));
     log_info("listening address=%s port=%d", options->listen,
              http_server_port(service->server));
     *ret_service = service;
@@ -319,6 +324,11 @@ void service_free(struct service *service)
         arena_close(&service->arena);
         free(service);
     }
+}
+
+const char *service_address(const struct service *service)
+{
+    return service->address;
 }
 
 void service_attach(struct service *service, const struct backend *backend)

@@ -29,6 +29,9 @@ MUST_CHECK int service_new(const struct gateway_options *options,
  */
 void service_free(struct service *service);
 
+/* The address that the service listens on, with the bound port. Borrowed. */
+const char *service_address(const struct service *service);
+
 /* Start serving S3 requests. `backend` is borrowed until service_free(). */
 void service_attach(struct service *service, const struct backend *backend);
 
