@@ -4,6 +4,8 @@
  * and would expire it. The mount stops relying on its leases and locks first,
  * and can then close the session, which releases them sooner. It never opens
  * another, so its uncommitted changes are never committed. */
+#include <errno.h>
+
 #include "common/log.h"
 
 #include "client/meta/session_impl.h"
@@ -45,6 +47,8 @@ static void mark_evicted(struct session *session)
 
 bool session_end_if_evicted(struct session *session)
 {
+    int rc;
+
     if (session_is_evicted(session) || !is_listed(session)) {
         return session_is_evicted(session);
     }
@@ -58,8 +62,10 @@ bool session_end_if_evicted(struct session *session)
         session->config.lost(session->config.context, session_number(session));
     }
     session_notify_alive(session);
-    if (session_close_at_shards(session) != 0) {
-        log_info("cannot close the evicted session; it will time out");
+    rc = session_close_at_shards(session);
+    if (rc != 0 && rc != -ESTALE) {
+        log_info("cannot close the evicted session; it will time out error=%s",
+                 err_text(rc));
     }
     return true;
 }
