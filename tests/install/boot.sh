@@ -106,7 +106,7 @@ boot
 [ "$(inside cat /mnt/gabion/first)" = kept ] || fail "what was saved is lost"
 
 echo "a second disk, and its replacement"
-inside sh -euc 'mkdir /srv/disk2 /srv/ssd /home /home/disk3
+inside sh -euc 'mkdir -p /srv/disk2 /srv/ssd /home/disk3
 gabion disk add /srv/disk2 --metadata /srv/ssd
 test -e /srv/disk2/superblock
 systemctl stop gabion-storaged@2
