@@ -352,9 +352,11 @@ static int check_dispensable(const struct machine *machine,
 
     if (node == NULL) {
         errmsg_set(msg,
-                   "node %" PRIu32 " has been removed from the cluster: use "
-                   "'gabion disk add' instead",
-                   id);
+                   "node %" PRIu32
+                   " has been removed from the cluster: disable "
+                   "its service, delete its storaged-%" PRIu32 ".conf, and run "
+                   "'gabion disk add'",
+                   id, id);
         return -ENOENT;
     }
     rc = status_collect_stable(machine->rpc, machine->map, STATS_TIMEOUT_MS,

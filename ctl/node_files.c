@@ -235,25 +235,26 @@ int node_files_add_node(const char *dir,
     char path[NODE_FILES_PATH_SIZE];
     struct cluster_map *map = NULL;
     struct draft draft = { 0 };
-    bool has_node;
+    char *added = NULL;
     int rc = node_files_path(dir, "cluster.conf", path, msg);
 
     if (rc == 0) {
         rc = cluster_map_load(path, &map, msg);
     }
-    has_node = rc == 0 && cluster_map_node(map, node) != NULL;
+    if (rc == 0 && cluster_map_node(map, node) == NULL) {
+        added = cluster_map_print_added(map, node, address);
+        draft.file =
+            added != NULL ? open_memstream(&draft.text, &draft.size) : NULL;
+        rc = draft.file != NULL ? 0 : -ENOMEM;
+    }
+    if (draft.file != NULL) {
+        rc = copy_lines(path, NULL, draft.file, msg);
+        (void)fputs(added, draft.file);
+        rc = finish_draft(&draft, rc, path, msg);
+    }
+    free(added);
     cluster_map_unref(map);
-    if (rc != 0 || has_node) {
-        return rc;
-    }
-    draft.file = open_memstream(&draft.text, &draft.size);
-    if (draft.file == NULL) {
-        return -ENOMEM;
-    }
-    rc = copy_lines(path, NULL, draft.file, msg);
-    (void)fprintf(draft.file, "\n[node %" PRIu32 "]\naddress = %s\n", node,
-                  address);
-    return finish_draft(&draft, rc, path, msg);
+    return rc;
 }
 
 /* ------------------------------------------------------------------ reading */

@@ -164,6 +164,12 @@ MUST_CHECK int cluster_map_load(const char *path,
                                 struct cluster_map **ret_map,
                                 struct errmsg *msg);
 
+/* The section to append to the cluster.conf from which `conf` was loaded, for a
+ * node that was added later. The caller frees it. NULL: out of memory. */
+char *cluster_map_print_added(const struct cluster_map *conf,
+                              uint32_t node,
+                              const char *address);
+
 struct cluster_map *cluster_map_ref(struct cluster_map *map);
 void cluster_map_unref(struct cluster_map *map); /* NULL is allowed */
 

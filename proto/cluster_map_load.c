@@ -15,6 +15,7 @@
  *   rewrite_after = 10min
  *
  *   [node 1]                    one section for each node
+ *   replaces = 2                a removed node whose address this one may have
  *   address = host[:port]
  *   zone = rack1                failure domain above the host (proto/zone.h)
  *   weight = 100                a number, a size such as 4T, or auto: the size
@@ -68,6 +69,8 @@ struct cluster_conf {
     bool has_weight_number; /* some node has a weight that is not a size */
     size_t n_nodes;
     struct cluster_node nodes[PLACEMENT_NODES_MAX]; /* addresses owned */
+    bool is_replaced[PLACEMENT_NODES_MAX]; /* a later node may have its address
+                                            */
 };
 
 /* -------------------------------------------------------- [cluster] setters */
@@ -301,12 +304,29 @@ static int set_address(void *target,
     for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
         const struct cluster_node *other = &conf->nodes[i];
 
-        if (other != node && other->address != NULL &&
+        if (other != node && other->address != NULL && !conf->is_replaced[i] &&
             strcmp(other->address, node->address) == 0) {
             errmsg_set(msg, "node %" PRIu32 " already has the address %s",
                        other->id, other->address);
             rc = -EINVAL;
         }
+    }
+    return rc;
+}
+
+/* The node stays in the file, from which the first map is computed. */
+static int set_replaces(void *target,
+                        const char *suffix,
+                        const char *value,
+                        struct errmsg *msg)
+{
+    struct cluster_conf *conf = target;
+    struct cluster_node *old;
+    int rc = find_node(conf, value, &old, msg);
+
+    (void)suffix;
+    if (rc == 0) {
+        conf->is_replaced[old - conf->nodes] = true;
     }
     return rc;
 }
@@ -367,6 +387,7 @@ static const struct config_key keys[] = {
     { "cluster", "orphan_after", set_orphan_after },
     { "cluster", "rewrite_after", set_rewrite_after },
     { "node ", "address", set_address },
+    { "node ", "replaces", set_replaces },
     { "node ", "zone", set_zone },
     { "node ", "weight", set_weight },
 };
@@ -545,4 +566,23 @@ int cluster_map_load(const char *path,
     }
     free(conf);
     return rc;
+}
+
+char *cluster_map_print_added(const struct cluster_map *conf,
+                              uint32_t node,
+                              const char *address)
+{
+    char replaces[32] = "";
+    char *text;
+
+    for (size_t i = 0; i < conf->n_nodes; i++) {
+        if (strcmp(conf->nodes[i].address, address) == 0) {
+            (void)snprintf(replaces, sizeof replaces,
+                           "replaces = %" PRIu32 "\n", conf->nodes[i].id);
+        }
+    }
+    return asprintf(&text, "\n[node %" PRIu32 "]\n%saddress = %s\n", node,
+                    replaces, address) >= 0
+               ? text
+               : NULL;
 }

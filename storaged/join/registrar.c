@@ -142,14 +142,18 @@ static int print_conf(struct registrar *registrar,
 
     (void)snprintf(ret_address, RPC_TARGET_SIZE_MAX, "%s",
                    node != NULL ? node->address : "");
-    if (rc == 0 && cluster_map_node(registrar->first, id) != NULL) {
-        *ret_conf = strdup(registrar->conf);
-        rc = *ret_conf != NULL ? 0 : -ENOMEM;
-    } else if (rc == 0 &&
-               asprintf(ret_conf, "%s\n[node %" PRIu32 "]\naddress = %s\n",
-                        registrar->conf, id, node->address) < 0) {
-        *ret_conf = NULL;
-        rc = -ENOMEM;
+    if (rc == 0) {
+        char *added =
+            cluster_map_node(registrar->first, id) != NULL
+                ? strdup("")
+                : cluster_map_print_added(registrar->first, id, node->address);
+
+        if (added == NULL ||
+            asprintf(ret_conf, "%s%s", registrar->conf, added) < 0) {
+            *ret_conf = NULL;
+            rc = -ENOMEM;
+        }
+        free(added);
     }
     cluster_map_unref(map);
     return rc;

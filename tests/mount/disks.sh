@@ -1,7 +1,7 @@
 #!/bin/bash
 # One host with exactly six disks, of which one is small, and an SSD for the metadata:
-# the hint at the small disk, the refusals of `gabion disk`, a replaced disk and a
-# replaced SSD. tests/install/hosts.sh has several hosts.
+# the hint at the small disk, the refusals of `gabion disk`, a replaced disk, a
+# replaced SSD and a reused port. tests/install/hosts.sh has several hosts.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 etc=$work/etc
@@ -125,6 +125,26 @@ gabion node weight 2 auto >/dev/null
 expect_weights "100 100 100 100 100 100"
 [ "$(gabion node list | awk 'NR > 1 { print $3 }' | xargs)" = "left left none none none none" ] || fail "$(gabion node list)"
 wait_whole "a zone"
+
+# A node may take the address of one that was removed.
+new_disk disk7 2G
+new_disk disk8 2G
+gabion disk add "$work/disk7" --dir "$etc" >/dev/null
+start_node 7
+expect_weights "100 100 100 100 100 100 100"
+wait_healthy "a seventh disk"
+gabion node drain 4 >/dev/null
+wait_until 240 is_empty 4 || fail "node 4 is not drained: $(gabion status)"
+wait_until 60 gabion node remove 4 >/dev/null || fail "node 4 cannot be removed"
+stop_node 4
+token=$(gabion node add "127.0.0.1:$((port + 4))" | grep -oE '[A-Za-z0-9_-]{88}')
+expect_error "is to have 1 disk, but --data lists 2" \
+    gabion node join "$token" "127.0.0.1:$((port + 1))" --dir "$etc" --data "$work/disk8,$work/disk4"
+gabion node join "$token" "127.0.0.1:$((port + 1))" --dir "$etc" --data "$work/disk8" >/dev/null
+start_node 8
+wait_until 120 eval '[ "$(node_state 8)" = up ]' || fail "node 8 has not joined: $(gabion node list)"
+wait_healthy "an eighth disk"
+wait_whole "an eighth disk"
 
 umount "$mnt"
 stop_node 2

@@ -296,6 +296,17 @@ static const struct {
     { { "s3", "user", "rotate", "ann", "--mode=ro" }, "unknown option" },
     { { "cluster", "create", "d" }, "addresses of all nodes" },
     { { "cluster", "create", "d", "::1" }, "'::1'" },
+    { { "cluster", "create", "d", "a,disk=2" }, "property 'disk'" },
+    { { "cluster", "create", "d", "a,disks=0" }, "disks '0'" },
+    { { "cluster", "create", "d", "a", "zone=b" }, "has no address" },
+    { { "cluster", "create", "d", "a", "--zone=a/b" }, "'a/b' is not a zone" },
+    { { "cluster", "create", "d", "a", "--metadata=m" }, "needs --data" },
+    { { "cluster", "create", "d", "a", "--data=x,,y" }, "'x,,y'" },
+    { { "node", "token", "8-5", "--authority=g" }, "'5'" },
+    { { "node", "zone", "host1", "--cluster=a" }, "the zone" },
+    { { "node", "weight", "4", "5M", "--cluster=a" }, "weight '5M'" },
+    { { "disk", "add" }, "the new disk" },
+    { { "disk", "replace", "1", "a", "b" }, "'b'" },
     { { "identity", "node/0", "f", "--authority=g" }, "'node/0'" },
     { { "identity", "client/a/0123456789abcdef", "f" }, "invalid role" },
     { { "identity", "admin/ann", "f" }, "--authority" },
@@ -484,6 +495,28 @@ START_TEST(limits_that_are_not_given_are_not_set)
 }
 END_TEST
 
+START_TEST(hosts_have_as_many_disks_as_the_first_unless_they_say_otherwise)
+{
+    static const char *const words[] = {
+        "cluster", "create",     "d", "a", "b,c:9,zone=Top,disks=5",
+        "e",       "--data=x,y", NULL
+    };
+    static const uint32_t n_disks[] = { 2, 5, 5, 2 };
+    struct arguments arguments;
+    struct errmsg msg;
+
+    ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
+    ck_assert_uint_eq(arguments.n_hosts, 4);
+    for (size_t i = 0; i < 4; i++) {
+        ck_assert_uint_eq(arguments.hosts[i].n_disks, n_disks[i]);
+        ck_assert_str_eq(arguments.hosts[i].zone.name,
+                         n_disks[i] == 5 ? "top" : "");
+    }
+    ck_assert_str_eq(arguments.hosts[2].address, "c:9");
+    arguments_clear(&arguments);
+}
+END_TEST
+
 #define N(table) ((int)(sizeof(table) / sizeof *(table)))
 
 int main(void)
@@ -501,6 +534,8 @@ int main(void)
     tcase_add_loop_test(tcase, owners_are_names_or_numbers, 0, N(owners));
     tcase_add_test(tcase, limits_that_are_not_given_are_not_set);
     tcase_add_loop_test(tcase, bad_command_lines_are_refused, 0, N(bad));
+    tcase_add_test(
+        tcase, hosts_have_as_many_disks_as_the_first_unless_they_say_otherwise);
     tcase_add_test(tcase, a_pasted_token_is_trimmed);
     tcase_add_test(tcase, the_files_of_a_node_are_the_defaults_for_its_cluster);
     suite_add_tcase(suite, tcase);

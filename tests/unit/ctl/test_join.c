@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "ctl/join.h"
 #include "proto/cluster_client.h"
+#include "proto/renewal.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"
 #include "tests/lib/loopback.h"
@@ -30,7 +31,7 @@ static char address[64];
 static char conf[128];
 static char identity[128]; /* the node's file */
 
-/* A cluster of two nodes, of which the second never comes: it is not founded.
+/* A cluster of which only the first node comes: it is not founded.
  */
 static void make_map(void)
 {
@@ -44,7 +45,8 @@ static void make_map(void)
     (void)fprintf(file,
                   "[cluster]\nid=0123456789abcdef\npolicy=copies:1\n"
                   "shards=1\n[node 1]\naddress=%s\n[node 2]\n"
-                  "address=127.0.0.1:1\n",
+                  "address=127.0.0.1:1\n[node 7]\naddress=127.0.0.1:2\n"
+                  "[node 8]\naddress=127.0.0.2:2\n",
                   address);
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_msg(cluster_map_load(conf, &map, &msg) == 0, "%s", msg.text);
@@ -172,6 +174,59 @@ START_TEST(a_token_of_somebody_else_is_refused)
     be_refused(token, -EACCES, "belongs to another cluster");
     make_token("ours.pem", 3, token);
     be_refused(token, -ENOENT, "has no node 3");
+}
+END_TEST
+
+START_TEST(one_token_joins_the_nodes_of_a_host_and_resumes)
+{
+    char token[JOIN_TOKEN_SIZE];
+    struct errmsg msg = { "" };
+
+    ck_assert_int_eq(
+        join_make_token(identity_file("ours.pem"), 7, 3, 60, token, &msg), 0);
+    be_refused(token, -ENOENT, "has no node 9");
+    ck_assert_int_eq(access(identity_file("etc/storaged-7.conf"), R_OK), 0);
+    ck_assert_int_eq(access(identity_file("etc/node-8.pem"), R_OK), 0);
+    be_refused(token, -ENOENT, "has no node 9");
+    ck_assert_int_eq(unlink(identity_file("etc/node-8.pem")), 0);
+    be_refused(token, -EEXIST, "has been used");
+}
+END_TEST
+
+/* renewal.keep */
+static int accept_any(void *context,
+                      const struct key_request *key,
+                      const char *certificates)
+{
+    (void)context;
+    (void)key;
+    (void)certificates;
+    return 0;
+}
+
+/* Whether the holder of `role` gets the certificate of node `id`. */
+static bool gets_certificate(const char *role, uint32_t id)
+{
+    struct renewal renewal = { .node = id, .keep = accept_any };
+    struct cluster_map first = { .nodes = map->nodes, .n_nodes = 1 };
+    struct errmsg msg = { "" };
+    int rc = cluster_client_new(identity_issue("ours", role, DAY_S),
+                                &renewal.rpc, &msg);
+
+    ck_assert_msg(rc == 0, "%s", msg.text);
+    rc = renewal_request(&renewal, &first);
+    rpc_client_free(renewal.rpc);
+    ck_assert(rc == 0 || rc == -EPROTO);
+    return rc == 0;
+}
+
+START_TEST(only_a_node_on_the_same_host_gets_the_certificate_of_another)
+{
+    ck_assert(gets_certificate("node/2", 7));
+    ck_assert(!gets_certificate("node/2", 8));
+    ck_assert(!gets_certificate("node/2", 9));
+    ck_assert(!gets_certificate("admin/a", 7));
+    ck_assert(!gets_certificate("client/laptop/0000000000000002", 7));
 }
 END_TEST
 
@@ -376,6 +431,9 @@ int main(void)
     tcase_set_timeout(all, 120);
     tcase_add_test(all, a_token_gives_an_identity_once);
     tcase_add_test(all, a_token_of_somebody_else_is_refused);
+    tcase_add_test(all, one_token_joins_the_nodes_of_a_host_and_resumes);
+    tcase_add_test(
+        all, only_a_node_on_the_same_host_gets_the_certificate_of_another);
     tcase_add_test(all, whoever_joins_can_do_nothing_else);
     tcase_add_test(all, no_call_fails_when_a_client_gets_another_identity);
     tcase_add_test(all, a_node_renews_its_certificate_in_time);

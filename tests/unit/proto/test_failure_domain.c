@@ -11,6 +11,7 @@
 #include "common/feature.h"
 #include "common/mix64.h"
 #include "common/rpc_address.h"
+#include "ctl/status/bottleneck.h"
 #include "ctl/status/host_tolerance.h"
 #include "proto/failure_domain.h"
 #include "storaged/join/formation_file.h"
@@ -493,6 +494,72 @@ START_TEST(status_counts_the_hosts_that_may_fail)
 }
 END_TEST
 
+/* Each node has a filesystem of 1000 GiB, except the last one. */
+static struct cluster_space list_disks(struct node_space *nodes,
+                                       uint64_t last_gib)
+{
+    for (uint32_t i = 0; i < map->n_node; i++) {
+        nodes[i] = (struct node_space){
+            .node = i + 1,
+            .is_known = true,
+            .filesystem = i + 1,
+            .total = (i + 1 < map->n_node ? 1000 : last_gib) << 30,
+        };
+    }
+    return (struct cluster_space){ nodes, map->n_node };
+}
+
+static const struct {
+    const char *hosts;
+    uint64_t last_gib;
+    uint32_t weight;  /* that the last disk should get */
+    const char *hint; /* with equal weights; NULL: none */
+} small_disks[] = {
+    { "abcdef", 1000, 100, NULL },
+    { "abcdef", 2, 1,
+      "node 6 (2.00 GiB) limits the capacity: it is full at 8.00 GiB" },
+    { "abcdef", 2, 1, "a larger disk" },
+    { "abcdefgh", 250, 25, "gabion node weight 8 auto" },
+    { "abcdefgh", 3000, 300, NULL },
+    { "aaaaaabbbbbbcc", 1000, 100, "add disks or hosts" },
+};
+
+START_TEST(a_disk_is_weighed_by_its_size_and_named_if_it_limits_the_rest)
+{
+    struct node_space nodes[NODES_MAX];
+    const char *hint = small_disks[_i].hint;
+    struct cluster_map *decoded = NULL;
+    struct errmsg warning = { "" };
+    struct cluster_space space;
+
+    form(small_disks[_i].hosts, NULL, true);
+    space = list_disks(nodes, small_disks[_i].last_gib);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, NULL), 0);
+    ck_assert_uint_eq(
+        cluster_space_weigh(&space, decoded, nodes[space.n - 1].total),
+        small_disks[_i].weight);
+    ck_assert(!bottleneck_describe(&space, decoded, &warning)); /* pending */
+    for (size_t i = 0; i < decoded->n_nodes; i++) {
+        decoded->nodes[i].weight_source = GABION__WEIGHT_SOURCE__WEIGHT_FIXED;
+    }
+    ck_assert(bottleneck_describe(&space, decoded, &warning) == (hint != NULL));
+    ck_assert_msg(hint == NULL || strstr(warning.text, hint) != NULL, "%s",
+                  warning.text);
+    cluster_map_unref(decoded);
+}
+END_TEST
+
+START_TEST(an_older_cluster_keeps_its_weights)
+{
+    form("abcdef", NULL, false);
+    ck_assert_int_eq(map_edit_announce(map, 1, 77, "a:1"), 0);
+    for (size_t i = 0; i < map->n_node; i++) {
+        ck_assert_int_eq(map->node[i]->weight_source,
+                         GABION__WEIGHT_SOURCE__WEIGHT_FIXED);
+    }
+}
+END_TEST
+
 START_TEST(status_counts_by_the_real_placement)
 {
     form(THREE_BY_FOUR, NULL, false);
@@ -537,6 +604,10 @@ int main(void)
     tcase_add_test(tcase, a_recovered_replica_is_not_moved);
     tcase_add_loop_test(tcase, status_counts_the_hosts_that_may_fail, 0,
                         sizeof tolerances / sizeof *tolerances);
+    tcase_add_loop_test(
+        tcase, a_disk_is_weighed_by_its_size_and_named_if_it_limits_the_rest, 0,
+        sizeof small_disks / sizeof *small_disks);
+    tcase_add_test(tcase, an_older_cluster_keeps_its_weights);
     tcase_add_test(tcase, status_counts_by_the_real_placement);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
