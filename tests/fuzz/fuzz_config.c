@@ -67,6 +67,15 @@ static const char *const words[] = {
     "\t",
     "shards",
     "replicas",
+    "repair_limit",
+    "dead_after",
+    "1h 30min",
+    "5%",
+    "/s",
+    "\"",
+    "\u201c",
+    "\xff\xfe",
+    "\xc2\xa0",
 };
 #define N_WORDS (sizeof words / sizeof *words)
 
@@ -273,13 +282,24 @@ static bool round_of_numbers(void)
     uint64_t number = fuzz_number() >> 10;
     char text[TEXT_SIZE];
     uint64_t parsed = 0;
+    const char *start = text;
     int64_t ms = 0;
+    size_t length;
     bool is_yes;
 
     (void)snprintf(text, sizeof text, "%llu", (unsigned long long)number);
     if (config_parse_uint(text, 0, UINT64_MAX, &parsed) != 0 ||
         parsed != number) {
         return fuzz_fail("number '%s'", text);
+    }
+    if (config_parse_size(config_print_size(number).text, &parsed) != 0 ||
+        parsed != number) {
+        return fuzz_fail("size %s is not read as it is printed", text);
+    }
+    if (config_parse_duration(config_print_seconds((uint32_t)number).text,
+                              &ms) != 0 ||
+        ms != (uint32_t)number * INT64_C(1000)) {
+        return fuzz_fail("time %s is not read as it is printed", text);
     }
     (void)strcat(text, "KiB");
     if (config_parse_size(text, &parsed) != 0 || parsed != number << 10) {
@@ -296,11 +316,12 @@ static bool round_of_numbers(void)
         (parsed < 3 || parsed > 70)) {
         return fuzz_fail("number '%s' in 3..70", text);
     }
-    if (config_parse_bool(text, &is_yes) == 0 && strlen(text) > 5) {
+    length = config_trim(&start, SIZE_MAX);
+    if (config_parse_bool(text, &is_yes) == 0 && length > strlen("disabled")) {
         return fuzz_fail("bool '%s'", text);
     }
     return config_parse_size(text, &parsed) != 0 ||
-           (text[0] >= '0' && text[0] <= '9') || fuzz_fail("size '%s'", text);
+           (*start >= '0' && *start <= '9') || fuzz_fail("size '%s'", text);
 }
 
 static bool run_round(void)

@@ -224,6 +224,8 @@ static const struct {
     { "/gabion.Meta/Pause", false, true },
     { "/gabion.Raft/FetchDatabase", false, true },
     { "/gabion.Block/VerifyBlock", false, true },
+    { "/gabion.Meta/ListMounts", false, true },
+    { "/gabion.Cluster/Administer", false, true },
     { "/gabion.Cluster/AddNode", false, true },
     { "/gabion.Cluster/ChangeNode", false, true },
     { "/gabion.Cluster/DeclareDead", false, true },
