@@ -26,6 +26,9 @@ int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
 
 int fs_check_locks(const struct fs_file *handle)
 {
+    if (session_is_evicted(handle->client->session)) {
+        return -EIO;
+    }
     return file_locks_check(handle->client->locks, inode_number(handle->inode),
                             &handle->locks);
 }

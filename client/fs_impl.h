@@ -231,7 +231,8 @@ MUST_CHECK int fs_fetch_dir_page(struct client *client,
 /* fs_fsync() without logging. */
 MUST_CHECK int fs_sync_file(struct fs_file *handle);
 
-/* Errors: -EIO the locks taken through the file have expired */
+/* Errors: -EIO the locks taken through the file have expired, or the mount has
+ * been evicted */
 MUST_CHECK int fs_check_locks(const struct fs_file *handle);
 
 /* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.

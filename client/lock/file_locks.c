@@ -367,9 +367,6 @@ int file_locks_check(struct file_locks *locks,
 {
     int rc = 0;
 
-    if (session_is_evicted(locks->config.session)) {
-        return -EIO;
-    }
     if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
         return 0;
     }

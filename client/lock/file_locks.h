@@ -148,8 +148,8 @@ MUST_CHECK int file_locks_recalled(struct file_locks *locks, uint64_t ino);
 void file_locks_session_lost(struct file_locks *locks);
 
 /* Check, before a read or write, that the holder still has its locks. Makes an
- * RPC only if the session may have expired. Errors: -EIO the locks are lost, or
- * the mount has been evicted; those of session_submit() */
+ * RPC only if the session may have expired. Errors: -EIO the locks are lost;
+ * those of session_submit() */
 MUST_CHECK int file_locks_check(struct file_locks *locks,
                                 uint64_t ino,
                                 const struct file_lock_holder *holder);
