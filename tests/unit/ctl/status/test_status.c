@@ -674,7 +674,7 @@ START_TEST(top_lists_the_five_busiest_clients)
 {
     static const char *const wanted[] = { "",  "busiest", "id", "3", "6",
                                           "1", "7",       "5",  NULL };
-    Gabion__ListMountsReply list = GABION__LIST_MOUNTS_REPLY__INIT;
+    Gabion__ListMountsReply list;
     Gabion__MountReport reports[7];
     Gabion__MountInfo mounts[7];
     Gabion__MountInfo *pointers[7];
@@ -682,6 +682,7 @@ START_TEST(top_lists_the_five_busiest_clients)
     size_t size = 0;
     FILE *file = open_memstream(&text, &size);
 
+    gabion__list_mounts_reply__init(&list);
     for (size_t i = 0; i < 7; i++) {
         gabion__mount_report__init(&reports[i]);
         gabion__mount_info__init(&mounts[i]);
