@@ -1,5 +1,9 @@
 fs = import('fs')
 
+mount_sim = ['lib/file_nodes.c', 'sim/mount/calls_sim.c', 'sim/mount/mount_sim.c',
+  'sim/mount/replies_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
+  'sim/mount/thread_sim.c']
+
 # Each test, and the sources below tests/ that it shares with others.
 unit_tests = {
   'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
@@ -197,21 +201,11 @@ unit_tests = {
   'storaged/state/test_map_tracker.c': ['lib/host_dirs.c'],
   'storaged/state/test_state_file.c': [],
   'storaged/state/test_superblock.c': [],
-  '../sim/mount/test_mount_fencing.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
-    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-    'sim/mount/thread_sim.c'],
-  '../sim/mount/test_mount_replace.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
-    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-    'sim/mount/thread_sim.c'],
-  '../sim/mount/test_mount_inodes.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
-    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-    'sim/mount/thread_sim.c'],
-  '../sim/mount/test_mount_order.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
-    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-    'sim/mount/thread_sim.c'],
-  '../sim/mount/test_mount_sim.c': ['lib/file_nodes.c', 'sim/mount/mount_sim.c',
-    'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-    'sim/mount/thread_sim.c'],
+  '../sim/mount/test_mount_fencing.c': mount_sim,
+  '../sim/mount/test_mount_replace.c': mount_sim,
+  '../sim/mount/test_mount_inodes.c': mount_sim,
+  '../sim/mount/test_mount_order.c': mount_sim,
+  '../sim/mount/test_mount_sim.c': mount_sim,
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
     'sim/raft/raft_sim_load.c', 'sim/raft/raft_sim_check.c', 'sim/raft/raft_sim_log.c',
     'sim/raft/raft_plants.c', 'sim/raft/raft_read_quorum.c'],
