@@ -121,6 +121,9 @@ static int submit_name(struct client *client,
     attr = session_result_attr(&result, ino);
     inode_change_end(&child, attr);
     inode_change_end(&directory, session_result_attr(&result, parent));
+    if (rc == 0) {
+        dir_cache_note_change(client->listings, parent, &directory, name);
+    }
     if (rc == 0 && attr == NULL) {
         rc = fetch_remote_attr(client, ino, ret_attr);
     } else if (rc == 0) {
@@ -438,6 +441,7 @@ static int remove_name(struct client *client,
     inode_change_end(&victim, session_result_attr(&result, ino));
     inode_change_end(&directory, session_result_attr(&result, parent));
     if (rc == 0) {
+        dir_cache_note_change(client->listings, parent, &directory, NULL);
         fs_invalidate_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
         cache_name(client, parent, name, 0);
         leases_note_name(client->leases, parent, name, 0, 0);

@@ -122,6 +122,20 @@ static void end_change(struct inode_change *change,
     }
 }
 
+static void note_changes(struct client *client,
+                         const struct rename *rename,
+                         const struct rename_changes *changes)
+{
+    bool is_within = rename->new_parent == rename->parent;
+
+    dir_cache_note_change(client->listings, rename->parent, &changes->parent,
+                          is_within ? rename->new_name : NULL);
+    if (!is_within) {
+        dir_cache_note_change(client->listings, rename->new_parent,
+                              &changes->new_parent, rename->new_name);
+    }
+}
+
 /* Commit the data that the rename makes visible to other clients, and all
  * earlier local changes. */
 static int flush_before(struct client *client,
@@ -171,6 +185,7 @@ static int submit_rename(struct client *client,
     end_change(&changes.parent, &result);
     end_change(&changes.new_parent, &result);
     if (rc == 0) {
+        note_changes(client, rename, &changes);
         fs_invalidate_others(client, result.op,
                              (uint64_t[]){ rename->parent, rename->new_parent,
                                            rename->source, rename->target },

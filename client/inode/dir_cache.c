@@ -13,6 +13,9 @@
 /* Approximate size of an entry, with its name and attributes. */
 #define ENTRY_SIZE 320u
 
+/* Approximate size of an added name's link, with its bucket. */
+#define ADDED_SIZE 48u
+
 /* A directory is prefetched after this many lookups within PERIOD_MS. One that
  * keeps changing is not fetched again within REST_MS. */
 #define LOOKUPS_MIN 4u
@@ -36,6 +39,11 @@ struct cached {
     bool is_unpaid;     /* its next use earns credits */
     size_t n_pages;
     struct dir_page *pages[DIR_CACHE_PAGES]; /* counted; consecutive */
+
+    /* All changes by this mount from the oldest page's request to `own_stamp`
+     * have been recorded, with the hashes of the names that they added. */
+    inode_stamp own_stamp;
+    struct hash_table added; /* of bare links, owned */
 };
 
 struct dir_cache {
@@ -55,6 +63,16 @@ static size_t size_of(const struct dir_page *page)
     return (page->reply->n_entry + 1) * ENTRY_SIZE;
 }
 
+static void drop_added_locked(struct dir_cache *cache, struct cached *cached)
+{
+    HASH_TABLE_FOR_EACH (link, &cached->added) {
+        hash_table_remove(&cached->added, link);
+        free(link);
+        cache->size -= ADDED_SIZE;
+    }
+    hash_table_close(&cached->added);
+}
+
 /* Drop the first `n` pages. */
 static void drop_pages_locked(struct dir_cache *cache,
                               struct cached *cached,
@@ -64,6 +82,7 @@ static void drop_pages_locked(struct dir_cache *cache,
         cache->size -= size_of(cached->pages[i]);
         dir_page_unref(cached->pages[i]);
     }
+    drop_added_locked(cache, cached);
     cached->n_pages -= n;
     memmove(cached->pages, cached->pages + n,
             cached->n_pages * sizeof(struct dir_page *));
@@ -141,6 +160,9 @@ static void put_locked(struct dir_cache *cache,
     }
     cached->pages[cached->n_pages++] = dir_page_ref(page);
     cache->size += size_of(page);
+    if (cached->n_pages == 1 || page->request_stamp < cached->own_stamp) {
+        cached->own_stamp = page->request_stamp;
+    }
 }
 
 void dir_cache_put(struct dir_cache *cache,
@@ -158,6 +180,62 @@ void dir_cache_put(struct dir_cache *cache,
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
+static uint64_t hash_name(const char *name)
+{
+    return hash_buffer(0, name, strlen(name));
+}
+
+static bool is_added(const struct cached *cached, const char *name)
+{
+    return hash_table_find(&cached->added, hash_name(name)) != NULL;
+}
+
+/* Returns false when out of memory. */
+static bool add_name_locked(struct dir_cache *cache,
+                            struct cached *cached,
+                            const char *name)
+{
+    struct hash_link *link;
+
+    if (is_added(cached, name)) {
+        return true;
+    }
+    link = malloc(sizeof *link);
+    if (link != NULL) {
+        hash_table_insert(&cached->added, link, hash_name(name));
+        cache->size += ADDED_SIZE;
+    }
+    return link != NULL;
+}
+
+/* Whether the pages reach from the first entry to the last. */
+static bool is_whole(const struct cached *cached)
+{
+    size_t n = cached->n_pages;
+
+    return n > 0 && cached->pages[0]->after == 0 &&
+           cached->pages[n - 1]->reply->end;
+}
+
+void dir_cache_note_change(struct dir_cache *cache,
+                           uint64_t directory,
+                           const struct inode_change *change,
+                           const char *added)
+{
+    struct cached *cached;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    if (cached != NULL && is_whole(cached) &&
+        change->previous <= cached->own_stamp &&
+        change->ended > cached->own_stamp &&
+        (added == NULL || add_name_locked(cache, cached, added))) {
+        cached->own_stamp = change->ended;
+    }
+    shrink_locked(cache, cache->size_max);
+    (void)pthread_mutex_unlock(&cache->lock);
+}
+
 /* ------------------------------------------------------------------ lookup */
 
 static bool is_valid(const struct dir_cache *cache,
@@ -168,15 +246,17 @@ static bool is_valid(const struct dir_cache *cache,
                               cached->pages[index]->request_stamp);
 }
 
-/* Whether the pages are valid and contain all names of the directory. */
-static bool is_whole(const struct dir_cache *cache, const struct cached *cached)
+/* Whether a name that is in none of the pages is known not to exist. */
+static bool is_absent(const struct dir_cache *cache,
+                      const struct cached *cached,
+                      const char *name)
 {
-    size_t n = cached->n_pages;
-    bool is = n > 0 && cached->pages[0]->after == 0 &&
-              cached->pages[n - 1]->reply->end;
+    bool is = is_whole(cached) && !is_added(cached, name);
 
-    for (size_t i = 0; i < n && is; i++) {
-        is = is_valid(cache, cached, i);
+    for (size_t i = 0; i < cached->n_pages && is; i++) {
+        is = inode_is_unchanged_after(cache->inodes, cached->ino,
+                                      cached->pages[i]->request_stamp,
+                                      cached->own_stamp);
     }
     return is;
 }
@@ -215,7 +295,8 @@ int dir_cache_find(struct dir_cache *cache,
             cached = NULL;
         }
     }
-    if (rc != 0 && ino == 0 && cached != NULL && is_whole(cache, cached)) {
+    if (rc != 0 && ino == 0 && cached != NULL &&
+        is_absent(cache, cached, name)) {
         rc = -ENOENT;
     }
     (void)pthread_mutex_unlock(&cache->lock);

@@ -5,7 +5,9 @@
  * entries are fetched with their attributes. This happens when several names
  * are looked up in it or, while prefetching pays off, on the first request for
  * it. These entries, and the pages that applications have read, serve lookups
- * and listings until any mount changes the directory. Thread-safe. */
+ * and listings until any mount changes the directory. After changes by this
+ * mount alone, a complete listing still shows which names do not exist, so that
+ * a series of synchronous creates needs no lookups. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -88,3 +90,11 @@ bool dir_cache_should_prefetch(struct dir_cache *cache,
 void dir_cache_put(struct dir_cache *cache,
                    uint64_t directory,
                    struct dir_page *page);
+
+/* Record a change of the directory that has just succeeded and ended. It has
+ * added no name but `added`, which may be NULL. A change that is not recorded
+ * makes the cached listing useless. */
+void dir_cache_note_change(struct dir_cache *cache,
+                           uint64_t directory,
+                           const struct inode_change *change,
+                           const char *added);

@@ -364,6 +364,9 @@ static void change_begin_locked(struct inode_table *table,
     }
     *ret_change = (struct inode_change){ .inode = inode };
     if (inode != NULL) {
+        ret_change->previous = inode->n_changing == 0 && inode->n_deferred == 0
+                                   ? MAX(inode->touched, inode->arrived)
+                                   : UINT64_MAX;
         inode->refs++;
         inode->n_changing++;
         inode->touched = ++table->clock;
@@ -429,6 +432,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     is_alone = inode->n_changing == 0 && inode->touched == change->began &&
                !change->is_overtaken;
     inode->touched = ++inode->table->clock;
+    change->ended = is_alone ? inode->touched : 0;
     if (!change->is_commit || !inode_is_owned_locked(inode)) {
         inode_drop_xattrs_locked(inode);
     }

@@ -109,6 +109,10 @@ bool inode_is_untouched(struct inode_table *table,
 struct inode_change {
     struct inode *inode; /* counted for the duration of the change */
     inode_stamp began;
+    /* When the previous change ended; UINT64_MAX if one was in progress. */
+    inode_stamp previous;
+    /* Set by inode_change_end(); 0 if another change overlapped this one. */
+    inode_stamp ended;
     bool is_removal;   /* removes a name */
     bool is_commit;    /* begun by inode_change_begin_before() */
     bool is_overtaken; /* see inode_change_begin_before() */
@@ -161,6 +165,13 @@ void inode_table_renew(struct inode_table *table,
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp);
+
+/* Like inode_is_unchanged(), but ignores the changes by this mount that had
+ * ended at `own_stamp`. */
+bool inode_is_unchanged_after(struct inode_table *table,
+                              uint64_t ino,
+                              inode_stamp request_stamp,
+                              inode_stamp own_stamp);
 
 /* Callback that invalidates the kernel's cached attributes of an inode, without
  * waiting for any kernel request. Errors: -ENOENT the kernel does not know the

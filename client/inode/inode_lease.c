@@ -66,18 +66,26 @@ bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp)
 {
+    return inode_is_unchanged_after(table, ino, request_stamp, request_stamp);
+}
+
+bool inode_is_unchanged_after(struct inode_table *table,
+                              uint64_t ino,
+                              inode_stamp request_stamp,
+                              inode_stamp own_stamp)
+{
     const struct inode *inode;
     bool is_unchanged;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     if (inode != NULL) {
-        is_unchanged = inode_is_untouched_locked(inode, request_stamp) &&
+        is_unchanged = inode_is_untouched_locked(inode, own_stamp) &&
                        inode_has_lease_locked(inode, request_stamp);
     } else {
         const struct inode_history *trace = inode_history_locked(table, ino);
 
-        is_unchanged = trace->touched <= request_stamp &&
+        is_unchanged = trace->touched <= own_stamp &&
                        trace->recalled <= request_stamp &&
                        is_in_term_locked(table, ino, request_stamp);
     }

@@ -244,6 +244,51 @@ START_TEST(directories_that_are_not_used_are_pushed_out)
 }
 END_TEST
 
+/* A change by this mount that adds the name, unless that is NULL. */
+static void change_and_note(const char *added)
+{
+    struct inode_change change;
+
+    inode_change_begin(inodes, DIRECTORY, &change);
+    inode_change_end(&change, NULL);
+    dir_cache_note_change(ahead, DIRECTORY, &change, added);
+}
+
+START_TEST(names_stay_absent_while_this_mount_records_its_changes)
+{
+    put(page_of(0, 3, true));
+    change_and_note("new");
+    change_and_note(NULL);
+    change_and_note("newer");
+    ck_assert_int_eq(find("other", 0), -ENOENT);
+    ck_assert_int_eq(find("new", 0), -EREMOTE);
+    ck_assert_int_eq(find("newer", 0), -EREMOTE);
+    ck_assert_int_eq(find("f1", 0), -EREMOTE);
+    ck_assert(!can_read(0));
+}
+END_TEST
+
+/* `_i` selects what happens between two recorded changes. */
+START_TEST(no_name_is_absent_after_an_unknown_change)
+{
+    struct inode_change unknown;
+
+    put(page_of(0, 3, true));
+    change_and_note("new");
+    if (_i == 0) {
+        inode_recall(inodes, DIRECTORY);
+    } else {
+        inode_change_begin(inodes, DIRECTORY, &unknown);
+        if (_i == 2) {
+            change_and_note("overlapping");
+        }
+        inode_change_end(&unknown, NULL);
+    }
+    change_and_note("newer");
+    ck_assert_int_eq(find("other", 0), -EREMOTE);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("dir_ahead");
@@ -256,6 +301,9 @@ int main(void)
     tcase_add_test(tcase, what_any_mount_has_changed_is_not_answered);
     tcase_add_test(tcase, nothing_is_answered_without_a_lease);
     tcase_add_test(tcase, a_name_is_absent_only_if_all_pages_are_there);
+    tcase_add_test(tcase,
+                   names_stay_absent_while_this_mount_records_its_changes);
+    tcase_add_loop_test(tcase, no_name_is_absent_after_an_unknown_change, 0, 3);
     tcase_add_test(tcase, a_listing_resumes_within_a_page);
     tcase_add_test(tcase, neighbours_begin_behind_the_file);
     tcase_add_test(tcase, directories_that_are_not_used_are_pushed_out);
