@@ -100,7 +100,7 @@ struct file_commit {
     struct commit_ticket **ret_ticket;
 };
 
-/* The source and destination of a clone. Both must be in the same shard. */
+/* The source and destination of a clone. Both must be in the same realm. */
 struct file_clone_range {
     uint64_t source; /* inode */
     uint64_t source_offset;

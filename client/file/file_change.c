@@ -11,6 +11,7 @@
 
 #include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
+#include "client/meta/borrow.h"
 
 /* `how` of file_allocate(), as in metadata.proto. */
 enum allocate_how {
@@ -390,15 +391,37 @@ static int share_extents(struct file *source,
     return rc;
 }
 
-/* Extents cannot be shared between shards or realms, which each have their own
- * objects. Data that is copied to a file with another policy must be stored
- * under that policy. */
-static bool can_share(struct file *source, struct file *file)
+/* How many of `length` bytes from `offset` the file has, as far as is known. */
+static uint64_t known_length(struct file *file,
+                             uint64_t offset,
+                             uint64_t length)
+{
+    (void)pthread_mutex_lock(&file->lock);
+    if (file->attr_known) {
+        uint64_t size = file_size_locked(file);
+
+        length = MIN(length, size - MIN(size, offset));
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    return length;
+}
+
+/* Extents cannot be shared between realms, which each have their own objects.
+ * Data that is copied to a file with another policy must be stored under that
+ * policy. Between shards, only a long range is worth the loans. */
+static bool can_share(struct file *source,
+                      uint64_t source_offset,
+                      struct file *file,
+                      uint64_t length)
 {
     const struct file_meta *meta = file->store->config.meta;
+    uint32_t from = meta->pool(meta, source->ino);
+    uint32_t to = meta->pool(meta, file->ino);
 
-    return meta->pool(meta, source->ino) == meta->pool(meta, file->ino) &&
-           file_policy(source) == file_policy(file);
+    return object_pool_realm(from) == object_pool_realm(to) &&
+           file_policy(source) == file_policy(file) &&
+           (from == to ||
+            known_length(source, source_offset, length) >= BORROW_LENGTH_MIN);
 }
 
 int file_clone(struct file *source,
@@ -416,7 +439,7 @@ int file_clone(struct file *source,
     }
     length = MIN(length, FILE_SIZE_MAX - source_offset);
     length = MIN(length, FILE_SIZE_MAX - offset);
-    if (can_share(source, file) && !is_small(source) &&
+    if (can_share(source, source_offset, file, length) && !is_small(source) &&
         !may_have_data(file, offset, length)) {
         rc = share_extents(source, source_offset, file, offset, length,
                            ret_length);

@@ -12,6 +12,7 @@
 
 #include "client/data/extent_map.h"
 #include "client/inode/inode_pages.h"
+#include "client/meta/borrow.h"
 #include "client/meta/commit_ticket.h"
 
 /* Maximum number of extents per request. */
@@ -736,8 +737,11 @@ static int clone_range(struct file_meta *base,
                        uint64_t *ret_length,
                        struct file_attr *ret_attr)
 {
+    struct file_meta_rpc *meta = of(base);
     Gabion__Clone body = GABION__CLONE__INIT;
     Gabion__Op op = GABION__OP__INIT;
+    struct borrow *borrow = NULL;
+    int rc = 0;
 
     body.source = range->source;
     body.source_offset = range->source_offset;
@@ -746,7 +750,14 @@ static int clone_range(struct file_meta *base,
     body.length = range->length;
     op.body_case = GABION__OP__BODY_CLONE;
     op.clone = &body;
-    return submit_change(of(base), range->ino, &op, ret_length, ret_attr);
+    if (pool_of(base, range->source) != pool_of(base, range->ino)) {
+        rc = borrow_extents(meta->meta, meta->session, &body, &borrow);
+    }
+    if (rc == 0) {
+        rc = submit_change(meta, range->ino, &op, ret_length, ret_attr);
+    }
+    borrow_free(borrow);
+    return rc == -ETIME ? -EOPNOTSUPP : rc;
 }
 
 static void discarded(struct file_meta *base, uint64_t ino)

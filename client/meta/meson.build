@@ -1,4 +1,5 @@
 client_sources += files(
+  'borrow.c',
   'commit_ticket.c',
   'inspect_queue.c',
   'meta_call.c',

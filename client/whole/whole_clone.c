@@ -2,6 +2,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "proto/ino.h"
+
+#include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
 
 #define COPY_SIZE ((size_t)256 << 10)
@@ -11,6 +14,7 @@ struct clones {
     struct whole_batch batch;
     Gabion__Clone bodies[WHOLE_BATCH_MAX];
     size_t indexes[WHOLE_BATCH_MAX]; /* of their ranges */
+    struct borrow *borrow; /* owned: for a range in another shard; or NULL */
 };
 
 static int copy_from(struct fs_draft *draft,
@@ -59,19 +63,28 @@ static int copy_range(struct fs_draft *draft, const struct fs_range *range)
     return rc;
 }
 
-/* Whether the source is durable, and in the draft's shard and realm. The shard
+static bool is_remote(const struct fs_draft *draft,
+                      const struct fs_range *range)
+{
+    struct meta_client *meta = draft->client->meta;
+
+    return meta_client_shard(meta, range->ino) !=
+           meta_client_shard(meta, draft->directory);
+}
+
+/* Whether the source is durable, and in the draft's realm. The shard
  * compares the policies. A mount commits its data before it syncs it, so only
  * a file that is unchanged since it was published is known to be durable. */
 static bool may_share(const struct fs_draft *draft,
                       const struct fs_range *range)
 {
-    const struct file_meta *meta = &draft->client->file_meta.base;
-
     return range->content_version == FS_CONTENT_PUBLISHED &&
-           meta->pool(meta, range->ino) == meta->pool(meta, draft->directory);
+           ino_realm(range->ino) == ino_realm(draft->directory) &&
+           (range->length >= BORROW_LENGTH_MIN || !is_remote(draft, range));
 }
 
-/* Add ops for the ranges from `first` on, up to one that cannot be shared. */
+/* Add ops for the ranges from `first` on, up to one that cannot be shared. A
+ * range in another shard gets a message of its own. */
 static void add_clones(const struct fs_draft *draft,
                        const struct fs_range *ranges,
                        size_t first,
@@ -89,6 +102,10 @@ static void add_clones(const struct fs_draft *draft,
 
         if (ranges[i].length == 0) {
             continue;
+        }
+        if (i > first && (is_remote(draft, &ranges[first]) ||
+                          is_remote(draft, &ranges[i]))) {
+            break;
         }
         gabion__clone__init(body);
         body->source = ranges[i].ino;
@@ -114,7 +131,8 @@ static int finish_clone(struct fs_draft *draft,
     if (result->error == EIDRM || result->error == ENOENT) {
         return -ESTALE;
     }
-    if (result->error != 0 && result->error != EOPNOTSUPP) {
+    if (result->error != 0 && result->error != EOPNOTSUPP &&
+        result->error != ETIME) {
         return result->error == ESTALE ? -EIO : -result->error;
     }
     if (result->length > range.length) {
@@ -131,14 +149,52 @@ static int finish_clone(struct fs_draft *draft,
     return range.length > 0 ? copy_range(draft, &range) : 0;
 }
 
-/* Share the ranges from `*next` on with one RPC, and advance `*next`. */
+/* Submit the ops, and advance `*next` past their ranges. */
+static int submit_clones(struct fs_draft *draft,
+                         const struct fs_range *ranges,
+                         struct clones *clones,
+                         size_t *next)
+{
+    struct client *client = draft->client;
+    uint64_t session = session_number(client->session);
+    int rc = whole_batch_submit(client, draft->directory, &clones->batch);
+
+    if (rc == -EIO && !session_is_current(client->session, session)) {
+        rc = 0; /* repeating the ops does no harm */
+    }
+    for (size_t i = 0; rc == 0 && i < clones->batch.n_ops; i++) {
+        rc = finish_clone(draft, ranges[clones->indexes[i]],
+                          whole_batch_result(&clones->batch, i));
+        *next = clones->indexes[i] + 1;
+    }
+    return rc;
+}
+
+/* Like submit_clones(), for the one op of a range in another shard. */
+static int submit_borrowed(struct fs_draft *draft,
+                           const struct fs_range *ranges,
+                           struct clones *clones,
+                           size_t *next)
+{
+    struct client *client = draft->client;
+    int rc = borrow_extents(client->meta, client->session, &clones->bodies[0],
+                            &clones->borrow);
+
+    if (rc == -EOPNOTSUPP) {
+        return copy_range(draft, &ranges[(*next)++]);
+    }
+    if (rc == -EIDRM || rc == -ENOENT) {
+        return -ESTALE;
+    }
+    return rc != 0 ? rc : submit_clones(draft, ranges, clones, next);
+}
+
+/* Share the ranges from `*next` on with one message, and advance `*next`. */
 static int share_ranges(struct fs_draft *draft,
                         const struct fs_range *ranges,
                         size_t n_ranges,
                         size_t *next)
 {
-    struct client *client = draft->client;
-    uint64_t session = session_number(client->session);
     struct clones *clones = calloc(1, sizeof *clones);
     int rc = clones != NULL ? whole_draft_stage(draft) : -ENOMEM;
 
@@ -150,16 +206,11 @@ static int share_ranges(struct fs_draft *draft,
         return rc;
     }
     add_clones(draft, ranges, *next, n_ranges, clones);
-    rc = whole_batch_submit(client, draft->directory, &clones->batch);
-    if (rc == -EIO && !session_is_current(client->session, session)) {
-        rc = 0; /* repeating the ops does no harm */
-    }
-    for (size_t i = 0; rc == 0 && i < clones->batch.n_ops; i++) {
-        rc = finish_clone(draft, ranges[clones->indexes[i]],
-                          whole_batch_result(&clones->batch, i));
-        *next = clones->indexes[i] + 1;
-    }
+    rc = is_remote(draft, &ranges[*next])
+             ? submit_borrowed(draft, ranges, clones, next)
+             : submit_clones(draft, ranges, clones, next);
     whole_batch_clear(&clones->batch);
+    borrow_free(clones->borrow);
     free(clones);
     return rc;
 }

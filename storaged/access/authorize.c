@@ -256,6 +256,19 @@ static int check_reads(const struct authorizer *authorizer,
     return rc != 0 ? rc : check_inos(authorizer, reads->ino, reads->n_ino, why);
 }
 
+/* A loan costs space until it ends, so it requires write access. */
+static int check_lend(const struct authorizer *authorizer,
+                      const Gabion__LendObjects *lend,
+                      struct errmsg *why)
+{
+    int rc = check_writer(authorizer, why);
+
+    for (size_t i = 0; i < lend->n_id && rc == 0; i++) {
+        rc = check_object(authorizer, &lend->id[i], false, why);
+    }
+    return rc;
+}
+
 /* Ops that change no file. Read-only clients may take locks too. */
 static int check_other_op(const struct authorizer *authorizer,
                           const Gabion__Op *op,
@@ -278,6 +291,8 @@ static int check_other_op(const struct authorizer *authorizer,
         return check_reads(authorizer, op->note_reads, why);
     case GABION__OP__BODY_LOCK_FILE:
         return check_ino(authorizer, op->lock_file->ino, why);
+    case GABION__OP__BODY_LEND_OBJECTS:
+        return check_lend(authorizer, op->lend_objects, why);
     default:
         errmsg_set(why, "only nodes may do that");
         return -EACCES;

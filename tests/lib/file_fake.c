@@ -528,8 +528,6 @@ static int clone_range(struct file_meta *meta,
 
     (void)pthread_mutex_lock(&fake->meta_lock);
     fake->counts.n_clones++;
-    fake->counts.n_errors +=
-        shard_of(meta, range->source) != shard_of(meta, range->ino);
     rc = fake->clone_error;
     if (rc != 0) {
         (void)pthread_mutex_unlock(&fake->meta_lock);

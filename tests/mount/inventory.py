@@ -3,6 +3,8 @@
     inventory.py check CLUSTER-FOLDER   every block of every object is there once,
                                         every shard has its replicas, nothing is
                                         under way, and there is nothing else
+    inventory.py count CLUSTER-FOLDER FROM
+                                        rows of "SELECT * FROM FROM" in all shards
     inventory.py noise SEGMENT          overwrite a quarter of a segment file
     inventory.py coding CLUSTER-FOLDER INODE...
                                         how the objects of files are stored: K+M"""
@@ -78,6 +80,10 @@ def check(cluster):
     print(f"{len(want)} blocks, each at one node")
 
 
+def count(cluster, source):
+    print(sum(rows(path, f"SELECT count(*) FROM {source}")[0][0] for path in newest_shards(cluster)))
+
+
 def noise(path):
     size = os.path.getsize(path)
     with open(path, "r+b") as f:
@@ -97,4 +103,4 @@ def coding(cluster, *inodes):
 
 
 if __name__ == "__main__":
-    {"check": check, "noise": noise, "coding": coding}[sys.argv[1]](*sys.argv[2:])
+    {"check": check, "count": count, "noise": noise, "coding": coding}[sys.argv[1]](*sys.argv[2:])

@@ -241,7 +241,7 @@ START_TEST(files_of_different_shards_share_neither_object_nor_commit)
 }
 END_TEST
 
-START_TEST(a_clone_between_shards_copies)
+START_TEST(a_clone_between_shards_copies_only_short_ranges)
 {
     struct file *source = create_file(INO);
     struct file *near = create_file(INO + N_SHARDS);
@@ -249,12 +249,15 @@ START_TEST(a_clone_between_shards_copies)
     uint64_t done;
 
     ck_assert_int_eq(write_at(source, 0, 3 * MIB), 0);
-    ck_assert_int_eq(file_clone(source, 0, far, 0, INT64_MAX, &done), 0);
-    ck_assert_uint_eq(done, 3 * MIB);
+    ck_assert_int_eq(file_clone(source, 0, far, 0, 100000, &done), 0);
+    ck_assert_uint_eq(done, 100000);
     ck_assert_uint_eq(counts_now().n_clones, 0);
-    ck_assert(reads_back(far, 0, 3 * MIB));
-    ck_assert_int_eq(file_clone(source, 0, near, 0, INT64_MAX, &done), 0);
+    ck_assert_int_eq(file_clone(source, done, far, done, INT64_MAX, &done), 0);
+    ck_assert_uint_eq(done, 3 * MIB - 100000);
     ck_assert_uint_eq(counts_now().n_clones, 1);
+    ck_assert(reads_back(far, 0, 3 * MIB));
+    ck_assert_int_eq(file_clone(source, 0, near, 0, 100000, &done), 0);
+    ck_assert_uint_eq(counts_now().n_clones, 2);
     ck_assert_int_eq(file_flush(far), 0);
     ck_assert_uint_eq(shard_attr(INO + 1).size, 3 * MIB);
     file_put(source);
@@ -714,7 +717,7 @@ static void add_shards(Suite *suite)
 
     tcase_add_test(tcase,
                    files_of_different_shards_share_neither_object_nor_commit);
-    tcase_add_test(tcase, a_clone_between_shards_copies);
+    tcase_add_test(tcase, a_clone_between_shards_copies_only_short_ranges);
 }
 
 static void add_durability(Suite *suite)

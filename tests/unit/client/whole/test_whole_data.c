@@ -224,6 +224,26 @@ START_TEST(ranges_are_shared_where_possible_and_else_copied)
 }
 END_TEST
 
+START_TEST(a_file_of_another_shard_is_shared_and_outlived)
+{
+    struct fs_name far = { make_dir("far", 1), "source" };
+    struct fs_range range = all_of(put(far, 1, STAGED_SIZE));
+    struct storage storage = storage_of(range.ino);
+    struct fs_draft *draft;
+    struct fs_info info;
+
+    OK(fs_draft_new(one, dir, &draft));
+    OK(fs_draft_append(draft, &range, 1));
+    OK(publish(draft, at("f"), ABSENT, &info));
+    fs_draft_free(draft);
+    ck_assert(is_stored_in(info.ino, storage));
+
+    OK(fs_whole_remove(one, far, ANY, NULL));
+    await_freed(range.ino);
+    expect_file(at("f"), 1, STAGED_SIZE);
+}
+END_TEST
+
 /* The mount may not have synced its objects, and may never do so. */
 START_TEST(data_that_a_mount_has_written_is_not_shared)
 {
@@ -291,11 +311,12 @@ static int append_alone(struct fs_range range)
     return rc;
 }
 
-/* `_i` is the shard of the source. */
+/* `_i` is the shard of the source. That in shard 2 is large enough to borrow.
+ */
 START_TEST(a_range_must_exist_in_its_version)
 {
     struct fs_name name = { make_dir("d", (uint32_t)_i), "source" };
-    struct fs_range range = all_of(put(name, 1, SHORT_SIZE));
+    struct fs_range range = all_of(put(name, 1, _i < 2 ? SHORT_SIZE : MIB));
 
     OK(append_alone(range));
     range.offset = 1;
@@ -509,9 +530,10 @@ int main(void)
     tcase_add_test(calls,
                    an_idle_draft_is_committed_and_kept_until_it_is_freed);
     tcase_add_test(calls, ranges_are_shared_where_possible_and_else_copied);
+    tcase_add_test(calls, a_file_of_another_shard_is_shared_and_outlived);
     tcase_add_test(calls, data_that_a_mount_has_written_is_not_shared);
     tcase_add_test(calls, thousands_of_ranges_make_one_file);
-    tcase_add_loop_test(calls, a_range_must_exist_in_its_version, 0, 2);
+    tcase_add_loop_test(calls, a_range_must_exist_in_its_version, 0, 3);
     tcase_add_test(calls, a_reader_sees_what_a_mount_has_closed);
     tcase_add_test(calls, a_reader_keeps_a_replaced_file_alive);
     tcase_add_test(calls, a_reader_fails_rather_than_mix_versions);

@@ -248,6 +248,22 @@ START_TEST(nobody_elses_object_is_committed)
 }
 END_TEST
 
+START_TEST(only_objects_from_below_are_lent)
+{
+    Gabion__LendObjects lend = GABION__LEND_OBJECTS__INIT;
+    ProtobufCBinaryData id = object_of(A, 5);
+
+    valid_op_init(&f, GABION__OP__BODY_CLONE);
+    f.op.body_case = GABION__OP__BODY_LEND_OBJECTS;
+    f.op.lend_objects = &lend;
+    lend.id = &id;
+    lend.n_id = 1;
+    ck_assert_int_eq(submit(""), 0);
+    id = object_of(REST, 5);
+    ck_assert_int_eq(submit("is not in /a"), -EACCES);
+}
+END_TEST
+
 START_TEST(sessions_of_others_are_out_of_reach)
 {
     Gabion__AwaitRecallRequest await = GABION__AWAIT_RECALL_REQUEST__INIT;
@@ -594,6 +610,7 @@ int main(void)
     tcase_add_test(tc, every_range_of_a_get_is_checked);
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
     tcase_add_test(tc, nobody_elses_object_is_committed);
+    tcase_add_test(tc, only_objects_from_below_are_lent);
     tcase_add_test(tc, sessions_of_others_are_out_of_reach);
     tcase_add_test(tc, shares_and_further_layouts_are_its_own);
     tcase_add_loop_test(tc, readers_change_nothing, 0, N_CHANGES + N_LOCKS);

@@ -1,0 +1,246 @@
+#include "client/meta/borrow.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/feature.h"
+#include "common/object_id.h"
+#include "proto/validate.h"
+
+#include "client/meta/session_impl.h"
+
+/* Extents per op. Each may have an object of its own. */
+#define EXTENTS_MAX LOAN_OBJECTS_MAX
+
+struct borrow {
+    Gabion__InspectReply *reply; /* owned: has the extents and objects */
+    Gabion__BorrowedExtents body;
+    Gabion__CommitWrites content;
+    Gabion__FileWrite file;
+    Gabion__FileWrite *files[1];
+    Gabion__Extent *extents[EXTENTS_MAX];
+    Gabion__ObjectInfo *objects[EXTENTS_MAX];
+    uint64_t loans[EXTENTS_MAX];
+    ProtobufCBinaryData ids[EXTENTS_MAX]; /* of one LendObjects op */
+};
+
+/* Read the source's version and layout from one snapshot. */
+static int read_source(struct meta_client *meta,
+                       const Gabion__Clone *op,
+                       struct borrow *borrow)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeQuery *queries[] = { &query };
+    const Gabion__InodeInfo *info;
+    int rc;
+
+    query.ino = op->source;
+    query.offset = op->source_offset;
+    query.n_extents = EXTENTS_MAX;
+    rc = meta_client_inspect(meta, queries, 1, &borrow->reply);
+    if (rc != 0) {
+        return rc;
+    }
+    info = borrow->reply->info[0];
+    if (info->error != 0) {
+        return -info->error;
+    }
+    if (op->source_version != 0 &&
+        info->content_version != op->source_version) {
+        return -EIDRM;
+    }
+    return info->layout != NULL && info->layout->error == 0 &&
+                   info->layout->n_extent <= EXTENTS_MAX
+               ? 0
+               : -EOPNOTSUPP;
+}
+
+/* The end of the part of the source's range that the layout describes. */
+static uint64_t known_end(const Gabion__GetLayoutReply *layout,
+                          const Gabion__Clone *op)
+{
+    uint64_t end = MIN(op->source_offset + op->length, layout->attr->size);
+
+    if (!layout->end) {
+        const Gabion__Extent *last = layout->extent[layout->n_extent - 1];
+
+        end = MIN(end, last->offset + last->length);
+    }
+    return end;
+}
+
+/* Cut the extent to the source's range, which it overlaps, and move it to the
+ * target's. Inline bytes are moved within their buffer, which the reply owns.
+ */
+static void move_extent(Gabion__Extent *extent, const Gabion__Clone *op)
+{
+    uint64_t from = MAX(extent->offset, op->source_offset);
+    uint64_t to =
+        MIN(extent->offset + extent->length, op->source_offset + op->length);
+    uint64_t skipped = from - extent->offset;
+
+    extent->offset = from - op->source_offset + op->offset;
+    extent->length = to - from;
+    if (extent->object != 0 || extent->stream != 0) {
+        extent->object_offset += skipped;
+    }
+    if (extent->object == 0) {
+        memmove(extent->data.data, extent->data.data + skipped, extent->length);
+        extent->data.len = extent->length;
+    }
+}
+
+/* Add the object to the op unless it is there. Returns 1 + its index. */
+static uint32_t add_object(struct borrow *borrow, Gabion__ObjectInfo *object)
+{
+    size_t i = 0;
+
+    while (i < borrow->content.n_object && borrow->objects[i] != object) {
+        i++;
+    }
+    if (i == borrow->content.n_object) {
+        borrow->objects[borrow->content.n_object++] = object;
+    }
+    return (uint32_t)i + 1;
+}
+
+static void fill_op(struct borrow *borrow,
+                    const Gabion__GetLayoutReply *layout,
+                    const Gabion__Clone *op)
+{
+    gabion__borrowed_extents__init(&borrow->body);
+    gabion__commit_writes__init(&borrow->content);
+    gabion__file_write__init(&borrow->file);
+    for (size_t i = 0; i < layout->n_extent; i++) {
+        Gabion__Extent *extent = layout->extent[i];
+
+        if (extent->offset >= op->source_offset + op->length ||
+            extent->offset + extent->length <= op->source_offset) {
+            continue;
+        }
+        move_extent(extent, op);
+        if (extent->object != 0) {
+            extent->object =
+                add_object(borrow, layout->object[extent->object - 1]);
+        }
+        borrow->extents[borrow->file.n_extent++] = extent;
+    }
+    borrow->file.ino = op->ino;
+    borrow->file.end = op->offset + op->length;
+    borrow->file.extent = borrow->extents;
+    borrow->files[0] = &borrow->file;
+    borrow->content.file = borrow->files;
+    borrow->content.n_file = 1;
+    borrow->content.object = borrow->objects;
+    borrow->body.content = &borrow->content;
+    borrow->body.loan = borrow->loans;
+    borrow->body.n_loan = borrow->content.n_object;
+    borrow->body.policy = layout->attr->policy;
+}
+
+static uint32_t owner_of(const Gabion__ObjectInfo *object)
+{
+    struct object_id id;
+
+    object_id_decode(object->id.data, &id);
+    return object_id_shard(&id);
+}
+
+/* Take the loans of all objects that the shard `owner` has. */
+static int take_loans(struct session *session,
+                      struct borrow *borrow,
+                      uint32_t owner,
+                      uint32_t borrower)
+{
+    Gabion__LendObjects body = GABION__LEND_OBJECTS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result = { NULL, NULL };
+    int rc;
+
+    for (size_t i = 0; i < borrow->content.n_object; i++) {
+        if (owner_of(borrow->objects[i]) == owner) {
+            borrow->ids[body.n_id++] = borrow->objects[i]->id;
+        }
+    }
+    if (body.n_id == 0 || owner == borrower) {
+        return 0;
+    }
+    body.borrower = borrower;
+    body.id = borrow->ids;
+    op.body_case = GABION__OP__BODY_LEND_OBJECTS;
+    op.lend_objects = &body;
+    rc = session_submit_to(session, owner, &op, 0, &result);
+    for (size_t i = 0; rc == 0 && i < borrow->content.n_object; i++) {
+        if (owner_of(borrow->objects[i]) == owner) {
+            borrow->loans[i] = result.op->loan;
+        }
+    }
+    session_result_clear(&result);
+    /* After -ETIME the source has changed, and a copy reads it again. */
+    return rc == -ETIME ? -EOPNOTSUPP : rc;
+}
+
+static int prepare(struct meta_client *meta,
+                   struct session *session,
+                   Gabion__Clone *op,
+                   struct borrow *borrow)
+{
+    uint32_t borrower = meta_client_shard(meta, op->ino);
+    const Gabion__GetLayoutReply *layout;
+    uint64_t end;
+    int rc = read_source(meta, op, borrow);
+
+    if (rc != 0) {
+        return rc;
+    }
+    layout = borrow->reply->info[0]->layout;
+    end = known_end(layout, op);
+    if (end <= op->source_offset) {
+        return -EOPNOTSUPP;
+    }
+    op->length = end - op->source_offset;
+    fill_op(borrow, layout, op);
+    borrow->body.session = session_number(session);
+    for (uint32_t owner = 0; rc == 0 && owner < meta_client_n_shards(meta);
+         owner++) {
+        rc = take_loans(session, borrow, owner, borrower);
+    }
+    return rc;
+}
+
+int borrow_extents(struct meta_client *meta,
+                   struct session *session,
+                   Gabion__Clone *op,
+                   struct borrow **ret_borrow)
+{
+    uint32_t level =
+        session_feature_level(session, meta_client_shard(meta, op->ino));
+    Gabion__Clone prepared = *op;
+    struct borrow *borrow;
+    int rc;
+
+    /* An older leader would put the unknown field into its log. */
+    if (op->length < BORROW_LENGTH_MIN || level < FEATURE_LEVEL_WHOLE_FILES) {
+        return -EOPNOTSUPP;
+    }
+    borrow = calloc(1, sizeof *borrow);
+    rc = borrow != NULL ? prepare(meta, session, &prepared, borrow) : -ENOMEM;
+    if (rc != 0) {
+        borrow_free(borrow);
+        return rc;
+    }
+    op->length = prepared.length;
+    op->borrowed = &borrow->body;
+    *ret_borrow = borrow;
+    return 0;
+}
+
+void borrow_free(struct borrow *borrow)
+{
+    if (borrow != NULL) {
+        gabion__inspect_reply__free_unpacked(borrow->reply, NULL);
+        free(borrow);
+    }
+}
