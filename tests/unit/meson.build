@@ -131,6 +131,8 @@ unit_tests = {
   'storaged/meta/apply/test_apply_file_lock.c': ['lib/lock_model.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_lease.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_map.c': ['lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_loan.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
+    'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_model.c': ['lib/meta_fixture.c', 'lib/meta_model.c',
     'lib/meta_model_bytes.c', 'lib/meta_model_leases.c', 'lib/meta_model_whole.c',
     'lib/random_ops.c'],

@@ -311,11 +311,11 @@ static int append_alone(struct fs_range range)
     return rc;
 }
 
-/* `_i` is the shard of the source. That in shard 2 is large enough to borrow.
- */
+/* The source is 0: in the same shard; 1: in another; 2: also long enough to be
+ * borrowed. */
 START_TEST(a_range_must_exist_in_its_version)
 {
-    struct fs_name name = { make_dir("d", (uint32_t)_i), "source" };
+    struct fs_name name = { make_dir("d", _i > 0), "source" };
     struct fs_range range = all_of(put(name, 1, _i < 2 ? SHORT_SIZE : MIB));
 
     OK(append_alone(range));
