@@ -206,6 +206,7 @@ unit_tests = {
   '../sim/mount/test_mount_fencing.c': mount_sim,
   '../sim/mount/test_mount_replace.c': mount_sim,
   '../sim/mount/test_mount_inodes.c': mount_sim,
+  '../sim/mount/test_mount_cross.c': mount_sim,
   '../sim/mount/test_mount_order.c': mount_sim,
   '../sim/mount/test_mount_sim.c': mount_sim,
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
@@ -256,6 +257,7 @@ wrapped = {
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
+wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 
 subdir('gateway')
