@@ -68,7 +68,7 @@ static int64_t write_back(void *context)
         int rc = leases_flush_shard(leases, shard);
 
         end_round(leases, rc);
-        if (rc != 0) {
+        if (rc != 0 && !session_is_evicted(leases->config.session)) {
             log_warn("metadata writeback failed, retrying ops=%zu error=%s",
                      session_n_deferred(leases->config.session), err_text(rc));
         }
