@@ -117,17 +117,18 @@ class Victim:
 def check_list():
     with open(f"{RUNNING}/load", "wb") as file:
         file.write(bytes(1 << 20))
-    mount = wait_for("no load", lambda: (found := entry(RUNNING)) and found["written_bytes"] >= 1 << 20 and found)
-    version = gabion("version").stdout.split()[1]
-    wanted = {"kind": "mount", "host": socket.gethostname(), "identity": "client/ann", "version": version,
-              "written_bytes": 1 << 20, "read_bytes": 0}
+    wait_for("no load", lambda: (entry(RUNNING) or {}).get("written_bytes") == 1 << 20)
+    mount = wait_for("not listed", lambda: entry(RUNNING))
+    wanted = {"kind": "mount", "host": socket.gethostname(), "identity": "client/ann",
+              "version": gabion("version").stdout.split()[1], "read_bytes": 0}
     assert {key: mount[key] for key in wanted} == wanted, mount
-    wait_for("no gateway", lambda: any(mount["kind"] == "s3" and not mount["location"].endswith(":0")
-                                       for mount in listed()))
     assert any(line.split()[:1] == [str(mount["id"])] and RUNNING in line
                for line in gabion("mounts").stdout.splitlines())
+    gateways = wait_for("no gateway", lambda: [it for it in listed() if it["kind"] == "s3"])
+    assert not gateways[0]["location"].endswith(":0"), gateways
     result = gabion("mounts", "evict", "999999")
-    assert result.returncode == 1 and "no mount has the id or host '999999'" in result.stderr, result
+    assert result.returncode == 1, result
+    assert "no mount has the id or host '999999'" in result.stderr, result
 
 
 def main():
