@@ -13,6 +13,7 @@ mount_tests = {
   'posix': 15, 'late_servers': 15, 'model': 10, 'extract': 10, 'wiped': 10, 'cold': 10,
   'page_cache': 10, 'pages': 10, 'identities': 10, 'wire': 10, 'bounds': 10, 'space': 10,
   'clones': 35, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5, 'unmount': 5,
+  'everyday_inodes': 30,
   'everyday': 30, 'hostname': 5, 'disks': 30, 'samba': 10, 'monitoring': 10, 'handles': 5,
 }
 foreach name, seconds : mount_tests

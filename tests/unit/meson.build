@@ -167,6 +167,7 @@ unit_tests = {
   'storaged/meta/service/test_meta_verdict.c': ['lib/service_fixture.c'],
   'storaged/meta/service/test_meta_service.c': ['lib/service_fixture.c'],
   'storaged/meta/service/test_meta_sessions.c': ['lib/service_fixture.c'],
+  'storaged/meta/session/test_lease_waits.c': [],
   'storaged/meta/session/test_lease_rules.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
   'storaged/meta/session/test_sessions.c': [],
