@@ -25,6 +25,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics.h"
+#include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_message.h"
@@ -111,13 +112,13 @@ static int arm_one(struct request_lane *lane)
     if (lane->method != NULL) {
         error = grpc_server_request_registered_call(
             lane->grpc, lane->handle, &request->call, &request->deadline,
-            &request->metadata, &request->received, lane->cq, lane->cq,
+            &request->metadata, &request->received, lane->replies->cq, lane->cq,
             &request->event);
     } else {
         grpc_call_details_init(&request->details);
-        error = grpc_server_request_call(lane->grpc, &request->call,
-                                         &request->details, &request->metadata,
-                                         lane->cq, lane->cq, &request->event);
+        error = grpc_server_request_call(
+            lane->grpc, &request->call, &request->details, &request->metadata,
+            lane->replies->cq, lane->cq, &request->event);
     }
     assert(error == GRPC_CALL_OK);
     (void)error;
@@ -196,6 +197,8 @@ static void start_reply(struct rpc_request *request,
     n++;
     ops[n].op = GRPC_OP_RECV_CLOSE_ON_SERVER;
     ops[n++].data.recv_close_on_server.cancelled = &request->was_cancelled;
+    (void)__atomic_add_fetch(&request->lane->replies->n_pending, 1,
+                             __ATOMIC_RELAXED);
     error = grpc_call_start_batch(request->call, ops, n, &request->event, NULL);
     assert(error == GRPC_CALL_OK);
     (void)error;
@@ -394,11 +397,41 @@ static void on_replied(struct rpc_request *request)
 
 static void run_event(struct rpc_event *event, bool is_ok)
 {
-    struct rpc_request *request = (struct rpc_request *)event;
+    on_arrival((struct rpc_request *)event, is_ok);
+}
 
-    if (request->state == REQUEST_ARMED) {
-        on_arrival(request, is_ok);
-    } else {
-        on_replied(request);
+/* ------------------------------------------------------------ reply queues */
+
+void reply_queue_init(struct reply_queue *replies)
+{
+    const grpc_completion_queue_attributes attributes = {
+        .version = GRPC_CQ_CURRENT_VERSION,
+        .cq_completion_type = GRPC_CQ_NEXT,
+        .cq_polling_type = GRPC_CQ_NON_POLLING,
+    };
+
+    replies->n_pending = 0;
+    replies->cq = grpc_completion_queue_create(
+        grpc_completion_queue_factory_lookup(&attributes), &attributes, NULL);
+}
+
+void reply_queue_collect(struct reply_queue *replies)
+{
+    while (__atomic_load_n(&replies->n_pending, __ATOMIC_RELAXED) > 0) {
+        grpc_event event = grpc_completion_queue_next(
+            replies->cq, gpr_inf_past(GPR_CLOCK_MONOTONIC), NULL);
+
+        if (event.type != GRPC_OP_COMPLETE) {
+            return;
+        }
+        (void)__atomic_sub_fetch(&replies->n_pending, 1, __ATOMIC_RELAXED);
+        on_replied(event.tag);
+    }
+}
+
+void reply_queue_close(struct reply_queue *replies)
+{
+    if (replies->cq != NULL) {
+        rpc_cq_free(replies->cq);
     }
 }

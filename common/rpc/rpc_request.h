@@ -9,18 +9,35 @@
 
 struct metric_calls;
 
+/* The completions of one poller's replies. A completion only frees its request,
+ * which is not worth waking the poller for after another thread has replied. No
+ * thread waits on this queue; the poller collects from it after each event. */
+struct reply_queue {
+    grpc_completion_queue *cq; /* owned */
+    unsigned n_pending;        /* atomic: replies started and not collected */
+};
+
+void reply_queue_init(struct reply_queue *replies);
+
+/* Recycle the requests whose replies have been sent. Does not wait. */
+void reply_queue_collect(struct reply_queue *replies);
+
+/* After rpc_server_stop(). A zeroed queue is allowed. */
+void reply_queue_close(struct reply_queue *replies);
+
 /* The state of one method on one poller. Only that poller accesses it. */
 struct request_lane {
     struct rpc_server *server;         /* borrowed, like the pointers below */
     grpc_server *grpc;                 /* of the server */
     grpc_completion_queue *cq;         /* of the poller */
+    struct reply_queue *replies;       /* of the poller */
     const struct rpc_method *method;   /* NULL: unknown methods */
     void *handle;                      /* gRPC's handle of the method */
     struct metric_calls *calls;        /* of the method; may be NULL */
     struct log_limit *malformed_limit; /* limits logs of malformed requests */
     unsigned armed_max;                /* how many requests wait for calls */
 
-    /* Private; zero. */
+    /* Zero at first. Only rpc_request.c changes these. */
     unsigned n_armed;
     unsigned n_serving;        /* being served or replied to */
     struct rpc_request *spare; /* owned: recycled requests */

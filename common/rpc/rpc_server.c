@@ -25,9 +25,17 @@
 
 #define ARMED_PER_METHOD 32
 
+/* A poller without events collects replies this often. It does so sooner while
+ * a method accepts no calls, because it is at its limit or the server stops. */
+#define COLLECT_MS      500
+#define COLLECT_SOON_MS 1
+
 struct poller {
-    grpc_completion_queue *cq;  /* owned */
-    struct request_lane *lanes; /* owned: n_methods + 1, the last for unknown */
+    grpc_completion_queue *cq; /* owned */
+    struct reply_queue replies;
+    struct request_lane
+        *lanes; /* owned: one per method, the last for unknown */
+    size_t n_lanes;
     pthread_t thread;
     bool is_running; /* `thread` must be joined */
 };
@@ -113,17 +121,36 @@ static void on_shut_down(struct rpc_event *event, bool is_ok)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-/* Handle one event; false when the queue has ended. */
+/* When the poller must collect replies even if it has no event. */
+static gpr_timespec next_collection(const struct poller *poller)
+{
+    bool is_serving = false;
+    bool is_refusing = false;
+
+    for (size_t i = 0; i < poller->n_lanes; i++) {
+        is_serving = is_serving || poller->lanes[i].n_serving > 0;
+        is_refusing = is_refusing || poller->lanes[i].n_armed == 0;
+    }
+    return is_serving
+               ? rpc_deadline(clock_mono_ms() +
+                              (is_refusing ? COLLECT_SOON_MS : COLLECT_MS))
+               : gpr_inf_future(GPR_CLOCK_MONOTONIC);
+}
+
+/* Handle one event, if there is one in time; false when the queue has ended. */
 static bool poll_once(struct poller *poller)
 {
-    grpc_event event = grpc_completion_queue_next(
-        poller->cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    grpc_event event =
+        grpc_completion_queue_next(poller->cq, next_collection(poller), NULL);
     struct rpc_event *tag = event.tag;
 
     if (event.type == GRPC_QUEUE_SHUTDOWN) {
         return false;
     }
-    tag->run(tag, event.success != 0);
+    if (event.type == GRPC_OP_COMPLETE) {
+        tag->run(tag, event.success != 0);
+    }
+    reply_queue_collect(&poller->replies);
     return true;
 }
 
@@ -162,8 +189,13 @@ static int init_poller(struct rpc_server *server, struct poller *poller)
 {
     poller->cq = grpc_completion_queue_create_for_next(NULL);
     grpc_server_register_completion_queue(server->grpc, poller->cq, NULL);
+    reply_queue_init(&poller->replies);
     poller->lanes = calloc(server->n_methods + 1, sizeof *poller->lanes);
-    return poller->lanes != NULL ? 0 : -ENOMEM;
+    if (poller->lanes == NULL) {
+        return -ENOMEM;
+    }
+    poller->n_lanes = server->n_methods + 1;
+    return 0;
 }
 
 static void init_lanes(struct rpc_server *server, size_t i, void *handle)
@@ -180,6 +212,7 @@ static void init_lanes(struct rpc_server *server, size_t i, void *handle)
             .server = server,
             .grpc = server->grpc,
             .cq = server->pollers[p].cq,
+            .replies = &server->pollers[p].replies,
             .method = is_known ? &server->methods[i] : NULL,
             .handle = handle,
             .calls = calls,
@@ -450,12 +483,13 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
     end_pollers(server);
 }
 
-static void free_poller(struct rpc_server *server, struct poller *poller)
+static void free_poller(struct poller *poller)
 {
     if (poller->cq != NULL) {
         grpc_completion_queue_destroy(poller->cq);
     }
-    for (size_t i = 0; poller->lanes != NULL && i <= server->n_methods; i++) {
+    reply_queue_close(&poller->replies);
+    for (size_t i = 0; i < poller->n_lanes; i++) {
         rpc_request_free_spare(&poller->lanes[i]);
     }
     free(poller->lanes);
@@ -472,7 +506,7 @@ void rpc_server_free(struct rpc_server *server)
     }
     grpc_server_destroy(server->grpc);
     for (unsigned p = 0; p < server->n_pollers; p++) {
-        free_poller(server, &server->pollers[p]);
+        free_poller(&server->pollers[p]);
     }
     rpc_server_streams_free(server->streams);
     rpc_grpc_unref();
