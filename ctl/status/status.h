@@ -193,9 +193,6 @@ const char *status_health_name(enum status_health health);
 void status_describe_health(const struct cluster_status *status,
                             struct errmsg *ret_text);
 
-/* The status as `gabion status --json` shows it. */
-json_t *status_json(const struct cluster_status *status);
-
 /* Print the status as one JSON object. */
 void status_print_json(const struct cluster_status *status, FILE *file);
 

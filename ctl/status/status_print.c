@@ -328,7 +328,7 @@ static void append_warning(const char *warning, void *array)
     json_append(array, json_text(warning));
 }
 
-json_t *status_json(const struct cluster_status *status)
+void status_print_json(const struct cluster_status *status, FILE *file)
 {
     const struct cluster_map *map = status->map;
     struct host_tolerance tolerance = host_tolerance_get(status);
@@ -362,10 +362,5 @@ json_t *status_json(const struct cluster_status *status)
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
-    return object;
-}
-
-void status_print_json(const struct cluster_status *status, FILE *file)
-{
-    json_print(status_json(status), file);
+    json_print(object, file);
 }

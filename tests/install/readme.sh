@@ -36,7 +36,9 @@ with_build() {
     ln -s "$(realpath "$1")"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
     printf '#!/bin/sh\n' >"$work/gabion/scripts/build"
     sed -i "s,/mnt/,$work/mnt/,g" "$work/gabion/commands"
-    isolated env -C "$work/gabion" bash -eux commands || fail "a command of the README failed"
+    isolated env -C "$work/gabion" bash -eux commands >"$work/said" ||
+        fail "a command of the README failed"
+    grep -qx 'The dashboard is at http://127.0.0.1:7600/' "$work/said" || fail "no address of the dashboard"
 }
 
 on_debian() {

@@ -140,7 +140,7 @@ function disk(node) {
       ? [bar(used, isFull ? "warning" : "info"),
         element("div", "muted", `${percent(used)} of ${size(node.total)}`)]
       : [element("div", "reason", node.error),
-        element("div", "muted", node.since > 0 && `since ${time(node.since)}`)]);
+        element("div", "muted", node.since > 0 && `${node.state} since ${time(node.since)}`)]);
   tile.title = [
     node.address,
     node.up ? `${size(node.used)} stored, ${size(node.available)} free` : node.error,

@@ -1,0 +1,155 @@
+#!/usr/bin/env python3
+"""Watch the dashboard in a browser while a cluster of six nodes fails and recovers.
+
+dashboard.py BUILD-FOLDER CLUSTER-FOLDER MOUNT-POINT
+
+If GABION_SCREENSHOTS names a directory, a picture of each stage is saved there.
+"""
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import browser
+
+BUILD, CLUSTER, MOUNT_POINT = sys.argv[1:]
+GABION = f"{BUILD}/ctl/gabion"
+DEV_CLUSTER = Path(__file__).parents[2] / "scripts/dev-cluster"
+
+
+def run(*command):
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def cluster(*arguments):
+    return run(DEV_CLUSTER, "--build", BUILD, "--dir", CLUSTER, *arguments)
+
+
+def write_file(name, size):
+    with open(os.path.join(MOUNT_POINT, name), "wb") as file:
+        file.write(os.urandom(size))
+        file.flush()
+        os.fsync(file.fileno())
+
+
+@contextlib.contextmanager
+def load():
+    is_over = threading.Event()
+
+    def write():
+        while not is_over.wait(0.2):
+            write_file("load", 256 << 10)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        thread.join()
+
+
+def check_healthy(page):
+    page.wait_for("#verdict", "Healthy All data and metadata have full redundancy")
+    page.wait_for("#figures", "6 of 6 .* 2 nodes .* free .* 1 mount and 1 S3 gateway")
+    page.wait_for(".disk.good, .disk.warning", r"^(Node \d up \d+% of [\d.]+ .iB ?){6}$")
+    with load():
+        page.wait_for("#throughput .legend", r"written [\d.]+ [KM]iB/s")
+        page.wait_for("#latency .legend", r"write [\d.]+ m?s .* sync [\d.]+ m?s commit [\d.]+ m?s")
+        page.wait_for("#mounts", r"Mount .* active \d+ [\d.]+ [KM]iB/s")
+    page.wait_for("#throughput .dygraph-axis-label-y", "iB/s")
+    page.wait_for("#capacity .dygraph-axis-label-y", "iB")
+    assert page.evaluate("""[...document.querySelectorAll('#throughput canvas')].some((canvas) =>
+        canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data.some(
+            (byte, i, data) => i % 4 === 2 && data[i + 1] > 200 && byte > data[i - 2] + 100))
+        """), "the chart has no blue line"
+
+
+def check_user_text(page):
+    """The name of the mount point is markup."""
+    assert MOUNT_POINT in page.text("#mounts"), page.text("#mounts")
+    assert page.evaluate("document.querySelectorAll('main img').length") == 0
+
+
+def check_degraded(page):
+    run(GABION, "repair")  # a write may have skipped a slow node
+    cluster("stop", "6")
+    page.wait_for("#verdict", "Degraded 1 node down")
+    page.wait_for("#advice", "Node 6 on 127.0.0.1 is down .* systemctl start gabion-storaged@6")
+    page.wait_for(".disk.critical", "^Node 6 down")
+    page.wait_for("#events", "Node 6 went down")
+    assert page.evaluate("document.title").startswith("Degraded")
+
+
+def check_rebuilding(page):
+    """The node gets an empty disk. At this limit, its rebuild would take most of a minute."""
+    run(GABION, "config", "set", "repair_limit", "1M")
+    data = f"{CLUSTER}/node6/data"
+    shutil.rmtree(data)
+    os.mkdir(data)
+    cluster("start", "6")
+    page.wait_for("#work", r"Repair about \d+ \w+ left \d+% done, \d+ objects? queued")
+    page.wait_for("#advice", "reduced redundancy The cluster is rebuilding .* repair_limit 0")
+    page.wait_for("#events", "Node 6 started with an empty disk")
+
+
+def check_rebuilt(page):
+    run(GABION, "config", "set", "repair_limit", "0")
+    page.wait_for("#verdict", "Healthy")
+    page.wait_for("#work", "Repair idle .* Scrub .* verified")
+    page.wait_for("#events", "All blocks are on their assigned nodes .*Node 6 came up")
+
+
+def check_no_quorum(page):
+    for node in "1234":
+        cluster("kill", node)
+    page.wait_for("#verdict", "At risk")
+    page.wait_for("#advice", r"systemctl start gabion-storaged@\{1,2,3,4\}"
+                             ".* No quorum in 2 of 2 metadata shards")
+    page.wait_for("#figures", "2 of 6 .* no node .* free")
+    page.wait_for("#mounts", "last known list.* S3 gateway")
+
+
+def check_unreachable(page):
+    for node in "56":
+        cluster("kill", node)
+    page.wait_for("#verdict", "Unreachable")
+    page.wait_for("#advice", "No node replies")
+    page.wait_for(".disk.critical", "Node 1 down .* Node 6 down")
+
+
+def check_own_resources(page):
+    url = page.evaluate("location.href")
+    loaded = page.evaluate("performance.getEntriesByType('resource').map((e) => e.name)")
+    assert f"{url}dygraph.min.js" in loaded and all(name.startswith(url) for name in loaded), loaded
+    errors = page.errors()
+    assert not errors, errors
+
+
+def check_server_gone(page):
+    assert page.text("#stale") == ""
+    os.kill(int(Path(CLUSTER, "dashboard/pid").read_text()), signal.SIGTERM)
+    page.wait_for("#stale", "no connection .* not current")
+
+
+def main():
+    screenshots = os.environ.get("GABION_SCREENSHOTS")
+    url = cluster("dashboard").strip()
+    for i in range(160):
+        write_file(f"file{i}", 1 << 20)
+    with browser.start() as page:
+        page.open(url)
+        for check in (check_healthy, check_user_text, check_degraded, check_rebuilding,
+                      check_rebuilt, check_no_quorum, check_unreachable, check_own_resources,
+                      check_server_gone):
+            print(check.__name__, flush=True)
+            check(page)
+            if screenshots:
+                page.save_screenshot(f"{screenshots}/{check.__name__.removeprefix('check_')}.png")
+
+
+main()
