@@ -3,9 +3,9 @@
 
     delay_link.py DEVICE DEVICE ROUND-TRIP-MS
 
-Creates both devices, which may then be moved to other network namespaces, and copies each packet from one
-to the other after half the round-trip time. TCP runs end to end, so its windows see the delay. The link
-loses nothing and is as fast as this process. The devices disappear when the process ends.
+Creates both devices, which may then be moved to other network namespaces, and copies each packet
+from one to the other after half the round-trip time. TCP runs end to end, so its windows see the
+delay. The link loses nothing and is as fast as this process. The devices end with the process.
 """
 import collections
 import fcntl
@@ -30,7 +30,8 @@ PACKET_MAX = 65536 + 64  # with the header that describes its segments
 def create_device(name):
     """With segmentation offload, as a network card has it, one read takes many TCP segments."""
     fd = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
-    fcntl.ioctl(fd, TUNSETIFF, struct.pack("16sH22x", name.encode(), IFF_TUN | IFF_NO_PI | IFF_VNET_HDR))
+    flags = IFF_TUN | IFF_NO_PI | IFF_VNET_HDR
+    fcntl.ioctl(fd, TUNSETIFF, struct.pack("16sH22x", name.encode(), flags))
     fcntl.ioctl(fd, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4)
     return fd
 

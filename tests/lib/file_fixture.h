@@ -14,7 +14,7 @@
 
 #define INO   7u
 #define KIB   1024u
-#define MIB   (1024u * 1024u)
+#define MIB   (1u << 20)
 #define CACHE (32u * MIB) /* what the mount may have in memory */
 #define PIECE (128u * KIB)
 

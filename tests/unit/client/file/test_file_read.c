@@ -7,11 +7,13 @@
 #include "client/file/file_read.h"
 
 /* What rsync --sparse leaves of pages that are partly zero. */
-#define PAGE      (8u * KIB)
-#define PAGE_DATA (6u * KIB)
-#define SIZE      (8u * MIB)
+#define PAGE      ((size_t)8 * KIB)
+#define PAGE_DATA ((size_t)6 * KIB)
+#define SIZE      ((size_t)8 * MIB)
 
-#define BLOCK (256u * KIB)
+#define READ   ((size_t)128 * KIB)
+#define STRIDE ((size_t)64 * KIB)
+#define BLOCK  ((size_t)256 * KIB)
 
 static struct file *make_sparse(void)
 {
@@ -42,7 +44,7 @@ START_TEST(extents_that_are_adjacent_in_their_object_take_one_get)
 {
     struct file *file = make_sparse();
 
-    expect_range(file, MIB, PIECE);
+    expect_range(file, MIB, READ);
     ck_assert_uint_eq(counts_now().n_gets, 1);
     file_put(file);
 }
@@ -50,7 +52,7 @@ END_TEST
 
 START_TEST(a_sequential_read_of_a_sparse_file_gets_whole_blocks)
 {
-    static const size_t lengths[] = { 4 * KIB, PIECE, MIB };
+    static const size_t lengths[] = { PAGE / 2, READ, MIB };
     uint64_t n_blocks = SIZE / PAGE * PAGE_DATA / BLOCK;
     struct file *file = make_sparse();
 
@@ -82,7 +84,7 @@ START_TEST(overwritten_pages_take_one_get_for_each_object)
     file_put(file);
 
     file = open_in(file_fake_second_store(fake), INO);
-    expect_range(file, PIECE, PIECE);
+    expect_range(file, READ, READ);
     ck_assert_uint_eq(counts_now().n_gets, 2);
     file_put(file);
 }
@@ -94,17 +96,17 @@ START_TEST(scattered_pages_do_not_read_their_chunks_ahead)
     struct file_store_stats stats;
     struct file *file = create_file(INO);
 
-    for (size_t start = 0; start < 64 * KIB; start += 4 * KIB) {
-        for (size_t offset = start; offset < SIZE; offset += 64 * KIB) {
+    for (size_t start = 0; start < STRIDE; start += PAGE / 2) {
+        for (size_t offset = start; offset < SIZE; offset += STRIDE) {
             ck_assert_int_eq(
-                file_write(file, offset, 4 * KIB, bytes + offset, false), 0);
+                file_write(file, offset, PAGE / 2, bytes + offset, false), 0);
         }
     }
     ck_assert_int_eq(file_fsync(file), 0);
     file_put(file);
 
     file = open_in(file_fake_second_store(fake), INO);
-    expect_range(file, 0, PIECE);
+    expect_range(file, 0, READ);
     file_store_get_stats(file_fake_second_store(fake), &stats);
     ck_assert_uint_eq(stats.read_bytes, 0);
     file_put(file);
@@ -143,11 +145,11 @@ START_TEST(a_view_refers_to_the_chunks_that_were_read_ahead)
     ck_assert_uint_eq(expect_view(file, MIB / 2, MIB), MIB);
 
     /* Pending data in the middle of a chunk, and more chunks than fit. */
-    memset(bytes + 2 * MIB + 20000, 7, 100);
-    ck_assert_int_eq(
-        file_write(file, 2 * MIB + 20000, 100, bytes + 2 * MIB + 20000, false),
-        0);
-    ck_assert_uint_gt(expect_view(file, 3 * MIB / 2, SIZE), 0);
+    memset(bytes + SIZE / 4 + 20000, 7, 100);
+    ck_assert_int_eq(file_write(file, SIZE / 4 + 20000, 100,
+                                bytes + SIZE / 4 + 20000, false),
+                     0);
+    ck_assert_uint_gt(expect_view(file, MIB + MIB / 2, SIZE), 0);
     ck_assert_uint_gt(expect_view(file, 0, SIZE), 0);
     ck_assert_uint_eq(expect_view(file, SIZE, MIB), 0);
     ck_assert_int_eq(file_fsync(file), 0);

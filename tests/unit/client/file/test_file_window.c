@@ -28,12 +28,12 @@ static void start(uint64_t cache_size)
 
 static void setup_large_cache(void)
 {
-    start(8 * CACHE);
+    start(UINT64_C(256) << 20);
 }
 
 static void setup_small_cache(void)
 {
-    start(CACHE);
+    start(UINT64_C(32) << 20);
 }
 
 static void write_stripes(void)

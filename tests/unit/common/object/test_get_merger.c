@@ -13,7 +13,7 @@
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
-#define PATIENCE_MS 30000
+#define PATIENCE_MS INT64_C(30000)
 #define GETS_MAX    (BLOCK_MORE_MAX + 3)
 
 struct get {
@@ -73,7 +73,8 @@ static void begin(int64_t hold_ms)
                                   .wait = wait_for_reply,
                                   .queue = get_queue };
 
-    n_gets = n_rpcs = 0;
+    n_gets = 0;
+    n_rpcs = 0;
     is_old_node = false;
     (void)sem_init(&may_reply, 0, 0);
     ck_assert_int_eq(get_merger_new(&io, hold_ms, &merger), 0);
