@@ -97,6 +97,7 @@ unit_tests = {
   'proto/test_validate_messages.c': ['lib/valid_op.c'],
   'storaged/test_daemon_options.c': [],
   'storaged/membership/test_admin_change.c': [],
+  'storaged/meta/service/test_meta_mounts.c': ['lib/node_world.c'],
   'test_config_files.c': [],
   'storaged/test_journal.c': [],
   'storaged/test_node.c': [],

@@ -1,0 +1,154 @@
+/* The nodes refuse an evicted session, although its owner does not cooperate.
+ */
+#include <errno.h>
+#include <time.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "ctl/status/mount_list.h"
+#include "ctl/util/map_change.h"
+#include "ctl/util/shard_call.h"
+#include "ctl/util/shard_session.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+#define N_NODES 3u
+
+static struct node_world world;
+static struct cluster_map *map;
+static struct errmsg msg;
+
+static void setup(void)
+{
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    node_world_init(&world, N_NODES, 2, "");
+    map = node_world_get_map(&world);
+    while (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 50000000 }, NULL);
+        cluster_map_unref(map);
+        map = node_world_get_map(&world);
+    }
+}
+
+static void teardown(void)
+{
+    cluster_map_unref(map);
+    node_world_close(&world);
+}
+
+static struct shard_session session_at(uint32_t shard, uint64_t number)
+{
+    return (struct shard_session){ .rpc = world.rpc,
+                                   .map = map,
+                                   .shard = shard,
+                                   .purpose = "test",
+                                   .number = number };
+}
+
+static int reserve(struct shard_session *session)
+{
+    Gabion__ReserveInodes body = GABION__RESERVE_INODES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    uint64_t ino;
+
+    body.count = 1;
+    op.body_case = GABION__OP__BODY_RESERVE_INODES;
+    op.reserve_inodes = &body;
+    return shard_session_submit(session, &op, &ino, &msg);
+}
+
+static int beat(uint64_t session)
+{
+    Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
+    const struct call_spec spec = { 0, "/gabion.Meta/Heartbeat", &request.base,
+                                    &gabion__heartbeat_reply__descriptor };
+    ProtobufCMessage *reply;
+    int rc;
+
+    request.cluster = map->id;
+    request.session = session;
+    rc = shard_call(world.rpc, map, &spec, &reply, &msg);
+    if (rc == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+static void evict(uint64_t session)
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__EvictSessions body = GABION__EVICT_SESSIONS__INIT;
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    body.session = &session;
+    body.n_session = 1;
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_EVICT;
+    request.evict = &body;
+    ck_assert_msg(map_change_administer(world.rpc, map, &request, &msg) == 0,
+                  "%s", msg.text);
+    while (beat(session) == 0) { /* until the shards have the new map */
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+    }
+}
+
+static bool is_listed(uint64_t session)
+{
+    Gabion__ListMountsReply *list;
+    bool is_found = false;
+
+    ck_assert_int_eq(mount_list_fetch(world.rpc, map,
+                                      clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
+                                      &list, &msg),
+                     0);
+    for (size_t i = 0; i < list->n_mount; i++) {
+        is_found = is_found || list->mount[i]->session == session;
+    }
+    gabion__list_mounts_reply__free_unpacked(list, NULL);
+    return is_found;
+}
+
+/* ESTALE would make a mount open a new session and replay its changes. */
+START_TEST(an_evicted_session_is_refused_also_after_its_end_and_a_restart)
+{
+    struct shard_session victim = session_at(0, 0);
+    struct shard_session other = session_at(0, 0);
+    struct shard_session elsewhere;
+
+    ck_assert_int_eq(shard_session_open(&victim, &msg), 0);
+    ck_assert_int_eq(reserve(&victim), 0);
+    ck_assert(is_listed(victim.number));
+    evict(victim.number);
+    ck_assert_int_eq(beat(victim.number), -EACCES);
+    ck_assert_int_eq(reserve(&victim), -EACCES);
+    elsewhere = session_at(1, victim.number);
+    ck_assert_int_eq(shard_session_open(&elsewhere, &msg), -EACCES);
+    ck_assert_int_eq(shard_session_open(&other, &msg), 0);
+    ck_assert_int_eq(reserve(&other), 0);
+
+    shard_session_close(&victim);
+    ck_assert(!is_listed(victim.number));
+    for (uint32_t node = 1; node <= N_NODES; node++) {
+        node_world_stop(&world, node);
+        node_world_start(&world, node);
+    }
+    ck_assert_int_eq(beat(victim.number), -EACCES);
+    ck_assert_int_eq(reserve(&victim), -EACCES);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("meta_mounts");
+    TCase *tcase = tcase_create("meta_mounts");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 180);
+    tcase_add_test(
+        tcase, an_evicted_session_is_refused_also_after_its_end_and_a_restart);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
