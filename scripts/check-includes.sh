@@ -7,11 +7,11 @@ bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program.
-shared=(common common/{config,thread,tls,crypto,object,rpc} proto)
+shared=(common common/{config,thread,tls,crypto,object,rpc} proto proto/validate)
 library=(client/{meta,cluster,data,file,inode,lease,lock} client client/whole)
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gateway)
-node=(storaged/{sql,state,access,block/segment,block,block/service,raft,membership,scrub}
+node=(storaged/{sql,state,access,block/segment,block,block/service,raft,raft/rpc,membership,scrub}
     storaged/meta/{db,apply,query,shard,session,txn,jobs,planner,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,status,fsck,dashboard} ctl)

@@ -11,7 +11,6 @@ storaged_sources += files(
   'raft_message.c',
   'raft_message_check.c',
   'raft_node.c',
-  'raft_peers.c',
   'raft_receive.c',
   'raft_replica.c',
   'raft_restart.c',
@@ -19,6 +18,7 @@ storaged_sources += files(
   'raft_turn.c',
   'raft_types.c',
   'raft_writer.c',
-  'read_check.c',
   'replica_id.c',
+  'rpc/raft_peers.c',
+  'rpc/read_check.c',
 )

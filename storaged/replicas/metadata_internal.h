@@ -12,8 +12,8 @@
 #include "storaged/meta/service/meta_space.h"
 #include "storaged/meta/shard/copy_source.h"
 #include "storaged/raft/raft_node.h"
-#include "storaged/raft/raft_peers.h"
-#include "storaged/raft/read_check.h"
+#include "storaged/raft/rpc/raft_peers.h"
+#include "storaged/raft/rpc/read_check.h"
 #include "storaged/replicas/leader_balance.h"
 #include "storaged/replicas/metadata.h"
 

@@ -20,7 +20,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
-#include "storaged/raft/read_check.h"
+#include "storaged/raft/rpc/read_check.h"
 
 #define N_NODES       3u /* node 1 leads */
 #define N_READERS_MAX 64u

@@ -32,7 +32,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/copy_source.h"
 #include "storaged/raft/raft_node.h"
-#include "storaged/raft/read_check.h"
+#include "storaged/raft/rpc/read_check.h"
 
 #define SHARD_OPS_MAX   512u /* per entry, and thus per request */
 #define SHARD_IN_FLIGHT 2u   /* entries submitted and not yet applied */

@@ -1,5 +1,5 @@
 /* Confirms linearizable reads in tests that drive a raft_group directly. The
- * programs use storaged/raft/read_check.h, which needs threads and RPCs. */
+ * programs use storaged/raft/rpc/read_check.h, which needs threads and RPCs. */
 #pragma once
 
 #include "storaged/raft/raft_group.h"

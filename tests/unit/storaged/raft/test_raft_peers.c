@@ -20,7 +20,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_stream.h"
 #include "storaged/raft/raft_message.h"
-#include "storaged/raft/raft_peers.h"
+#include "storaged/raft/rpc/raft_peers.h"
 #include "tests/run_suite.h"
 
 #define CLUSTER  0x99u

@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "proto/raft.pb-c.h"
-#include "storaged/raft/read_check.h"
+#include "storaged/raft/rpc/read_check.h"
 #include "tests/run_suite.h"
 
 #define N(array) (sizeof(array) / sizeof *(array))

@@ -2,7 +2,7 @@
  * and a counter in its low half. Of two streams from the same process, the one
  * with the higher counter is newer. Process ids are not ordered: of a node's
  * processes, the one that opened a stream last counts as the newest. */
-#include "storaged/raft/raft_peers.h"
+#include "storaged/raft/rpc/raft_peers.h"
 
 #include <assert.h>
 #include <errno.h>

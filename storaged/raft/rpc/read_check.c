@@ -26,7 +26,7 @@
  * preferring the nodes that follow this one in id order, which spreads the
  * load, and avoiding unresponsive ones. All are queried after
  * READ_CHECK_FALLBACK_MS. */
-#include "storaged/raft/read_check.h"
+#include "storaged/raft/rpc/read_check.h"
 
 #include <assert.h>
 #include <errno.h>
