@@ -24,6 +24,9 @@ enum allocate_how {
 /* Number of pending holes at which a file is committed. */
 #define HOLES_MAX 4096u
 
+/* A cut that may free more bytes than this is not deferred. */
+#define FREED_MAX ((uint64_t)16 << 20)
+
 /* Bytes copied by one call where extents cannot be shared, and at a time. */
 #define COPY_MAX   ((uint64_t)64 << 20)
 #define COPY_PIECE ((size_t)1 << 20)
@@ -192,10 +195,23 @@ static bool must_flush_first(struct file *file, const struct cut *cut)
 
     (void)pthread_mutex_lock(&file->lock);
     must = file->is_dirty && hides_more_locked(file, cut) &&
+           !__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED) &&
            (file->since < meta->now(meta) ||
             file->active.holes.count >= HOLES_MAX);
     (void)pthread_mutex_unlock(&file->lock);
     return must;
+}
+
+/* A deferred cut frees its space only with the data written after it, which may
+ * need that space. But one that follows a pending cut must drop data that
+ * cannot be stored, and not wait for it. */
+static bool is_urgent_locked(const struct file *file, const struct cut *cut)
+{
+    return hides_more_locked(file, cut) && !pending_has_cuts(&file->active) &&
+           !pending_has_cuts(&file->flushing) &&
+           (__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED) ||
+            MIN(MIN(cut->to, older_end_locked(file)) - cut->from,
+                file->attr.allocated) > FREED_MAX);
 }
 
 static int cut_locked(struct file *file, const struct cut *cut)
@@ -236,7 +252,9 @@ static int defer_cut(struct file *file, const struct cut *cut)
         rc = -EIO;
     }
     if (rc == 0) {
-        rc = file->attr_known ? cut_locked(file, cut) : -EREMOTE;
+        rc = file->attr_known && !is_urgent_locked(file, cut)
+                 ? cut_locked(file, cut)
+                 : -EREMOTE;
     }
     (void)pthread_mutex_unlock(&file->lock);
     return rc;

@@ -131,6 +131,14 @@ static uint64_t room_for_extents(const Gabion__CommitWrites *op)
     return bytes;
 }
 
+/* A commit without extents may be a truncation. */
+static uint64_t room_for_commit(const Gabion__CommitWrites *op)
+{
+    uint64_t bytes = room_for_extents(op);
+
+    return bytes > 0 ? OP_BYTES + bytes : 0;
+}
+
 static uint64_t room_for_publish(const Gabion__Publish *op)
 {
     return (op->properties != NULL ? op->properties->annotation.len : 0) +
@@ -159,7 +167,7 @@ static uint64_t room_for(const Gabion__Op *op)
     case GABION__OP__BODY_SET_XATTR:
         return OP_BYTES + op->set_xattr->value.len;
     case GABION__OP__BODY_COMMIT_WRITES:
-        return OP_BYTES + room_for_extents(op->commit_writes);
+        return room_for_commit(op->commit_writes);
     case GABION__OP__BODY_PUBLISH:
         return OP_BYTES + room_for_publish(op->publish);
     case GABION__OP__BODY_ANNOTATE:

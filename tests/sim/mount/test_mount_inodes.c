@@ -25,6 +25,8 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
+#include "client/file/file_impl.h"
+
 #define OK(call) ck_assert_int_eq(call, 0)
 
 #define SEEDS     6
@@ -494,6 +496,28 @@ START_TEST(a_truncation_of_a_lost_session_spares_newer_data)
 }
 END_TEST
 
+/* A log is rotated by copying and truncating it. The truncation must be ordered
+ * after the creation of the copy: see file_order.c. */
+START_TEST(a_truncation_does_not_overtake_a_copy)
+{
+    struct fs_file *log;
+
+    begin(1, 1);
+    make_file("d/log", "old");
+    log = open_file(0, "d/log", O_WRONLY);
+    OK(fs_append(&callers[0], log, "er", 2));
+    OK(mount_sim_write(mounts[0], "d/copy", true, false,
+                       (const uint8_t *)"older", 5));
+    set_attr(0, "d/log", (struct fs_setattr){ .valid = FS_SET_SIZE });
+    ck_assert_uint_ge(file_since(log->file),
+                      session_last_deferred(callers[0].client->session));
+    OK(fs_close(log, NULL, NULL));
+    expect_text(1, "d/log", "");
+    expect_text(1, "d/copy", "older");
+    end();
+}
+END_TEST
+
 START_TEST(an_idle_lease_is_released)
 {
     int64_t began_ns;
@@ -549,6 +573,7 @@ int main(void)
     tcase_add_test(cases,
                    a_write_through_an_old_handle_follows_a_deferred_truncation);
     tcase_add_test(cases, a_truncation_of_a_lost_session_spares_newer_data);
+    tcase_add_test(cases, a_truncation_does_not_overtake_a_copy);
     tcase_add_test(cases, an_idle_lease_is_released);
     tcase_add_test(cases,
                    data_of_a_removed_leased_file_reaches_its_other_readers);

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <string.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "tests/lib/fs_fixture.h"
@@ -151,6 +152,19 @@ static void change_often(const struct fs_caller *caller, uint64_t ino)
              !inode_has_file_lease(caller->client->inodes, ino));
 }
 
+/* A new cluster reaches feature level 2 after a moment. */
+static void await_whole_files(void)
+{
+    int64_t deadline_ms = clock_mono_ms() + 60000;
+    struct fs_info info;
+
+    while (fs_whole_stat(b.client, dir, &info) == -EOPNOTSUPP) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)usleep(10000);
+    }
+    fs_info_clear(&info);
+}
+
 START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
 {
     const struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 2 };
@@ -159,6 +173,7 @@ START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
     uint64_t ino;
 
     (void)begin(_i);
+    await_whole_files();
     ino = make_file("f", "text");
     ck_assert_uint_eq(find(&b, "f"), ino);
     change_often(&a, ino);
@@ -167,6 +182,29 @@ START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
     ck_assert_uint_eq(info.size, 2);
     ck_assert_uint_eq(info.mode, S_IFREG | 0600);
     fs_info_clear(&info);
+}
+END_TEST
+
+START_TEST(a_large_truncation_frees_its_space_at_once)
+{
+    static const char piece[1 << 20];
+    const struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 0 };
+    struct fs_attr attr;
+    struct fs_file *file;
+    Gabion__Attr stored;
+    uint64_t ino;
+
+    (void)begin(_i);
+    ino = make_file("f", "");
+    file = open_file(&a, ino, O_WRONLY);
+    for (uint64_t i = 0; i < 18; i++) {
+        OK(fs_write(&a, file, i * sizeof piece, piece, sizeof piece));
+    }
+    OK(fs_fsync(file));
+    OK(fs_setattr(&a, ino, &set, &attr));
+    OK(meta_client_get_attr(a.client->meta, ino, &stored));
+    ck_assert_uint_eq(stored.allocated, 0);
+    OK(fs_close(file, NULL, NULL));
 }
 END_TEST
 
@@ -217,6 +255,7 @@ int main(void)
         a_write_clears_setid_bits_as_on_linux,
         xattrs_are_set_read_listed_and_removed,
         only_the_owner_sets_a_valid_policy,
+        a_large_truncation_frees_its_space_at_once,
         whole_file_clients_see_the_changes_of_a_leased_file,
         clients_that_write_each_others_leased_files_do_not_deadlock,
         NULL,
