@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/config.h"
@@ -97,31 +98,41 @@ static int connect_as(struct machine *machine,
     return rc;
 }
 
-/* Try the identity of each node, and the renewed one on its disk. */
+static bool is_unreachable(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
+}
+
+/* Try the configured identity of a node, and then the renewed one on its disk.
+ */
+static int connect_as_node(struct machine *machine,
+                           const struct node_files_conf *conf,
+                           struct errmsg *msg)
+{
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_identity(machine->setup->dir, conf->id, path, msg);
+
+    if (rc == 0) {
+        rc = connect_as(machine, conf->id, path, msg);
+    }
+    if (rc != 0 && !is_unreachable(rc) &&
+        node_files_path(conf->data, "identity.pem", path, NULL) == 0 &&
+        access(path, R_OK) == 0) {
+        rc = connect_as(machine, conf->id, path, msg);
+    }
+    return rc;
+}
+
+/* Connect as any node that is still in the cluster. */
 static int machine_connect(struct machine *machine, struct errmsg *msg)
 {
     int rc = -ENOENT;
 
-    for (size_t i = 0; i < 2 * machine->nodes.n && rc != 0 &&
-                       rc != -EHOSTUNREACH && rc != -ETIMEDOUT;
+    for (size_t i = 0; i < machine->nodes.n && rc != 0 && !is_unreachable(rc);
          i++) {
-        const struct node_files_conf *conf =
-            &machine->nodes.confs[i % machine->nodes.n];
-        char path[NODE_FILES_PATH_SIZE];
-        struct errmsg why = { "out of memory" };
-
-        rc =
-            i < machine->nodes.n
-                ? node_files_identity(machine->setup->dir, conf->id, path, &why)
-                : node_files_path(conf->data, "identity.pem", path, &why);
-        if (rc == 0) {
-            rc = connect_as(machine, conf->id, path, &why);
-        }
-        if (i == 0 || rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
-            *msg = why;
-        }
+        rc = connect_as_node(machine, &machine->nodes.confs[i], msg);
     }
-    return rc == 0 && machine->self == NULL ? -ENOENT : rc;
+    return rc;
 }
 
 /* ---------------------------------------------------------------- identity */
