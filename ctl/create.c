@@ -214,7 +214,7 @@ static int print_forecast(const struct host_setup *setup,
                           const struct cluster_map *map,
                           uint32_t n_local)
 {
-    struct node_space disks[HOST_DISKS_MAX];
+    struct node_space disks[HOST_DISKS_MAX] = { 0 };
 
     for (uint32_t i = 0; i < n_local; i++) {
         char path[64];

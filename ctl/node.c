@@ -163,7 +163,7 @@ static int print_added(const struct invocation *invocation,
                        struct errmsg *msg)
 {
     const struct arguments *arguments = invocation->arguments;
-    char token[JOIN_TOKEN_SIZE];
+    char token[JOIN_TOKEN_SIZE] = "";
     int rc = arguments->authority != NULL
                  ? join_make_token(arguments->authority, first, n, JOIN_VALID_S,
                                    token, msg)

@@ -182,7 +182,7 @@ bool failure_domain_is_spread(const Gabion__ClusterMap *map)
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     struct placement_node list[PLACEMENT_WIDTH_MAX];
     uint32_t rounds[PLACEMENT_WIDTH_MAX];
-    uint32_t n_of_host[PLACEMENT_NODES_MAX];
+    uint32_t n_of_host[PLACEMENT_NODES_MAX] = { 0 };
     uint16_t index_of[UINT16_MAX + 1] = { 0 };
     uint32_t width = map->placement_width;
     uint32_t n_blocks = map->policy->k + map->policy->m;

@@ -1,5 +1,6 @@
 #include "ctl/status/forecast.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -69,6 +70,7 @@ static void print_capacity(const struct cluster_map *map,
     uint64_t total;
     uint64_t available;
 
+    assert(n_disks > 0);
     for (size_t i = 0; i < n_disks; i++) {
         mean += disks[i].total / n_disks;
     }

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/progress.h"
 #include "ctl/status/status.h"
 #include "ctl/util/newest_map.h"
@@ -81,6 +82,28 @@ static const struct node_status *find_down(const struct cluster_status *status)
     return NULL;
 }
 
+/* The first node that has just started on a disk, and whose share of the data
+ * the map does not reflect yet; NULL: none. Below level 2, the leader of shard
+ * 0 may be of a release that weighs no disk. */
+static const struct node_status *find_joining(
+    const struct cluster_status *status)
+{
+    const struct cluster_map *map = status->map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        bool is_unweighed =
+            node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING &&
+            map->feature_level >= FEATURE_LEVEL_WHOLE_FILES;
+
+        if (status->nodes[i].up && !node->is_dead && !node->is_draining &&
+            (node->incarnation == 0 || is_unweighed)) {
+            return &status->nodes[i];
+        }
+    }
+    return NULL;
+}
+
 /* Whether nothing is left to be done. */
 static bool is_finished(const struct waiter *waiter,
                         const struct cluster_status *status,
@@ -97,14 +120,15 @@ static bool is_finished(const struct waiter *waiter,
             return false;
         }
     }
-    return find_down(status) == NULL && status->repair.n_absent == 0 &&
-           status->repair.n_unverified == 0;
+    return find_down(status) == NULL && find_joining(status) == NULL &&
+           status->repair.n_absent == 0 && status->repair.n_unverified == 0;
 }
 
 static void show(struct waiter *waiter, const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
     const struct node_status *down = find_down(status);
+    const struct node_status *joining = find_joining(status);
     struct errmsg words;
 
     waiter->n_peak = MAX(waiter->n_peak, repair->n_objects);
@@ -121,6 +145,10 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
                    repair->n_nodes_needed,
                    repair->n_nodes_needed > 1 ? "s" : "");
+    } else if (joining != NULL) {
+        errmsg_set(&words,
+                   "waiting for node %" PRIu32 " to get its share of the data",
+                   joining->id);
     } else {
         errmsg_set(&words, "checking block locations");
     }

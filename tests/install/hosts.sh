@@ -203,12 +203,14 @@ expect_service "without a disk"
 new_disk 3 disk2 1G
 manual 3 hosts "Replace a disk" 2
 expect_whole "with a new disk" 3 12
-status_is "s['nodes'][9]['blocks'] > 0" || fail "the new disk is empty"
+expect_status "the new disk has blocks" "s['nodes'][9].get('blocks', 0) > 0"
 expect_no_rebuild "with a new disk" "$before" 1 2
 
 new_host 4 2G
 manual 1 hosts "Add a host" 1
 manual 4 hosts "Add a host" 2 "$(printed_tokens)"
+on 4 gabion node list | awk '/host4/ { n += $4 == 200 } END { exit n != 4 }' ||
+    fail "gabion rebalance has not waited for the new nodes: $(on 4 gabion node list)"
 new_disk 2 disk5 512M
 manual 2 hosts "Add a disk" 1
 has_weights() {
@@ -216,7 +218,7 @@ has_weights() {
 }
 wait_until $PATIENCE_S has_weights || fail "the weights do not follow the disks: $(on 4 gabion node list)"
 expect_whole "four hosts" 4 17
-status_is "all(n['blocks'] > 0 for n in s['nodes'][12:16])" || fail "no data has moved to host4"
+expect_status "host4 has blocks" "all(n.get('blocks', 0) > 0 for n in s['nodes'][12:16])"
 
 # A reboot that takes longer than dead_after.
 on 1 gabion config set dead_after ${DEAD_AFTER_S}s >/dev/null
