@@ -239,25 +239,31 @@ static void answer(struct txn_coordinator *c,
     txn_op_back_off(c, client_op, now_ms);
 }
 
+static Gabion__OpResult *result_at(const Gabion__TxnReply *reply, size_t index)
+{
+    return index == 0 ? reply->result : reply->more[index - 1];
+}
+
 void txn_batch_committed(struct txn_coordinator *c,
                          struct txn *txn,
                          int64_t now_ms,
                          int rc,
                          const Gabion__TxnReply *reply)
 {
-    Gabion__OpResult *results[TXN_BATCH_OPS_MAX + 2] = { NULL };
+    Gabion__OpResult *results[TXN_BATCH_OPS_MAX];
     size_t n = txn->batch->n_submitted;
+    const Gabion__OpResult *end;
 
-    if (txn_reply_error(rc, reply) == TXN_UNKNOWN || reply->n_more < n + 1) {
+    if (txn_reply_error(rc, reply) == TXN_UNKNOWN || reply->n_more <= n) {
         txn_abort(c, txn, 0, now_ms); /* which finds out the outcome */
         return;
     }
-    results[0] = reply->result;
-    for (size_t i = 0; i < n + 1; i++) {
-        results[i + 1] = reply->more[i];
+    for (size_t i = 0; i < n; i++) {
+        results[i] = result_at(reply, i);
     }
-    (void)txn_batch_add_spare(c, results[n + 1], now_ms);
-    if (results[n]->error != 0) {
+    end = result_at(reply, n);
+    (void)txn_batch_add_spare(c, result_at(reply, n + 1), now_ms);
+    if (end->error != 0) {
         txn_abort(c, txn, 0, now_ms);
         return;
     }
@@ -265,7 +271,7 @@ void txn_batch_committed(struct txn_coordinator *c,
         answer(c, txn->client_op, results, n, now_ms);
         txn->client_op = NULL;
     }
-    txn->n_ops = (uint32_t)results[n]->length;
+    txn->n_ops = (uint32_t)end->length;
     txn_finish(c, txn, txn->n_ops > 0, now_ms);
 }
 

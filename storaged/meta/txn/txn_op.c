@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/feature.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -13,6 +14,8 @@
 #define WAIT_MS_MIN       2
 #define WAIT_MS_MAX       64
 #define BATCH_WAIT_MS_MAX 128
+
+#define FLAG_NOREPLACE 1u
 
 /* ------------------------------------------------------------------ calls */
 
@@ -58,9 +61,19 @@ static enum txn_need make_plan(const struct txn_coordinator *c,
                                struct txn_op *client_op,
                                Gabion__TxnPeek *ret_peek)
 {
+    const Gabion__Op *op = client_op->op;
+
+    /* A client that forbids replacing has usually found the name unused. */
+    if (!client_op->is_careful && op->body_case == GABION__OP__BODY_RENAME &&
+        op->rename->flags == FLAG_NOREPLACE &&
+        c->map.shard_of(c->map.context, op->rename->new_parent) != c->shard) {
+        client_op->peeks.there = (struct txn_peek_result){
+            .is_known = true, .exists = true, .mode = S_IFDIR, .nlink = 2
+        };
+    }
     for (;;) {
-        enum txn_need need = txn_plan(client_op->op, &c->map, &client_op->peeks,
-                                      ret_peek, &client_op->plan);
+        enum txn_need need = txn_plan(op, &c->map, &client_op->peeks, ret_peek,
+                                      &client_op->plan);
 
         if (client_op->plan.error == 0 || client_op->is_careful) {
             return need;
@@ -228,16 +241,16 @@ void txn_op_reply(struct txn_coordinator *c,
     client_op->tag = 0;
     if (is_peek && rc == 0 && reply->error == 0 && reply->seen != NULL) {
         peeked(c, client_op, now_ms, reply->seen);
-    } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN) {
+    } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN ||
+               (client_op->state == TXN_OP_SPARE &&
+                !txn_batch_add_spare(c, reply->result, now_ms))) {
         txn_op_back_off(c, client_op, now_ms);
     } else if (client_op->state == TXN_OP_TRY) {
         tried(c, client_op, now_ms, reply->result);
     } else if (client_op->state == TXN_OP_BEGIN) {
         begun(c, client_op, now_ms, reply->result);
-    } else if (txn_batch_add_spare(c, reply->result, now_ms)) {
-        txn_batch_run(c, client_op, now_ms);
     } else {
-        txn_op_back_off(c, client_op, now_ms);
+        txn_batch_run(c, client_op, now_ms);
     }
 }
 

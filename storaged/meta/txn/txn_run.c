@@ -1,4 +1,5 @@
 /* Transactions, from Begin to Forget. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -43,6 +44,7 @@ void txn_call_ops(struct txn_coordinator *c,
 {
     Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
 
+    assert(n > 0);
     request.body_case = GABION__TXN_REQUEST__BODY_OP;
     request.op = ops[0];
     request.n_more = n - 1;
