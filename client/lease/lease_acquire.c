@@ -14,30 +14,61 @@
 
 /* ----------------------------------------------------------------- history */
 
-static struct lease_history *seen_of(struct leases *leases, uint64_t ino)
-{
-    uint64_t hash = ino * 0x9e3779b97f4a7c15u;
+/* Number of slots in which an inode's record may be. Directories that a program
+ * changes in turn must not evict each other. */
+#define HISTORY_WAYS 4u
 
-    return &leases->seen[(hash >> 32) % LEASE_HISTORY_SLOTS];
+static int64_t relevant_until(const struct lease_history *seen)
+{
+    return seen->when_ms > seen->not_until ? seen->when_ms : seen->not_until;
+}
+
+/* The inode's record, or else the slot that it would replace. */
+static struct lease_history *find_slot_locked(struct leases *leases,
+                                              uint64_t ino)
+{
+    struct lease_history *oldest = NULL;
+
+    for (uint64_t i = 0; i < HISTORY_WAYS; i++) {
+        struct lease_history *seen =
+            &leases->seen[(hash_u64(ino) + i) % LEASE_HISTORY_SLOTS];
+
+        if (seen->ino == ino) {
+            return seen;
+        }
+        if (oldest == NULL || relevant_until(seen) < relevant_until(oldest)) {
+            oldest = seen;
+        }
+    }
+    return oldest;
+}
+
+/* The inode's record, which is added if there is none. */
+static struct lease_history *record_locked(struct leases *leases, uint64_t ino)
+{
+    struct lease_history *seen = find_slot_locked(leases, ino);
+
+    if (seen->ino != ino) {
+        *seen = (struct lease_history){ .ino = ino };
+    }
+    return seen;
 }
 
 void lease_back_off(struct leases *leases, uint64_t ino)
 {
-    struct lease_history *seen = seen_of(leases, ino);
-
     (void)pthread_mutex_lock(&leases->lock);
-    seen->ino = ino;
-    seen->not_until = clock_mono_ms() + AVOID_MS;
+    record_locked(leases, ino)->not_until = clock_mono_ms() + AVOID_MS;
     leases->early_until_ms = 0;
     (void)pthread_mutex_unlock(&leases->lock);
 }
 
 bool lease_is_avoided(struct leases *leases, uint64_t ino)
 {
-    const struct lease_history *seen = seen_of(leases, ino);
+    const struct lease_history *seen;
     bool is_avoided;
 
     (void)pthread_mutex_lock(&leases->lock);
+    seen = find_slot_locked(leases, ino);
     is_avoided = seen->ino == ino && clock_mono_ms() < seen->not_until;
     (void)pthread_mutex_unlock(&leases->lock);
     return is_avoided;
@@ -131,14 +162,12 @@ static int take(struct leases *leases, uint64_t ino)
 /* Whether a directory in which a name has been changed is worth a lease. */
 static bool should_lease(struct leases *leases, uint64_t directory)
 {
-    struct lease_history *seen = seen_of(leases, directory);
+    struct lease_history *seen;
     int64_t now_ms = clock_mono_ms();
     bool is_worth = false;
 
     (void)pthread_mutex_lock(&leases->lock);
-    if (seen->ino != directory) {
-        *seen = (struct lease_history){ .ino = directory };
-    }
+    seen = record_locked(leases, directory);
     if (now_ms >= seen->not_until && !leases->is_stopping) {
         is_worth = seen->when_ms != 0 && now_ms - seen->when_ms < CHANGES_MS;
         seen->when_ms = now_ms;
@@ -181,15 +210,14 @@ static bool is_open(const struct leases *leases, uint64_t directory)
 
 bool lease_should_acquire_early(struct leases *leases, uint64_t directory)
 {
-    const struct lease_history *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
     bool is = is_open(leases, directory);
 
     (void)pthread_mutex_lock(&leases->lock);
-    is = (is || now_ms < leases->early_until_ms) &&
-         (seen->ino != directory || now_ms >= seen->not_until);
+    is = is || now_ms < leases->early_until_ms;
     (void)pthread_mutex_unlock(&leases->lock);
     return is && directory != leases->config.root &&
+           !lease_is_avoided(leases, directory) &&
            !leases_has(leases, directory);
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/mix64.h"
 
 #include "client/meta/session_impl.h"
 
@@ -15,9 +16,7 @@
 
 static uint32_t *concern_of(struct session *session, uint64_t ino)
 {
-    uint64_t hash = ino * 0x9e3779b97f4a7c15u;
-
-    return &session->deferred_counts[(hash >> 32) % SESSION_DEFERRED_SLOTS];
+    return &session->deferred_counts[mix64(ino) % SESSION_DEFERRED_SLOTS];
 }
 
 static void count_concerns_locked(struct session *session,
