@@ -4,6 +4,7 @@ fail_disk = shared_library('fail_disk', 'fail_disk.c', dependencies: cc.find_lib
 # Real mounts of real clusters, in their short forms. Each has its approximate duration in seconds
 # as its priority, so that the longest start first. The timeout allows for an overloaded machine.
 mount_tests = {
+  'cross_shard': 30,
   'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
   'orphans': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35, 'loss': 30,
   'controller': 30, 'rewrite': 30, 'applications': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,
