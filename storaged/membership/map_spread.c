@@ -331,3 +331,68 @@ int map_spread(Gabion__ClusterMap *map)
     map->version++;
     return rc;
 }
+
+/* Move the shard's replica on the busiest other node of the host of `new`, if
+ * that node has more than `part` replicas. The preferred leader stays. */
+static int relieve_host(struct spread *spread,
+                        Gabion__Shard *shard,
+                        struct holder *new,
+                        uint32_t part)
+{
+    struct holder *old = NULL;
+    size_t place = 0;
+
+    select_shard(spread, shard);
+    for (size_t i = 1; i < shard->n_replica_id && !new->is_member; i++) {
+        struct holder *member = find(spread, shard->replica[i]);
+
+        if (member->host == new->host && member->zone == new->zone &&
+            member->n_replicas > part &&
+            (old == NULL || member->n_replicas > old->n_replicas)) {
+            old = member;
+            place = i;
+        }
+    }
+    if (old == NULL) {
+        return 0;
+    }
+    old->n_replicas--;
+    return put(spread, shard, place, new);
+}
+
+/* The replicas for each usable node on the host of `holder`, rounded down. */
+static uint32_t even_part(const struct spread *spread,
+                          const struct holder *holder)
+{
+    uint32_t n_replicas = 0;
+    uint32_t n_nodes = 0;
+
+    for (size_t i = 0; i < spread->map->n_node; i++) {
+        if (spread->holders[i].is_usable &&
+            spread->holders[i].host == holder->host) {
+            n_replicas += spread->holders[i].n_replicas;
+            n_nodes++;
+        }
+    }
+    return holder->is_usable && holder->host != 0 && n_nodes > 0
+               ? n_replicas / n_nodes
+               : 0;
+}
+
+int map_spread_within_host(Gabion__ClusterMap *map, uint32_t node)
+{
+    struct spread spread = { 0 };
+    int rc = begin(&spread, map);
+
+    if (rc == 0) {
+        struct holder *new = find(&spread, node);
+        uint32_t part = even_part(&spread, new);
+
+        for (size_t i = 0;
+             i < map->n_shard && rc == 0 && new->n_replicas < part; i++) {
+            rc = relieve_host(&spread, map->shard[i], new, part);
+        }
+    }
+    free(spread.holders);
+    return rc;
+}

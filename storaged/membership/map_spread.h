@@ -18,3 +18,9 @@
  * Errors: -EALREADY nothing would change; -ENOMEM, -EIO the caller must discard
  *         the map */
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);
+
+/* Give a node that has just got its first data directory an even part of the
+ * replicas on its host, which the first of a host's nodes to start gets all of.
+ * Does nothing in a cluster on one host, and leaves the map's version alone.
+ * Errors: -ENOMEM, -EIO the caller must discard the map */
+MUST_CHECK int map_spread_within_host(Gabion__ClusterMap *map, uint32_t node);

@@ -7,6 +7,7 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
+#include "storaged/membership/map_spread.h"
 #include "storaged/membership/node_change.h"
 #include "storaged/membership/node_usage.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -62,6 +63,7 @@ static int edit_announce(struct planner *planner,
                          struct errmsg *msg)
 {
     const Gabion__AnnounceRequest *request = context;
+    bool is_first = false;
     int rc;
 
     if (request->feature_level < map->feature_level) {
@@ -74,6 +76,7 @@ static int edit_announce(struct planner *planner,
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
 
+        is_first |= node->id == request->node && node->incarnation == 0;
         if (node->id == request->node && node->incarnation != 0 &&
             node->incarnation != request->incarnation &&
             is_alive(planner, map->id, node)) {
@@ -86,7 +89,11 @@ static int edit_announce(struct planner *planner,
     }
     rc = map_edit_announce(map, request->node, request->incarnation,
                            request->address);
-    return rc == 0 ? rearrange(map) : rc;
+    if (rc == 0) {
+        rc = rearrange(map);
+    }
+    return rc == 0 && is_first ? map_spread_within_host(map, request->node)
+                               : rc;
 }
 
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)

@@ -17,6 +17,7 @@
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
+#include "storaged/membership/map_spread.h"
 #include "storaged/membership/node_change.h"
 #include "tests/run_suite.h"
 
@@ -264,6 +265,25 @@ START_TEST(a_cluster_that_grows_from_one_host_becomes_spread)
         expect_spread();
     }
     ck_assert_uint_eq(most_blocks(), 2);
+}
+END_TEST
+
+START_TEST(the_nodes_of_a_new_host_share_its_replicas)
+{
+    struct cluster_map *decoded = NULL;
+
+    form(THREE_BY_FOUR, NULL, true);
+    for (uint32_t id = 13; id <= 16; id++) {
+        add_node('d');
+        ck_assert_int_eq(map_spread_within_host(map, id), 0);
+        expect_spread();
+    }
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, NULL), 0);
+    for (uint32_t id = 13; id <= 16; id++) {
+        ck_assert_uint_eq(cluster_map_count_replicas(decoded, id),
+                          N_SHARDS / 4);
+    }
+    cluster_map_unref(decoded);
 }
 END_TEST
 
@@ -601,6 +621,7 @@ int main(void)
                         the_hosts_of_a_zone_share_its_blocks_and_replicas, 0,
                         sizeof racks / sizeof *racks);
     tcase_add_test(tcase, zones_change_by_host_and_move_blocks_and_replicas);
+    tcase_add_test(tcase, the_nodes_of_a_new_host_share_its_replicas);
     tcase_add_test(tcase, a_recovered_replica_is_not_moved);
     tcase_add_loop_test(tcase, status_counts_the_hosts_that_may_fail, 0,
                         sizeof tolerances / sizeof *tolerances);
