@@ -1,8 +1,8 @@
 fs = import('fs')
 
 mount_sim = ['lib/file_nodes.c', 'sim/mount/calls_sim.c', 'sim/mount/mount_sim.c',
-  'sim/mount/replies_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
-  'sim/mount/thread_sim.c']
+  'sim/mount/replies_sim.c', 'sim/mount/results_sim.c', 'sim/mount/shards_sim.c',
+  'sim/mount/shares_sim.c', 'sim/mount/thread_sim.c']
 
 # Each test, and the sources below tests/ that it shares with others.
 unit_tests = {

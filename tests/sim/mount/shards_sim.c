@@ -17,6 +17,7 @@
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "tests/sim/mount/results_sim.h"
 #include "tests/sim/mount/shares_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
@@ -34,20 +35,11 @@
 #define REST_MS      3000
 #define LOCK_WAIT_MS 2000
 
-/* The result of an op, for when it is sent again. */
-struct kept {
-    struct kept *next;
-    uint64_t sequence;
-    size_t size;
-    uint8_t packed[]; /* an OpResult */
-};
-
 /* A session at one shard. */
 struct place {
     bool is_known;
     int64_t heard_ns;
-    uint64_t acked;
-    struct kept *kept; /* owned */
+    struct results_sim results;
     uint64_t orphans_seen;
     uint64_t held[HELD_MAX];
     size_t n_held;
@@ -118,61 +110,7 @@ static struct place *find_place(uint64_t session,
     return NULL;
 }
 
-static struct kept *find_kept(struct place *place, uint64_t sequence)
-{
-    struct kept *kept = place->kept;
-
-    while (kept != NULL && kept->sequence != sequence) {
-        kept = kept->next;
-    }
-    return kept;
-}
-
-static void keep(struct place *place,
-                 uint64_t sequence,
-                 const Gabion__OpResult *result)
-{
-    size_t size = gabion__op_result__get_packed_size(result);
-    struct kept *kept = malloc(sizeof *kept + size);
-
-    assert(kept != NULL);
-    *kept = (struct kept){ .next = place->kept,
-                           .sequence = sequence,
-                           .size = size };
-    (void)gabion__op_result__pack(result, kept->packed);
-    place->kept = kept;
-}
-
-static void forget_acked(struct place *place, uint64_t acked)
-{
-    struct kept **link = &place->kept;
-
-    place->acked = acked > place->acked ? acked : place->acked;
-    while (*link != NULL) {
-        struct kept *kept = *link;
-
-        if (kept->sequence <= place->acked) {
-            *link = kept->next;
-            free(kept);
-        } else {
-            link = &kept->next;
-        }
-    }
-}
-
 /* --------------------------------------------------------------------- ops */
-
-/* It is told again: nothing is granted by that. */
-static Gabion__OpResult *repeat(const struct kept *kept)
-{
-    Gabion__OpResult *result =
-        gabion__op_result__unpack(NULL, kept->size, kept->packed);
-
-    for (size_t i = 0; i < result->n_attr; i++) {
-        result->attr[i]->is_shared = false;
-    }
-    return result;
-}
 
 static Gabion__OpResult *new_result(int error)
 {
@@ -249,23 +187,23 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     struct known_session *known = NULL;
     struct place *place = find_place(op->session, shard, &known);
     Gabion__OpResult *result;
-    struct kept *kept;
     Gabion__Op copy = *op;
 
     if (place == NULL || !place->is_known) {
         return new_result(ESTALE);
     }
-    forget_acked(place, op->acked);
+    results_sim_forget(&place->results, op->acked);
     for (size_t i = 0; i < op->n_given_up; i++) {
-        if (find_kept(place, op->given_up[i]) == NULL) {
+        result = results_sim_repeat(&place->results, op->given_up[i]);
+        if (result == NULL) {
             result = new_result(ESTALE);
-            keep(place, op->given_up[i], result);
-            gabion__op_result__free_unpacked(result, NULL);
+            results_sim_keep(&place->results, op->given_up[i], result);
         }
+        gabion__op_result__free_unpacked(result, NULL);
     }
-    kept = find_kept(place, op->sequence);
-    if (kept != NULL || op->sequence <= place->acked) {
-        return kept != NULL ? repeat(kept) : new_result(ESTALE);
+    result = results_sim_repeat(&place->results, op->sequence);
+    if (result != NULL || op->sequence <= place->results.acked) {
+        return result != NULL ? result : new_result(ESTALE);
     }
     copy.sequence = known->sequence + 1;
     copy.acked = known->sequence;
@@ -277,7 +215,7 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     }
     known->sequence++;
     hide_far(shard, result);
-    keep(place, op->sequence, result);
+    results_sim_keep(&place->results, op->sequence, result);
     known->is_gone = op->body_case == GABION__OP__BODY_CLOSE_SESSION;
     return result;
 }
@@ -799,7 +737,8 @@ void shards_sim_close(void)
     }
     for (size_t i = 0; i < service.n_sessions; i++) {
         for (uint32_t j = 0; j < service.n_shards; j++) {
-            forget_acked(&service.sessions[i].places[j], UINT64_MAX);
+            results_sim_forget(&service.sessions[i].places[j].results,
+                               UINT64_MAX);
         }
     }
     meta_reader_close(service.reader);

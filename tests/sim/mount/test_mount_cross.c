@@ -347,8 +347,10 @@ int main(void)
     TCase *tcase = tcase_create("across shards");
 
     /* No session_marker: all simulations have the same cluster and sessions. */
+    /* NOLINTBEGIN(concurrency-mt-unsafe) */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_test(tcase, new_files_move_with_their_data_in_few_messages);
     tcase_add_loop_test(
         tcase, another_mount_sees_a_deferred_move_from_either_side, 0, 2);
