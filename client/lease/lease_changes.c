@@ -76,12 +76,12 @@ int leases_link(struct leases *leases,
 
 /* ---------------------------------------------------------------- removing */
 
-/* Whether other mounts can access the inode by another name. */
+/* Whether other mounts may be able to access the inode by another name. */
 static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
     bool is_seen =
-        inode != NULL && !inode_is_owned(inode) && inode_n_links(inode) > 1;
+        inode == NULL || (!inode_is_owned(inode) && inode_n_links(inode) != 1);
 
     inode_put(inode);
     return is_seen;

@@ -548,11 +548,19 @@ END_TEST
 /* Whoever has leased it may be waiting for one of ours. */
 START_TEST(a_directory_that_others_may_have_is_renamed_by_its_shard)
 {
+    Gabion__Attr attr = { .ino = 500, .mode = S_IFREG, .nlink = 1 };
+    struct inode *old;
+
     fake.leased_size = 2;
     know(DIR);
     work_in(DIR);
     ck_assert_int_eq(leases_rename(leases, DIR, "sub", DIR, "new"), -EREMOTE);
+    ck_assert_msg(leases_rename(leases, DIR, "old", DIR, "new") == -EREMOTE,
+                  "it may have other names");
+    ck_assert_int_eq(inode_get(inodes, attr.ino, &old), 0);
+    ck_assert(inode_cache_attr(old, inode_table_now(inodes), &attr));
     ck_assert_int_eq(leases_rename(leases, DIR, "old", DIR, "new"), 0);
+    inode_put(old);
 }
 END_TEST
 
