@@ -161,7 +161,9 @@ int fs_fetch_dir_page(struct client *client,
                       uint64_t after,
                       struct dir_page **ret_page)
 {
-    return fetch_page(client, ino, after, DIR_CACHE_PREFETCH_ENTRIES, ret_page);
+    return fetch_page(
+        client, ino, after,
+        after == 0 ? DIR_CACHE_PREFETCH_ENTRIES : PAGE_ENTRIES_MAX, ret_page);
 }
 
 /* How many entries to request after the cookie `after`. */

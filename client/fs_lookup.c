@@ -93,7 +93,9 @@ static int try_page(struct lookup *lookup,
     int rc = 0;
 
     if (entry == NULL) {
-        return lookup->inode == NULL && page->reply->end ? -ENOENT : 0;
+        return lookup->inode == NULL && page->after == 0 && page->reply->end
+                   ? -ENOENT
+                   : 0;
     }
     if (lookup->inode == NULL) {
         rc = set_inode(lookup, entry->ino, page->request_stamp,
@@ -155,40 +157,38 @@ static int try_cached_pages(struct lookup *lookup)
     return rc;
 }
 
-/* The names of a large leased directory are known without their attributes. */
-static int try_leased_listing(struct lookup *lookup)
+/* Whether to fetch a page of the parent's listing, and after which cookie. The
+ * names of a leased directory may be known without their attributes. */
+static bool choose_page(const struct lookup *lookup, uint64_t *ret_after)
 {
     struct client *client = lookup->client;
+    bool is_name_known = lookup->inode != NULL;
     uint64_t cookie =
-        lookup->inode != NULL && !lookup->is_directory
+        is_name_known
             ? leases_note_stat(client->leases, lookup->parent, lookup->name)
             : 0;
-    struct dir_page *page;
-    int rc;
 
-    if (cookie == 0) {
-        return 0;
+    if (cookie != 0) {
+        *ret_after = cookie - 1;
+        return true;
     }
-    rc = fs_fetch_dir_page(client, lookup->parent, cookie - 1, &page);
-    if (rc == 0) {
-        rc = try_page(lookup, page, true);
-        dir_page_unref(page);
-    }
-    return rc;
+    *ret_after = dir_cache_should_continue(client->listings, lookup->parent,
+                                           is_name_known);
+    return *ret_after != 0 ||
+           dir_cache_should_prefetch(client->listings, lookup->parent,
+                                     DIR_CACHE_NAME);
 }
 
 static int try_parent_listing(struct lookup *lookup)
 {
-    struct client *client = lookup->client;
     struct dir_page *page;
+    uint64_t after;
     int rc;
 
-    if (lookup->is_directory ||
-        !dir_cache_should_prefetch(client->listings, lookup->parent,
-                                   DIR_CACHE_NAME)) {
+    if (lookup->is_directory || !choose_page(lookup, &after)) {
         return 0;
     }
-    rc = fs_fetch_dir_page(client, lookup->parent, 0, &page);
+    rc = fs_fetch_dir_page(lookup->client, lookup->parent, after, &page);
     if (rc == 0) {
         rc = try_page(lookup, page, true);
         dir_page_unref(page);
@@ -255,7 +255,7 @@ static int query_attr(struct lookup *lookup)
 static int look_up_once(struct lookup *lookup)
 {
     static int (*const cheapest_first[])(struct lookup *) = {
-        try_leases, try_cached_pages,  try_leased_listing, try_parent_listing,
+        try_leases, try_cached_pages,  try_parent_listing,
         query_name, try_child_listing, query_attr,
     };
     int rc = 0;

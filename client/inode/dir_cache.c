@@ -22,6 +22,10 @@
 #define PERIOD_MS   1000
 #define REST_MS     250
 
+/* The next page of a large directory is fetched after this many lookups, which
+ * together have taken longer than that does. */
+#define MISSES_PER_PAGE 48u
+
 /* Prefetching a directory on its first request costs one credit. A prefetch
  * that also serves a later request earns CREDIT_EARNED. So prefetching
  * continues during a tree walk, and stops soon otherwise. */
@@ -34,6 +38,7 @@ struct cached {
     uint64_t ino;       /* of the directory */
     int64_t since_ms;   /* of the period */
     unsigned n_lookups; /* cache misses in the period */
+    unsigned n_misses;  /* see dir_cache_should_continue() */
     int64_t rest_ms;    /* earliest time of the next prefetch */
     bool is_large;      /* it had more entries than are fetched */
     bool is_unpaid;     /* its next use earns credits */
@@ -472,6 +477,29 @@ bool dir_cache_should_prefetch(struct dir_cache *cache,
     shrink_locked(cache, cache->size_max);
     (void)pthread_mutex_unlock(&cache->lock);
     return is_wanted;
+}
+
+uint64_t dir_cache_should_continue(struct dir_cache *cache,
+                                   uint64_t directory,
+                                   bool is_name_known)
+{
+    struct cached *cached;
+    uint64_t after = 0;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    if (cached != NULL && cached->n_pages > 0 &&
+        ++cached->n_misses >= MISSES_PER_PAGE) {
+        size_t index = cached->n_pages - 1;
+        const Gabion__ReadDirReply *last = cached->pages[index]->reply;
+
+        cached->n_misses = 0;
+        if (!last->end && (is_name_known || is_valid(cache, cached, index))) {
+            after = last->entry[last->n_entry - 1]->cookie;
+        }
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return after;
 }
 
 /* -------------------------------------------------------------------- life */

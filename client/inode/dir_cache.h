@@ -86,6 +86,14 @@ bool dir_cache_should_prefetch(struct dir_cache *cache,
                                uint64_t directory,
                                enum dir_cache_request request);
 
+/* Record a lookup that the cached pages could not serve. After many of them,
+ * returns the cookie after which the next page is worth fetching; otherwise 0.
+ * `is_name_known`: only attributes are needed, so changes of the directory do
+ * not matter. */
+uint64_t dir_cache_should_continue(struct dir_cache *cache,
+                                   uint64_t directory,
+                                   bool is_name_known);
+
 /* Cache the page, taking a reference, if it came with a shared lease. */
 void dir_cache_put(struct dir_cache *cache,
                    uint64_t directory,

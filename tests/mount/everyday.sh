@@ -11,7 +11,7 @@ short_form_cluster 1 4
 n_dirs=$(sized 5 20)
 n_files=100
 total=$((n_dirs * n_files))
-n_flat=${FLAT:-$(sized 6000 300000)}
+n_flat=${FLAT:-$(sized 5000 300000)}
 copy=$work/copy
 
 everyday() {
@@ -76,6 +76,12 @@ count "maildir delivery" $total everyday deliver "$mnt/mail" $total
 count "mv to another top-level directory" $total everyday move "$mnt/mail/new" "$mnt/done"
 remount
 [ "$(grep -l Subject "$mnt"/done/* | wc -l)" -eq $total ] || fail "messages are missing"
+
+mkdir "$work/wide"
+everyday fill "$work/wide" 0 2000
+rsync -a "$work/wide/" "$mnt/wide/"
+count "rsync --link-dest of a large directory" 2000 \
+    rsync -a --link-dest="$mnt/wide" "$work/wide/" "$mnt/wide2/"
 
 mkdir "$mnt/flat"
 everyday fill "$mnt/flat" 0 "$n_flat"
