@@ -136,6 +136,18 @@ static void print_summary(const struct cluster_status *status, FILE *file)
 
 /* ------------------------------------------------------------------- tables */
 
+static int state_width(const struct cluster_status *status)
+{
+    size_t width = strlen("draining");
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        size_t length = strlen(node_state(status, i));
+
+        width = length > width ? length : width;
+    }
+    return (int)width;
+}
+
 static void print_node(const struct cluster_status *status,
                        size_t i,
                        int address_width,
@@ -143,8 +155,8 @@ static void print_node(const struct cluster_status *status,
 {
     const struct node_status *node = &status->nodes[i];
 
-    (void)fprintf(file, "%-5" PRIu32 " %-*s %-8s ", node->id, address_width,
-                  node->address, node_state(status, i));
+    (void)fprintf(file, "%-5" PRIu32 " %-*s %-*s ", node->id, address_width,
+                  node->address, state_width(status), node_state(status, i));
     if (!node->up) {
         (void)fprintf(file, "%s\n", node->failure.text);
         return;
@@ -162,9 +174,9 @@ static void print_nodes(const struct cluster_status *status, FILE *file)
 
         address_width = width > address_width ? width : address_width;
     }
-    (void)fprintf(file, "\n%-5s %-*s %-8s %10s %10s %9s\n", "node",
-                  address_width, "address", "state", "used", "available",
-                  "blocks");
+    (void)fprintf(file, "\n%-5s %-*s %-*s %10s %10s %9s\n", "node",
+                  address_width, "address", state_width(status), "state",
+                  "used", "available", "blocks");
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         print_node(status, i, address_width, file);
     }
