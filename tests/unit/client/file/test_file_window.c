@@ -51,7 +51,7 @@ START_TEST(the_write_window_opens)
 {
     file_fake_set_delay(fake, DELAY_MS);
     write_stripes();
-    ck_assert_uint_ge(counts_now().n_waiting_max, 2 * IO_WINDOW_MIN);
+    ck_assert_uint_ge(counts_now().n_waiting_max, IO_WINDOW_MIN + 3);
 }
 END_TEST
 
@@ -66,7 +66,7 @@ START_TEST(the_read_window_opens)
     for (uint64_t i = 0; i < N_STRIPES; i++) {
         ck_assert_int_eq(file_read(file, i * MIB, MIB, buffer, &got), 0);
     }
-    ck_assert_uint_ge(counts_now().n_waiting_max, 2 * IO_WINDOW_MIN);
+    ck_assert_uint_ge(counts_now().n_waiting_max, IO_WINDOW_MIN + 3);
     file_put(file);
 }
 END_TEST
