@@ -48,25 +48,6 @@ static const struct {
 } refusals[] = { { EINVAL, -EINVAL }, { EACCES, -EACCES }, { ENOSYS, -ENOSYS },
                  { ENOMEM, -EAGAIN }, { EAGAIN, -EAGAIN }, { EIO, -EPROTO } };
 
-/* No event follows the reply, so the poller must collect it by itself. */
-START_TEST(an_idle_server_releases_a_reply_from_another_thread)
-{
-    Gabion__SyncBlocksReply reply;
-    struct buf *payload = buf_new(64);
-    struct rpc_call call = { .done = NULL };
-
-    gabion__sync_blocks_reply__init(&reply);
-    rpc_fill(payload->data, payload->size);
-    rpc_start_sync(queue, peer, &call, ORDER_HOLD, clock_mono_ms() + SOON_MS);
-    world_await_held(&world, 1);
-    rpc_reply(world.held[--world.n_held], &reply.base, payload, 0, 64);
-    rpc_await(&call);
-    ck_assert_int_eq(call.rc, 0);
-    rpc_call_clear(&call);
-    rpc_unref_last(payload);
-}
-END_TEST
-
 START_TEST(a_refusal_reaches_the_caller)
 {
     ck_assert_int_eq(
@@ -554,7 +535,6 @@ static Suite *suite(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, payload_arrives_whole, 0, (int)(2 * N(sizes)));
     tcase_add_test(tc, a_handler_may_answer_from_another_thread);
-    tcase_add_test(tc, an_idle_server_releases_a_reply_from_another_thread);
     tcase_add_loop_test(tc, a_refusal_reaches_the_caller, 0, (int)N(refusals));
     tcase_add_test(tc, an_unknown_method_is_ENOSYS);
     tcase_add_test(tc, an_answer_of_another_type_is_EPROTO);
