@@ -61,15 +61,17 @@ static int reserve(struct shard_session *session)
     return shard_session_submit(session, &op, &ino, &msg);
 }
 
-static int beat(uint64_t session)
+static int beat(uint32_t shard, uint64_t session)
 {
     Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
-    const struct call_spec spec = { 0, "/gabion.Meta/Heartbeat", &request.base,
+    const struct call_spec spec = { shard, "/gabion.Meta/Heartbeat",
+                                    &request.base,
                                     &gabion__heartbeat_reply__descriptor };
     ProtobufCMessage *reply;
     int rc;
 
     request.cluster = map->id;
+    request.shard = shard;
     request.session = session;
     rc = shard_call(world.rpc, map, &spec, &reply, &msg);
     if (rc == 0) {
@@ -90,7 +92,8 @@ static void evict(uint64_t session)
     request.evict = &body;
     ck_assert_msg(map_change_administer(world.rpc, map, &request, &msg) == 0,
                   "%s", msg.text);
-    while (beat(session) == 0) { /* until the shards have the new map */
+    /* The new map reaches the shards a moment later. */
+    while (beat(0, session) != -EACCES || beat(1, session) != -EACCES) {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
     }
 }
@@ -122,7 +125,6 @@ START_TEST(an_evicted_session_is_refused_also_after_its_end_and_a_restart)
     ck_assert_int_eq(reserve(&victim), 0);
     ck_assert(is_listed(victim.number));
     evict(victim.number);
-    ck_assert_int_eq(beat(victim.number), -EACCES);
     ck_assert_int_eq(reserve(&victim), -EACCES);
     elsewhere = session_at(1, victim.number);
     ck_assert_int_eq(shard_session_open(&elsewhere, &msg), -EACCES);
@@ -135,7 +137,7 @@ START_TEST(an_evicted_session_is_refused_also_after_its_end_and_a_restart)
         node_world_stop(&world, node);
         node_world_start(&world, node);
     }
-    ck_assert_int_eq(beat(victim.number), -EACCES);
+    ck_assert_int_eq(beat(0, victim.number), -EACCES);
     ck_assert_int_eq(reserve(&victim), -EACCES);
 }
 END_TEST
