@@ -94,8 +94,8 @@ static bool put_locked(struct inode *inode,
     (void)count_locked(inode, &total);
     if (size > INODE_XATTR_VALUE_MAX || total + size > VALUES_SIZE_MAX) {
         state = ENTRY_NAME;
-        size = 0;
     }
+    size = state == ENTRY_VALUE ? size : 0;
     entry = malloc(sizeof *entry + size + strlen(name) + 1);
     if (entry == NULL) {
         inode_drop_xattrs_locked(inode);
@@ -103,7 +103,7 @@ static bool put_locked(struct inode *inode,
     }
     entry->state = state;
     entry->size = size;
-    if (size > 0) {
+    if (value != NULL) {
         memcpy(entry->bytes, value, size);
     }
     memcpy(entry->bytes + size, name, strlen(name) + 1);

@@ -50,7 +50,8 @@ def tag(top):
 
 def default_acl(*directories):
     nobody = 0xFFFFFFFF
-    entries = [(0x01, 7, nobody), (0x04, 5, nobody), (0x08, 7, os.getgid()), (0x10, 7, nobody), (0x20, 0, nobody)]
+    entries = [(0x01, 7, nobody), (0x04, 5, nobody), (0x08, 7, os.getgid()),
+               (0x10, 7, nobody), (0x20, 0, nobody)]
     acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
     for directory in directories:
         os.setxattr(directory, "system.posix_acl_default", acl)
@@ -65,10 +66,11 @@ def log(path, n):
 def describe(top):
     for path in [top] + sorted(files(top)):
         stat = os.stat(path)
-        xattrs = {name: os.getxattr(path, name).hex() for name in sorted(os.listxattr(path)) if name != "security.selinux"}
+        names = sorted(set(os.listxattr(path)) - {"security.selinux"})
+        xattrs = {name: os.getxattr(path, name).hex() for name in names}
         print(os.path.relpath(path, top), oct(stat.st_mode), stat.st_uid, stat.st_gid, xattrs)
 
 
-COMMANDS = {"fill": fill, "grow": grow, "hollow": hollow, "tag": tag, "default-acl": default_acl, "log": log,
-            "describe": describe}
+COMMANDS = {"fill": fill, "grow": grow, "hollow": hollow, "tag": tag, "default-acl": default_acl,
+            "log": log, "describe": describe}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

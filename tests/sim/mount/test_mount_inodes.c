@@ -366,6 +366,7 @@ static void *keep(void *argument)
 START_TEST(programs_see_their_changes_on_all_mounts)
 {
     static struct program programs[PROGRAMS];
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread runs yet
     const char *first = getenv("MOUNT_SIM_FIRST");
     uint64_t seed =
         (first != NULL ? strtoull(first, NULL, 10) : 1) + (uint64_t)_i;
