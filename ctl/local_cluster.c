@@ -7,9 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/config.h"
+#include "common/tls/authority.h"
 #include "ctl/node_files.h"
 
 /* The addresses in cluster.conf. */
@@ -41,35 +43,65 @@ static char *find_file(const char *name)
     return path;
 }
 
+/* The readable file that was written last. */
+struct newest {
+    char *path; /* owned; NULL: none yet */
+    time_t time;
+};
+
+static void offer(struct newest *newest, const char *dir, const char *name)
+{
+    struct stat st;
+    char *path;
+
+    if (asprintf(&path, "%s/%s", dir, name) < 0) {
+        return;
+    }
+    if (access(path, R_OK) == 0 && stat(path, &st) == 0 &&
+        st.st_mtime >= newest->time) {
+        free(newest->path);
+        *newest = (struct newest){ path, st.st_mtime };
+    } else {
+        free(path);
+    }
+}
+
+/* Nodes save their renewed identities in their data directories. */
+static void offer_renewed(struct newest *newest)
+{
+    struct node_files_list list = { 0 };
+
+    if (node_files_list(config_dir(), &list, NULL) == 0) {
+        for (size_t i = 0; i < list.n; i++) {
+            offer(newest, list.confs[i].data, "identity.pem");
+        }
+    }
+    node_files_list_clear(&list);
+}
+
 /* Like find_file(), for the node identity that was issued or renewed last: an
- * older one may belong to a node that has been removed. */
+ * older one may belong to a node that has been removed. Data disks may hang, so
+ * they are searched only if a renewal is due. */
 static char *find_node_identity(void)
 {
     DIR *dir = opendir(config_dir());
+    struct newest newest = { 0 };
     const struct dirent *entry;
-    time_t newest_time = 0;
-    char *newest = NULL;
 
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        char *path = fnmatch("node-*.pem", entry->d_name, 0) == 0
-                         ? find_file(entry->d_name)
-                         : NULL;
-        struct stat st;
-
-        if (path != NULL && stat(path, &st) == 0 &&
-            st.st_mtime >= newest_time) {
-            free(newest);
-            newest = path;
-            newest_time = st.st_mtime;
-        } else {
-            free(path);
+        if (fnmatch("node-*.pem", entry->d_name, 0) == 0) {
+            offer(&newest, config_dir(), entry->d_name);
         }
     }
     if (dir != NULL) {
         (void)closedir(dir);
     }
-    return newest;
+    if (newest.path != NULL &&
+        time(NULL) - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {
+        offer_renewed(&newest);
+    }
+    return newest.path;
 }
 
 /* config_key.set */

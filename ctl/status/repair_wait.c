@@ -83,10 +83,9 @@ static const struct node_status *find_down(const struct cluster_status *status)
 }
 
 /* The first node that has just started on a disk, and whose share of the data
- * the map does not reflect yet; NULL: none. Below level 2, the leader of shard
+ * the map does not reflect yet; 0: none. Below level 2, the leader of shard
  * 0 may be of a release that weighs no disk. */
-static const struct node_status *find_joining(
-    const struct cluster_status *status)
+static uint32_t find_joining(const struct cluster_status *status)
 {
     const struct cluster_map *map = status->map;
 
@@ -98,10 +97,10 @@ static const struct node_status *find_joining(
 
         if (status->nodes[i].up && !node->is_dead && !node->is_draining &&
             (node->incarnation == 0 || is_unweighed)) {
-            return &status->nodes[i];
+            return node->id;
         }
     }
-    return NULL;
+    return 0;
 }
 
 /* Whether nothing is left to be done. */
@@ -120,7 +119,7 @@ static bool is_finished(const struct waiter *waiter,
             return false;
         }
     }
-    return find_down(status) == NULL && find_joining(status) == NULL &&
+    return find_joining(status) == 0 && find_down(status) == NULL &&
            status->repair.n_absent == 0 && status->repair.n_unverified == 0;
 }
 
@@ -128,7 +127,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
     const struct node_status *down = find_down(status);
-    const struct node_status *joining = find_joining(status);
+    uint32_t joining = find_joining(status);
     struct errmsg words;
 
     waiter->n_peak = MAX(waiter->n_peak, repair->n_objects);
@@ -145,10 +144,10 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
                    repair->n_nodes_needed,
                    repair->n_nodes_needed > 1 ? "s" : "");
-    } else if (joining != NULL) {
+    } else if (joining != 0) {
         errmsg_set(&words,
                    "waiting for node %" PRIu32 " to get its share of the data",
-                   joining->id);
+                   joining);
     } else {
         errmsg_set(&words, "checking block locations");
     }

@@ -85,6 +85,13 @@ mount_cluster
 head -c 4M /dev/urandom >"$work/file"
 dd if="$work/file" of="$mnt/file" bs=1M conv=fsync status=none
 
+# Once the identities in the configuration are old, a renewed one on a disk is used.
+mkdir "$work/aged"
+cp "$etc"/{cluster,storaged-1}.conf "$work/aged"
+touch -d '400 days ago' "$work/aged/node-1.pem"
+cp "$etc/node-1.pem" "$work/disk1/identity.pem"
+GABION_CONFIG_DIR=$work/aged gabion node list >/dev/null || fail "the renewed identity is not found"
+
 # No disk is given up while the cluster needs it, or for one that is in use.
 new_disk large 2G
 expect_error "neither the id nor the data directory" gabion disk replace 7 --dir "$etc"

@@ -556,7 +556,7 @@ START_TEST(a_disk_is_weighed_by_its_size_and_named_if_it_limits_the_rest)
     space = list_disks(nodes, small_disks[_i].last_gib);
     ck_assert_int_eq(cluster_map_decode(map, &decoded, NULL), 0);
     ck_assert_uint_eq(
-        cluster_space_weigh(&space, decoded, nodes[space.n - 1].total),
+        cluster_space_weigh(&space, decoded, small_disks[_i].last_gib << 30),
         small_disks[_i].weight);
     ck_assert(!bottleneck_describe(&space, decoded, &warning)); /* pending */
     for (size_t i = 0; i < decoded->n_nodes; i++) {
