@@ -1,5 +1,6 @@
 #include "client/inode/dir_placement.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -50,11 +51,11 @@ uint32_t dir_placement_choose(const struct shard_load *loads,
     bool is_too_large = loads[shard].n_inodes != META_COUNT_UNKNOWN &&
                         loads[shard].n_inodes > limit;
     uint32_t n_writers = is_too_large ? UINT32_MAX : loads[shard].n_writers;
-    size_t first = (size_t)(hash_u64(seed) % n_shards);
     uint32_t best = shard;
 
+    assert(shard < n_shards);
     for (size_t i = 0; i < n_shards; i++) {
-        uint32_t other = (uint32_t)((first + i) % n_shards);
+        uint32_t other = (uint32_t)((hash_u64(seed) % n_shards + i) % n_shards);
 
         if (loads[other].n_inodes <= limit &&
             loads[other].n_writers < n_writers) {
