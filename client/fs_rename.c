@@ -217,6 +217,9 @@ static int sync_source(struct client *client,
     }
     rc = inode_open(inode, true, &file);
     if (rc == 0) {
+        Gabion__Attr attr;
+
+        (void)fs_attr_cached(inode, &attr); /* passes on the data version */
         rc = ret_version != NULL ? file_prepare_replace(file, ret_version)
                                  : file_sync_to_replace(file);
         file_compact(file, true);
