@@ -50,7 +50,7 @@ has_blocks() {
     [ "$(n_blocks)" -eq "$1" ]
 }
 
-up_and_mount --tls
+up_and_mount --tls --set rewrite_after=1s
 be_admin
 wait_until 60 has_settings || fail "no settings: $(gabion config set dead_after never 2>&1)"
 wait_healthy "at first"
@@ -79,7 +79,6 @@ gabion config set policy copies:2 >/dev/null
 wait_until 60 has_policy "$mnt" copies:2 || fail "the mount keeps the old policy"
 [ "$(blocks_of new)" -eq 2 ] || fail "copies:2 does not store two blocks"
 "$build/ctl/gabion" policy "$mnt/old" copies:2
-gabion config set rewrite_after 1s >/dev/null
 wait_until 120 has_blocks 4 || fail "the old file is not converted: $(n_blocks) blocks"
 
 echo "an edit of cluster.conf gets a warning until it takes effect"
