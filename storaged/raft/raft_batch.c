@@ -62,7 +62,6 @@ static int send_batch(struct raft_group *group, struct follower_batch *batch)
                                     .server_address = batch->address,
                                     .append_entries = batch->append };
 
-    message.append_entries.leader_commit = raft_commit_index(&group->raft);
     if (batch->append.n_entries > 0) {
         batch->sent_ms = group->now_ms;
     }
@@ -84,6 +83,7 @@ static void add_message(struct follower_batch *batch,
 {
     if (batch->append.n_entries > 0) {
         batch->append.n_entries += message->append_entries.n_entries;
+        batch->append.leader_commit = message->append_entries.leader_commit;
         return;
     }
     batch->append = message->append_entries;
@@ -201,8 +201,11 @@ int group_batch_flush(struct raft_group *group)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < RAFT_MEMBERS_MAX; i++) {
-        if (group->batches[i].append.n_entries > 0) {
-            rc = send_batch(group, &group->batches[i]);
+        struct follower_batch *batch = &group->batches[i];
+
+        if (batch->append.n_entries > 0) {
+            batch->append.leader_commit = raft_commit_index(&group->raft);
+            rc = send_batch(group, batch);
         }
     }
     return rc;
