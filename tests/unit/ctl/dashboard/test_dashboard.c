@@ -13,9 +13,8 @@
 #include "ctl/dashboard/node_set.h"
 #include "tests/run_suite.h"
 
-#define N_HOSTS 3u
-#define N_DISKS 4u
-#define N_NODES (N_HOSTS * N_DISKS)
+#define N_DISKS 4u /* per host */
+#define N_NODES 12u
 
 #define START_S INT64_C(1800000000)
 #define DAY_S   INT64_C(86400)
