@@ -55,7 +55,11 @@ fi
 grep -q 'No space left' "$work/dd" || fail "not ENOSPC: $(cat "$work/dd")"
 cmp "$work/good" "$mnt/good" || fail "an older file is damaged"
 [ "$(cat "$mnt/keep")" = keep ] || fail "a small file is damaged"
-[ "$(df --output=avail -B1M "$mnt" | tail -1)" -lt $((disk_mib / 3)) ] || fail "df: $(df -h "$mnt")"
+# A mount caches the figures for a second, which may be longer than the filling took.
+shows_full() {
+    [ "$(room)" -lt $((disk_mib / 3)) ]
+}
+wait_until 60 shows_full || fail "df: $(df -h "$mnt")"
 
 echo "filling with small files: they lie with the metadata"
 mkdir "$mnt/small"
