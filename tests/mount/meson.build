@@ -4,18 +4,18 @@ fail_disk = shared_library('fail_disk', 'fail_disk.c', dependencies: cc.find_lib
 # Real mounts of real clusters, in their short forms. Each has its approximate duration in seconds
 # as its priority, so that the longest start first. The timeout allows for an overloaded machine.
 mount_tests = {
-  'cross_shard': 30,
   'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
-  'orphans': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35, 'loss': 30,
-  'controller': 30, 'rewrite': 30, 'applications': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,
-  'scrub': 25, 'domains': 25, 'interrupted': 25, 'fstab': 25, 'confined': 25, 'dead_disk': 20,
-  'full': 20, 'policy': 20, 'join': 20, 'shares': 20, 'waits': 20, 'trouble': 20, 'tree': 15,
-  'fsck': 15, 'crash': 15, 'refusals': 15, 'lost_blocks': 15, 'restore_twice': 15, 'basic': 15,
-  'posix': 15, 'late_servers': 15, 'model': 10, 'extract': 10, 'wiped': 10, 'cold': 10,
-  'page_cache': 10, 'pages': 10, 'identities': 10, 'wire': 10, 'bounds': 10, 'space': 10,
-  'clones': 35, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5, 'unmount': 5,
-  'everyday_inodes': 30,
-  'everyday': 30, 'hostname': 5, 'disks': 30, 'samba': 10, 'monitoring': 10, 'handles': 5,
+  'orphans': 40, 'dashboard': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35,
+  'clones': 35, 'cross_shard': 30, 'loss': 30, 'controller': 30, 'rewrite': 30, 'applications': 30,
+  'everyday_inodes': 30, 'everyday': 30, 'disks': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,
+  'scrub': 25, 'domains': 25, 'interrupted': 25, 'fstab': 25, 'confined': 25, 'evict': 25,
+  'settings': 25, 'dead_disk': 20, 'full': 20, 'policy': 20, 'join': 20, 'shares': 20, 'waits': 20,
+  'trouble': 20, 'tree': 15, 'fsck': 15, 'crash': 15, 'refusals': 15, 'lost_blocks': 15,
+  'restore_twice': 15, 'basic': 15, 'posix': 15, 'late_servers': 15, 'idle': 15, 'model': 10,
+  'extract': 10, 'wiped': 10, 'cold': 10, 'page_cache': 10, 'pages': 10, 'identities': 10,
+  'wire': 10, 'bounds': 10, 'space': 10, 'samba': 10, 'monitoring': 10, 'dashboard_http': 10,
+  'placement': 10, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5,
+  'unmount': 5, 'hostname': 5, 'handles': 5,
 }
 foreach name, seconds : mount_tests
   test(name, files(name + '.sh'), args: [meson.project_build_root()],
