@@ -131,6 +131,11 @@ static bool is_line(int rc, const struct errmsg *msg, bool is_sound)
            fuzz_fail("refused by '%s'", msg->text);
 }
 
+static bool is_weight_valid(struct weight weight)
+{
+    return weight.number == 0 || weight.bytes == 0;
+}
+
 /* Whether the command has what it works on. */
 static bool is_complete(const struct arguments *arguments)
 {
@@ -140,9 +145,9 @@ static bool is_complete(const struct arguments *arguments)
     case COMMAND_NODE_REMOVE:
         return arguments->node > 0 && arguments->node <= UINT16_MAX;
     case COMMAND_NODE_WEIGHT:
-        return arguments->node > 0 && arguments->weight > 0;
+        return arguments->node > 0 && is_weight_valid(arguments->weight);
     case COMMAND_NODE_ADD:
-        return arguments->address != NULL && arguments->weight > 0;
+        return arguments->address != NULL && is_weight_valid(arguments->weight);
     case COMMAND_BACKUP:
     case COMMAND_POLICY:
     case COMMAND_CLUSTER_CREATE:

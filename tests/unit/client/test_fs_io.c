@@ -128,8 +128,8 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
     const struct fs_io io = { .size = 3, .is_cached = true };
     struct fs_file *reader;
     struct fs_file *writer;
+    struct read_view view = { 0 };
     char data[3];
-    size_t length;
     uint64_t ino;
 
     (void)begin(_i);
@@ -139,7 +139,8 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
     ino = make_file("f", "old");
     reader = open_file(&b, find(&b, "f"), O_RDONLY);
     ck_assert(!fs_cache_open(reader, false).is_valid);
-    OK(fs_cache_read(reader, &io, data, &length));
+    OK(fs_cache_read(reader, &io, data, &view));
+    read_view_close(&view);
     writer = open_file(&b, ino, O_WRONLY | O_APPEND);
     ck_assert(fs_cache_open(writer, false).bypass);
     fs_cache_cancel_open(writer);
