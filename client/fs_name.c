@@ -400,6 +400,24 @@ static int remove_locally(struct client *client,
     return rc;
 }
 
+/* If the file has lost its last name, stop retrying data that could not be
+ * stored. `attr` may be NULL. */
+static void discard_failed(struct client *client, const Gabion__Attr *attr)
+{
+    struct file *file = attr != NULL && attr->nlink == 0
+                            ? file_find(client->files, attr->ino)
+                            : NULL;
+
+    if (file == NULL) {
+        return;
+    }
+    if (file_has_failed(file) &&
+        !inode_discard_on_forget(client->inodes, attr->ino)) {
+        file_store_discard(client->files, attr->ino);
+    }
+    file_put(file);
+}
+
 static int remove_name(struct client *client,
                        uint64_t parent,
                        const char *name,
@@ -445,6 +463,7 @@ static int remove_name(struct client *client,
         fs_invalidate_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
         cache_name(client, parent, name, 0);
         leases_note_name(client->leases, parent, name, 0, 0);
+        discard_failed(client, session_result_attr(&result, ino));
     } else {
         fs_invalidate_name(client, parent, name, ino);
     }

@@ -190,6 +190,9 @@ MUST_CHECK int file_prepare_replace(struct file *file, uint64_t *ret_version);
  * which is reported like any other commit error. Does not wait. */
 void file_store_commit_rejected(struct file_store *store, uint64_t ino);
 
+/* Whether the file's last flush has failed. */
+bool file_has_failed(struct file *file);
+
 /* Whether written data has been lost since the last call with this counter, so
  * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
 bool file_check_losses(struct file *file, uint64_t *n_seen);

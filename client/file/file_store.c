@@ -490,6 +490,16 @@ static void drop_pending(struct file *file)
     }
 }
 
+bool file_has_failed(struct file *file)
+{
+    bool has_failed;
+
+    (void)pthread_mutex_lock(&file->lock);
+    has_failed = file->has_failed;
+    (void)pthread_mutex_unlock(&file->lock);
+    return has_failed;
+}
+
 void file_store_discard(struct file_store *store, uint64_t ino)
 {
     uint64_t now = store->config.meta->now(store->config.meta);
@@ -501,7 +511,7 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     }
     (void)pthread_mutex_lock(&file->lock);
     file->removed_at = now;
-    is_next = file->is_dirty && file->since + 1 >= now;
+    is_next = file->is_dirty && !file->has_failed && file->since + 1 >= now;
     (void)pthread_mutex_unlock(&file->lock);
     if (is_next) {
         drop_pending(file);

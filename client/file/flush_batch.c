@@ -447,6 +447,22 @@ static int emit_pending(struct flush *flush, const struct flush_item *item)
     return rc;
 }
 
+/* A failed flush may have stored many blocks of a file that is now dropped.
+ * Committing their objects without extents makes them garbage, which frees the
+ * space of a full cluster long before a scrub would. */
+static void name_dropped_objects(struct flush *flush,
+                                 const struct flush_item *item)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+
+        if (&flush->items[object->item] == item &&
+            log_object_size(object->log) > 0) {
+            flush->infos[name_object(flush, object)].missing = 0;
+        }
+    }
+}
+
 /* Build the item's extents. Returns false if there is nothing to commit. */
 static bool build_item(struct flush *flush, struct flush_item *item)
 {
@@ -455,6 +471,9 @@ static bool build_item(struct flush *flush, struct flush_item *item)
 
     item->first_extent = flush->n_extents;
     if (item->is_dropped) {
+        if (file_has_failed(item->file)) {
+            name_dropped_objects(flush, item);
+        }
         return true; /* an empty write, which carries the removal */
     }
     fail_item(item, emit_pending(flush, item));
@@ -497,7 +516,8 @@ static void objects_committed(struct flush *flush)
         struct flush_object *object = &flush->objects[i];
         size_t item = object->item;
 
-        if (item == flush->n_items || flush->items[item].rc != 0) {
+        if (item == flush->n_items || flush->items[item].rc != 0 ||
+            flush->items[item].is_dropped) {
             continue;
         }
         if (object->is_packed) {
