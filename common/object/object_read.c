@@ -250,6 +250,7 @@ static int read_stored(struct objio *objio,
         try_merged(objio, object, offset, length, target,
                    earlier(stripe_read_slow_ms(objio, length, begin_ms),
                            read.context.deadline_ms))) {
+        stripe_read_learn(objio, length, clock_mono_ms() - begin_ms);
         return 0;
     }
     read.context.waited_ms = clock_mono_ms() - begin_ms;

@@ -442,14 +442,11 @@ static int rebuild(struct stripe_read *read, uint32_t missing)
     return 0;
 }
 
-/* Update the average latency. Degraded reads are excluded, or a hung node would
- * raise the threshold for hedging. */
-static void learn_latency(struct stripe_read *read, int64_t now_ms)
+void stripe_read_learn(struct objio *objio, size_t length, int64_t took_ms)
 {
-    uint64_t *average = average_of(read->context->objio, read->length);
+    uint64_t *average = average_of(objio, length);
     int64_t old = (int64_t)__atomic_load_n(average, __ATOMIC_RELAXED);
-    int64_t took_us = (now_ms - read->begin_ms) * 1000;
-    int64_t new = old + (took_us - old) / 8;
+    int64_t new = old + (took_ms * 1000 - old) / 8;
 
     __atomic_store_n(average, (uint64_t) new, __ATOMIC_RELAXED);
 }
@@ -461,7 +458,8 @@ static void finish(struct stripe_read *read, int64_t now_ms)
     if (read->rc == 0 && missing != 0) {
         read->rc = rebuild(read, missing);
     } else if (read->rc == 0) {
-        learn_latency(read, now_ms);
+        stripe_read_learn(read->context->objio, read->length,
+                          now_ms - read->begin_ms);
     }
     read->phase = STRIPE_READ_DONE;
 }
@@ -527,13 +525,13 @@ void stripe_read_begin(struct stripe_read *read,
     read->slow = read->unavailable = read->lost = read->transient =
         read->absent = 0;
     read->transient_rc = 0;
-    read->begin_ms = now_ms;
+    read->begin_ms = now_ms - context->waited_ms;
     read->retry_ms = NEVER_MS;
     read->pause_ms = RETRY_MS_MIN;
     memset(read->places, 0, sizeof read->places);
     memset(read->slots, 0, sizeof read->slots);
     plan(read);
-    set_slow_time(read, now_ms - context->waited_ms);
+    set_slow_time(read, read->begin_ms);
     for (uint32_t i = 0; i < context->object->k; i++) {
         if ((read->wanted & ~read->lost & 1u << i) &&
             read->phase == STRIPE_READ_FETCHING && is_place_up(read, i)) {

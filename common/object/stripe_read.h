@@ -28,7 +28,7 @@ struct read_context {
     uint32_t n_running;        /* transfers in flight, of all stripes */
     struct block_queue *queue; /* borrowed: the calling thread's */
     int64_t deadline_ms;       /* of the whole read */
-    int64_t waited_ms; /* for an earlier attempt; counts toward hedging */
+    int64_t waited_ms;         /* for an earlier attempt; counts as latency */
 };
 
 enum stripe_read_phase {
@@ -81,6 +81,10 @@ void stripe_read_begin(struct stripe_read *read,
 /* When a transfer for a read of `length` bytes that starts at `now_ms` counts
  * as slow; INT64_MAX: never. */
 int64_t stripe_read_slow_ms(struct objio *objio, size_t length, int64_t now_ms);
+
+/* Add a read to the average latency, from which that time is derived. Degraded
+ * reads must be left out, or a hung node would raise the threshold. */
+void stripe_read_learn(struct objio *objio, size_t length, int64_t took_ms);
 
 /* Advance the read as far as finished transfers and timers allow. Returns true
  * when it is DONE. */

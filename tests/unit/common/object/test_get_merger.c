@@ -236,6 +236,51 @@ START_TEST(a_small_read_survives_the_failure_of_its_node)
 }
 END_TEST
 
+static struct block_fake *slow_fake;
+static uint32_t slow_node;
+static void (*start_in_fake)(struct block_io *io,
+                             struct block_queue *queue,
+                             struct block_op *op);
+
+/* The node answers from its second get on, which finds the block cached. */
+static void start_and_recover(struct block_io *io,
+                              struct block_queue *queue,
+                              struct block_op *op)
+{
+    if (block_fake_started(slow_fake, BLOCK_GET) > 0) {
+        block_fake_set_mode(slow_fake, slow_node, FAKE_UP);
+    }
+    start_in_fake(io, queue, op);
+}
+
+/* Otherwise a busy disk would make every read time out and hedge. */
+START_TEST(the_time_of_a_merged_attempt_counts_as_latency)
+{
+    enum {
+        DELAY_MS = 80
+    };
+    bool times_out = _i == 1;
+    struct cluster *c = new_busy_cluster(times_out ? DELAY_MS : 0);
+
+    if (times_out) { /* and only the repeated get can succeed */
+        for (uint32_t i = 0; i < 6; i++) {
+            block_fake_set_mode(c->fake, c->nodes[i],
+                                i == 1 ? FAKE_HUNG : FAKE_DOWN);
+        }
+        slow_node = c->nodes[1];
+        slow_fake = c->fake;
+        start_in_fake = block_fake_io(c->fake)->start;
+        block_fake_io(c->fake)->start = start_and_recover;
+    } else {
+        block_fake_set_delay(c->fake, c->nodes[1], DELAY_MS);
+    }
+    ck_assert_int_eq(read_range(c, UNIT + 100, 5000), 0);
+    ck_assert_uint_eq(n_degraded(c), 0);
+    ck_assert_uint_ge(c->objio->latency_us[0], DELAY_MS * 1000 / 16);
+    free_cluster(c);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("get_merger");
@@ -249,6 +294,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_small_read_takes_one_get_for_each_block, 0, 8);
     tcase_add_loop_test(tcase, a_small_read_survives_the_failure_of_its_node, 0,
                         4);
+    tcase_add_loop_test(tcase, the_time_of_a_merged_attempt_counts_as_latency,
+                        0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
