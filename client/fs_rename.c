@@ -302,7 +302,18 @@ static int exchange(struct client *client, struct rename *rename)
     return rc != 0 ? rc : submit_rename(client, rename, RENAME_EXCHANGE);
 }
 
-/* Errors: as leases_replace() and file_prepare_replace() */
+static bool is_in_one_shard(const struct client *client,
+                            const struct rename *rename)
+{
+    uint32_t shard = meta_client_shard(client->meta, rename->parent);
+
+    return meta_client_shard(client->meta, rename->new_parent) == shard &&
+           meta_client_shard(client->meta, rename->source) == shard &&
+           meta_client_shard(client->meta, rename->target) == shard;
+}
+
+/* A rename across shards cannot check the data version, so its file's commit is
+ * never deferred. Errors: as leases_replace() and file_prepare_replace() */
 static int replace_locally(struct client *client, struct rename *rename)
 {
     struct leases_replacement replacement = { .parent = rename->parent,
@@ -316,7 +327,9 @@ static int replace_locally(struct client *client, struct rename *rename)
                  : -EREMOTE;
 
     if (rc == 0 && is_regular) {
-        rc = sync_source(client, replacement.ino, &replacement.data_version);
+        rc = sync_source(
+            client, replacement.ino,
+            is_in_one_shard(client, rename) ? &replacement.data_version : NULL);
     }
     return rc != 0 ? rc : leases_replace(client->leases, &replacement);
 }
