@@ -33,6 +33,11 @@
 /* Limit on the number of leases. Requests take no siblings beyond it. */
 #define LEASED_FILES_MAX 65536u
 
+/* Siblings that one credit pays for in a leased directory, where other mounts
+ * are unlikely to want them. A program that follows another order than the
+ * listing's, as `mv *` does, uses few of them soon. */
+#define PER_CREDIT_LEASED 8u
+
 /* Number of entries of a listing that one request considers. */
 #define SIBLINGS_MAX 1024u
 
@@ -123,17 +128,18 @@ static size_t choose(struct leases *leases,
                      struct lease_grant grants[LEASE_REQUEST_MAX])
 {
     uint64_t siblings[SIBLINGS_MAX];
+    uint64_t parent = inode_found_in(leases->config.inodes, ino);
+    size_t per_credit = leases_has(leases, parent) ? PER_CREDIT_LEASED : 1;
     size_t credit = leases->config.listings != NULL ? count_credit(leases) : 0;
+    size_t n_max = MIN(1 + credit * per_credit, LEASE_REQUEST_MAX);
     size_t n_siblings =
-        credit > 0
-            ? dir_cache_siblings(leases->config.listings,
-                                 inode_found_in(leases->config.inodes, ino),
-                                 ino, SIBLINGS_MAX, siblings)
-            : 0;
+        credit > 0 ? dir_cache_siblings(leases->config.listings, parent, ino,
+                                        SIBLINGS_MAX, siblings)
+                   : 0;
     size_t n = 1;
 
     grants[0].attr.ino = ino;
-    for (size_t i = 0; i < n_siblings && n <= credit; i++) {
+    for (size_t i = 0; i < n_siblings && n < n_max; i++) {
         uint64_t sibling = siblings[i];
 
         if (sibling != ino && lease_is_same_shard(leases, ino, sibling) &&
@@ -143,7 +149,7 @@ static size_t choose(struct leases *leases,
             grants[n++].attr.ino = sibling;
         }
     }
-    spend_credit(leases, n - 1);
+    spend_credit(leases, howmany(n - 1, per_credit));
     return n;
 }
 

@@ -252,6 +252,57 @@ START_TEST(new_files_move_with_their_data_in_few_messages)
 }
 END_TEST
 
+/* In the order of the listing, and in another. */
+START_TEST(existing_files_move_in_few_messages)
+{
+    size_t step = _i == 0 ? 1 : 127;
+
+    begin(1);
+    for (size_t i = 0; i < FILES; i++) {
+        put(0, i);
+    }
+    sync_mover();
+    ck_assert_int_eq(mount_sim_free(mover), 0);
+    mover = mount_sim_new(true, N_SHARDS);
+    seen.n_messages = 0;
+    for (size_t i = 0; i < FILES; i++) {
+        uint64_t ino; /* a real kernel looks the name up first */
+
+        ck_assert_int_eq(mount_sim_find(mover, path(0, i * step % FILES), &ino),
+                         0);
+        move(0, 1, i * step % FILES);
+        thread_sim_sleep_ms(1);
+    }
+    sync_mover();
+    ck_assert_uint_le(seen.n_messages, FILES / 7);
+    for (size_t i = 0; i < FILES; i++) {
+        check(other, path(1, i), i, 1);
+    }
+    end();
+}
+END_TEST
+
+/* The shards cannot make this rename depend on a deferred commit. */
+START_TEST(a_replacing_file_is_committed_before_its_rename_is_deferred)
+{
+    uint8_t data[FILE_SIZE];
+
+    memset(data, 7, sizeof data);
+    begin(1);
+    put(1, 1);
+    ck_assert_int_eq(mount_sim_write(mover, path(0, 7), true, false, data, 0),
+                     0);
+    sync_mover();
+    ck_assert_int_eq(
+        mount_sim_write(mover, path(0, 7), false, false, data, sizeof data), 0);
+    ck_assert_int_eq(mount_sim_rename(mover, path(0, 7), path(1, 1)), 0);
+    ck_assert_uint_eq(seen.n_unwritten, 0);
+    check(other, path(1, 1), 7, 1);
+    ck_assert_uint_eq(seen.n_crossing, 1);
+    end();
+}
+END_TEST
+
 /* Each side is flushed by the recall of its own lease. */
 START_TEST(another_mount_sees_a_deferred_move_from_either_side)
 {
@@ -352,6 +403,9 @@ int main(void)
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
     /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_test(tcase, new_files_move_with_their_data_in_few_messages);
+    tcase_add_loop_test(tcase, existing_files_move_in_few_messages, 0, 2);
+    tcase_add_test(tcase,
+                   a_replacing_file_is_committed_before_its_rename_is_deferred);
     tcase_add_loop_test(
         tcase, another_mount_sees_a_deferred_move_from_either_side, 0, 2);
     tcase_add_test(tcase, a_change_after_the_move_is_seen_through_the_new_name);
