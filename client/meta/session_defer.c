@@ -97,6 +97,48 @@ static void complete_first(struct session *session,
     session_deferred_free(first);
 }
 
+static bool is_same_name(const ProtobufCBinaryData *a,
+                         const ProtobufCBinaryData *b)
+{
+    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
+}
+
+/* Whether the op gives the renamed file its old name again. */
+static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
+{
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        return op->link->ino == rename->ino &&
+               op->link->parent == rename->parent &&
+               is_same_name(&op->link->name, &rename->name);
+    }
+    return op->body_case == GABION__OP__BODY_RENAME &&
+           op->rename->ino == rename->ino &&
+           op->rename->new_parent == rename->parent &&
+           is_same_name(&op->rename->new_name, &rename->name);
+}
+
+/* Whether the replay creates the file that the op renames, under a name that it
+ * does not get back. Only then may the shard remove it: Rename.is_repeated. */
+static bool renames_temporary(const struct deferred *deferred)
+{
+    const Gabion__Rename *rename = deferred->op->rename;
+    const struct deferred *other = deferred;
+
+    while ((other = TAILQ_NEXT(other, link)) != NULL) {
+        if (restores_name(other->op, rename)) {
+            return false;
+        }
+    }
+    other = deferred;
+    while ((other = TAILQ_PREV(other, deferred_queue, link)) != NULL) {
+        if (other->op->body_case == GABION__OP__BODY_CREATE &&
+            other->op->create->ino == rename->ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Move an op of a lost session to the new one. The replay must not lease a
  * directory again, because its names are no longer cached. */
 static void take_over(struct deferred *deferred, uint64_t number)
@@ -112,7 +154,8 @@ static void take_over(struct deferred *deferred, uint64_t number)
         op->create->lease = false;
     }
     if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
-        op->rename->is_repeated = deferred->was_sent;
+        op->rename->is_repeated =
+            deferred->was_sent && renames_temporary(deferred);
     }
 }
 
@@ -157,9 +200,7 @@ static bool is_name_reused(struct session *session,
 
         is_reused = op->body_case == GABION__OP__BODY_CREATE &&
                     op->create->parent == create->parent &&
-                    op->create->name.len == create->name.len &&
-                    memcmp(op->create->name.data, create->name.data,
-                           create->name.len) == 0;
+                    is_same_name(&op->create->name, &create->name);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return is_reused;

@@ -644,6 +644,11 @@ static int rename_if_expected(struct apply *apply,
     if (from->exists && from->inode.data_version < op->data_version) {
         return -EUCLEAN;
     }
+    /* The repeated commit has found its objects deleted: see is_past(). */
+    if (from->exists && op->is_repeated && op->data_version != 0 &&
+        from->inode.data_version > op->data_version && !to->exists) {
+        return drop_source(apply, op);
+    }
     return rename_ends(apply, op->flags, from, to);
 }
 
