@@ -336,7 +336,8 @@ bool file_defer_attr(struct file *file,
     bool is_held;
 
     (void)pthread_mutex_lock(&file->lock);
-    is_held = file->is_new && (is_alone || !file->is_closed);
+    is_held =
+        file->is_new && !file->has_attr_ops && (is_alone || !file->is_closed);
     if (is_held) {
         pending_set(&file->active, set);
         file_set_dirty_locked(file);
@@ -371,7 +372,7 @@ bool file_stop_deferring_attr(struct file *file)
     bool is_stopped;
 
     (void)pthread_mutex_lock(&file->lock);
-    file->is_new = false;
+    file->has_attr_ops = true;
     file->active.set.valid &= FILE_SET_MTIME;
     is_stopped = (file->flushing.set.valid & ~FILE_SET_MTIME) == 0;
     (void)pthread_mutex_unlock(&file->lock);

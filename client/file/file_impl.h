@@ -96,6 +96,7 @@ struct file {
         is_synced_here; /* has small synced writes, which this mount compacts */
     bool attr_known;    /* attr is valid */
     bool is_new;        /* newly created: see file_defer_attr() */
+    bool has_attr_ops;  /* see file_stop_deferring_attr() */
     bool is_closed;     /* file_close() was called */
     bool
         is_closed_dirty; /* closed while dirty: counted in the store's n_left */

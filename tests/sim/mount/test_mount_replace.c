@@ -214,6 +214,81 @@ START_TEST(a_replay_does_not_undo_a_later_replacement_by_another_mount)
 }
 END_TEST
 
+/* The file was durable before the rename, which never arrives. */
+START_TEST(a_replay_does_not_remove_an_existing_file)
+{
+    begin(sizes[0]);
+    put(writer, "kept", '1');
+    ck_assert_int_eq(sync_writer(), 0);
+    set_fault(CALLS_SIM_PARTITION);
+    ck_assert_int_eq(mount_sim_rename(writer, "kept", "f"), 0);
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    put(other, "/d/theirs", 'x');
+    ck_assert_int_eq(mount_sim_rename(other, "/d/theirs", "/d/f"), 0);
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), -EIO);
+    check(other, "/d/f", 'x');
+    check(other, "/d/kept", '1');
+    end();
+}
+END_TEST
+
+START_TEST(a_replay_does_not_remove_a_file_that_was_moved_back)
+{
+    begin(sizes[0]);
+    set_fault(CALLS_SIM_LOSE_RESULTS);
+    replace('1');
+    ck_assert_int_eq(mount_sim_rename(writer, "f", "tmp"), 0);
+    ck_assert_int_eq(mount_sim_write(writer, "f", true, false, NULL, 0), 0);
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    set_fault(CALLS_SIM_NONE);
+    (void)sync_writer(); /* it cannot tell that nothing is lost */
+    check(other, "/d/tmp", '1');
+    end();
+}
+END_TEST
+
+START_TEST(a_replay_does_not_bring_back_a_file_without_its_data)
+{
+    struct stat stat;
+
+    begin(LARGE);
+    set_fault(CALLS_SIM_LOSE_RESULTS);
+    replace('1');
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    ck_assert_int_eq(mount_sim_remove(other, "/d/f", false), 0);
+    for (unsigned i = 0; i < 10; i++) { /* until the file is freed */
+        thread_sim_sleep_ms(1000);
+        shards_sim_keep();
+    }
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    ck_assert_int_eq(mount_sim_stat(other, "/d/f", &stat), -ENOENT);
+    ck_assert_int_eq(mount_sim_stat(other, "/d/tmp", &stat), -ENOENT);
+    end();
+}
+END_TEST
+
+/* As sed -i does in a directory with a default ACL. */
+START_TEST(a_replacement_with_deferred_attributes_is_deferred)
+{
+    struct stat stat;
+
+    begin(sizes[_i]);
+    put(writer, "tmp", '1');
+    ck_assert_int_eq(mount_sim_chmod(writer, "tmp", 02750), 0);
+    ck_assert_int_eq(mount_sim_rename(writer, "tmp", "f"), 0);
+    ck_assert_uint_eq(n_messages, 0);
+    check(other, "/d/f", '1');
+    ck_assert_int_eq(mount_sim_stat(other, "/d/f", &stat), 0);
+    ck_assert_uint_eq(stat.st_mode, S_IFREG | 02750);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_replace");
@@ -229,6 +304,11 @@ int main(void)
     tcase_add_loop_test(
         tcase, a_replay_does_not_undo_a_later_replacement_by_another_mount, 0,
         2);
+    tcase_add_test(tcase, a_replay_does_not_remove_an_existing_file);
+    tcase_add_test(tcase, a_replay_does_not_remove_a_file_that_was_moved_back);
+    tcase_add_test(tcase, a_replay_does_not_bring_back_a_file_without_its_data);
+    tcase_add_loop_test(
+        tcase, a_replacement_with_deferred_attributes_is_deferred, 0, 2);
     tcase_set_timeout(tcase, 300);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
