@@ -252,7 +252,17 @@ void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     if (inode->has_attr && inode->attr.data_version > attr->data_version) {
+        const Gabion__Attr given = *attr;
+
         *attr = inode->attr;
+        if (given.ctime_ns > attr->ctime_ns) { /* the commit overtook an op */
+            attr->mode = given.mode;
+            attr->uid = given.uid;
+            attr->gid = given.gid;
+            attr->nlink = given.nlink;
+            attr->atime_ns = given.atime_ns;
+            attr->ctime_ns = given.ctime_ns;
+        }
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
 }

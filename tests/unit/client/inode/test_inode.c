@@ -351,6 +351,25 @@ START_TEST(an_answer_does_not_hide_a_later_commit)
 }
 END_TEST
 
+/* The commit was in flight when the chmod was deferred. */
+START_TEST(a_commit_does_not_hide_a_later_chmod)
+{
+    Gabion__Attr local = some_attr(1);
+    Gabion__Attr committed = some_attr(2);
+    struct inode_change change;
+
+    local.mode = S_IFREG | 0400;
+    local.ctime_ns = committed.ctime_ns + 1;
+    committed.size = 100;
+    inode_change_begin(table, 7, &change);
+    inode_change_end(&change, &committed);
+    inode_later_attr(inode, &local);
+    ck_assert_uint_eq(local.size, 100);
+    ck_assert_uint_eq(local.mode, S_IFREG | 0400);
+    inode_put(inode);
+}
+END_TEST
+
 START_TEST(opens_are_counted)
 {
     struct file *file;
@@ -498,6 +517,7 @@ int main(void)
     tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
     tcase_add_test(tcase, xattrs_are_kept_with_fresh_attributes);
     tcase_add_test(tcase, an_answer_does_not_hide_a_later_commit);
+    tcase_add_test(tcase, a_commit_does_not_hide_a_later_chmod);
     tcase_add_test(tcase, opens_are_counted);
     tcase_add_test(tcase, orphan_must_be_asked_for_again);
     tcase_add_test(tcase, open_waits_for_a_removal);
