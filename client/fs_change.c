@@ -154,9 +154,7 @@ static bool begin_local_cut(struct client *client,
         return false;
     }
     if (inode_attr(inode, &attr)) {
-        const struct file_attr data = fs_data_attr(&attr);
-
-        file_revalidate(file, &data);
+        fs_revalidate_file(client, file, &attr);
     }
     return true;
 }

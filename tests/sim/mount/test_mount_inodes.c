@@ -497,6 +497,36 @@ START_TEST(a_truncation_of_a_lost_session_spares_newer_data)
 }
 END_TEST
 
+/* The replayed op restores the mtime by which the shard would detect the other
+ * mount's write. */
+START_TEST(a_replayed_mtime_does_not_hide_newer_data)
+{
+    uint32_t n_troubled = 0;
+    struct fs_file *handle;
+    pthread_t keeper;
+
+    begin(1, 1);
+    OK(pthread_create(&keeper, NULL, keep, &n_troubled));
+    make_file("f", "old text");
+    lease(1, "f");
+    calls_sim_set_fault(callers[1].client->meta, CALLS_SIM_PARTITION);
+    set_attr(1, "f",
+             (struct fs_setattr){ .valid = FS_SET_MTIME, .mtime.tv_sec = 1 });
+    handle = open_file(1, "f", O_WRONLY);
+    thread_sim_sleep_ms(1200); /* the commit will wait for the op's reply */
+    set_attr(1, "f", (struct fs_setattr){ .valid = FS_SET_SIZE });
+    OK(mount_sim_write(mounts[0], "f", false, true, (const uint8_t *)"new", 3));
+    calls_sim_set_fault(NULL, CALLS_SIM_NONE);
+    thread_sim_sleep_ms(5000);
+    expect_text(0, "f", "new");
+    ck_assert_int_eq(fs_fsync(handle), -EIO);
+    (void)!fs_close(handle, NULL, NULL);
+    is_over = true;
+    OK(pthread_join(keeper, NULL));
+    end();
+}
+END_TEST
+
 /* A log is rotated by copying and truncating it. The truncation must be ordered
  * after the creation of the copy: see file_order.c. */
 START_TEST(a_truncation_does_not_overtake_a_copy)
@@ -565,6 +595,9 @@ int main(void)
     TCase *seeds = tcase_create("seeds");
     TCase *cases = tcase_create("cases");
 
+    /* No session_marker: all simulations have the same cluster and sessions. */
+    (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
+    (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
     tcase_add_loop_test(seeds, programs_see_their_changes_on_all_mounts, 0,
                         SEEDS);
     tcase_set_timeout(seeds, 240);
@@ -574,6 +607,7 @@ int main(void)
     tcase_add_test(cases,
                    a_write_through_an_old_handle_follows_a_deferred_truncation);
     tcase_add_test(cases, a_truncation_of_a_lost_session_spares_newer_data);
+    tcase_add_test(cases, a_replayed_mtime_does_not_hide_newer_data);
     tcase_add_test(cases, a_truncation_does_not_overtake_a_copy);
     tcase_add_test(cases, an_idle_lease_is_released);
     tcase_add_test(cases,
