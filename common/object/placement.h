@@ -49,8 +49,9 @@ MUST_CHECK int placement_new(const struct placement_node *nodes,
  *
  * A node that is displaced from the assigned nodes of a list stays near the end
  * of that list. It remains there while it is in `nodes` and the nodes displaced
- * after it fill no more than half of the list's spare positions. Lists contain
- * all nodes, up to PLACEMENT_WIDTH_MAX.
+ * after it fill no more than half of the list's spare positions. The nodes that
+ * one change displaces may fill all of them. Lists contain all nodes, up to
+ * PLACEMENT_WIDTH_MAX.
  *
  * Errors: those of placement_new(); -ENOSPC fewer than `n_assigned` nodes have
  * a nonzero weight */

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/mix64.h"
 
@@ -152,16 +153,21 @@ void placement_add_spares(const struct placement_lists *old,
                                  .assigned = assigned,
                                  .n_assigned = n_assigned };
         uint32_t n_plain;
+        uint32_t n_earlier;
+        uint32_t n_last;
 
         take_over(&spares, list + n_old, old->width - n_old, false);
         n_plain = spares.n;
         take_over(&spares, list + n_old, old->width - n_old, true);
+        n_earlier = spares.n;
         take_over(&spares, list, n_old, false);
         take_over(&spares, list, n_old, true);
+        /* The nodes that were just displaced still have their blocks. */
+        n_last = MIN(spares.n - n_earlier, n_wanted);
         admit(&spares, nodes, n_nodes, row, n_plain);
         complete(&spares, nodes, n_nodes, row, n_wanted);
         while (spares.n > n_wanted) {
-            drop(&spares, n_wanted / 2);
+            drop(&spares, MIN(n_wanted / 2, n_wanted - n_last));
         }
         memcpy(assigned + n_assigned, spares.ids, n_wanted * sizeof *assigned);
     }

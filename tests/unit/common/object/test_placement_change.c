@@ -299,6 +299,33 @@ START_TEST(a_displaced_node_is_remembered_over_several_changes)
 }
 END_TEST
 
+/* Forming racks displaces more nodes of a wide stripe than half the spares. */
+START_TEST(one_change_forgets_no_node_of_a_wide_stripe)
+{
+    const uint32_t n_assigned = 20;
+    struct placement *first;
+    uint32_t n_forgotten = 0;
+
+    for (uint32_t i = 0; i < 80; i++) {
+        nodes[i] = (struct placement_node){ i + 1, 1 + i / 4, 100, 1 + i / 4 };
+    }
+    ck_assert_int_eq(placement_new(nodes, 80, PLACEMENT_WIDTH_MAX, &first), 0);
+    for (uint32_t i = 0; i < 80; i++) {
+        nodes[i].zone = 1 + i / 20;
+    }
+    ck_assert_int_eq(placement_edit(first, n_assigned, nodes, 80, &now), 0);
+    for (uint32_t row = 0; row < ROWS; row++) {
+        for (uint32_t i = 0; i < n_assigned; i++) {
+            n_forgotten +=
+                !has(list(now, row), PLACEMENT_WIDTH_MAX, list(first, row)[i]);
+        }
+    }
+    ck_assert_uint_eq(n_forgotten, 0);
+    placement_unref(first);
+    placement_unref(now);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("placement_change");
@@ -309,6 +336,7 @@ int main(void)
                         N_CLUSTERS);
     tcase_add_loop_test(tcase, several_nodes_join_in_one_change, 0, N_CLUSTERS);
     tcase_add_test(tcase, a_displaced_node_is_remembered_over_several_changes);
+    tcase_add_test(tcase, one_change_forgets_no_node_of_a_wide_stripe);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
