@@ -100,13 +100,13 @@ int host_setup_put_node(const struct host_setup *setup,
         .id = node,
         .data = disks->n > 0 ? disks->data[index] : NULL,
         .metadata = disks->metadata,
+        .has_authority = has_authority,
     };
     int rc = conf.data != NULL
                  ? host_setup_assign(setup, node, conf.data, conf.metadata, msg)
                  : 0;
 
-    return rc == 0 ? node_files_put_conf(setup->dir, &conf, has_authority, msg)
-                   : rc;
+    return rc == 0 ? node_files_put_conf(setup->dir, &conf, msg) : rc;
 }
 
 int host_setup_start(const struct host_setup *setup,

@@ -10,7 +10,7 @@
 /* All pointers are borrowed. */
 struct invocation {
     struct rpc_client *rpc;
-    const struct cluster_map *map;
+    struct cluster_map *map;
     const struct arguments *arguments;
     FILE *file; /* for the result: text, or one JSON object with --json */
 };

@@ -182,3 +182,17 @@ void local_cluster_find_authority(struct arguments *arguments)
         arguments->authority = arguments->local_authority;
     }
 }
+
+uint32_t local_cluster_find_issuer(void)
+{
+    struct node_files_list list = { 0 };
+    uint32_t id = 0;
+
+    if (node_files_list(config_dir(), &list, NULL) == 0) {
+        for (size_t i = 0; i < list.n && id == 0; i++) {
+            id = list.confs[i].has_authority ? list.confs[i].id : 0;
+        }
+    }
+    node_files_list_clear(&list);
+    return id;
+}

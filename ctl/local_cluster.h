@@ -17,3 +17,6 @@ MUST_CHECK int local_cluster_complete(struct arguments *arguments,
 
 /* If no authority is given, use the local authority.pem if it is readable. */
 void local_cluster_find_authority(struct arguments *arguments);
+
+/* The id of a local node that is configured with the authority; 0: none. */
+uint32_t local_cluster_find_issuer(void);

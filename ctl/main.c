@@ -287,7 +287,7 @@ static int run_client(struct rpc_client *rpc,
 
 /* Run a command that interprets its own operands. */
 static int run_with_operands(struct rpc_client *rpc,
-                             const struct cluster_map *map,
+                             struct cluster_map *map,
                              const struct arguments *arguments)
 {
     static int (*const runs[])(const struct invocation *, struct errmsg *) = {

@@ -142,7 +142,6 @@ static void print_conf(FILE *file,
 
 int node_files_put_conf(const char *dir,
                         const struct node_files_conf *conf,
-                        bool has_authority,
                         struct errmsg *msg)
 {
     char path[NODE_FILES_PATH_SIZE];
@@ -161,7 +160,7 @@ int node_files_put_conf(const char *dir,
         return -ENOMEM;
     }
     print_conf(draft.file, dir, conf);
-    if (has_authority) {
+    if (conf->has_authority) {
         (void)fprintf(draft.file, "authority = %s/authority.pem\n", dir);
     }
     if (access(keys, F_OK) == 0) {
@@ -287,16 +286,34 @@ static int set_metadata(void *target,
     return conf->metadata != NULL ? 0 : -ENOMEM;
 }
 
+/* config_key.set */
+static int set_authority(void *target,
+                         const char *suffix,
+                         const char *value,
+                         struct errmsg *msg)
+{
+    struct node_files_conf *conf = target;
+
+    (void)suffix;
+    (void)value;
+    (void)msg;
+    conf->has_authority = true;
+    return 0;
+}
+
 static int read_conf(const char *dir,
                      const char *name,
                      struct node_files_conf *ret_conf,
                      struct errmsg *msg)
 {
     static const struct config_key keys[] = {
-        { "node", "data", set_data }, { "node", "metadata", set_metadata }
+        { "node", "data", set_data },
+        { "node", "metadata", set_metadata },
+        { "node", "authority", set_authority },
     };
     static const struct config_format format = { .keys = keys,
-                                                 .n_keys = 2,
+                                                 .n_keys =
+                                                     sizeof keys / sizeof *keys,
                                                  .ignores_unknown = true };
     char path[NODE_FILES_PATH_SIZE];
     int rc = node_files_path(dir, name, path, msg);

@@ -46,6 +46,7 @@ struct node_files_conf {
     uint32_t id;
     char *data;     /* NULL when it is written: the default */
     char *metadata; /* NULL: in the data directory */
+    bool has_authority;
 };
 
 /* Write storaged-ID.conf for the service gabion-storaged@ID, unless the file
@@ -53,7 +54,6 @@ struct node_files_conf {
  * NODE_FILES_KEYS if that file exists. Errors: those of node_files_put() */
 MUST_CHECK int node_files_put_conf(const char *dir,
                                    const struct node_files_conf *conf,
-                                   bool has_authority,
                                    struct errmsg *msg);
 
 /* Change the data directory in storaged-ID.conf, and keep all other lines.

@@ -224,3 +224,41 @@ enum repair_wait_result repair_wait(struct rpc_client *rpc,
     cluster_map_unref(waiter.map);
     return result;
 }
+
+/* Errors: as for repair_wait_briefly() */
+static int check_in_place(struct rpc_client *rpc, struct cluster_map **map)
+{
+    struct cluster_status status;
+    int rc = newest_map(rpc, map);
+
+    if (rc == 0) {
+        rc = status_collect(rpc, *map, clock_mono_ms() + STATS_TIMEOUT_MS,
+                            &status);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (status.repair.n_unchecked_shards > 0 ||
+        status.repair.n_objects > status.repair.n_lost) {
+        rc = -EBUSY;
+    }
+    status_clear(&status);
+    return rc;
+}
+
+int repair_wait_briefly(struct rpc_client *rpc,
+                        struct cluster_map *map,
+                        int64_t patience_ms)
+{
+    const struct timespec pause = { .tv_nsec = POLL_NS };
+    int64_t deadline_ms = clock_mono_ms() + patience_ms;
+    struct cluster_map *newest = cluster_map_ref(map);
+    int rc;
+
+    while ((rc = check_in_place(rpc, &newest)) == -EBUSY &&
+           clock_mono_ms() < deadline_ms) {
+        (void)nanosleep(&pause, NULL);
+    }
+    cluster_map_unref(newest);
+    return rc;
+}
