@@ -222,7 +222,8 @@ static int print_forecast(const struct host_setup *setup,
         (void)snprintf(path, sizeof path, NODE_FILES_DATA "/%" PRIu32, i + 1);
         disks[i] = measure(setup->disks->n > 0 ? setup->disks->data[i] : path);
     }
-    return forecast_print(map, disks, n_local, setup->file);
+    return forecast_print(map, disks, n_local, setup->disks->metadata,
+                          setup->file);
 }
 
 /* Print a join command for each other host. */

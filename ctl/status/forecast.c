@@ -136,9 +136,28 @@ static void print_tolerance(const struct cluster_status *status, FILE *file)
     (void)fputc('\n', file);
 }
 
+/* Whether the nodes 1 to `n` have the majority of the replicas of some shard.
+ */
+static bool have_majority(const struct cluster_map *map, size_t n)
+{
+    for (size_t i = 0; i < map->n_shards; i++) {
+        const struct cluster_shard *shard = &map->shards[i];
+        size_t n_held = 0;
+
+        for (size_t j = 0; j < shard->n_replicas; j++) {
+            n_held += shard->replicas[j] <= n;
+        }
+        if (n_held > shard->n_replicas / 2) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int forecast_print(const struct cluster_map *conf,
                    const struct node_space *disks,
                    size_t n_disks,
+                   const char *metadata,
                    FILE *file)
 {
     const struct objio_policy *policy = &conf->policy;
@@ -165,6 +184,14 @@ int forecast_print(const struct cluster_map *conf,
             conf->shards[0].n_replicas > 1 ? "s" : "");
         print_capacity(status.map, disks, n_disks, file);
         print_tolerance(&status, file);
+    }
+    if (rc == 0 && metadata != NULL && n_disks > 1 &&
+        have_majority(status.map, n_disks)) {
+        (void)fprintf(
+            file,
+            "warning:  the loss of %s alone stops the cluster and can "
+            "lose all files:\n          put it on mirrored disks\n",
+            metadata);
     }
     status_clear(&status);
     return rc;

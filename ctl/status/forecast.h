@@ -11,9 +11,11 @@
 /* Print the policy, the capacity and the failures that are survived. `conf` is
  * from cluster_map_load(). `disks` has the filesystem and the `total` of its
  * first `n_disks` nodes, and the other nodes are assumed to be like these.
+ * `metadata` is the directory that those nodes share for metadata, or NULL.
  *
  * Errors: -ENOMEM */
 MUST_CHECK int forecast_print(const struct cluster_map *conf,
                               const struct node_space *disks,
                               size_t n_disks,
+                              const char *metadata,
                               FILE *file);

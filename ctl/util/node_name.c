@@ -7,6 +7,22 @@
 #include "common/config.h"
 #include "common/rpc_address.h"
 
+/* Whether the word is a range such as "5-8" that contains the id. */
+static bool is_in_range(const char *word, uint32_t id)
+{
+    const char *dash = strchr(word, '-');
+    uint64_t first;
+    uint64_t last;
+    char text[8];
+
+    if (dash == NULL || dash - word >= (int)sizeof text) {
+        return false;
+    }
+    (void)snprintf(text, sizeof text, "%.*s", (int)(dash - word), word);
+    return config_parse_uint(text, 1, id, &first) == 0 &&
+           config_parse_uint(dash + 1, id, UINT16_MAX, &last) == 0;
+}
+
 /* Whether the word is the node's id, its address or its host. */
 static bool names_node(const char *word, const struct cluster_node *node)
 {
@@ -19,7 +35,8 @@ static bool names_node(const char *word, const struct cluster_node *node)
     (void)snprintf(
         address, sizeof address,
         strchr(word, ':') != NULL && word[0] != '[' ? "[%s]:1" : "%s:1", word);
-    return strcasecmp(word, node->address) == 0 ||
+    return is_in_range(word, node->id) ||
+           strcasecmp(word, node->address) == 0 ||
            rpc_address_host_key(address) == rpc_address_host_key(node->address);
 }
 

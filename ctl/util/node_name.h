@@ -6,8 +6,9 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 
-/* Set `is_named[i]` for each `map->nodes[i]` of which `word` is the id, the
- * address or the host. Errors: -ENOENT there is none, described in `msg` */
+/* Set `is_named[i]` for each `map->nodes[i]` of which `word` is the id, a
+ * range of ids such as "5-8", the address or the host.
+ * Errors: -ENOENT there is none, described in `msg` */
 MUST_CHECK int node_name_mark(const struct cluster_map *map,
                               const char *word,
                               bool *is_named,

@@ -72,6 +72,7 @@ gabion cluster create "$work/single" 127.0.0.1 | grep '^survives: NO failure' >/
 create "${data[@]}" --metadata "$work/ssd" >"$work/said"
 grep -q '^capacity: about 800 MiB' "$work/said" && grep -q 'any 2 disks, but NOT of a host' "$work/said" ||
     fail "cluster create says: $(cat "$work/said")"
+grep -q "^warning:  the loss of $work/ssd alone" "$work/said" || fail "no word about the shared SSD: $(cat "$work/said")"
 sed -i "s/^policy.*/&\nshards = $(sized 2 16)/" "$etc/cluster.conf"
 sed -i "s,^metadata = .*,&6," "$etc/storaged-6.conf"
 for id in 1 2 3 4 5 6; do
@@ -127,6 +128,7 @@ ls "$work"/ssd6/node-6-*/raft.db >/dev/null || fail "the metadata is not on the 
 
 gabion node weight 2 4G >/dev/null
 gabion node zone 1 2 Left >/dev/null
+gabion node maintenance 3-4 --cancel | grep '^nodes 3, 4 are' >/dev/null || fail "a range of ids is misread"
 expect_weights "100 200 100 100 100 100"
 gabion node weight 2 auto >/dev/null
 expect_weights "100 100 100 100 100 100"
@@ -152,6 +154,13 @@ start_node 8
 wait_until 120 eval '[ "$(node_state 8)" = up ]' || fail "node 8 has not joined: $(gabion node list)"
 wait_healthy "an eighth disk"
 wait_whole "an eighth disk"
+
+# A new host is sent to the node that has the authority, which need not be node 1.
+mkdir "$work/moved"
+cp "$etc"/{cluster.conf,admin.pem,authority.pem,storaged-2.conf} "$work/moved"
+echo "authority = $work/moved/authority.pem" >>"$work/moved/storaged-2.conf"
+GABION_CONFIG_DIR=$work/moved gabion node add "127.0.0.1:$((port + 9))" >"$work/said"
+grep -q "gabion node join .* 127.0.0.1:$((port + 2)) " "$work/said" || fail "node add says: $(cat "$work/said")"
 
 umount "$mnt"
 stop_node 2
