@@ -13,6 +13,7 @@
 #include "common/config.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "common/tls/identity.h"
 #include "ctl/dashboard/events.h"
 #include "ctl/dashboard/view.h"
 #include "ctl/dashboard/web_server.h"
@@ -31,6 +32,7 @@ struct dashboard {
     struct worker worker;
     struct sampler sampler; /* its RPC client is owned */
     struct sample *last;    /* owned; NULL: none yet */
+    struct identity_stamp identity_stamp;
     struct history history;
     uint64_t history_cluster; /* id of the history's cluster; 0: none yet */
     int64_t save_due_ms;      /* clock_mono_ms() */
@@ -98,6 +100,28 @@ static int refresh(struct dashboard *dashboard, struct errmsg *msg)
     return 0;
 }
 
+/* The dashboard may run for longer than a certificate is valid. */
+static void reload_identity(struct dashboard *dashboard)
+{
+    const char *path = dashboard->options->identity;
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = path != NULL
+                 ? identity_load_changed(path, &dashboard->identity_stamp,
+                                         &identity, &msg)
+                 : -ENOENT;
+
+    if (rc == 0) {
+        rc = rpc_client_set_identity(dashboard->sampler.rpc, identity);
+        identity_unref(identity);
+    }
+    if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
+        log_warn("cannot reload the identity file, keeping the current "
+                 "identity error=\"%s\"",
+                 msg.text);
+    }
+}
+
 /* A worker_step. Each request of a browser wakes the worker. */
 static int64_t step(void *context)
 {
@@ -109,6 +133,7 @@ static int64_t step(void *context)
         clock_mono_ms() < dashboard->last->mono_ms + WATCHED_PAUSE_MS / 2) {
         return 0;
     }
+    reload_identity(dashboard);
     if (refresh(dashboard, &msg) == 0 &&
         clock_mono_ms() >= dashboard->save_due_ms) {
         bool has_failed = save_history(dashboard, &msg) != 0;

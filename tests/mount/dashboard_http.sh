@@ -115,3 +115,16 @@ expect_status 200 "${trust[@]}" -u "ann:$password" -H 'Host: gabion.example' "$u
 expect_status 200 "${trust[@]}" -u "bob:another password" "$url/"
 expect_status 000 "http://127.0.0.1:$web/"
 stop
+
+echo "a replaced identity file is used without a restart"
+cluster down --wipe >/dev/null
+cluster init --tls
+cp "$identities/admin.pem" "$work/admin.pem"
+cluster down --wipe >/dev/null
+url=http://127.0.0.1:$web
+start --listen "$web" --identity "$work/admin.pem"
+cluster up --tls >/dev/null
+cp "$identities/admin.pem" "$work/new.pem"
+mv "$work/new.pem" "$work/admin.pem"
+wait_until 60 state_has '"health":"healthy"' || fail "$(cat "$work/body")"
+stop
