@@ -19,8 +19,9 @@ Snapshot = dict[str, list[content.Run]]
 
 def prepare(directory: Path) -> None:
     """Create the directories of a round, durably."""
-    for name in (*WORKLOADS, "renames/shared",
-                 *(f"{workload}/{mount}" for workload in ("pages", "renames") for mount in MOUNTS)):
+    parents = ("pages", "renames", "staging")
+    for name in (*WORKLOADS, "staging", "renames/shared",
+                 *(f"{parent}/{mount}" for parent in parents for mount in MOUNTS)):
         (directory / name).mkdir(parents=True)
     fd = os.open(directory, os.O_RDONLY)
     try:

@@ -129,13 +129,17 @@ class Program:
         op = self._new("rename", f"renames/{'shared' if is_sharing else self._mount}/current")
         op.length = self._random.randint(1, self._random.choice((4, 80)))
         source = self._directory / f"renames/{self._mount}/{SOURCE_PREFIX}{op.id}"
+        staged = self._directory / "staging" / self._mount / source.name  # usually in another shard
+        first = self._random.choice((source, staged))
         target = self._directory / op.file
         with self._logged(op):
-            with _opened(source, os.O_WRONLY | os.O_CREAT | os.O_EXCL) as fd:
+            with _opened(first, os.O_WRONLY | os.O_CREAT | os.O_EXCL) as fd:
                 _write(fd, op)
                 # Only a rename over an existing file promises to sync the data.
                 if not target.exists():
                     _call("fsync", fd)
+            if first != source:
+                first.rename(source)
             source.rename(target)
             with _opened(target.parent, os.O_RDONLY) as fd:
                 self._maybe_sync(fd, op)

@@ -77,14 +77,19 @@ kill_mount() {
     do_mount "$1"
 }
 
+# The mount's loads pause until the file quiet.MOUNT is removed.
+sync_mount() {
+    touch "$control/quiet.$1"
+    hear synced "$1"
+}
+
 # What it knows when it stops is all with the nodes; what it goes on to believe is
 # not true any more when it wakes up.
 freeze_mount() {
-    touch "$control/quiet.$1"
-    hear synced "$1"
+    sync_mount "$1"
     sleep 2 # bytes reach the nodes within a second
     kill -STOP "$(pid_of "$1")"
-    phase $period together
+    phase "$apart$period" together
     sleep 20
     kill -CONT "$(pid_of "$1")"
     sleep 1
@@ -98,16 +103,25 @@ done
 start_loads
 while [ "$(n_calls)" -lt "$calls" ] || [ $period -lt $((3 * stride)) ]; do # all troubles at least once
     period=$((period + 1))
-    phase $period alone
-    pause "$period_ms"
-    if [ $((period % stride)) -eq 0 ]; then
-        case ${trouble[period / stride % 3]} in
-        leader) kill_leader ;;
-        death) kill_mount $((RANDOM % 3)) ;;
-        freeze) freeze_mount $((RANDOM % 3)) ;;
-        esac
+    victim=$((RANDOM % 3))
+    next=none
+    [ $((period % stride)) -ne 0 ] || next=${trouble[period / stride % 3]}
+    # A place's directories are in different shards, unless a mount is about to die: the
+    # changes that it loses have an order only within each shard.
+    apart=+
+    [ "$next" != death ] || apart=
+    phase "$apart$period" alone
+    if [ "$next" = death ]; then
+        sync_mount $victim
+        rm "$control/quiet.$victim"
     fi
-    phase $period together
+    pause "$period_ms"
+    case $next in
+    leader) kill_leader ;;
+    death) kill_mount $victim ;;
+    freeze) freeze_mount $victim ;;
+    esac
+    phase "$apart$period" together
     check_loads "period $period"
     pause "$period_ms"
 done

@@ -26,6 +26,7 @@ from forms import pace
 
 MOUNTS = 3
 NAMES = [f"{directory}/{name}" for directory in "ab" for name in "xyz"]
+APART = "+"  # before a period's number: "b" is beside its place, so usually in another shard
 RECORD = 20
 CELL = 512
 BIG = 20000  # more than a file may have to be kept with the metadata
@@ -49,6 +50,8 @@ class Load:
         return f"{self.name}.{self.serial}".ljust(size - 1, "_") + "\n"
 
     def path(self, name):
+        if APART in self.place and name.partition("/")[0] == "b":
+            return f"{self.base}/{self.place}{name}"
         return f"{self.base}/{self.place}/{name}"
 
     # --------------------------------------------------------------- noting
@@ -280,7 +283,7 @@ class Load:
         self.rng.choice([self.stat, self.read, self.list])(self.rng.choice(NAMES))
 
     def look_at_all(self):
-        for self.place in os.listdir(self.base):
+        for self.place in [name for name in os.listdir(self.base) if not name.endswith("b")]:
             for name in NAMES:
                 self.read(name)
             self.list("a/")

@@ -11,9 +11,12 @@ rounds=${ROUNDS:-$(sized 3 12)}
 
 export MOUNT_OPTIONS=timeout=60s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount
-mkdir "$work/journal" "$mnt/dir"
+mkdir "$work/journal"
+python3 "$here/cross_shard.py" place "$mnt/shards" $N_SHARDS
+mv "$mnt/shards/0" "$mnt/dir"
+sync "$mnt"
 for round in $(seq "$rounds"); do
-    python3 "$here/crash_load.py" "$mnt/dir" "$work/journal/$round" "$((seed * 100 + round))" 2>"$work/load.err" &
+    python3 "$here/crash_load.py" "$mnt/dir" "$mnt/shards/1" "$work/journal/$round" "$((seed * 100 + round))" 2>"$work/load.err" &
     load=$!
     wait_until 60 grep -qs synced "$work/journal/$round" || fail "round $round: nothing is synced: $(cat "$work/load.err")"
     pause "$(sized 500 3000)"

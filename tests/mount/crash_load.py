@@ -1,5 +1,7 @@
 """Write, overwrite, append, rename, remove; note in a journal (on another
-filesystem) what was promised. Usage: crash_load.py DIR JOURNAL SEED
+filesystem) what was promised. Usage: crash_load.py DIR STAGING JOURNAL SEED
+
+Some files are written in STAGING, a directory of another shard, and moved to DIR.
 
 The journal's lines:
     intent NAME VERSION   NAME may be of this version from now on
@@ -15,7 +17,7 @@ from forms import pace
 
 
 def main():
-    base, journal_path, seed = sys.argv[1:]
+    base, staging, journal_path, seed = sys.argv[1:]
     rng = random.Random(int(seed))
     journal = open(journal_path, "a", buffering=1)
     directory = os.open(base, os.O_RDONLY)
@@ -37,7 +39,7 @@ def main():
             continue
         journal.write(f"intent {name} {version}\n")
         # Replace by rename, so that a name holds one whole version at any time.
-        temporary = f"{base}/.{name}.tmp"
+        temporary = f"{rng.choice([base, staging])}/.{name}.tmp"
         fd = os.open(temporary, os.O_CREAT | os.O_TRUNC | os.O_WRONLY)
         pieces = rng.choice([1, 1, 3, 10])
         for i in range(pieces):
@@ -55,6 +57,8 @@ def main():
         if synced:
             os.fsync(fd)
         os.close(fd)
+        if temporary.startswith(staging) and rng.random() < 0.5:
+            os.rename(temporary, temporary := f"{base}/.{name}.{version}.tmp")
         os.rename(temporary, f"{base}/{name}")
         if synced:
             os.fsync(directory)
