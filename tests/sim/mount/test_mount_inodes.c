@@ -596,8 +596,10 @@ int main(void)
     TCase *cases = tcase_create("cases");
 
     /* No session_marker: all simulations have the same cluster and sessions. */
+    /* NOLINTBEGIN(concurrency-mt-unsafe): there is one thread. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_loop_test(seeds, programs_see_their_changes_on_all_mounts, 0,
                         SEEDS);
     tcase_set_timeout(seeds, 240);

@@ -337,8 +337,10 @@ int main(void)
     TCase *tcase = tcase_create("messages");
 
     /* No session_marker: all simulations have the same cluster and sessions. */
+    /* NOLINTBEGIN(concurrency-mt-unsafe): there is one thread. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_test(tcase, a_file_that_is_synced_alone_comes_after_older_ones);
     tcase_add_loop_test(
         tcase, files_have_their_bytes_until_a_later_message_changes_them, 0, 2);

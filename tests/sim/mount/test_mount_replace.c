@@ -295,8 +295,10 @@ int main(void)
     TCase *tcase = tcase_create("replace");
 
     /* No session_marker: all simulations have the same cluster and sessions. */
+    /* NOLINTBEGIN(concurrency-mt-unsafe): there is one thread. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    /* NOLINTEND(concurrency-mt-unsafe) */
     tcase_add_loop_test(tcase, many_replacements_share_a_message, 0, 2);
     tcase_add_test(tcase, the_new_blocks_survive_a_power_failure);
     tcase_add_loop_test(tcase, the_old_file_survives_a_rejected_commit, 0, 2);
