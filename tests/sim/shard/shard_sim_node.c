@@ -140,10 +140,15 @@ int __wrap_raft_group_snapshot(struct raft_group *group,
                                uint64_t now_ms,
                                uint64_t index)
 {
+    struct sim_replica *replica = replica_of_group(group);
     int rc;
 
     if ((sim_world->options.plants & SIM_PLANT_EARLY_COMPACT) != 0) {
-        index = shard_applied(replica_of_group(group)->shard);
+        index = shard_applied(replica->shard);
+    }
+    if (!replica->node->is_dying && index > replica->store.synced) {
+        sim_violate(sim_world, "node %u: a snapshot is ahead of its database",
+                    replica->node->number);
     }
     rc = __real_raft_group_snapshot(group, now_ms, index);
     if (rc == 0) {

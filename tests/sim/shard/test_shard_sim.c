@@ -161,7 +161,7 @@ static const struct {
     { "a read that does not wait for applying", SIM_PLANT_NO_APPLIED_WAIT, 0,
       1 },
     { "a database that lies about syncs", SIM_PLANT_LYING_DB_SYNC, 0, 5 },
-    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 104 },
+    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 1 },
     { "parts that are prepared after their end", SIM_PLANT_NO_TOMBSTONE, 0, 2 },
     { "a transaction without its commit", SIM_PLANT_NO_COMMIT, 0, 2 },
     { "locks that a new leader forgets", SIM_PLANT_LOST_LOCKS, 0, 8 },
