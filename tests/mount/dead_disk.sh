@@ -46,6 +46,7 @@ cp -a "$work/cluster/node4/data/." "$disk"
 sed -i "s#^data = .*#data = $disk#" "$conf"
 echo "disk_timeout = 3s" >>"$conf"
 cluster start 4
+wait_until 60 gabion node weight 4 100 >/dev/null # a full share, although its disk is small
 cluster mount "$mnt" >/dev/null
 mkdir "$work/files"
 for i in {1..12}; do
