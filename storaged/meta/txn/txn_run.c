@@ -702,6 +702,10 @@ void txn_resume(struct txn_coordinator *c,
     txn->next_part = txn->n_parts; /* any may have been prepared */
     if (record->state == META_TXN_PREPARING) {
         txn_abort(c, txn, 0, now_ms);
+    } else if (txn->n_ops > 0) {
+        /* Mounts may still cache what the batch has changed in this shard, so
+         * the other shards must not show it yet. The status waits for that. */
+        enter(c, txn, TXN_LEARN, now_ms);
     } else {
         txn_finish(c, txn, record->state == META_TXN_COMMITTED, now_ms);
     }

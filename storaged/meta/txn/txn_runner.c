@@ -276,15 +276,18 @@ static void call_send(struct call *call)
 }
 
 /* Like a remote part, the coordinator's own counts as prepared only once the
- * shared leases on what it has locked have been released. */
+ * shared leases on what it has locked have been released. A status waits for
+ * those that a new leader recalls, which delay the replies to all sessions. */
 static void end_when_recalled(struct txn_timer *timer)
 {
     struct call *call = CONTAINER_OF(timer, struct call, timer);
     uint64_t session =
         call->reply->result != NULL ? lease_rules_session(call->job.op) : 0;
-    int rc = session != 0 ? shared_leases_check(call->shard->shared_leases,
-                                                session, &call->ticket)
-                          : 0;
+    bool waits = session != 0 ||
+                 call->request->body_case == GABION__TXN_REQUEST__BODY_STATUS;
+    int rc = waits ? shared_leases_check(call->shard->shared_leases, session,
+                                         &call->ticket)
+                   : 0;
 
     if (rc == -EAGAIN) {
         txn_shard_schedule(call->shard, timer, RECALL_POLL_MS);
