@@ -1,6 +1,6 @@
 #!/bin/bash
 # cp between directories of different shards stores no bytes, encrypted or not. The
-# copies outlive their sources and a crash of all nodes, fsck, backup and extract find
+# copies outlive their sources and a crash of all nodes, fsck, extract and restore find
 # them, and the objects are freed with the last copy.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -106,8 +106,12 @@ cluster down
     >"$work/extract" 2>&1 || fail "not extracted: $(cat "$work/extract")"
 check_copy "$work/out/$c" "extracted"
 
-echo "the last copy takes the objects with it"
+echo "after a restore, the last copy takes the objects with it"
+rm -r "$work"/cluster/node*/data/meta
+"$build/ctl/gabion" restore --config "$work/cluster/node1/storaged.conf" "$work/backup" >"$work/restored" ||
+    fail "not restored: $(cat "$work/restored")"
 up_and_mount
+check_copy "$mnt/$c" "restored"
 rm -r "${mnt:?}/$c"
 wait_until 240 has 0 object || fail "objects are left"
 check_metadata

@@ -158,7 +158,8 @@ static void add_refusal(struct judging *judging,
 }
 
 /* Collect the objects to refuse or mark. An object that was unknown at the
- * first read may exist by now; the op skips it. */
+ * first read may exist by now; the op skips it. A restore keeps unknown blocks,
+ * but not the loans of deleted clones. */
 static void gather(struct judging *judging)
 {
     const Gabion__JudgeObjectsRequest *request = request_of(judging);
@@ -168,7 +169,7 @@ static void gather(struct judging *judging)
         const Gabion__HeldObject *object = request->object[i];
 
         if (judging->verdicts[i] == OBJECT_UNKNOWN && object->is_old &&
-            may_refuse) {
+            (may_refuse || object->loan != 0)) {
             add_refusal(judging, object);
         }
         if (object->damaged > 0 && judging->verdicts[i] <= OBJECT_MISPLACED) {
