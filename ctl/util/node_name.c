@@ -23,6 +23,11 @@ static bool is_in_range(const char *word, uint32_t id)
            config_parse_uint(dash + 1, id, UINT16_MAX, &last) == 0;
 }
 
+static bool is_bare_ipv6(const char *word)
+{
+    return word[0] != '[' && word[strcspn(word, ":")] == ':';
+}
+
 /* Whether the word is the node's id, its address or its host. */
 static bool names_node(const char *word, const struct cluster_node *node)
 {
@@ -32,9 +37,8 @@ static bool names_node(const char *word, const struct cluster_node *node)
     if (config_parse_uint(word, 0, UINT64_MAX, &id) == 0) {
         return id == node->id;
     }
-    (void)snprintf(
-        address, sizeof address,
-        strchr(word, ':') != NULL && word[0] != '[' ? "[%s]:1" : "%s:1", word);
+    (void)snprintf(address, sizeof address,
+                   is_bare_ipv6(word) ? "[%s]:1" : "%s:1", word);
     return is_in_range(word, node->id) ||
            strcasecmp(word, node->address) == 0 ||
            rpc_address_host_key(address) == rpc_address_host_key(node->address);

@@ -199,7 +199,8 @@ class CombinedTest:
 
     def _client(self, index: int) -> Client:
         host, work = self._host(101 + index), self._options.work
-        options = f"identity={work}/cluster/identities/admin.pem,dir_placement=spread,{MOUNT_OPTIONS[index]}"
+        options = f"identity={work}/cluster/identities/admin.pem,{MOUNT_OPTIONS[index]}"
+        options += ",dir_placement=spread"
         options += ",log_level=debug" if self._options.debug else ""
         mount = Mount(work / MOUNTS[index], self._options.build, f"{self._admin.seeds}:/", options,
                       host.prefix)
