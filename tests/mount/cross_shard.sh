@@ -39,7 +39,7 @@ count_all() {
 }
 
 is_migrated() {
-    [ "$(cat "$work"/cluster/node*/log | grep -c "shard database migrated")" -ge $N_SHARDS ]
+    [ "$(python3 "$here/inventory.py" count "$work/cluster" "sqlite_schema WHERE name = 'loan'")" = $N_SHARDS ]
 }
 
 MOUNT_OPTIONS+=,dir_placement=spread,timeout=60s
