@@ -52,33 +52,35 @@ int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
     return reply(req, 0);
 }
 
-int fuse_reply_attr(fuse_req_t req, const struct stat *stat, double timeout)
+int fuse_reply_attr(fuse_req_t req,
+                    const struct stat *attr,
+                    double attr_timeout)
 {
-    (void)timeout;
-    req->stat = *stat;
+    (void)attr_timeout;
+    req->stat = *attr;
     return reply(req, 0);
 }
 
-int fuse_reply_write(fuse_req_t req, size_t size)
+int fuse_reply_write(fuse_req_t req, size_t count)
 {
-    req->size = size;
+    req->size = count;
     return reply(req, 0);
 }
 
-int fuse_reply_buf(fuse_req_t req, const char *data, size_t size)
+int fuse_reply_buf(fuse_req_t req, const char *buf, size_t size)
 {
     req->data = malloc(size + 1);
     assert(req->data != NULL);
-    memcpy(req->data, data, size);
+    memcpy(req->data, buf, size);
     req->size = size;
     return reply(req, 0);
 }
 
-int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int n)
+int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int count)
 {
     req->data = NULL;
     req->size = 0;
-    for (int i = 0; i < n; i++) {
+    for (int i = 0; i < count; i++) {
         char *data = realloc(req->data, req->size + iov[i].iov_len + 1);
 
         assert(data != NULL);
@@ -89,14 +91,14 @@ int fuse_reply_iov(fuse_req_t req, const struct iovec *iov, int n)
     return req->data != NULL ? reply(req, 0) : fuse_reply_buf(req, "", 0);
 }
 
-int fuse_lowlevel_notify_inval_inode(struct fuse_session *session,
-                                     fuse_ino_t node,
-                                     off_t offset,
-                                     off_t length)
+int fuse_lowlevel_notify_inval_inode(struct fuse_session *se,
+                                     fuse_ino_t ino,
+                                     off_t off,
+                                     off_t len)
 {
-    (void)session;
-    (void)node;
-    (void)offset;
-    (void)length;
+    (void)se;
+    (void)ino;
+    (void)off;
+    (void)len;
     return 0;
 }
