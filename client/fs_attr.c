@@ -21,20 +21,6 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
                                .data_version = attr->data_version };
 }
 
-/* After a lost session, an unchanged mtime shows that no other mount has
- * written to the file. One that a replayed op may set again shows nothing. */
-void fs_revalidate_file(struct client *client,
-                        struct file *file,
-                        const Gabion__Attr *attr)
-{
-    struct file_attr data = fs_data_attr(attr);
-
-    if (session_has_deferred(client->session, attr->ino)) {
-        data.mtime_ns = 0;
-    }
-    file_revalidate(file, &data);
-}
-
 /* Drop the inode's cached data if it is older than the attributes.
  * `is_current`: no change by this client has superseded them. */
 static void revalidate_data(struct inode *inode,

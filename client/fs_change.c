@@ -154,7 +154,9 @@ static bool begin_local_cut(struct client *client,
         return false;
     }
     if (inode_attr(inode, &attr)) {
-        fs_revalidate_file(client, file, &attr);
+        const struct file_attr data = fs_data_attr(&attr);
+
+        file_revalidate(file, &data);
     }
     return true;
 }

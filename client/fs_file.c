@@ -119,14 +119,15 @@ static bool check_pages(const struct fs_file *handle)
 static int prepare_handle(const struct fs_caller *caller,
                           struct fs_file *handle)
 {
+    struct file_attr data;
     Gabion__Attr attr;
     int rc = revalidate(handle, &attr);
 
     if (rc != 0) {
         return rc;
     }
-    /* For a new `file` of an owned inode. */
-    fs_revalidate_file(handle->client, handle->file, &attr);
+    data = fs_data_attr(&attr);
+    file_revalidate(handle->file, &data); /* a new `file` of an owned inode */
     file_set_policy(handle->file, attr.policy);
     handle->data_version = attr.data_version;
     handle->has_valid_pages = check_pages(handle);

@@ -54,11 +54,6 @@ ino_t fs_st_ino(const struct client *client, uint64_t ino);
 /* Extract the attributes that describe the file's data. */
 struct file_attr fs_data_attr(const Gabion__Attr *attr);
 
-/* file_revalidate() with attributes that may include deferred changes. */
-void fs_revalidate_file(struct client *client,
-                        struct file *file,
-                        const Gabion__Attr *attr);
-
 /* As inode_attr(), and also revalidate the inode's cached data against the
  * attributes. */
 bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr);

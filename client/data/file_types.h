@@ -130,6 +130,8 @@ struct file_meta {
     uint64_t (*last_change)(struct file_meta *meta,
                             uint64_t ino,
                             uint64_t last);
+    /* Whether such a change sets the inode's mtime. */
+    bool (*defers_mtime)(struct file_meta *meta, uint64_t ino);
     /* Fetch one page of the extents that end after `offset`. */
     int (*get_layout)(struct file_meta *meta,
                       uint64_t ino,

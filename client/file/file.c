@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "proto/late_write.h"
 
 #include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
@@ -241,6 +242,19 @@ void file_set_conditional_locked(struct file *file)
     }
     set_late(&file->active, &file->base);
     set_late(&file->flushing, &file->base);
+}
+
+static void distrust_mtime(struct pending *pending)
+{
+    if (pending->basis.is_late) {
+        pending->basis.mtime_ns = LATE_MTIME_UNRELIABLE;
+    }
+}
+
+void file_distrust_mtime_locked(struct file *file)
+{
+    distrust_mtime(&file->active);
+    distrust_mtime(&file->flushing);
 }
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)

@@ -185,6 +185,10 @@ void file_set_base_locked(struct file *file);
  * other mount writes to the file first. */
 void file_set_conditional_locked(struct file *file);
 
+/* Let only the data version decide on conditional data. For a file whose mtime
+ * a replayed op will set, which hides the write of another mount. */
+void file_distrust_mtime_locked(struct file *file);
+
 /* file_outcome.c ------------------------------------------------------------
  */
 

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 
 #include "common/log.h"
+#include "proto/late_write.h"
 
 #include "client/file/file_impl.h"
 
@@ -54,7 +55,9 @@ void file_rebase_locked(struct file *file, const struct file_attr *attr)
     if (basis->is_late && attr->data_version == basis->data_version + 1 &&
         attr->mtime_ns == file->flushing.mtime_ns) {
         basis->data_version = attr->data_version;
-        basis->mtime_ns = attr->mtime_ns;
+        if (basis->mtime_ns != LATE_MTIME_UNRELIABLE) {
+            basis->mtime_ns = attr->mtime_ns;
+        }
     }
 }
 
@@ -79,7 +82,8 @@ static enum commit_outcome infer_locked(const struct file *file,
     if (attr->data_version <= file->ticket_version) {
         return COMMIT_NOT_APPLIED;
     }
-    return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns
+    return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns &&
+                   sent->basis.mtime_ns != LATE_MTIME_UNRELIABLE
                ? COMMIT_APPLIED
                : COMMIT_FORGOTTEN;
 }

@@ -416,8 +416,14 @@ void file_store_session_lost(struct file_store *store)
         return;
     }
     for (size_t i = 0; i < n; i++) {
+        struct file_meta *meta = store->config.meta;
+        bool replays_mtime = meta->defers_mtime(meta, files[i]->ino);
+
         (void)pthread_mutex_lock(&files[i]->lock);
         file_set_conditional_locked(files[i]);
+        if (replays_mtime) {
+            file_distrust_mtime_locked(files[i]);
+        }
         (void)pthread_mutex_unlock(&files[i]->lock);
         file_put(files[i]);
     }

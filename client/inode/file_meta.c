@@ -56,6 +56,11 @@ static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
     return session_last_deferred_on(of(base)->session, ino, last);
 }
 
+static bool defers_mtime(struct file_meta *base, uint64_t ino)
+{
+    return session_defers_mtime(of(base)->session, ino);
+}
+
 static uint64_t current_session(struct file_meta *base)
 {
     return session_number(of(base)->session);
@@ -634,6 +639,10 @@ static int defer_commit(const struct file_meta_rpc *meta,
     Gabion__Attr attr;
     int rc = -EAGAIN;
 
+    /* A replay of that op could hide another mount's write from this commit. */
+    if (session_defers_mtime(meta->session, write->ino)) {
+        return -EAGAIN;
+    }
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
     change->has_extents = write->n_extents > 0;
     if (change->inode != NULL && !write->basis.is_late &&
@@ -790,6 +799,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.pool = pool_of;
     meta->base.reach = reach;
     meta->base.last_change = last_change;
+    meta->base.defers_mtime = defers_mtime;
     meta->base.session = current_session;
     meta->base.now = now;
     meta->base.get_layout = get_layout;

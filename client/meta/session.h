@@ -238,6 +238,9 @@ uint64_t session_n_lost(struct session *session);
 /* Whether a deferred op affects the inode. False positives are possible. */
 bool session_has_deferred(struct session *session, uint64_t ino);
 
+/* Whether a deferred SetAttr op sets the inode's mtime. */
+bool session_defers_mtime(struct session *session, uint64_t ino);
+
 /* Call session_config.flush_deferred for all shards. */
 MUST_CHECK int session_flush_all(struct session *session);
 

@@ -354,6 +354,31 @@ uint64_t session_last_deferred_on(struct session *session,
     return found;
 }
 
+static bool sets_mtime(const Gabion__Op *op, uint64_t ino)
+{
+    const uint32_t valid_mtime = 32; /* in SetAttr.valid */
+
+    return op->body_case == GABION__OP__BODY_SET_ATTR &&
+           op->set_attr->ino == ino && (op->set_attr->valid & valid_mtime) != 0;
+}
+
+bool session_defers_mtime(struct session *session, uint64_t ino)
+{
+    uint32_t index = meta_client_shard(session->config.meta, ino);
+    const struct deferred *next = NULL;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (*concern_of(session, ino) != 0) {
+        index = session_loan_queue_locked(session, index);
+        next = TAILQ_FIRST(&session->shards[index].queue);
+    }
+    while (next != NULL && !sets_mtime(next->op, ino)) {
+        next = TAILQ_NEXT(next, link);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return next != NULL;
+}
+
 size_t session_queue_put_locked(struct session *session,
                                 struct session_shard *shard,
                                 uint64_t last,

@@ -347,6 +347,13 @@ static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
     return 0;
 }
 
+static bool defers_mtime(struct file_meta *meta, uint64_t ino)
+{
+    (void)meta;
+    (void)ino;
+    return false;
+}
+
 static int flush_deferred(struct file_meta *meta)
 {
     (void)meta;
@@ -603,6 +610,7 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     mount->meta.pool = shard_of;
     mount->meta.reach = reach;
     mount->meta.last_change = last_change;
+    mount->meta.defers_mtime = defers_mtime;
     mount->meta.session = session;
     mount->meta.now = now;
     mount->meta.get_layout = get_layout;

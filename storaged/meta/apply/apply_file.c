@@ -10,6 +10,7 @@
 
 #include "common/crypto/inline_cipher.h"
 #include "common/object/policy.h"
+#include "proto/late_write.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
@@ -274,11 +275,18 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
  * meanwhile. A new version alone may be a move of the data, and a new mtime
  * alone need not be a write. If the mtime is this write's, it has already been
  * applied. */
-static bool is_overtaken(const Gabion__FileWrite *file,
+static bool is_overtaken(const struct apply *apply,
+                         const Gabion__FileWrite *file,
                          const struct meta_inode *inode)
 {
-    return file->is_late && inode->data_version > file->known_version &&
-           inode->mtime_ns != file->known_mtime_ns &&
+    if (!file->is_late || inode->data_version <= file->known_version) {
+        return false;
+    }
+    if (file->known_mtime_ns == LATE_MTIME_UNRELIABLE &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
+        return true;
+    }
+    return inode->mtime_ns != file->known_mtime_ns &&
            inode->mtime_ns != file->mtime_ns;
 }
 
@@ -314,7 +322,7 @@ static int check_file(struct apply *apply,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
     }
-    if (is_overtaken(file, &inode) ||
+    if (is_overtaken(apply, file, &inode) ||
         (file->is_copy && inode.data_version != file->known_version)) {
         return -ESTALE;
     }

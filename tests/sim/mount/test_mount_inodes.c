@@ -498,9 +498,12 @@ START_TEST(a_truncation_of_a_lost_session_spares_newer_data)
 END_TEST
 
 /* The replayed op restores the mtime by which the shard would detect the other
- * mount's write. */
+ * mount's write: a new one (0), the one that the file has (1), or the one that
+ * the pending commit sets too (2). */
 START_TEST(a_replayed_mtime_does_not_hide_newer_data)
 {
+    const struct fs_setattr touch = { .valid = FS_SET_MTIME,
+                                      .mtime.tv_sec = 1 };
     uint32_t n_troubled = 0;
     struct fs_file *handle;
     pthread_t keeper;
@@ -508,13 +511,19 @@ START_TEST(a_replayed_mtime_does_not_hide_newer_data)
     begin(1, 1);
     OK(pthread_create(&keeper, NULL, keep, &n_troubled));
     make_file("f", "old text");
+    if (_i == 1) {
+        set_attr(1, "f", touch);
+    }
+    handle = _i == 1 ? open_file(1, "f", O_WRONLY) : NULL;
     lease(1, "f");
     calls_sim_set_fault(callers[1].client->meta, CALLS_SIM_PARTITION);
-    set_attr(1, "f",
-             (struct fs_setattr){ .valid = FS_SET_MTIME, .mtime.tv_sec = 1 });
-    handle = open_file(1, "f", O_WRONLY);
+    set_attr(1, "f", touch);
+    handle = handle != NULL ? handle : open_file(1, "f", O_WRONLY);
     thread_sim_sleep_ms(1200); /* the commit will wait for the op's reply */
     set_attr(1, "f", (struct fs_setattr){ .valid = FS_SET_SIZE });
+    if (_i == 2) {
+        set_attr(1, "f", touch);
+    }
     OK(mount_sim_write(mounts[0], "f", false, true, (const uint8_t *)"new", 3));
     calls_sim_set_fault(NULL, CALLS_SIM_NONE);
     thread_sim_sleep_ms(5000);
@@ -609,7 +618,7 @@ int main(void)
     tcase_add_test(cases,
                    a_write_through_an_old_handle_follows_a_deferred_truncation);
     tcase_add_test(cases, a_truncation_of_a_lost_session_spares_newer_data);
-    tcase_add_test(cases, a_replayed_mtime_does_not_hide_newer_data);
+    tcase_add_loop_test(cases, a_replayed_mtime_does_not_hide_newer_data, 0, 3);
     tcase_add_test(cases, a_truncation_does_not_overtake_a_copy);
     tcase_add_test(cases, an_idle_lease_is_released);
     tcase_add_test(cases,
