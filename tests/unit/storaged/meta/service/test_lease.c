@@ -680,6 +680,7 @@ int main(void)
 {
     Suite *suite = suite_create("lease");
     TCase *tcase = tcase_create("lease");
+    TCase *waits = tcase_create("waits"); /* without nodes */
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_set_timeout(tcase, 90);
@@ -699,7 +700,8 @@ int main(void)
     tcase_add_test(tcase, sessions_that_fight_for_a_directory_all_get_on);
     tcase_add_test(tcase, a_client_has_only_so_many_sessions);
     tcase_add_test(tcase, a_session_has_only_so_many_locks_and_leases);
-    tcase_add_test(tcase, a_wait_without_a_visible_cycle_becomes_overdue);
     suite_add_tcase(suite, tcase);
+    tcase_add_test(waits, a_wait_without_a_visible_cycle_becomes_overdue);
+    suite_add_tcase(suite, waits);
     return run_suite(suite);
 }
