@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "proto/late_write.h"
+#include "common/late_write.h"
 
 #include "client/file/file_defer.h"
 #include "client/file/file_impl.h"

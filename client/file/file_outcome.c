@@ -12,8 +12,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "common/late_write.h"
 #include "common/log.h"
-#include "proto/late_write.h"
 
 #include "client/file/file_impl.h"
 

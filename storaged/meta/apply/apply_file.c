@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "common/crypto/inline_cipher.h"
+#include "common/late_write.h"
 #include "common/object/policy.h"
-#include "proto/late_write.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
