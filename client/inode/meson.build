@@ -4,6 +4,7 @@ client_sources += files(
   'dir_placement.c',
   'dir_slot.c',
   'file_meta.c',
+  'file_meta_commit.c',
   'inode.c',
   'inode_file.c',
   'inode_orphan.c',
