@@ -32,7 +32,8 @@ unit_tests = {
   'client/inode/test_inode.c': [],
   'client/inode/test_inode_orphan.c': [],
   'client/inode/test_inode_pages.c': [],
-  'client/lease/test_leases.c': ['lib/meta_fake.c'],
+  'client/lease/test_lease_writeback.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
+  'client/lease/test_leases.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
   'client/lease/test_leased_dirs.c': [],
   'client/lock/test_file_locks.c': [],
   'client/lock/test_lock_ranges.c': ['lib/lock_model.c'],
@@ -260,6 +261,7 @@ wrapped = {
   'whole_faults': ['meta_client_heartbeat', 'meta_client_submit'],
   'whole_names': ['meta_client_inspect'],
 }
+wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
