@@ -68,10 +68,10 @@ static void ignore_name(void *context, const char *name)
 static int load_names(struct client *client, struct inode *inode)
 {
     Gabion__GetXattrReply *reply;
-    int rc;
+    int rc = fs_prefetch_xattrs(client, inode);
 
-    if (inode_list_xattrs(inode, ignore_name, NULL)) {
-        return 0;
+    if (rc != 0 || inode_list_xattrs(inode, ignore_name, NULL)) {
+        return rc;
     }
     rc = inode_fetch_xattr(inode, client->meta, NULL, &reply);
     if (rc == 0) {
@@ -300,6 +300,13 @@ static int get_value(struct client *client,
         return rc;
     }
     rc = attr.has_xattrs ? inode_xattr(inode, name, value, &length) : -ENODATA;
+    if (rc == -EAGAIN) {
+        rc = fs_prefetch_xattrs(client, inode);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = inode_xattr(inode, name, value, &length);
+    }
     if (rc == 0) {
         output_add(output, value, length);
     } else if (rc == -EAGAIN) {
@@ -384,6 +391,9 @@ static int list_names(const struct fs_caller *caller,
     Gabion__Attr attr;
     int rc = fs_attr_get(caller->client, inode, &attr);
 
+    if (rc == 0 && attr.has_xattrs) {
+        rc = fs_prefetch_xattrs(caller->client, inode);
+    }
     if (rc != 0 || !attr.has_xattrs ||
         inode_list_xattrs(inode, add_name, &listing)) {
         return rc;

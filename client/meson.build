@@ -15,6 +15,7 @@ client_sources = files(
   'fs_rename.c',
   'fs_setattr.c',
   'fs_xattr.c',
+  'fs_xattr_prefetch.c',
 )
 subdir('meta')
 subdir('cluster')

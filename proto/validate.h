@@ -40,6 +40,7 @@
 #define SHARED_LEASE_TERM_MS     3000
 #define SHARED_LEASE_RECALLS_MAX 1024u
 #define LAYOUTS_ALSO_MAX         64u
+#define XATTRS_ALSO_MAX          64u
 
 /* See InspectRequest, ListByNameRequest and Annotate. */
 #define ANNOTATION_SIZE_MAX (512u << 10)

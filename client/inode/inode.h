@@ -322,7 +322,22 @@ void inode_cache_xattr(struct inode *inode,
                        const uint8_t *value,
                        size_t size);
 
-/* meta_client_get_xattr() for the inode, which also caches the outcome. */
+/* Whether the cached attributes show xattrs whose names are not cached. */
+bool inode_lacks_xattrs(struct inode *inode);
+
+/* As inode_cache_xattr(), for the list of all names. */
+void inode_cache_xattr_names(struct inode *inode,
+                             inode_stamp request_stamp,
+                             const ProtobufCBinaryData *names,
+                             size_t n);
+
+/* As inode_cache_xattr(), for all xattrs of the inode, from a checked reply. */
+void inode_cache_xattrs(struct inode *inode,
+                        inode_stamp request_stamp,
+                        const Gabion__InodeXattrs *all);
+
+/* meta_client_get_xattr() for the inode, which also caches the outcome. If
+ * `name` is NULL, it lists the names. */
 struct meta_client;
 MUST_CHECK int inode_fetch_xattr(struct inode *inode,
                                  struct meta_client *meta,

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/wire.h"
+
 #include "client/inode/inode_impl.h"
 #include "client/meta/meta_client.h"
 
@@ -248,10 +250,10 @@ static void remove_absent_locked(struct inode *inode)
     }
 }
 
-static void cache_names(struct inode *inode,
-                        inode_stamp request_stamp,
-                        const ProtobufCBinaryData *names,
-                        size_t n)
+void inode_cache_xattr_names(struct inode *inode,
+                             inode_stamp request_stamp,
+                             const ProtobufCBinaryData *names,
+                             size_t n)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     if (may_cache_locked(inode, request_stamp)) {
@@ -266,16 +268,55 @@ static void cache_names(struct inode *inode,
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
+bool inode_lacks_xattrs(struct inode *inode)
+{
+    bool lacks;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    lacks = inode_is_fresh_locked(inode) && inode->attr.has_xattrs &&
+            !inode->has_all_xattrs;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return lacks;
+}
+
+void inode_cache_xattrs(struct inode *inode,
+                        inode_stamp request_stamp,
+                        const Gabion__InodeXattrs *all)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (may_cache_locked(inode, request_stamp)) {
+        bool is_complete = true;
+
+        inode_free_xattrs(inode);
+        for (size_t i = 0; i < all->n_name && is_complete; i++) {
+            char name[NAME_LENGTH_MAX + 1] = "";
+
+            memcpy(name, all->name[i].data, all->name[i].len);
+            is_complete = put_locked(inode, name, ENTRY_VALUE,
+                                     all->value[i].data, all->value[i].len);
+        }
+        inode->has_all_xattrs = is_complete;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
 int inode_fetch_xattr(struct inode *inode,
                       struct meta_client *meta,
                       const char *name,
                       Gabion__GetXattrReply **ret_reply)
 {
     inode_stamp stamp = inode_table_now(inode->table);
-    int rc = meta_client_get_xattr(meta, inode->ino, name, ret_reply);
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    int rc;
 
+    query.ino = inode->ino;
+    if (name != NULL) {
+        query.name = wire_text(name);
+    }
+    rc = meta_client_get_xattr(meta, &query, ret_reply);
     if (rc == 0 && name == NULL) {
-        cache_names(inode, stamp, (*ret_reply)->name, (*ret_reply)->n_name);
+        inode_cache_xattr_names(inode, stamp, (*ret_reply)->name,
+                                (*ret_reply)->n_name);
     } else if (rc == 0) {
         const ProtobufCBinaryData *value = &(*ret_reply)->value;
 

@@ -419,33 +419,40 @@ int meta_client_find_lock(struct meta_client *client,
     return 0;
 }
 
-static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
+static bool are_xattr_names_sane(const ProtobufCBinaryData *names, size_t n)
 {
-    for (size_t i = 0; i < reply->n_name; i++) {
-        const ProtobufCBinaryData *name = &reply->name[i];
-
-        if (name->len == 0 || name->len > NAME_LENGTH_MAX ||
-            memchr(name->data, '\0', name->len) != NULL) {
+    for (size_t i = 0; i < n; i++) {
+        if (names[i].len == 0 || names[i].len > NAME_LENGTH_MAX ||
+            memchr(names[i].data, '\0', names[i].len) != NULL) {
             return false;
         }
     }
-    return reply->value.len <= XATTR_VALUE_MAX;
+    return true;
+}
+
+static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
+{
+    for (size_t i = 0; i < reply->n_also; i++) {
+        const Gabion__InodeXattrs *all = reply->also[i];
+
+        if (all->n_value != all->n_name ||
+            !are_xattr_names_sane(all->name, all->n_name)) {
+            return false;
+        }
+    }
+    return are_xattr_names_sane(reply->name, reply->n_name) &&
+           reply->value.len <= XATTR_VALUE_MAX;
 }
 
 int meta_client_get_xattr(struct meta_client *client,
-                          uint64_t ino,
-                          const char *name,
+                          const Gabion__GetXattrRequest *query,
                           Gabion__GetXattrReply **ret_reply)
 {
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrRequest request = *query;
     void *reply;
     int rc;
 
-    request.ino = ino;
-    if (name != NULL) {
-        request.name = wire_text(name);
-    }
-    rc = read_shard(client, ino, "/gabion.Meta/GetXattr", &request.base,
+    rc = read_shard(client, request.ino, "/gabion.Meta/GetXattr", &request.base,
                     &gabion__get_xattr_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;

@@ -125,10 +125,9 @@ MUST_CHECK int meta_client_read_link(struct meta_client *client,
                                      uint64_t ino,
                                      Gabion__ReadLinkReply **ret_reply);
 
-/* If `name` is NULL, list the names. Additional error: -ENODATA */
+/* Additional error: -ENODATA */
 MUST_CHECK int meta_client_get_xattr(struct meta_client *client,
-                                     uint64_t ino,
-                                     const char *name,
+                                     const Gabion__GetXattrRequest *query,
                                      Gabion__GetXattrReply **ret_reply);
 MUST_CHECK int meta_client_get_layout(struct meta_client *client,
                                       const Gabion__GetLayoutRequest *query,

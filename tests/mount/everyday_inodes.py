@@ -4,6 +4,7 @@ everyday_inodes.py fill TOP DIRS FILES [tag]   create a tree; `tag`: with an xat
 everyday_inodes.py grow TOP                    append to each file
 everyday_inodes.py hollow TOP                  shorten each file, and put zeros in its middle
 everyday_inodes.py tag TOP                     set an xattr on each file
+everyday_inodes.py retag TOP                   change it; some files get large or many xattrs
 everyday_inodes.py default-acl DIR...          grant a group access to what is created below
 everyday_inodes.py log FILE N                  open, append a line and close, N times
 everyday_inodes.py describe TOP                print the mode, owner and xattrs of each inode
@@ -48,6 +49,13 @@ def tag(top):
         os.setxattr(path, "user.tag", b"1")
 
 
+def retag(top):
+    for i, path in enumerate(sorted(files(top))):
+        os.setxattr(path, "user.tag", b"2" * (5000 if i % 7 == 0 else i % 7 - 1))
+        for j in range(20 if i % 25 == 1 else 0):
+            os.setxattr(path, f"user.more{j}", b"3")
+
+
 def default_acl(*directories):
     nobody = 0xFFFFFFFF
     entries = [(0x01, 7, nobody), (0x04, 5, nobody), (0x08, 7, os.getgid()),
@@ -72,5 +80,5 @@ def describe(top):
 
 
 COMMANDS = {"fill": fill, "grow": grow, "hollow": hollow, "tag": tag, "default-acl": default_acl,
-            "log": log, "describe": describe}
+            "retag": retag, "log": log, "describe": describe}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

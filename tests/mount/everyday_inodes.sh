@@ -52,9 +52,14 @@ is_same "$work/log" "$mnt/log"
 
 # The local filesystem may lack xattrs and ACLs, so the copies are made on the mount.
 count "setfattr on existing files" $total inodes tag "$mnt/tree"
+count "chown -R with xattrs" $total chown -R "$(id -u):$(id -g)" "$mnt/tree"
+inodes grow "$copy"
+count "rsync --inplace with xattrs" $total rsync -a --inplace "$copy/" "$mnt/tree/"
+count "rsync -X from the mount" $total rsync -aXn "$mnt/tree/" "$work/none/"
 mkdir "$mnt/acl" "$mnt/acl-direct"
 inodes default-acl "$mnt/acl" "$mnt/acl-direct"
 count "rsync below a default ACL" $total rsync -a "$copy/" "$mnt/acl/tree/"
+count "sed -i with ACLs" $total find "$mnt/acl/tree" -type f -exec sed -i s/absent/x/ {} +
 count "creating files with xattrs" $total inodes fill "$mnt/acl/tagged" "$n_dirs" $n_files tag
 
 # Without leases the shards compute the same ACLs and xattrs.
@@ -65,5 +70,14 @@ is_alike "$direct/acl-direct/d0" "$mnt/acl/tree/d0"
 inodes fill "$direct/acl-direct/tagged" 1 $n_files tag
 is_alike "$direct/acl-direct/tagged/d0" "$mnt/acl/tagged/d0"
 [ "$(inodes describe "$direct/tree" | grep -c user.tag)" -eq $total ] || fail "xattrs are missing"
+
+# Prefetched xattrs follow the changes of another mount.
+inodes describe "$mnt/tree/d0" >"$work/out"
+inodes retag "$direct/tree/d0"
+inodes describe "$mnt/tree/d0" >"$work/seen"
+if grep -q "'user.tag': '31'" "$work/seen" || [ "$(grep -c user.more19 "$work/seen")" -ne 4 ]; then
+    fail "xattrs are stale"
+fi
+inodes describe "$direct/tree/d0" | cmp - "$work/seen" || fail "the mounts show different xattrs"
 cluster umount "$direct"
 check_metadata

@@ -124,7 +124,8 @@ static int read_xattr(struct meta_reader *reader,
 {
     const Gabion__GetXattrRequest *request = message;
 
-    if (!is_ino(request->ino) || request->name.len > NAME_LENGTH_MAX) {
+    if (!is_ino(request->ino) || request->name.len > NAME_LENGTH_MAX ||
+        request->n_also > XATTRS_ALSO_MAX) {
         return -EINVAL;
     }
     return meta_read_xattr(reader, request, &ret_reply->xattr);

@@ -149,6 +149,18 @@ static uint64_t after_get_attr(struct shared_leases *shared_leases,
                        request->ino, reply->attr);
 }
 
+static uint64_t after_get_xattr(struct shared_leases *shared_leases,
+                                const Gabion__GetXattrRequest *request,
+                                const Gabion__GetXattrReply *reply)
+{
+    for (size_t i = 0; i < reply->n_also; i++) {
+        shared_leases_observe(shared_leases, request->session,
+                              reply->also[i]->ino);
+    }
+    shared_leases_observe(shared_leases, request->session, request->ino);
+    return request->session;
+}
+
 static void after_query(struct shared_leases *shared_leases,
                         uint64_t commit_seq,
                         uint64_t session,
@@ -200,7 +212,6 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
 {
     const ProtobufCMessageDescriptor *type = request->descriptor;
     const Gabion__GetLayoutRequest *layout = (const void *)request;
-    const Gabion__GetXattrRequest *xattr = (const void *)request;
 
     if (type == &gabion__lookup_request__descriptor) {
         return after_lookup(shared_leases, commit_seq, (const void *)request,
@@ -228,8 +239,8 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
                            ((Gabion__GetLayoutReply *)reply)->attr);
     }
     if (type == &gabion__get_xattr_request__descriptor) {
-        return after_inode(shared_leases, commit_seq, xattr->session,
-                           xattr->ino, NULL);
+        return after_get_xattr(shared_leases, (const void *)request,
+                               (const void *)reply);
     }
     return 0;
 }

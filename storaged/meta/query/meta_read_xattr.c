@@ -1,0 +1,164 @@
+/* Reading extended attributes. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* Limits on the xattrs of an inode that are added to the reply for another one:
+ * their number, and the bytes of all values. */
+#define ALSO_XATTRS_MAX 16u
+#define ALSO_BYTES_MAX  4096u
+
+static int list_xattrs(struct meta_reader *reader,
+                       const struct meta_inode *inode,
+                       ProtobufCBinaryData **names,
+                       size_t *n_names)
+{
+    sqlite3_stmt *rows;
+    int rc = 0;
+
+    if (inode->n_xattrs == 0) {
+        return 0;
+    }
+    *names = calloc(inode->n_xattrs, sizeof(ProtobufCBinaryData));
+    if (*names == NULL) {
+        return -ENOMEM;
+    }
+    rows = meta_reader_statement(reader, READ_XATTR_NAMES,
+                                 (int64_t[]){ (int64_t)inode->ino }, 1);
+    while (*n_names < inode->n_xattrs && (rc = meta_sql_row(rows)) == 0) {
+        rc = meta_reader_copy_bytes(&(*names)[(*n_names)++], rows, 0);
+        if (rc != 0) {
+            break;
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? -EBADMSG : rc; /* fewer than n_xattrs */
+}
+
+static int read_value(struct meta_reader *reader,
+                      uint64_t ino,
+                      const ProtobufCBinaryData *name,
+                      ProtobufCBinaryData *value)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_XATTR,
+                                              (int64_t[]){ (int64_t)ino }, 1);
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, name->data, name->len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        rc = meta_reader_copy_bytes(value, row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -ENODATA : rc;
+}
+
+static int fill_xattr(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__GetXattrRequest *request = request_ptr;
+    Gabion__GetXattrReply *reply = reply_ptr;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (request->name.len == 0) {
+        return list_xattrs(reader, &inode, &reply->name, &reply->n_name);
+    }
+    return read_value(reader, request->ino, &request->name, &reply->value);
+}
+
+static int check_xattr(struct meta_reader *reader,
+                       const void *request_ptr,
+                       void *reply_ptr)
+{
+    const Gabion__GetXattrRequest *request = request_ptr;
+
+    (void)reply_ptr;
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+}
+
+/* Errors: -E2BIG they exceed the limits; those of reading one xattr */
+static int fill_all(struct meta_reader *reader,
+                    const void *request_ptr,
+                    void *reply_ptr)
+{
+    const Gabion__GetXattrRequest *request = request_ptr;
+    Gabion__InodeXattrs *all = reply_ptr;
+    struct meta_inode inode;
+    size_t size = 0;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (inode.n_xattrs > ALSO_XATTRS_MAX) {
+        return -E2BIG;
+    }
+    all->value = calloc(ALSO_XATTRS_MAX, sizeof *all->value);
+    rc = all->value != NULL
+             ? list_xattrs(reader, &inode, &all->name, &all->n_name)
+             : -ENOMEM;
+    for (size_t i = 0; rc == 0 && i < all->n_name; i++) {
+        all->n_value++;
+        rc = read_value(reader, inode.ino, &all->name[i], &all->value[i]);
+        size += all->value[i].len;
+        rc = size > ALSO_BYTES_MAX ? -E2BIG : rc;
+    }
+    return rc;
+}
+
+/* Add all xattrs of an inode, if they are small and readable. */
+static void add_also(struct meta_reader *reader,
+                     uint64_t session,
+                     uint64_t ino,
+                     Gabion__GetXattrReply *reply)
+{
+    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__InodeXattrs *all = malloc(sizeof *all);
+
+    if (all == NULL) {
+        return;
+    }
+    gabion__inode_xattrs__init(all);
+    all->ino = ino;
+    request.ino = ino;
+    request.session = session;
+    if (meta_reader_run(reader, fill_all, check_xattr, &request, all) == 0) {
+        reply->also[reply->n_also++] = all;
+    } else {
+        gabion__inode_xattrs__free_unpacked(all, NULL);
+    }
+    (void)meta_reader_take_conflict(reader); /* not worth a recall */
+}
+
+int meta_read_xattr(struct meta_reader *reader,
+                    const Gabion__GetXattrRequest *request,
+                    Gabion__GetXattrReply **ret_reply)
+{
+    Gabion__GetXattrReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__get_xattr_reply__init(reply);
+    rc = meta_reader_run(reader, fill_xattr, check_xattr, request, reply);
+    if (rc == 0 && request->n_also > 0) {
+        reply->also = calloc(request->n_also, sizeof(Gabion__InodeXattrs *));
+    }
+    for (size_t i = 0; reply->also != NULL && i < request->n_also; i++) {
+        add_also(reader, request->session, request->also[i], reply);
+    }
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}
