@@ -16,28 +16,65 @@
 
 /* ---------------------------------------------------------------- flushing */
 
-/* Commit the data of the shard's borrower, if some is older than the ops that
- * it has deferred for this shard. */
-static int commit_borrower(struct leases *leases, uint32_t shard)
+/* Commit the data of a borrower, if some is older than its op `lent`. */
+static int commit_borrower(struct leases *leases,
+                           uint32_t borrower,
+                           uint64_t lent)
 {
     uint64_t since[SHARDS_MAX];
-    uint32_t borrower;
-    uint64_t lent = session_last_loan(leases->config.session, shard, &borrower);
 
-    if (lent == 0) {
-        return 0;
-    }
     file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
     return since[borrower] < lent
                ? file_store_commit(leases->config.files, borrower)
                : 0;
 }
 
+/* A shard is lent only while it has no dirty data, so its data is newer than
+ * the borrower's ops and must follow them. Flush these first. */
+static int flush_loan(struct leases *leases, uint32_t shard)
+{
+    uint32_t borrower;
+    uint64_t lent = session_last_loan(leases->config.session, shard, &borrower);
+    int rc;
+
+    if (lent == 0) {
+        return 0;
+    }
+    rc = commit_borrower(leases, borrower, lent);
+    return file_error_is_transient(rc)
+               ? rc
+               : session_flush(leases->config.session, shard, lent);
+}
+
+/* Flush the loans of the shards that have dirty data. */
+static int flush_loans_before_data(struct leases *leases)
+{
+    size_t n_shards = meta_client_n_shards(leases->config.meta);
+    uint64_t since[SHARDS_MAX];
+    bool has_since = false;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < n_shards && !file_error_is_transient(rc); i++) {
+        uint32_t borrower;
+
+        if (session_last_loan(leases->config.session, i, &borrower) == 0) {
+            continue;
+        }
+        if (!has_since) {
+            file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
+            has_since = true;
+        }
+        rc = since[i] != UINT64_MAX ? flush_loan(leases, i) : 0;
+    }
+    return rc;
+}
+
 int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
     /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
-    int rc = shard != UINT32_MAX ? commit_borrower(leases, shard) : 0;
+    int rc = shard != UINT32_MAX ? flush_loan(leases, shard)
+                                 : flush_loans_before_data(leases);
 
     if (!file_error_is_transient(rc)) {
         rc = file_store_commit(leases->config.files, shard);

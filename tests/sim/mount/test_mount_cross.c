@@ -34,6 +34,7 @@ static struct mount_sim *other;
 static struct {
     size_t n_messages;
     size_t n_crossing;             /* ops */
+    size_t n_crossing_at_commit;   /* before the last commit of data */
     int64_t last_ns[N_SHARDS];     /* time of the latest change of a name */
     size_t n_reordered;            /* changes that were sent after later ones */
     uint64_t unwritten[4 * FILES]; /* files that have a name and no data */
@@ -97,6 +98,7 @@ static uint64_t see(const Gabion__Op *op)
         see_name(op, op->rename->new_parent);
         return op->cross_shard != NULL ? op->rename->ino : 0;
     case GABION__OP__BODY_COMMIT_WRITES:
+        seen.n_crossing_at_commit = seen.n_crossing;
         for (size_t i = 0; i < op->commit_writes->n_file; i++) {
             see_data(op->commit_writes->file[i]->ino);
         }
@@ -303,6 +305,25 @@ START_TEST(a_replacing_file_is_committed_before_its_rename_is_deferred)
 }
 END_TEST
 
+START_TEST(data_follows_a_move_into_its_shard)
+{
+    uint8_t data[FILE_SIZE];
+
+    memset(data, 2, sizeof data);
+    begin(1);
+    put(1, 2);
+    put(0, 7);
+    sync_mover();
+    move(0, 1, 7);
+    ck_assert_int_eq(
+        mount_sim_write(mover, path(1, 2), false, false, data, sizeof data), 0);
+    ck_assert_uint_eq(seen.n_crossing, 0);
+    sync_mover();
+    ck_assert_uint_eq(seen.n_crossing_at_commit, 1);
+    end();
+}
+END_TEST
+
 /* Each side is flushed by the recall of its own lease. */
 START_TEST(another_mount_sees_a_deferred_move_from_either_side)
 {
@@ -408,6 +429,7 @@ int main(void)
                    a_replacing_file_is_committed_before_its_rename_is_deferred);
     tcase_add_loop_test(
         tcase, another_mount_sees_a_deferred_move_from_either_side, 0, 2);
+    tcase_add_test(tcase, data_follows_a_move_into_its_shard);
     tcase_add_test(tcase, a_change_after_the_move_is_seen_through_the_new_name);
     tcase_add_loop_test(tcase, a_lost_session_neither_loses_nor_repeats_ops, 0,
                         2);
