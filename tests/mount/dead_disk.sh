@@ -46,7 +46,9 @@ cp -a "$work/cluster/node4/data/." "$disk"
 sed -i "s#^data = .*#data = $disk#" "$conf"
 echo "disk_timeout = 3s" >>"$conf"
 cluster start 4
-wait_until 60 gabion node weight 4 100 >/dev/null # a full share, although its disk is small
+for node in 1 2 3 4; do # equal shares, although one disk is small
+    wait_until 60 gabion node weight $node 100 >/dev/null
+done
 cluster mount "$mnt" >/dev/null
 mkdir "$work/files"
 for i in {1..12}; do
