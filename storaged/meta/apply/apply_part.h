@@ -31,8 +31,8 @@ MUST_CHECK int part_check(struct apply *apply,
                           const Gabion__TxnPrepare *prepare,
                           struct part_attrs *ret_answers);
 
-/* As part_check(), but if an op of a batch fails for good and is not the part's
- * first, cut `*prepare` short before that op and succeed. */
+/* As part_check(), but if an op of a batch fails permanently and is not the
+ * first of the part, truncate `*prepare` before that op and succeed. */
 MUST_CHECK int part_check_prefix(struct apply *apply,
                                  Gabion__TxnPrepare *prepare,
                                  struct part_attrs *ret_answers);
