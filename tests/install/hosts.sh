@@ -170,7 +170,8 @@ on 2 sh -c 'ls /srv/ssd/node-[5-8]-*/raft.db' | wc -l | grep -qx 4 || fail "the 
 manual 1 install Mount 1
 on 1 cat web.pem | on $client tee web.pem >/dev/null
 manual $client install Mount 2
-mnt=/proc/${inits[client]}/root/mnt/gabion
+client_root=/proc/${inits[client]}/root # the files as the client host sees them
+mnt=$client_root/mnt/gabion
 on $client mkdir /mnt/fresh /mnt/gabion/{files,load,load/shared}
 for i in $(seq "$(sized 40 200)"); do
     head -c 500k /dev/urandom >"$work/files/$i"
