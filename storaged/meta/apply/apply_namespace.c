@@ -192,6 +192,10 @@ static int create_new(struct apply *apply,
     if (rc != 0) {
         return rc;
     }
+    if (S_ISREG(inode.mode) &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
+        inode.parent = parent->ino;
+    }
     rc = meta_inode_insert(apply->db, &inode);
     if (rc == 0) {
         rc = apply_write_acl(apply, inode.ino, &acl);

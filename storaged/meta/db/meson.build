@@ -5,6 +5,7 @@ storaged_sources += files(
   'meta_digest.c',
   'meta_extent.c',
   'meta_extra.c',
+  'meta_inline.c',
   'meta_inode.c',
   'meta_loan.c',
   'meta_lock.c',

@@ -14,6 +14,8 @@
  *                          feature level 2: see meta_extra.h
  *   extent(ino, offset)    file data, in an object or inline; an index by
  *                          object, for the rewriter
+ *   inline_data(ino, offset), inline_upgrade   the bytes of longer inline
+ *                          extents, from feature level 2: see meta_inline.h
  *   object(session, serial)   live = sum of the lengths of its extents; one
  *                          partial index of objects with live = 0, for the
  *                          garbage collector, and one of sparse objects, for
@@ -88,6 +90,10 @@
  * only if each comparison begins with a column. */
 #define META_IS_SPARSE "live > 0 AND size > live * 2 AND size - live >= 65536"
 
+/* Query for the bytes of the inline extent at offset ?2 of inode ?1. */
+#define META_INLINE_BYTES \
+    "SELECT data FROM inline_data WHERE ino = ?1 AND offset = ?2"
+
 /* Query that finds a row if loan ?2 of shard ?1 has been refused. */
 #define META_LOAN_REFUSAL \
     "SELECT 1 FROM refused_loan WHERE owner = ?1 AND number >= ?2"
@@ -126,7 +132,7 @@ enum meta_statement {
     META_EXTENT_BELOW,
     META_EXTENT_FROM,
     META_EXTENT_INSERT,
-    META_EXTENT_GROW,
+    META_EXTENT_GROWABLE,
     META_EXTENT_CUT,
     META_EXTENT_SPLIT,
     META_EXTENT_DELETE,
@@ -206,6 +212,18 @@ enum meta_statement {
     META_LOAN_DELETE,
     META_LOAN_REFUSE,
     META_LOAN_IS_REFUSED,
+    META_EXTENT_PACK,
+    META_INLINE_GET,
+    META_INLINE_INSERT,
+    META_INLINE_CUT,
+    META_INLINE_SPLIT,
+    META_INLINE_DELETE,
+    META_INLINE_UPGRADE_GET,
+    META_INLINE_UPGRADE_NEXT,
+    META_INLINE_UPGRADE_COPY,
+    META_INLINE_UPGRADE_CLEAR,
+    META_INLINE_UPGRADE_PUT,
+    META_INLINE_UPGRADE_END,
     META_STATEMENTS
 };
 

@@ -7,6 +7,7 @@
 
 #include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_inline.h"
 
 /* What one collection may hold. */
 #define COLLECT_EXTENTS_MAX 16384u
@@ -46,10 +47,11 @@ static int tally_bytes(struct meta_db *db,
 
 /* What a scan of a range for trimming has found. */
 struct trim_scan {
-    uint64_t bytes; /* covered within the range */
-    bool inside;    /* extents start in the range */
-    bool left;      /* one starts before it and reaches into it: left_offset */
-    bool right;     /* one reaches beyond it: right_offset is its start */
+    uint64_t bytes;  /* covered within the range */
+    bool inside;     /* extents start in the range */
+    bool left;       /* one starts before it and reaches into it: left_offset */
+    bool right;      /* one reaches beyond it: right_offset is its start */
+    bool has_inline; /* one of them is inline */
     uint64_t left_offset;
     uint64_t right_offset;
 };
@@ -79,6 +81,7 @@ static int scan_range(struct meta_db *db,
         }
         bytes = min_u64(end, to) - max_u64(extent.offset, from);
         ret_scan->bytes += bytes;
+        ret_scan->has_inline |= extent.object.session == 0;
         rc = tally_bytes(db, &extent, -(int64_t)bytes);
         if (rc != 0) {
             break;
@@ -109,6 +112,54 @@ static int run_on_range(struct meta_db *db,
                        (int64_t[]){ (int64_t)ino, (int64_t)a, (int64_t)b }, 3);
 }
 
+/* The statements that remove a range from one of the tables. */
+struct trim_statements {
+    enum meta_statement split, cut, delete;
+};
+
+static int trim_table(struct meta_db *db,
+                      const struct trim_statements *statements,
+                      const struct trim_scan *scan,
+                      uint64_t ino,
+                      uint64_t from,
+                      uint64_t to)
+{
+    int rc = 0;
+
+    if (scan->right) {
+        rc = run_on_range(db, statements->split, ino, scan->right_offset, to);
+    }
+    if (rc == 0 && scan->left) {
+        rc = run_on_range(db, statements->cut, ino, scan->left_offset, from);
+    }
+    if (rc == 0 && scan->inside) {
+        rc = run_on_range(db, statements->delete, ino, from, to);
+    }
+    return rc;
+}
+
+/* Remove what the scan has found in [from, to). */
+static int trim_tables(struct meta_db *db,
+                       const struct trim_scan *scan,
+                       uint64_t ino,
+                       uint64_t from,
+                       uint64_t to)
+{
+    static const struct trim_statements extents = { META_EXTENT_SPLIT,
+                                                    META_EXTENT_CUT,
+                                                    META_EXTENT_DELETE };
+    static const struct trim_statements bytes = { META_INLINE_SPLIT,
+                                                  META_INLINE_CUT,
+                                                  META_INLINE_DELETE };
+    int rc = trim_table(db, &extents, scan, ino, from, to);
+
+    if (rc == 0 && scan->has_inline &&
+        meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES) {
+        rc = trim_table(db, &bytes, scan, ino, from, to);
+    }
+    return rc;
+}
+
 int meta_extent_trim(struct meta_db *db,
                      uint64_t ino,
                      uint64_t from,
@@ -119,16 +170,7 @@ int meta_extent_trim(struct meta_db *db,
     int rc = scan_range(db, ino, from, to, &scan);
 
     *ret_bytes = scan.bytes;
-    if (rc == 0 && scan.right) {
-        rc = run_on_range(db, META_EXTENT_SPLIT, ino, scan.right_offset, to);
-    }
-    if (rc == 0 && scan.left) {
-        rc = run_on_range(db, META_EXTENT_CUT, ino, scan.left_offset, from);
-    }
-    if (rc == 0 && scan.inside) {
-        rc = run_on_range(db, META_EXTENT_DELETE, ino, from, to);
-    }
-    return rc;
+    return rc != 0 ? rc : trim_tables(db, &scan, ino, from, to);
 }
 
 int meta_extent_drop_tail(struct meta_db *db,
@@ -138,6 +180,7 @@ int meta_extent_drop_tail(struct meta_db *db,
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_BELOW);
     struct meta_extent extent = { .offset = INT64_MAX };
+    struct trim_scan scan = { .inside = true };
     int rc = 0;
 
     *ret_bytes = 0;
@@ -145,6 +188,7 @@ int meta_extent_drop_tail(struct meta_db *db,
     while (*budget > 0 && (rc = meta_sql_row(rows)) == 0) {
         read_row(rows, &extent);
         *ret_bytes += extent.length;
+        scan.has_inline |= extent.object.session == 0;
         rc = tally_bytes(db, &extent, -(int64_t)extent.length);
         if (rc != 0) {
             break;
@@ -153,51 +197,20 @@ int meta_extent_drop_tail(struct meta_db *db,
     }
     (void)sqlite3_reset(rows);
     if ((rc == 0 || rc == -ENOENT) && *ret_bytes > 0) {
-        rc =
-            run_on_range(db, META_EXTENT_DELETE, ino, extent.offset, INT64_MAX);
+        rc = trim_tables(db, &scan, ino, extent.offset, INT64_MAX);
     }
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Append inline bytes to the inline extent that ends where they begin, if there
- * is one with room: a file that grows by small appends stays one extent. */
-static int grow_inline(struct meta_db *db,
-                       uint64_t ino,
-                       const struct meta_extent *extent,
-                       bool *ret_grown)
-{
-    sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_GROW);
-    int rc;
-
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
-                               (int64_t)extent->length },
-                  3);
-    meta_sql_bind_bytes(statement, 4, extent->data, extent->length);
-    rc = meta_sql_run(statement);
-    (void)sqlite3_bind_null(statement, 4);
-    *ret_grown = rc == 0 && sqlite3_changes(db->writer.handle) > 0;
-    return rc;
-}
-
-int meta_extent_insert(struct meta_db *db,
+static int insert_rows(struct meta_db *db,
                        uint64_t ino,
                        const struct meta_extent *extent)
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
-    bool is_grown = false;
+    bool is_apart =
+        extent->data != NULL && meta_inline_is_needed(db, extent->length);
     int rc;
 
-    assert(extent->length > 0);
-    assert(extent->data == NULL || extent->object.session == 0);
-    rc = tally_bytes(db, extent, (int64_t)extent->length);
-    if (rc == 0 && extent->data != NULL && extent->object.serial == 0 &&
-        extent->offset > 0) {
-        rc = grow_inline(db, ino, extent, &is_grown);
-    }
-    if (rc != 0 || is_grown) {
-        return rc;
-    }
     meta_sql_bind(statement,
                   (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
                                (int64_t)extent->length,
@@ -205,13 +218,99 @@ int meta_extent_insert(struct meta_db *db,
                                (int64_t)extent->object.serial,
                                (int64_t)extent->object_offset },
                   6);
-    if (extent->data != NULL) {
+    if (extent->data != NULL && !is_apart) {
         meta_sql_bind_bytes(statement, 7, extent->data, extent->length);
-        rc = meta_sql_run(statement);
-        (void)sqlite3_bind_null(statement, 7);
+    }
+    rc = meta_sql_run(statement);
+    (void)sqlite3_bind_null(statement, 7);
+    return rc == 0 && is_apart ? meta_inline_insert(db, ino, extent) : rc;
+}
+
+/* Replace the inline extent `before` by one that also has the bytes of the
+ * next. */
+static int join_inline(struct meta_db *db,
+                       uint64_t ino,
+                       const struct meta_extent *before,
+                       const struct meta_extent *next)
+{
+    static const struct trim_scan scan = { .inside = true, .has_inline = true };
+    struct meta_extent joined = *before;
+    uint8_t bytes[META_INLINE_MAX];
+    int rc = trim_tables(db, &scan, ino, before->offset, next->offset);
+
+    joined.length += next->length;
+    joined.data = bytes;
+    assert(joined.length <= sizeof bytes);
+    memcpy(bytes, before->data, before->length);
+    memcpy(bytes + before->length, next->data, next->length);
+    return rc != 0 ? rc : insert_rows(db, ino, &joined);
+}
+
+/* Append inline bytes to the inline extent that ends where they begin, so that
+ * a file that grows by small appends stays one extent. Errors: -ENOENT there is
+ * no such extent with room */
+static int grow_inline(struct meta_db *db,
+                       uint64_t ino,
+                       const struct meta_extent *extent)
+{
+    struct meta_extent_list list = { 0 };
+    uint64_t from;
+    uint64_t to;
+    int rc = meta_db_integer(db, META_EXTENT_GROWABLE,
+                             (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
+                                          (int64_t)extent->length },
+                             3, &from);
+
+    if (rc == 0) {
+        rc = meta_extent_collect(db, ino, from, extent->offset, &list, &to);
+    }
+    if (rc == 0) {
+        rc = list.n == 1 ? join_inline(db, ino, &list.extents[0], extent)
+                         : -EBADMSG;
+    }
+    meta_extent_list_close(&list);
+    return rc;
+}
+
+int meta_extent_insert(struct meta_db *db,
+                       uint64_t ino,
+                       const struct meta_extent *extent)
+{
+    int rc;
+
+    assert(extent->length > 0);
+    assert(extent->data == NULL || extent->object.session == 0);
+    if (extent->data != NULL && extent->object.serial == 0 &&
+        extent->offset > 0) {
+        rc = grow_inline(db, ino, extent);
+        if (rc != -ENOENT) {
+            return rc;
+        }
+    }
+    rc = tally_bytes(db, extent, (int64_t)extent->length);
+    return rc != 0 ? rc : insert_rows(db, ino, extent);
+}
+
+int meta_extent_pack(struct meta_db *db,
+                     uint64_t ino,
+                     const struct meta_extent *extent)
+{
+    int rc = meta_db_run(db, META_EXTENT_PACK,
+                         (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
+                                      (int64_t)extent->length,
+                                      (int64_t)extent->object.session,
+                                      (int64_t)extent->object.serial,
+                                      (int64_t)extent->object_offset },
+                         6);
+
+    assert(extent->object.session != 0);
+    if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
         return rc;
     }
-    return meta_sql_run(statement);
+    rc = tally_bytes(db, extent, (int64_t)extent->length);
+    return rc != 0 ? rc
+                   : run_on_range(db, META_INLINE_DELETE, ino, extent->offset,
+                                  extent->offset + 1);
 }
 
 void meta_extent_list_close(struct meta_extent_list *list)
@@ -223,31 +322,59 @@ void meta_extent_list_close(struct meta_extent_list *list)
     *list = (struct meta_extent_list){ 0 };
 }
 
-/* Append the part of the row's extent that lies in [from, to). */
-static int list_add(struct meta_extent_list *list,
-                    sqlite3_stmt *row,
+/* Give the inline `extent`, which begins `skip` bytes into the current row of
+ * META_EXTENT_FROM, a copy of its bytes. */
+static int copy_inline(struct meta_db *db,
+                       uint64_t ino,
+                       uint64_t skip,
+                       struct meta_extent *extent)
+{
+    const uint8_t *bytes =
+        sqlite3_column_blob(meta_db_statement(db, META_EXTENT_FROM), 5);
+    uint8_t *copy = malloc(extent->length);
+    int rc = 0;
+
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    if (bytes != NULL) {
+        memcpy(copy, bytes + skip, extent->length);
+    } else {
+        rc = meta_inline_read(db, ino, extent->offset - skip, skip,
+                              extent->length, copy);
+    }
+    if (rc != 0) {
+        free(copy);
+        return rc;
+    }
+    extent->data = copy;
+    return 0;
+}
+
+/* Append the part of the current row of META_EXTENT_FROM in [from, to). */
+static int list_add(struct meta_db *db,
+                    struct meta_extent_list *list,
+                    uint64_t ino,
                     uint64_t from,
                     uint64_t to)
 {
     struct meta_extent extent;
-    const uint8_t *bytes = sqlite3_column_blob(row, 5);
     uint64_t skip;
 
-    read_row(row, &extent);
+    read_row(meta_db_statement(db, META_EXTENT_FROM), &extent);
     skip = max_u64(extent.offset, from) - extent.offset;
     extent.length = min_u64(extent.offset + extent.length, to) -
                     max_u64(extent.offset, from);
     extent.offset += skip;
-    if (bytes != NULL) {
-        uint8_t *copy = malloc(extent.length);
+    if (extent.object.session == 0) {
+        int rc = copy_inline(db, ino, skip, &extent);
 
-        if (copy == NULL) {
-            return -ENOMEM;
+        if (rc != 0) {
+            return rc;
         }
-        extent.data = memcpy(copy, bytes + skip, extent.length);
         list->inline_bytes += extent.length;
     }
-    if (bytes == NULL || extent.object.serial != 0) {
+    if (extent.object.session != 0 || extent.object.serial != 0) {
         extent.object_offset += skip;
     }
     if (ARRAY_RESERVE(&list->extents, &list->capacity, list->n + 1) != 0) {
@@ -279,7 +406,7 @@ int meta_extent_collect(struct meta_db *db,
             *ret_to = max_u64(offset, from);
             break;
         }
-        rc = list_add(ret_list, rows, from, to);
+        rc = list_add(db, ret_list, ino, from, to);
         if (rc != 0) {
             break;
         }

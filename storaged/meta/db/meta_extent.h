@@ -46,6 +46,13 @@ MUST_CHECK int meta_extent_insert(struct meta_db *db,
                                   uint64_t ino,
                                   const struct meta_extent *extent);
 
+/* Replace the inline extent with the offset and length of `extent` by `extent`,
+ * which is in an object. Does nothing if the file has no such inline extent.
+ * Requires FEATURE_LEVEL_WHOLE_FILES. */
+MUST_CHECK int meta_extent_pack(struct meta_db *db,
+                                uint64_t ino,
+                                const struct meta_extent *extent);
+
 /* Copies of the extents in a range, clipped to that range. */
 struct meta_extent_list {
     struct meta_extent *extents; /* owned, as is their data */

@@ -176,7 +176,7 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->ctime_ns = inode->ctime_ns;
     attr->data_version = inode->data_version;
     attr->has_xattrs = inode->n_xattrs > 0;
-    attr->parent = inode->parent;
+    attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;
     return attr;
 }

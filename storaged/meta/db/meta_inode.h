@@ -35,9 +35,12 @@ struct meta_inode {
     int64_t ctime_ns;
     uint64_t data_version; /* grows with each change of the data */
     uint32_t n_xattrs;     /* rows of xattr, ACLs included */
-    uint64_t parent;       /* directories: parent directory; 0: removed */
-    uint64_t next_cookie;  /* directories: of the next new entry */
-    uint64_t orphan;       /* number of the orphan row; 0: none */
+    /* Directories: the parent directory; 0: removed. Regular files: the
+     * directory in which the file was created, as a hint for the packer; 0:
+     * unknown. */
+    uint64_t parent;
+    uint64_t next_cookie; /* directories: of the next new entry */
+    uint64_t orphan;      /* number of the orphan row; 0: none */
     /* Policy (common/object/policy.h) for new data and for inodes created in
      * this directory; 0: the cluster's default. */
     uint32_t policy;

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_inline.h"
 
 /* The SQL that leads to each level from the one below. It must be
  * deterministic, and it never changes once it has been released. */
@@ -17,6 +18,12 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         " number INTEGER, PRIMARY KEY (session, serial, borrower))"
         " WITHOUT ROWID;"
         "CREATE TABLE refused_loan(owner INTEGER PRIMARY KEY, number INTEGER);"
+        "CREATE TABLE inline_data(id INTEGER PRIMARY KEY, ino INTEGER,"
+        " offset INTEGER, data BLOB);"
+        "CREATE UNIQUE INDEX inline_data_extent ON inline_data(ino, offset);"
+        "CREATE TABLE inline_upgrade(id INTEGER PRIMARY KEY CHECK (id = 1),"
+        " ino, offset);"
+        "INSERT INTO inline_upgrade VALUES (1, 0, 0);"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 
@@ -68,5 +75,11 @@ int meta_migrate(struct meta_db *db, uint32_t feature_level)
          rc == 0 && next <= feature_level; next++) {
         rc = meta_sql_exec(&db->writer, migrations[next]);
     }
-    return rc != 0 ? rc : meta_migrate_load_level(db);
+    if (rc == 0) {
+        rc = meta_migrate_load_level(db);
+    }
+    if (rc == 0 && feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
+        rc = meta_inline_upgrade(db);
+    }
+    return rc;
 }

@@ -5,7 +5,10 @@
  * migration is an op in the shard's Raft log, and runs in the transaction that
  * applies that entry. All replicas therefore change format at the same index,
  * and a crash leaves either the old format, with the entry still to be applied,
- * or the new one. */
+ * or the new one.
+ *
+ * A migration takes constant time. Rows that it leaves in their old form are
+ * converted by repeating the op, in steps of bounded size (meta_inline.h). */
 #pragma once
 
 #include <stdint.h>
@@ -18,7 +21,8 @@
 #define META_FORMAT_MAX  (META_FORMAT_BASE + (int)FEATURE_LEVEL_MAX)
 
 /* Migrate the database to `feature_level`, inside a transaction of
- * meta_db_begin(). Does nothing if it is at that level or a higher one.
+ * meta_db_begin(), unless it is at that level or a higher one. Then take the
+ * next step of the level's conversion of rows, if one is left.
  *
  * Errors: -EINVAL  `feature_level` exceeds FEATURE_LEVEL_MAX; nothing changed.
  *         -EIO, -ENOSPC, -EBADMSG, -ENOMEM  The caller must roll back. */

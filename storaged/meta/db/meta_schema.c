@@ -73,6 +73,12 @@ static const char schema[] =
 
 #define OWN_FILE_LOCK "ino = ?1 AND kind = ?2 AND session = ?3 AND owner = ?4"
 
+/* The extents from (?1, ?2) to before (?3, ?4) with over ?5 bytes in the row.
+ */
+#define LONG_IN_ROW                                                            \
+    "(ino, offset) >= (?1, ?2) AND (ino, offset) < (?3, ?4) AND length(data) " \
+    "> ?5"
+
 const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_BEGIN] = "BEGIN IMMEDIATE",
     [META_COMMIT] = "COMMIT",
@@ -128,11 +134,10 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXTENT_INSERT] =
         "INSERT INTO extent(ino, offset, length, session, serial,"
         " object_offset, data) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
-    [META_EXTENT_GROW] =
-        "UPDATE extent SET length = length + ?3,"
-        " data = CAST(data || ?4 AS BLOB) WHERE ino = ?1 AND offset ="
+    [META_EXTENT_GROWABLE] =
+        "SELECT offset FROM extent WHERE ino = ?1 AND offset ="
         " (SELECT max(offset) FROM extent WHERE ino = ?1 AND offset < ?2)"
-        " AND offset + length = ?2 AND data IS NOT NULL AND serial = 0"
+        " AND offset + length = ?2 AND session = 0 AND serial = 0"
         " AND length + ?3 <= 16384", /* META_INLINE_MAX */
     /* substr() of NULL is NULL: both kinds of extents go the same way. */
     [META_EXTENT_CUT] = "UPDATE extent SET length = ?3 - offset,"
@@ -309,6 +314,34 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         "INSERT INTO refused_loan VALUES (?1, ?2)"
         " ON CONFLICT (owner) DO UPDATE SET number = ?2 WHERE number < ?2",
     [META_LOAN_IS_REFUSED] = META_LOAN_REFUSAL,
+    [META_EXTENT_PACK] =
+        "UPDATE extent SET session = ?4, serial = ?5, object_offset = ?6,"
+        " data = NULL WHERE ino = ?1 AND offset = ?2 AND length = ?3"
+        " AND session = 0",
+    [META_INLINE_GET] = META_INLINE_BYTES,
+    [META_INLINE_INSERT] =
+        "INSERT INTO inline_data(ino, offset, data) VALUES (?1, ?2, ?3)",
+    [META_INLINE_CUT] =
+        "UPDATE inline_data SET data = substr(data, 1, ?3 - offset)"
+        " WHERE ino = ?1 AND offset = ?2",
+    [META_INLINE_SPLIT] =
+        "INSERT INTO inline_data(ino, offset, data)"
+        " SELECT ino, ?3, substr(data, ?3 - offset + 1) FROM inline_data"
+        " WHERE ino = ?1 AND offset = ?2",
+    [META_INLINE_DELETE] = "DELETE FROM inline_data"
+                           " WHERE ino = ?1 AND offset >= ?2 AND offset < ?3",
+    [META_INLINE_UPGRADE_GET] = "SELECT ino, offset FROM inline_upgrade",
+    [META_INLINE_UPGRADE_NEXT] =
+        "SELECT ino, offset FROM extent WHERE (ino, offset) >= (?1, ?2)"
+        " ORDER BY ino, offset LIMIT 1 OFFSET ?3",
+    [META_INLINE_UPGRADE_COPY] =
+        "INSERT INTO inline_data(ino, offset, data) SELECT ino, offset, data"
+        " FROM extent WHERE " LONG_IN_ROW " ORDER BY ino, offset",
+    [META_INLINE_UPGRADE_CLEAR] =
+        "UPDATE extent SET data = NULL WHERE " LONG_IN_ROW,
+    [META_INLINE_UPGRADE_PUT] =
+        "UPDATE inline_upgrade SET ino = ?1, offset = ?2",
+    [META_INLINE_UPGRADE_END] = "DELETE FROM inline_upgrade",
 };
 
 /* The statement that makes the root directory, where it belongs. NULL when out

@@ -5,6 +5,7 @@ storaged_sources += files(
   'meta_read_file_lock.c',
   'meta_read_find.c',
   'meta_read_verdict.c',
+  'meta_read_inline.c',
   'meta_read_map.c',
   'meta_read_mounts.c',
   'meta_read_repair.c',

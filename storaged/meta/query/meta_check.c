@@ -32,7 +32,7 @@
     " o.session, o.serial, o.live, coalesce(e.bytes, 0), " n_loans ")"         \
     " FROM object o"                                                           \
     " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM extent"     \
-    " WHERE data IS NULL GROUP BY session, serial) e ON e.session = o.session" \
+    " WHERE session <> 0 GROUP BY session, serial) e ON e.session = o.session" \
     " AND e.serial = o.serial"                                                 \
     " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
 
@@ -123,7 +123,7 @@ static const char *const rules[] = {
     "SELECT printf('inode %d: the extent at %d is beyond the end of object %x/%x, or the object is missing', e.ino, e.offset, e.session, e.serial)"
     " FROM extent e"
     " LEFT JOIN object o ON o.session = e.session AND o.serial = e.serial"
-    " WHERE e.data IS NULL AND (o.size IS NULL OR e.object_offset + e.length >"
+    " WHERE e.session <> 0 AND (o.size IS NULL OR e.object_offset + e.length >"
     " o.size)",
 
     /* Where blocks are. */
@@ -232,10 +232,26 @@ static const char *const rules[] = {
     " max(number) FROM orphan)",
 };
 
+/* The additional rules below FEATURE_LEVEL_WHOLE_FILES. */
+static const char *const older_rules[] = {
+    LIVE_RULE("0"),
+    "SELECT printf('inode %d: the extent at %d has no inline bytes', ino, offset)"
+    " FROM extent"
+    " WHERE session = 0 AND data IS NULL",
+};
+
 /* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
 static const char *const whole_rules[] = {
     LIVE_RULE("(SELECT count(*) FROM loan l"
     " WHERE l.session = o.session AND l.serial = o.serial)"),
+    "SELECT printf('inode %d: the extent at %d has %d inline bytes, not %d',"
+    " ino, offset, length(d.data), e.length)"
+    " FROM extent e LEFT JOIN inline_data d USING (ino, offset)"
+    " WHERE e.session = 0 AND e.data IS NULL AND length(d.data) IS NOT e.length",
+    "SELECT printf('inode %d: the inline bytes at %d belong to no extent', ino,"
+    " offset)"
+    " FROM inline_data d LEFT JOIN extent e USING (ino, offset)"
+    " WHERE e.session IS NOT 0 OR e.data IS NOT NULL",
     "SELECT printf('object %x/%x: is lent to shard %d, but does not exist or is"
     " borrowed', session, serial, borrower)"
     " FROM loan LEFT JOIN object USING (session, serial)"
@@ -353,8 +369,8 @@ static int run_rules(struct check *check)
         rc = run_list(check, whole_rules,
                       sizeof whole_rules / sizeof whole_rules[0]);
     } else if (rc == 0) {
-        rc =
-            meta_check_rule(check->sql.handle, LIVE_RULE("0"), check->findings);
+        rc = run_list(check, older_rules,
+                      sizeof older_rules / sizeof older_rules[0]);
     }
     return rc;
 }

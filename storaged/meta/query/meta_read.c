@@ -8,6 +8,7 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/query/meta_read_inline.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 #define READ_DIR_MAX 4096u
@@ -438,7 +439,8 @@ int meta_read_link(struct meta_reader *reader,
 
 /* ---------------------------------------------------------------- layouts */
 
-static int add_extent(sqlite3_stmt *row,
+static int add_extent(struct meta_reader *reader,
+                      sqlite3_stmt *row,
                       struct meta_object_tally *objects,
                       Gabion__GetLayoutReply *reply)
 {
@@ -461,7 +463,12 @@ static int add_extent(sqlite3_stmt *row,
     }
     if (id.session == 0) {
         extent->stream = id.serial;
-        return meta_reader_copy_bytes(&extent->data, row, 5);
+        if (sqlite3_column_type(row, 5) != SQLITE_NULL) {
+            return meta_reader_copy_bytes(&extent->data, row, 5);
+        }
+        rc = meta_read_inline_bytes(reader, reply->attr->ino, extent->offset,
+                                    &extent->data);
+        return rc == -ENOENT || rc == -EOPNOTSUPP ? -EBADMSG : rc;
     }
     rc = meta_object_tally_find(objects, &id, &index);
     extent->object = (uint32_t)index + 1;
@@ -543,7 +550,7 @@ static int add_extents(struct meta_reader *reader,
                                  3);
     while ((rc = meta_sql_row(rows)) == 0 && reply->n_extent < request->limit &&
            inline_bytes < LAYOUT_INLINE_MAX) {
-        rc = add_extent(rows, objects, reply);
+        rc = add_extent(reader, rows, objects, reply);
         if (rc != 0) {
             break;
         }

@@ -89,6 +89,46 @@ int meta_read_pieces(struct meta_reader *reader,
         limit, ret_pieces, ret_n);
 }
 
+int meta_read_shard_made(struct meta_reader *reader,
+                         const struct object_id *after,
+                         struct object_id *ret_id)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_whole(reader);
+
+    if (rc != 0) {
+        return rc;
+    }
+    row = meta_reader_statement(reader, READ_SHARD_MADE,
+                                (int64_t[]){ (int64_t)after->session,
+                                             (int64_t)after->serial,
+                                             (int64_t)OBJECT_SESSION_MAX },
+                                3);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        ret_id->session = (uint64_t)sqlite3_column_int64(row, 0);
+        ret_id->serial = (uint64_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_read_small_pieces(struct meta_reader *reader,
+                           const struct meta_piece *after,
+                           size_t limit,
+                           struct meta_piece *ret_pieces,
+                           size_t *ret_n)
+{
+    const struct object_id *id = &after->object.id;
+    const int64_t values[] = { (int64_t)id->session, (int64_t)id->serial,
+                               (int64_t)after->ino, (int64_t)after->offset,
+                               (int64_t)limit };
+
+    return read_pieces(
+        meta_reader_statement(reader, READ_SMALL_ON_OBJECT, values, 5), limit,
+        ret_pieces, ret_n);
+}
+
 int meta_read_rewrite_item(struct meta_reader *reader,
                            uint64_t ino,
                            struct meta_rewrite_item *ret_note)

@@ -20,6 +20,10 @@ struct meta_piece {
     uint64_t object_offset;
     uint64_t live;             /* live bytes of the object, over all files */
     struct object_info object; /* id.session 0: inline */
+    /* Inline pieces in a plan: the decrypted bytes, borrowed, and the file's
+     * data_version that they are from. Otherwise NULL and 0. */
+    const uint8_t *data;
+    uint64_t data_version;
 };
 
 /* List the sparse (mostly dead) objects that follow `after`, in ascending
@@ -47,6 +51,22 @@ MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 size_t limit,
                                 struct meta_piece *ret_pieces,
                                 size_t *ret_n);
+
+/* Find the first live object after `after` that a shard has created, and that
+ * may therefore hold packed files. Errors: -ENOENT there is none; -EOPNOTSUPP
+ * the feature level has no packs */
+MUST_CHECK int meta_read_shard_made(struct meta_reader *reader,
+                                    const struct object_id *after,
+                                    struct object_id *ret_id);
+
+/* List the pieces in the object `after->object.id` of files with at most
+ * META_INLINE_MAX bytes of data, by inode and offset, beginning after those of
+ * `after`. Call it only after meta_read_shard_made() has succeeded. */
+MUST_CHECK int meta_read_small_pieces(struct meta_reader *reader,
+                                      const struct meta_piece *after,
+                                      size_t limit,
+                                      struct meta_piece *ret_pieces,
+                                      size_t *ret_n);
 
 /* A file that is queued ("noted") for the rewriter. */
 struct meta_rewrite_item {

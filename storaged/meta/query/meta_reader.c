@@ -146,6 +146,29 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " WHERE session = l.session AND serial = l.serial))"
         " ORDER BY l.session, l.serial, l.borrower LIMIT ?4",
     [READ_LOAN_REFUSAL] = META_LOAN_REFUSAL,
+    [READ_INLINE] = META_INLINE_BYTES,
+    [READ_INLINE_QUEUE] =
+        "SELECT e.ino, e.offset, e.length, e.serial, e.object_offset,"
+        " i.data_version, i.policy, i.parent, i.ctime"
+        " FROM inline_data d INDEXED BY inline_data_extent"
+        " CROSS JOIN extent e ON e.ino = d.ino AND e.offset = d.offset"
+        " CROSS JOIN inode i ON i.ino = d.ino"
+        " WHERE (d.ino, d.offset) > (?1, ?2) ORDER BY d.ino, d.offset LIMIT ?3",
+    [READ_INLINE_UPGRADE] = "SELECT 1 FROM inline_upgrade",
+    /* ?3 is OBJECT_SESSION_MAX. */
+    [READ_SHARD_MADE] =
+        "SELECT session, serial FROM object WHERE (session, serial) > (?1, ?2)"
+        " AND session & ?3 = ?3 AND live > 0 ORDER BY session, serial LIMIT 1",
+    [READ_SMALL_ON_OBJECT] =
+        "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"
+        " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live"
+        " FROM object o CROSS JOIN extent e INDEXED BY extent_object"
+        " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0"
+        " CROSS JOIN inode i ON i.ino = e.ino"
+        " WHERE o.session = ?1 AND o.serial = ?2"
+        " AND (e.ino, e.offset) > (?3, ?4)"
+        " AND i.allocated <= 16384" /* META_INLINE_MAX */
+        " ORDER BY e.ino, e.offset LIMIT ?5",
 };
 
 int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)

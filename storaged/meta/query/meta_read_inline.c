@@ -1,0 +1,77 @@
+#include "storaged/meta/query/meta_read_inline.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+static struct meta_inline_item to_item(sqlite3_stmt *row)
+{
+    return (struct meta_inline_item){
+        .ino = (uint64_t)sqlite3_column_int64(row, 0),
+        .offset = (uint64_t)sqlite3_column_int64(row, 1),
+        .length = (uint64_t)sqlite3_column_int64(row, 2),
+        .position = { .stream = (uint64_t)sqlite3_column_int64(row, 3),
+                      .position = (uint64_t)sqlite3_column_int64(row, 4) },
+        .data_version = (uint64_t)sqlite3_column_int64(row, 5),
+        .policy = (uint32_t)sqlite3_column_int64(row, 6),
+        .directory = (uint64_t)sqlite3_column_int64(row, 7),
+        .changed_ns = sqlite3_column_int64(row, 8),
+    };
+}
+
+int meta_read_inline_items(struct meta_reader *reader,
+                           uint64_t ino,
+                           uint64_t offset,
+                           size_t limit,
+                           struct meta_inline_item *ret_items,
+                           size_t *ret_n)
+{
+    sqlite3_stmt *rows;
+    int rc = meta_reader_prepare_whole(reader);
+
+    *ret_n = 0;
+    if (rc != 0) {
+        return rc;
+    }
+    rows = meta_reader_statement(
+        reader, READ_INLINE_QUEUE,
+        (int64_t[]){ (int64_t)ino, (int64_t)offset, (int64_t)limit }, 3);
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_items[(*ret_n)++] = to_item(rows);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_inline_bytes(struct meta_reader *reader,
+                           uint64_t ino,
+                           uint64_t offset,
+                           ProtobufCBinaryData *ret_bytes)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_whole(reader);
+
+    if (rc != 0) {
+        return rc;
+    }
+    row = meta_reader_statement(
+        reader, READ_INLINE, (int64_t[]){ (int64_t)ino, (int64_t)offset }, 2);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        rc = meta_reader_copy_bytes(ret_bytes, row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_read_inline_is_upgrading(struct meta_reader *reader,
+                                  bool *ret_is_upgrading)
+{
+    int rc = meta_reader_prepare_whole(reader);
+
+    if (rc == 0) {
+        rc = meta_reader_integer(reader, READ_INLINE_UPGRADE, NULL, 0, NULL);
+    }
+    *ret_is_upgrading = rc == 0;
+    return rc == -ENOENT ? 0 : rc;
+}

@@ -1,0 +1,47 @@
+/* Reads of the table inline_data (storaged/meta/db/meta_inline.h).
+ *
+ * Errors of all functions: -EOPNOTSUPP the feature level has no such table;
+ * -EIO, -EBADMSG the database failed; -ENOMEM. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <protobuf-c/protobuf-c.h>
+
+#include "common/crypto/inline_cipher.h"
+#include "common/err.h"
+#include "storaged/meta/db/meta_db.h"
+
+/* An inline extent, and the state of its file at the same moment. */
+struct meta_inline_item {
+    uint64_t ino;
+    uint64_t offset;
+    uint64_t length;
+    struct inline_position position;
+    uint64_t data_version;
+    uint64_t directory; /* meta_inode.parent */
+    int64_t changed_ns; /* the file's ctime */
+    uint32_t policy;
+};
+
+/* List the extents that follow the one at `offset` of `ino`, by inode and
+ * offset. */
+MUST_CHECK int meta_read_inline_items(struct meta_reader *reader,
+                                      uint64_t ino,
+                                      uint64_t offset,
+                                      size_t limit,
+                                      struct meta_inline_item *ret_items,
+                                      size_t *ret_n);
+
+/* Read the stored bytes of an extent. The caller frees `ret_bytes->data`, which
+ * must be NULL before the call. Errors: -ENOENT */
+MUST_CHECK int meta_read_inline_bytes(struct meta_reader *reader,
+                                      uint64_t ino,
+                                      uint64_t offset,
+                                      ProtobufCBinaryData *ret_bytes);
+
+/* Whether meta_inline_upgrade() has steps left. */
+MUST_CHECK int meta_read_inline_is_upgrading(struct meta_reader *reader,
+                                             bool *ret_is_upgrading);
