@@ -106,6 +106,7 @@ static int query_seed(struct rpc_client *rpc,
         call.deadline_ms = query->deadline_ms;
     }
     request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
     request.cluster = query->cluster;
     rc = rpc_client_peer(rpc, seed, &peer);
     if (rc == -EPERM) {

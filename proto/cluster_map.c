@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/mix64.h"
+#include "proto/cluster_slots.h"
 #include "proto/failure_domain.h"
 #include "proto/validate.h"
 
@@ -138,11 +139,13 @@ static int decode_shards(const Gabion__ClusterMap *message,
             memcpy(shard->replica_ids, from->replica_id,
                    from->n_replica_id * sizeof *from->replica_id);
         }
-        for (uint32_t slot = shard->first_slot; slot <= shard->last_slot;
-             slot++) {
-            map->slot_shard[slot] = (uint16_t)i;
+        shard->n_initial_replicas = from->n_initial_replica;
+        for (size_t j = 0; j < from->n_initial_replica; j++) {
+            shard->initial_replicas[j] = from->initial_replica[j];
+            shard->initial_replica_ids[j] = from->initial_replica_id[j];
         }
     }
+    cluster_slots_decode(message, map);
     return 0;
 }
 
@@ -395,6 +398,25 @@ static int encode_clients(const struct cluster_map *map,
     return rc;
 }
 
+static int encode_initial_replicas(const struct cluster_shard *shard,
+                                   Gabion__Shard *added)
+{
+    size_t n = shard->n_initial_replicas;
+
+    if (n == 0) {
+        return 0;
+    }
+    added->n_initial_replica = n;
+    added->initial_replica =
+        duplicate(shard->initial_replicas, n * sizeof *shard->initial_replicas);
+    added->n_initial_replica_id = n;
+    added->initial_replica_id = duplicate(
+        shard->initial_replica_ids, n * sizeof *shard->initial_replica_ids);
+    return added->initial_replica != NULL && added->initial_replica_id != NULL
+               ? 0
+               : -ENOMEM;
+}
+
 static int encode_shard(const struct cluster_shard *shard,
                         Gabion__ClusterMap *message)
 {
@@ -410,7 +432,7 @@ static int encode_shard(const struct cluster_shard *shard,
     added->last_slot = shard->last_slot;
     added->n_replica = n;
     added->replica = duplicate(shard->replicas, n * sizeof *shard->replicas);
-    if (added->replica == NULL) {
+    if (added->replica == NULL || encode_initial_replicas(shard, added) != 0) {
         return -ENOMEM;
     }
     if (cluster_shard_has_ids(shard)) {
@@ -434,7 +456,7 @@ static int encode_shards(const struct cluster_map *map,
             return -ENOMEM;
         }
     }
-    return 0;
+    return map->has_slot_table ? cluster_slots_encode(map, message) : 0;
 }
 
 static int encode_keys(const struct cluster_map *map,

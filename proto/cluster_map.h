@@ -13,6 +13,7 @@
 #include "common/object/placement.h"
 #include "common/tls/role.h"
 #include "proto/cluster.pb-c.h"
+#include "proto/slot_set.h"
 #include "proto/validate.h"
 #include "proto/zone.h"
 
@@ -41,12 +42,25 @@ struct cluster_node {
 
 struct cluster_shard {
     uint32_t id;
-    uint32_t first_slot, last_slot; /* range of slots served, inclusive */
-    uint32_t replicas[15];          /* node ids, the preferred leader first */
+    /* The slots with which it was created, inclusive; 1..0 if it was added
+     * later. For those that it serves now, see cluster_map.slot_shard. */
+    uint32_t first_slot, last_slot;
+    uint32_t replicas[15]; /* node ids, the preferred leader first */
     /* The id of each replica. A retired id is never reused. All 0: not known
      * yet. */
     uint64_t replica_ids[15];
     size_t n_replicas; /* at least 1 */
+    /* The first members of its Raft group, if the shard was added later. */
+    uint32_t initial_replicas[15];
+    uint64_t initial_replica_ids[15];
+    size_t n_initial_replicas;
+};
+
+/* Slots on their way to another shard; see SlotMove in cluster.proto. */
+struct cluster_move {
+    uint64_t number;
+    uint32_t from, to; /* shards */
+    struct slot_set slots;
 };
 
 /* The restrictions of a confined client; see Confines in cluster.proto. */
@@ -134,7 +148,12 @@ struct cluster_map {
     uint32_t last_node; /* highest id of a removed node; 0: none */
     struct cluster_key keys[OBJECT_KEYS_MAX]; /* new data uses the last one */
     size_t n_keys;
-    uint16_t slot_shard[1024];   /* the shard of each metadata slot */
+    uint16_t slot_shard[METADATA_SLOTS];  /* the shard that serves each slot */
+    uint16_t slot_target[METADATA_SLOTS]; /* the shard that is to serve it */
+    bool has_slot_table;          /* they may differ from the initial slots */
+    uint64_t slots_version;       /* number of the last finished move */
+    struct cluster_move moves[1]; /* in progress */
+    size_t n_moves;
     struct placement *placement; /* holds a reference */
     uint64_t layout;             /* see cluster_map_layout() */
     int refs;                    /* atomic */

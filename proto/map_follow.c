@@ -85,6 +85,7 @@ static int ask(struct map_follow *follow,
         return rc;
     }
     request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
     request.cluster = known->id;
     request.known = known->version;
     request.wait_ms = MAP_FOLLOW_WAIT_MS;

@@ -25,6 +25,7 @@ proto_sources = files(
   'cluster_map.c',
   'cluster_map_load.c',
   'cluster_settings.c',
+  'cluster_slots.c',
   'cluster_space.c',
   'failure_domain.c',
   'join_address.c',

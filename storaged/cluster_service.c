@@ -83,6 +83,15 @@ static void reply_with_map(struct rpc_request *rpc,
     Gabion__ClusterMap *message = NULL;
     Gabion__GetMapReply reply;
 
+    if (map->has_slot_table && !request->follows_slots) {
+        struct errmsg msg;
+
+        errmsg_set(&msg, "the metadata shards of this cluster have been "
+                         "rearranged, which this release cannot follow; "
+                         "upgrade the client");
+        refuse(rpc, EPROTONOSUPPORT, &msg);
+        return;
+    }
     gabion__get_map_reply__init(&reply);
     if (request->known < map->version) {
         message = cluster_map_encode(map);

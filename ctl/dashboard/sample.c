@@ -38,6 +38,7 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
     struct rpc_peer *peer;
 
     request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
     request.cluster = sampler->map->id;
     request.known = sampler->map->version;
     if (rpc_client_peer(sampler->rpc, address, &peer) == 0 &&

@@ -36,6 +36,7 @@ static uint64_t query_version(struct rpc_client *rpc,
         return 0;
     }
     request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
     request.known = known;
     request.wait_ms = wait_ms;
     if (rpc_call_sync(rpc, peer, &call) == 0) {

@@ -185,11 +185,69 @@ static int validate_replica_ids(const Gabion__Shard *shard, struct errmsg *msg)
     return 0;
 }
 
-/* Mark the slots of a shard. */
+static int validate_initial_replicas(const Gabion__Shard *shard,
+                                     struct errmsg *msg)
+{
+    bool is_good = shard->n_initial_replica <= REPLICAS_MAX &&
+                   shard->n_initial_replica_id == shard->n_initial_replica;
+
+    for (size_t i = 0; is_good && i < shard->n_initial_replica; i++) {
+        is_good =
+            shard->initial_replica[i] != 0 && shard->initial_replica_id[i] != 0;
+    }
+    return REQUIRE(is_good, msg,
+                   "shard %" PRIu32 " has invalid initial replicas", shard->id);
+}
+
+static bool is_column_valid(const ProtobufCBinaryData *column, size_t n_shards)
+{
+    bool is_valid = column->len == METADATA_SLOTS;
+
+    for (size_t slot = 0; is_valid && slot < METADATA_SLOTS; slot++) {
+        is_valid = column->data[slot] < n_shards;
+    }
+    return is_valid;
+}
+
+static bool is_move_valid(const Gabion__SlotTable *table, size_t n_shards)
+{
+    const Gabion__SlotMove *move = table->move;
+    bool is_valid = move->number == table->version + 1 && move->n_slot > 0 &&
+                    move->to < n_shards && move->to != move->from;
+
+    for (size_t i = 0; is_valid && i < move->n_slot; i++) {
+        is_valid = move->slot[i] > (i > 0 ? move->slot[i - 1] : 0) &&
+                   move->slot[i] < METADATA_SLOTS &&
+                   table->shard.data[move->slot[i]] == move->from;
+    }
+    return is_valid;
+}
+
+static int validate_slot_table(const Gabion__SlotTable *table,
+                               size_t n_shards,
+                               struct errmsg *msg)
+{
+    if (!is_column_valid(&table->shard, n_shards) ||
+        !is_column_valid(&table->target, n_shards)) {
+        return INVALID(msg,
+                       "the slot table does not name a shard for each slot");
+    }
+    if (table->target.data[0] != table->shard.data[0]) {
+        return INVALID(msg, "slot 0 has the root directory and cannot move");
+    }
+    return REQUIRE(table->move == NULL || is_move_valid(table, n_shards), msg,
+                   "the move of slots is invalid");
+}
+
+/* Mark the initial slots of a shard. */
 static int take_slots(const Gabion__Shard *shard,
                       bool served[METADATA_SLOTS],
                       struct errmsg *msg)
 {
+    if (shard->n_initial_replica > 0) {
+        return REQUIRE(shard->first_slot == 1 && shard->last_slot == 0, msg,
+                       "added shard %" PRIu32 " has initial slots", shard->id);
+    }
     if (shard->first_slot > shard->last_slot ||
         shard->last_slot >= METADATA_SLOTS) {
         return INVALID(msg, "the slots of shard %" PRIu32 " are out of range",
@@ -233,12 +291,18 @@ static int validate_shards(const Gabion__ClusterMap *map,
             rc = validate_replica_ids(map->shard[i], msg);
         }
         if (rc == 0) {
+            rc = validate_initial_replicas(map->shard[i], msg);
+        }
+        if (rc == 0) {
             rc = take_slots(map->shard[i], served, msg);
         }
     }
     for (size_t slot = 0; slot < METADATA_SLOTS && rc == 0; slot++) {
         rc = REQUIRE(served[slot], msg,
                      "metadata slot %zu is not assigned to a shard", slot);
+    }
+    if (rc == 0 && map->slots != NULL) {
+        rc = validate_slot_table(map->slots, map->n_shard, msg);
     }
     return rc;
 }

@@ -10,6 +10,7 @@
 #include "common/object/policy.h"
 #include "proto/cluster_settings.h"
 #include "storaged/membership/map_place.h"
+#include "storaged/membership/slot_change.h"
 
 /* ----------------------------------------------------------------- settings */
 
@@ -210,6 +211,9 @@ int admin_change_apply(Gabion__ClusterMap *map,
         break;
     case GABION__ADMINISTER_REQUEST__BODY_EVICT:
         rc = evict(map, request->evict, msg);
+        break;
+    case GABION__ADMINISTER_REQUEST__BODY_SHARDS:
+        rc = slot_change_set_target(map, request->shards, msg);
         break;
     default:
         errmsg_set(msg, "this node does not support the change: upgrade it");

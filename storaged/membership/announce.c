@@ -88,6 +88,7 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
     struct rpc_peer *peer;
 
     request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
     request.cluster = known->id;
     request.known = known->version;
     if (rpc_client_peer(rpc, node->address, &peer) == 0 &&

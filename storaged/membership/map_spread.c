@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/failure_domain.h"
 #include "storaged/membership/map_edit.h"
@@ -329,6 +330,62 @@ int map_spread(Gabion__ClusterMap *map)
         return -EALREADY;
     }
     map->version++;
+    return rc;
+}
+
+/* An empty shard at the end of the map, with room for `n` replicas. */
+static Gabion__Shard *new_shard(Gabion__ClusterMap *map, size_t n)
+{
+    Gabion__Shard **shards =
+        reallocarray(map->shard, map->n_shard + 1, sizeof(Gabion__Shard *));
+    Gabion__Shard *shard = shards != NULL ? malloc(sizeof *shard) : NULL;
+
+    map->shard = shards != NULL ? shards : map->shard;
+    if (shard == NULL) {
+        return NULL;
+    }
+    gabion__shard__init(shard);
+    shard->id = (uint32_t)map->n_shard;
+    shard->first_slot = 1;
+    map->shard[map->n_shard++] = shard;
+    shard->replica = calloc(n, sizeof *shard->replica);
+    shard->replica_id = calloc(n, sizeof *shard->replica_id);
+    shard->initial_replica = calloc(n, sizeof *shard->initial_replica);
+    shard->initial_replica_id = calloc(n, sizeof *shard->initial_replica_id);
+    return shard->replica != NULL && shard->replica_id != NULL &&
+                   shard->initial_replica != NULL &&
+                   shard->initial_replica_id != NULL
+               ? shard
+               : NULL;
+}
+
+static int add_shard(struct spread *spread)
+{
+    size_t n = MIN(spread->map->shard[0]->n_replica, spread->n_usable);
+    Gabion__Shard *shard = n > 0 ? new_shard(spread->map, n) : NULL;
+    int rc = shard != NULL ? 0 : n > 0 ? -ENOMEM : -ENOSPC;
+
+    n -= n > 0 && n % 2 == 0;
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        select_shard(spread, shard);
+        rc = put(spread, shard, i, choose(spread, i == 0));
+        shard->initial_replica[i] = shard->replica[i];
+        shard->initial_replica_id[i] = shard->replica_id[i];
+        shard->n_replica = shard->n_replica_id = i + 1;
+        shard->n_initial_replica = shard->n_initial_replica_id = i + 1;
+    }
+    return rc;
+}
+
+int map_spread_add_shard(Gabion__ClusterMap *map)
+{
+    struct spread spread = { 0 };
+    int rc = begin(&spread, map);
+
+    if (rc == 0) {
+        rc = add_shard(&spread);
+    }
+    free(spread.holders);
     return rc;
 }
 

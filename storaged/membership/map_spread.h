@@ -19,6 +19,12 @@
  *         the map */
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);
 
+/* Append a shard without slots, with as many replicas as shard 0 has if there
+ * are enough eligible nodes. Leaves the map's version alone. Errors: -ENOSPC no
+ * node is eligible; -ENOMEM, -EIO. The caller must discard the map after any of
+ * them. */
+MUST_CHECK int map_spread_add_shard(Gabion__ClusterMap *map);
+
 /* Give a node that has just got its first data directory an even part of the
  * replicas on its host, which the first of a host's nodes to start gets all of.
  * Does nothing in a cluster on one host, and leaves the map's version alone.

@@ -11,5 +11,6 @@ storaged_sources += files(
   'reconciler.c',
   'replica_manager.c',
   'replica_poll.c',
+  'slot_change.c',
   'verdict_quorum.c',
 )

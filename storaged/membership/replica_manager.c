@@ -180,6 +180,7 @@ static int64_t reconcile_all(void *context)
         node != NULL && node->incarnation == config->announce.incarnation;
     bool is_busy = false;
 
+    config->open_dormant(config->context);
     for (size_t i = 0; i < map->n_shards; i++) {
         const struct cluster_shard *shard = &map->shards[i];
 

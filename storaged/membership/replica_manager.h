@@ -27,6 +27,10 @@ struct replica_manager_config {
     /* Return a new reference to the newest map. */
     struct cluster_map *(*map)(void *context);
 
+    /* Start the stored replicas of shards that the map did not have until now.
+     */
+    void (*open_dormant)(void *context);
+
     /* Whether this node has a replica of the shard, even a failed one. */
     bool (*has)(void *context, uint32_t shard);
 

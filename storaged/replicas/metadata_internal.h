@@ -28,6 +28,8 @@ struct metadata_replica {
     /* its removal from the log failed or may have failed, so no new replica may
      * replace it */
     bool is_stuck;
+    /* it is in the log, and waits for a map that has its shard */
+    bool is_dormant;
 };
 
 /* The members are listed in order of creation and released in reverse. */
@@ -75,14 +77,16 @@ struct cluster_map *metadata_get_map(struct metadata *metadata);
  * node is unknown. */
 struct rpc_peer *metadata_find_peer(void *context, uint32_t node);
 
-/* Open all replicas in the Raft log.
- * Errors, described in `msg`: those of meta_service_start(); -EBADMSG */
+/* Open the replicas in the Raft log, except those of shards that were added
+ * after the newest map. Errors, described in `msg`: those of
+ * meta_service_start(); -EBADMSG */
 MUST_CHECK int metadata_replicas_open(struct metadata *metadata,
                                       struct errmsg *msg);
 void metadata_replicas_close(struct metadata *metadata);
 
 /* The callbacks of struct replica_manager_config; the context is the
  * metadata. */
+void metadata_replicas_open_dormant(void *context);
 bool metadata_replica_has(void *context, uint32_t shard);
 void metadata_replica_create(void *context, uint32_t shard, uint64_t id);
 void metadata_replica_delete(void *context, uint32_t shard);

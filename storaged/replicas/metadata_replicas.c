@@ -104,10 +104,11 @@ static char *database_path(const struct metadata *metadata, uint32_t shard)
 
 /* Without the database's path. */
 static struct meta_service_config service_config(struct metadata *metadata,
+                                                 struct cluster_map *map,
                                                  uint32_t shard)
 {
     const struct metadata_bootstrap_info *bootstrap = &metadata->bootstrap;
-    const struct cluster_shard *place = &bootstrap->map->shards[shard];
+    const struct cluster_shard *place = &map->shards[shard];
 
     return (struct meta_service_config){
         .shard = { .host = &metadata->host,
@@ -124,7 +125,7 @@ static struct meta_service_config service_config(struct metadata *metadata,
         .txns = metadata->txns,
         .instances = metadata->instances,
         .rpc = metadata->config.rpc,
-        .map = metadata->config.map,
+        .map = map,
         .copier = metadata->config.copier,
         .keys = metadata->config.keys,
         .node = metadata->config.node,
@@ -145,9 +146,10 @@ static int replica_open(struct metadata *metadata,
                         const struct raft_saved *first,
                         struct errmsg *msg)
 {
-    struct meta_service_config config = service_config(metadata, shard);
+    struct meta_service_config config;
     struct meta_service *service = NULL;
     char *path = database_path(metadata, shard);
+    struct cluster_map *map;
     int rc;
 
     if (path == NULL) {
@@ -156,8 +158,11 @@ static int replica_open(struct metadata *metadata,
     if (first != NULL) {
         meta_create_remove(path); /* left by a deleted replica */
     }
+    map = metadata_get_map(metadata);
+    config = service_config(metadata, map, shard);
     config.shard.path = path;
     rc = meta_service_new(&config, &service, msg);
+    cluster_map_unref(map);
     free(path);
     if (rc == 0) {
         metadata->replicas[shard].service = service;
@@ -169,6 +174,40 @@ static int replica_open(struct metadata *metadata,
     return rc;
 }
 
+/* Open the replicas in the log whose shards the newest map has. A node may
+ * start with a map that is older than some of its replicas. */
+static int open_dormant(struct metadata *metadata, struct errmsg *msg)
+{
+    struct cluster_map *map = metadata_get_map(metadata);
+    int rc = 0;
+
+    for (uint32_t i = 0; i < map->n_shards && rc == 0; i++) {
+        struct metadata_replica *replica = &metadata->replicas[i];
+
+        if (replica->is_dormant) {
+            replica->is_dormant = false;
+            __atomic_store_n(&replica->recovered,
+                             recover_get(metadata->config.dir, i),
+                             __ATOMIC_RELEASE);
+            rc = replica_open(metadata, i, NULL, msg);
+            replica->is_stuck = rc != 0;
+        }
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
+void metadata_replicas_open_dormant(void *context)
+{
+    struct errmsg msg = { "" };
+    int rc;
+
+    while ((rc = open_dormant(context, &msg)) != 0) {
+        log_error("cannot open a replica, restart the node error=\"%s\"",
+                  msg.text[0] != '\0' ? msg.text : err_text(rc));
+    }
+}
+
 int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
 {
     uint32_t *groups = NULL;
@@ -176,20 +215,18 @@ int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
     int rc = raft_node_groups(metadata->raft, &groups, &n);
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        if (groups[i] >= metadata->bootstrap.map->n_shards) {
+        if (groups[i] >= SHARDS_MAX) {
             errmsg_set(msg,
                        "%s: contains a replica of a shard that does not exist "
                        "in the cluster",
                        metadata->config.dir);
             rc = -EBADMSG;
         } else {
-            metadata->replicas[groups[i]].recovered =
-                recover_get(metadata->config.dir, groups[i]);
-            rc = replica_open(metadata, groups[i], NULL, msg);
+            metadata->replicas[groups[i]].is_dormant = true;
         }
     }
     free(groups);
-    return rc;
+    return rc != 0 ? rc : open_dormant(metadata, msg);
 }
 
 void metadata_replicas_close(struct metadata *metadata)
@@ -204,6 +241,7 @@ void metadata_replicas_close(struct metadata *metadata)
             replica->service = NULL;
         }
         replica->is_stuck = false;
+        replica->is_dormant = false;
     }
 }
 
@@ -216,18 +254,47 @@ bool metadata_replica_has(void *context, uint32_t shard)
     return metadata->replicas[shard].service != NULL;
 }
 
+/* The state with which a new replica starts. An initial member of an added
+ * shard bootstraps the group, as the other initial members do; any other
+ * replica waits for the leader. Errors: -ENOMEM */
+static int first_state(struct metadata *metadata,
+                       uint32_t shard,
+                       uint64_t id,
+                       struct raft_saved *ret_saved)
+{
+    struct cluster_map *map = metadata_get_map(metadata);
+    const struct cluster_shard *place = &map->shards[shard];
+    struct raft_members members = { .n = place->n_initial_replicas };
+    bool is_initial = false;
+
+    for (size_t i = 0; i < members.n; i++) {
+        members.member[i] =
+            (struct raft_member){ .id = place->initial_replica_ids[i],
+                                  .node = place->initial_replicas[i],
+                                  .role = MEMBER_VOTER };
+        is_initial = is_initial || members.member[i].id == id;
+    }
+    cluster_map_unref(map);
+    *ret_saved = (struct raft_saved){ .replica = id };
+    return is_initial ? raft_saved_bootstrap(id, &members, ret_saved) : 0;
+}
+
 void metadata_replica_create(void *context, uint32_t shard, uint64_t id)
 {
     struct metadata *metadata = context;
     struct metadata_replica *replica = &metadata->replicas[shard];
-    const struct raft_saved first = { .replica = id };
+    struct raft_saved first;
     struct errmsg msg = { "" };
     int rc;
 
-    if (replica->is_stuck) {
+    if (replica->is_stuck || replica->is_dormant) {
         return;
     }
-    rc = replica_open(metadata, shard, &first, &msg);
+    rc = first_state(metadata, shard, id, &first);
+    if (rc == 0) {
+        rc = replica_open(metadata, shard, &first, &msg);
+        raft_saved_close(&first);
+    }
     if (rc != 0) {
         log_error("cannot create a replica, retrying shard=%" PRIu32
                   " error=\"%s\"",

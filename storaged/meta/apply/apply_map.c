@@ -20,15 +20,22 @@ static int get_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
     return *ret_map != NULL ? 0 : -EBADMSG;
 }
 
-/* Whether `next` may follow: inodes stay with the shards that have them. */
+/* Whether `next` may follow: shards keep their identity, and are only added
+ * along with a slot table. */
 static int check_successor(const Gabion__ClusterMap *map,
                            const Gabion__ClusterMap *next)
 {
     if (next->version != map->version + 1) {
         return -ESTALE;
     }
-    if (next->id != map->id || next->n_shard != map->n_shard ||
+    if (next->id != map->id || next->n_shard < map->n_shard ||
         next->feature_level < map->feature_level) {
+        return -EINVAL;
+    }
+    if (next->slots == NULL
+            ? map->slots != NULL || next->n_shard != map->n_shard
+            : map->slots != NULL &&
+                  next->slots->version < map->slots->version) {
         return -EINVAL;
     }
     for (size_t i = 0; i < map->n_shard; i++) {

@@ -4,5 +4,6 @@ storaged_sources += files(
   'planner_admin.c',
   'planner_feature.c',
   'planner_nodes.c',
+  'planner_slots.c',
   'planner_weights.c',
 )

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -316,6 +317,7 @@ static int64_t maintain(struct planner *planner)
 {
     const struct cluster_view *view = planner->config.view;
     struct cluster_map *map;
+    int64_t delay_ms;
 
     if (view == NULL) {
         return -1;
@@ -332,8 +334,9 @@ static int64_t maintain(struct planner *planner)
     update_placement(planner, map);
     planner_feature_raise(planner, map);
     planner_weights_measure(planner, map);
+    delay_ms = planner_slots_advance(planner, map);
     cluster_map_unref(map);
-    return POLL_MS;
+    return MIN(delay_ms, POLL_MS);
 }
 
 /* -------------------------------------------------------------- the thread */

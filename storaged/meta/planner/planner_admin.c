@@ -21,6 +21,19 @@ static int edit_request(struct planner *planner,
     return admin_change_apply(map, context, real_ms(planner), msg);
 }
 
+/* Errors: those of planner_slots_check_mounts() and planner_read_map() */
+static int check_mounts(struct planner *planner, struct errmsg *msg)
+{
+    struct cluster_map *map;
+    int rc = planner_read_map(planner, &map);
+
+    if (rc == 0) {
+        rc = planner_slots_check_mounts(planner, map, msg);
+        cluster_map_unref(map);
+    }
+    return rc;
+}
+
 static void log_change(const Gabion__AdministerRequest *request)
 {
     if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_SETTING) {
@@ -33,6 +46,9 @@ static void log_change(const Gabion__AdministerRequest *request)
             log_warn("mount evicted session=%" PRIx64,
                      request->evict->session[i]);
         }
+    } else if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_SHARDS) {
+        log_info("target of the slots changed shards=%" PRIu32,
+                 request->shards->n_shards);
     } else {
         const Gabion__SetMaintenance *change = request->maintenance;
 
@@ -49,8 +65,13 @@ void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
     const Gabion__AdministerRequest *request =
         (const Gabion__AdministerRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
-    int rc = planner_change(planner, edit_request, request, &msg);
+    int rc = request->body_case == GABION__ADMINISTER_REQUEST__BODY_SHARDS
+                 ? check_mounts(planner, &msg)
+                 : 0;
 
+    if (rc == 0) {
+        rc = planner_change(planner, edit_request, request, &msg);
+    }
     if (rc == 0) {
         log_change(request);
     }

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <sys/queue.h>
 
+#include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/planner/planner.h"
 
@@ -20,6 +21,8 @@ struct planner {
     size_t n_seen;     /* 0: this replica has not served recently */
     /* map version that needs no further placement changes */
     uint64_t placed_version;
+    size_t polled; /* which replica of a move's destination to query next */
+    struct log_limit slot_warnings;
 
     pthread_mutex_t lock;    /* guards what follows */
     STAILQ_HEAD(, job) jobs; /* owned: oldest first */
@@ -75,6 +78,17 @@ void planner_weights_measure(struct planner *planner,
  * periodically, so failures are not reported. */
 void planner_admin_end_maintenance(struct planner *planner,
                                    const struct cluster_map *map);
+
+/* Begin or finish a move of slots, if one is due. Returns the delay until the
+ * next call; INT64_MAX if no slot is to move. */
+int64_t planner_slots_advance(struct planner *planner,
+                              const struct cluster_map *map);
+
+/* Check that all mounts can follow slots to other shards. Errors, described in
+ * `msg`: -EBUSY one cannot; -EAGAIN that is not known yet */
+int planner_slots_check_mounts(struct planner *planner,
+                               const struct cluster_map *map,
+                               struct errmsg *msg);
 
 /* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);

@@ -8,9 +8,10 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/validate.h"
 #include "storaged/meta/service/meta_service.h"
 
-#define META_SHARDS_MAX 64u
+#define META_SHARDS_MAX SHARDS_MAX
 
 struct meta_router;
 

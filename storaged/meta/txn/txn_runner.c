@@ -64,12 +64,13 @@ struct txn_runner {
     struct txn_runner_config config; /* map counted */
     struct rpc_queue *queue;         /* owned; when started */
     struct worker worker;
+    uint16_t slot_shard[METADATA_SLOTS]; /* atomic: that of `map` */
 
-    pthread_mutex_t lock;        /* guards what follows */
-    pthread_cond_t idle;         /* a call has ended, or a shard is removed */
-    STAILQ_HEAD(, event) events; /* owned, in order */
-    struct cluster_map *map;     /* counted: the newest */
-    uint32_t *leaders; /* owned, by shard: presumed leader; 0: unknown */
+    pthread_mutex_t lock;         /* guards what follows */
+    pthread_cond_t idle;          /* a call has ended, or a shard is removed */
+    STAILQ_HEAD(, event) events;  /* owned, in order */
+    struct cluster_map *map;      /* counted: the newest */
+    uint32_t leaders[SHARDS_MAX]; /* presumed leader; 0: unknown */
 
     /* Used by the worker only. */
     LIST_HEAD(, txn_shard) shards; /* borrowed */
@@ -312,6 +313,17 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
 
 /* --------------------------------------------------- the coordinator's host */
 
+/* A record may name a shard that was added after this node's newest map. */
+static bool is_known(struct txn_runner *runner, uint32_t shard)
+{
+    bool is;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    is = shard < runner->map->n_shards;
+    (void)pthread_mutex_unlock(&runner->lock);
+    return is;
+}
+
 static void host_call(void *context,
                       uint64_t tag,
                       uint32_t number,
@@ -319,7 +331,8 @@ static void host_call(void *context,
 {
     struct txn_shard *shard = context;
     struct txn_runner *runner = shard->runner;
-    struct call *call = calloc(1, sizeof *call);
+    struct call *call =
+        is_known(runner, number) ? calloc(1, sizeof *call) : NULL;
 
     if (call == NULL) {
         return; /* the coordinator calls again */
@@ -376,9 +389,9 @@ static int host_list(void *context, struct txn_records *ret_records)
 static uint32_t host_shard_of(void *context, uint64_t ino)
 {
     const struct txn_shard *shard = context;
-    const struct cluster_map *map = shard->runner->config.map;
 
-    return map->slot_shard[ino_slot(ino)];
+    return __atomic_load_n(&shard->runner->slot_shard[ino_slot(ino)],
+                           __ATOMIC_ACQUIRE);
 }
 
 static const struct txn_host host = { .call = host_call,
@@ -556,15 +569,10 @@ int txn_runner_new(const struct txn_runner_config *config,
     }
     runner->config = *config;
     runner->config.map = cluster_map_ref(config->map);
-    runner->map = cluster_map_ref(config->map);
     STAILQ_INIT(&runner->events);
     (void)pthread_mutex_init(&runner->lock, NULL);
     (void)pthread_cond_init(&runner->idle, NULL);
-    runner->leaders = calloc(config->map->n_shards, sizeof *runner->leaders);
-    if (runner->leaders == NULL) {
-        txn_runner_free(runner);
-        return -ENOMEM;
-    }
+    txn_runner_set_map(runner, config->map);
     *ret_runner = runner;
     return 0;
 }
@@ -576,6 +584,10 @@ void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map)
     (void)pthread_mutex_lock(&runner->lock);
     old = runner->map;
     runner->map = cluster_map_ref(map);
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        __atomic_store_n(&runner->slot_shard[slot], map->slot_shard[slot],
+                         __ATOMIC_RELEASE);
+    }
     (void)pthread_mutex_unlock(&runner->lock);
     cluster_map_unref(old);
 }
@@ -586,7 +598,6 @@ void txn_runner_free(struct txn_runner *runner)
         return;
     }
     assert(runner->queue == NULL && LIST_EMPTY(&runner->shards));
-    free(runner->leaders);
     cluster_map_unref(runner->map);
     cluster_map_unref(runner->config.map);
     (void)pthread_cond_destroy(&runner->idle);

@@ -1,0 +1,179 @@
+/* Drives the moves of slots (slot_change.h). The leader of the source shard
+ * sees a move in the map and carries it out. The planner only begins it, and
+ * records when the destination has taken the slots over. */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/cluster_slots.h"
+#include "proto/leader_call.h"
+#include "storaged/membership/slot_change.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+/* Requests for the slots wait from the handover until the map has changed, so
+ * the destination is polled often. */
+#define POLL_MS 50
+#define CALL_MS 1000
+
+/* Interval between attempts to begin a move, and between warnings about it. */
+#define RETRY_MS 1000
+#define WARN_MS  60000
+
+/* ------------------------------------------------------------ older mounts */
+
+static int check_mount(const Gabion__MountInfo *mount, struct errmsg *msg)
+{
+    if (mount->report != NULL || mount->evicted) {
+        return 0;
+    }
+    if (mount->address[0] == '\0') {
+        errmsg_set(msg, "the release of the mount on %s is not known yet",
+                   mount->host);
+        return -EAGAIN;
+    }
+    errmsg_set(msg,
+               "the mount on %s runs release 92a8e1c, which cannot follow "
+               "slots to other shards: upgrade and remount it ('gabion mounts' "
+               "lists all mounts)",
+               mount->host);
+    return -EBUSY;
+}
+
+int planner_slots_check_mounts(struct planner *planner,
+                               const struct cluster_map *map,
+                               struct errmsg *msg)
+{
+    Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
+    const struct leader_call call = {
+        .rpc = planner->config.rpc,
+        .map = map,
+        .method = "/gabion.Meta/ListMounts",
+        .request = &request.base,
+        .reply_type = &gabion__list_mounts_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_MS,
+    };
+    const Gabion__ListMountsReply *list;
+    ProtobufCMessage *reply;
+    int rc;
+
+    if (map->slots_version > 0) {
+        return 0; /* such a mount has not been able to get a map since then */
+    }
+    request.cluster = map->id;
+    if (leader_call_run(&call, &reply) != 0) {
+        errmsg_set(msg, "cannot list the mounts");
+        return -EAGAIN;
+    }
+    list = (const Gabion__ListMountsReply *)reply;
+    rc = list->error != 0 ? -EAGAIN : 0;
+    for (size_t i = 0; i < list->n_mount && rc != -EBUSY; i++) {
+        int mount_rc = check_mount(list->mount[i], msg);
+
+        rc = mount_rc != 0 ? mount_rc : rc;
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* ------------------------------------------------------------------- moves */
+
+/* planner_edit */
+static int edit_begin(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    (void)planner;
+    (void)context;
+    (void)msg;
+    return slot_change_begin_move(map);
+}
+
+/* planner_edit; the context is the move. */
+static int edit_finish(struct planner *planner,
+                       Gabion__ClusterMap *map,
+                       const void *context,
+                       struct errmsg *msg)
+{
+    const struct cluster_move *move = context;
+
+    (void)planner;
+    (void)msg;
+    return slot_change_finish_move(map, move->number);
+}
+
+/* A mount may have fetched the map just before it got a slot table, so the
+ * mounts are checked again. */
+static int64_t begin_move(struct planner *planner,
+                          const struct cluster_map *map)
+{
+    struct errmsg msg = { "" };
+    uint64_t n_dropped;
+    int rc = planner_slots_check_mounts(planner, map, &msg);
+
+    if (rc == 0) {
+        rc = planner_change(planner, edit_begin, NULL, &msg);
+    }
+    if (rc != 0 && rc != -EAGAIN &&
+        log_limit_allow(&planner->slot_warnings, WARN_MS, &n_dropped)) {
+        log_warn("cannot begin to move slots, will retry error=\"%s\"",
+                 msg.text[0] != '\0' ? msg.text : err_text(rc));
+    }
+    return rc == 0 ? POLL_MS : RETRY_MS;
+}
+
+/* Query one replica of the destination. A replica applies only committed
+ * entries, so the reply of any counts, but the leader's is the earliest. */
+static bool has_arrived(struct planner *planner, const struct cluster_map *map)
+{
+    const struct cluster_shard *shard = &map->shards[map->moves[0].to];
+    uint32_t node = shard->replicas[planner->polled % shard->n_replicas];
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type =
+                                 &gabion__shard_stats_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + CALL_MS };
+    const Gabion__ShardStatsReply *reply = NULL;
+    struct rpc_peer *peer;
+    bool has;
+
+    request.cluster = map->id;
+    request.shard = shard->id;
+    if (planner_nodes_is_up(planner, node) &&
+        rpc_client_peer(planner->config.rpc,
+                        cluster_map_node(map, node)->address, &peer) == 0 &&
+        rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+        reply = (const Gabion__ShardStatsReply *)call.reply;
+    }
+    has = reply != NULL && reply->moved >= map->moves[0].number;
+    planner->polled += reply == NULL || !reply->leads;
+    rpc_call_clear(&call);
+    return has;
+}
+
+static void finish_move(struct planner *planner, const struct cluster_map *map)
+{
+    const struct cluster_move *move = &map->moves[0];
+    struct errmsg msg = { "" };
+
+    if (has_arrived(planner, map) &&
+        planner_change(planner, edit_finish, move, &msg) == 0) {
+        log_info("slots moved move=%" PRIu64 " from=%" PRIu32 " to=%" PRIu32,
+                 move->number, move->from, move->to);
+        planner->polled = 0;
+    }
+}
+
+int64_t planner_slots_advance(struct planner *planner,
+                              const struct cluster_map *map)
+{
+    if (map->n_moves > 0) {
+        finish_move(planner, map);
+        return POLL_MS;
+    }
+    return cluster_slots_count_pending(map) > 0 ? begin_move(planner, map)
+                                                : INT64_MAX;
+}
