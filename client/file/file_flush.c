@@ -111,9 +111,11 @@ static int flush_batch(struct file_store *store,
 
         if (rc == -ERESTART || rc == -EBUSY ||
             (n > 1 && flush_error_is_permanent(rc)) ||
+            (n > 1 && rc == -ENOSPC && items[i].is_dropped) ||
             objio_must_retry(store->config.objio, rc)) {
             /* The error does not identify the file, so flush them one by
-             * one. */
+             * one. A full shard accepts the commit that frees the blocks of a
+             * removed file, unless other data comes with it. */
             rc = flush_one(file, how);
         }
         if (rc != 0 && note) {

@@ -446,6 +446,25 @@ START_TEST(full_nodes_fail_the_flush_and_keep_the_bytes)
 }
 END_TEST
 
+START_TEST(a_removed_file_frees_its_blocks_beside_data_that_does_not_fit)
+{
+    struct file_store *store = file_fake_store(fake);
+    struct file *removed = create_file(INO);
+    struct file *other = create_file(INO + 1);
+
+    ck_assert_int_eq(write_at(removed, 0, 100000), 0);
+    ck_assert_int_eq(write_at(other, 0, 100), 0);
+    file_fake_fail_commits(fake, 2, -ENOSPC, false);
+    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), -ENOSPC);
+    file_store_discard(store, INO);
+    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), -ENOSPC);
+    ck_assert_uint_eq(counts_now().n_objects_committed, 1);
+    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), 0);
+    file_put(removed);
+    file_put(other);
+}
+END_TEST
+
 START_TEST(an_error_of_the_background_is_told_once_by_a_write)
 {
     struct file *file = create_file(INO);
@@ -695,6 +714,8 @@ static void add_trouble(Suite *suite)
     TCase *tcase = new_case(suite, "trouble", setup_impatient);
 
     tcase_add_test(tcase, full_nodes_fail_the_flush_and_keep_the_bytes);
+    tcase_add_test(
+        tcase, a_removed_file_frees_its_blocks_beside_data_that_does_not_fit);
     tcase_add_test(tcase, an_error_of_the_background_is_told_once_by_a_write);
     tcase_add_test(tcase,
                    writes_fail_when_memory_is_full_of_what_cannot_be_stored);
