@@ -25,7 +25,6 @@ python3 "$here/cross_shard.py" place "$mnt/shards" $N_SHARDS
 mv "$mnt/shards/0" "$mnt/dir"
 in_place create
 sync "$mnt"
-wait_until 60 is_logged "shard database migrated" || fail "the feature level does not rise"
 remount # it owns the files that it has created
 for round in $(seq "$rounds"); do
     python3 "$here/crash_load.py" "$mnt/dir" "$mnt/shards/1" "$work/journal/$round" "$((seed * 100 + round))" 2>"$work/load.err" &

@@ -34,7 +34,6 @@ for ((d = 0; d < n_dirs; d++)); do
 done
 head -c 100000 /dev/urandom >"$copy/d0/large"
 up_and_mount
-wait_until 60 is_logged "shard database migrated" || fail "the feature level does not rise"
 rsync -a "$copy/" "$mnt/tree/"
 
 edit_all "$copy"

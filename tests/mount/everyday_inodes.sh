@@ -24,7 +24,6 @@ is_alike() {
 
 inodes fill "$copy" "$n_dirs" $n_files
 up_and_mount
-wait_until 60 is_logged "shard database migrated" || fail "the feature level does not rise"
 
 count "rsync --inplace" $total rsync -a --inplace "$copy/" "$mnt/tree/"
 is_alike "$copy" "$mnt/tree"

@@ -132,7 +132,12 @@ wait_until() {
 }
 
 up_and_mount() {
+    local is_new=
+    [ -e "$work/cluster/node1/log" ] || is_new=1
     cluster up "$@" >/dev/null
+    # A new cluster lacks the features of this release for its first moments.
+    [ -z "$is_new" ] || wait_until 60 is_logged "shard database migrated" ||
+        fail "the feature level does not rise"
     cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 }
 

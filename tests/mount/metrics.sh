@@ -71,10 +71,13 @@ is_clean() {
 }
 wait_until 60 is_clean || fail "still dirty: $(grep dirty "$work/clean")"
 
-gabion top --once >"$work/top"
-[ "$(grep -c '^[1-6] .*/s' "$work/top")" -eq 6 ] && grep -q '^mounts 1,' "$work/top" ||
-    fail "top: $(cat "$work/top")"
-grep -A2 '^busiest clients:$' "$work/top" | grep -qF "$mnt" || fail "top: $(cat "$work/top")"
+# A mount reports its location with its first heartbeat.
+top_shows_all() {
+    gabion top --once >"$work/top" &&
+        [ "$(grep -c '^[1-6] .*/s' "$work/top")" -eq 6 ] && grep -q '^mounts 1,' "$work/top" &&
+        [[ $(grep -A2 '^busiest clients:$' "$work/top") == *"$mnt"* ]]
+}
+wait_until 60 top_shows_all || fail "top: $(cat "$work/top")"
 
 # A port that is taken is no reason not to mount, and is told.
 mkdir "$work/mnt2"

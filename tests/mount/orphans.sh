@@ -9,7 +9,6 @@ other=$work/other
 export MOUNT_OPTIONS=timeout=15s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount --shards 1
 cluster mount "$other" >/dev/null
-wait_until 60 is_logged "shard database migrated" || fail "the feature level does not rise"
 
 # is_freed INODE
 is_freed() {
