@@ -22,6 +22,9 @@ static void write_files(FILE *page, struct file_store *files)
     metric_write(page, "gabion_mount_cache_read_bytes_total", METRIC_COUNTER,
                  "Bytes read through the read cache",
                  (double)stats.copied_bytes);
+    metric_write(page, "gabion_mount_extents_fetched_total", METRIC_COUNTER,
+                 "Extents of open files fetched from the shards",
+                 (double)stats.n_extents_fetched);
     metric_write(page, "gabion_mount_write_window", METRIC_GAUGE,
                  "Stripes that may be written at a time", stats.write_window);
     metric_write(page, "gabion_mount_read_window", METRIC_GAUGE,

@@ -419,30 +419,3 @@ int extent_map_overlay(struct extent_map *map, struct extent_map *over)
     extent_map_clear(over);
     return 0;
 }
-
-uint64_t extent_map_end(const struct extent_map *map)
-{
-    const struct extent_leaf *leaf;
-
-    if (map->n_leaves == 0) {
-        return 0;
-    }
-    leaf = map->leaves[map->n_leaves - 1].leaf;
-    return map_extent_end(&leaf->extents[leaf->count - 1]);
-}
-
-uint64_t extent_map_inline_size(const struct extent_map *map)
-{
-    uint64_t size = 0;
-
-    for (size_t i = 0; i < map->n_leaves; i++) {
-        const struct extent_leaf *leaf = map->leaves[i].leaf;
-
-        for (size_t j = 0; j < leaf->count; j++) {
-            const struct map_extent *extent = &leaf->extents[j];
-
-            size += extent->source->data != NULL ? extent->length : 0;
-        }
-    }
-    return size;
-}

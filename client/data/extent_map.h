@@ -75,9 +75,3 @@ bool extent_map_find(const struct extent_map *map,
  * Errors: -ENOMEM some extents have been inserted; `over` is unchanged */
 MUST_CHECK int extent_map_overlay(struct extent_map *map,
                                   struct extent_map *over);
-
-/* End of the last extent; 0 for an empty map. */
-uint64_t extent_map_end(const struct extent_map *map);
-
-/* Bytes of the extents whose sources are inline. O(n) */
-uint64_t extent_map_inline_size(const struct extent_map *map);

@@ -46,6 +46,11 @@ struct file_set {
     int64_t ctime_ns; /* time of the last setattr or write; or 0 */
 };
 
+/* Extents per page of a layout: for a random access, and for a page that
+ * continues the previous one. */
+#define LAYOUT_PAGE_SHORT 256u
+#define LAYOUT_PAGE_LONG  2048u
+
 /* A list of extents in file order, and the objects that they refer to. */
 struct layout {
     struct file_attr attr;
@@ -132,10 +137,11 @@ struct file_meta {
                             uint64_t last);
     /* Whether such a change sets the inode's mtime. */
     bool (*defers_mtime)(struct file_meta *meta, uint64_t ino);
-    /* Fetch one page of the extents that end after `offset`. */
+    /* Fetch a page of at most `limit` extents that end after `offset`. */
     int (*get_layout)(struct file_meta *meta,
                       uint64_t ino,
                       uint64_t offset,
+                      uint32_t limit,
                       struct layout *ret_layout);
     /* Commit new data. `ret_attrs` receives the new attributes, one per
      * write. */

@@ -148,7 +148,7 @@ static int refers(struct file_meta *meta,
     *ret_refers = false;
     while (!end && !*ret_refers) {
         struct layout page = { 0 };
-        int rc = meta->get_layout(meta, ino, offset, &page);
+        int rc = meta->get_layout(meta, ino, offset, LAYOUT_PAGE_LONG, &page);
 
         if (rc != 0) {
             return rc == -ENOENT || rc == -ESTALE ? 0 : rc;

@@ -45,7 +45,8 @@ static void free_file(struct file *file)
     assert(pending_is_empty(&file->active) && !file->is_flushing);
     stripe_log_seal(&file->log);
     pending_clear(&file->active);
-    extent_map_clear(&file->layout);
+    layout_map_clear(&file->layout);
+    range_set_clear(&file->inlined);
     (void)pthread_cond_destroy(&file->changed);
     (void)pthread_mutex_destroy(&file->lock);
     (void)pthread_mutex_destroy(&file->flush_lock);
@@ -274,9 +275,9 @@ void file_created(struct file *file, const struct file_attr *attr)
     if (!file->attr_known && attr->size == 0) {
         file->attr = *attr;
         file->attr_known = true;
-        file->layout_valid = true;
-        file->layout_is_current = true;
-        file->layout_version = attr->data_version;
+        if (layout_map_punch(&file->layout, 0, UINT64_MAX) == 0) {
+            file_begin_layout_locked(file, attr);
+        }
         file->is_new = true;
     }
     (void)pthread_mutex_unlock(&file->lock);

@@ -90,8 +90,9 @@ struct file_store_stats {
     uint64_t read_bytes;  /* size of the cached chunks */
     uint64_t hits;        /* cumulative; see struct read_cache_stats */
     uint64_t misses;
-    uint64_t copied_bytes; /* copied from cached chunks to readers */
-    unsigned write_window; /* see io_window.h */
+    uint64_t copied_bytes;      /* copied from cached chunks to readers */
+    uint64_t n_extents_fetched; /* from the shards, cumulative */
+    unsigned write_window;      /* see io_window.h */
     unsigned read_window;
 };
 void file_store_get_stats(struct file_store *store,
@@ -133,9 +134,9 @@ void file_revalidate(struct file *file, const struct file_attr *attr);
  * bytes and mtime that applications on this mount must see. */
 void file_overlay_attr(struct file *file, struct file_attr *attr);
 
-/* Load the file's layout, including inline data, unless it is cached, so that
- * subsequent reads need not. `*ret_fetched` is set if it was not cached;
- * `*ret_version` is its data version. Errors: those of file_read() */
+/* Load the first page of the file's layout, including inline data, unless some
+ * page is cached. `*ret_fetched` is set if none was; `*ret_version` is the data
+ * version of the layout. Errors: those of file_read() */
 MUST_CHECK int file_load_layout(struct file *file,
                                 bool *ret_fetched,
                                 uint64_t *ret_version);

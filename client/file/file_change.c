@@ -61,11 +61,11 @@ static int changed_locked(struct file *file,
         /* The version increment must come from this change. If the change had
          * no effect, it came from another mount. */
         bool has_effect = !file->attr_known || attr->size != file->attr.size ||
-                          has_extents(&file->layout, from, to);
+                          has_extents(&file->layout.extents, from, to);
 
-        is_expected =
-            has_effect && attr->data_version == file->layout_version + 1 &&
-            (from == to || extent_map_cut(&file->layout, from, to - from) == 0);
+        is_expected = has_effect &&
+                      attr->data_version == file->layout_version + 1 &&
+                      layout_map_punch(&file->layout, from, to) == 0;
         if (is_expected) {
             file->layout_version = attr->data_version;
             file->layout_is_current = false;

@@ -9,11 +9,12 @@
  * The object is durable before it is committed, and the shard accepts it only
  * if the file still has the version that was copied. After any crash or
  * concurrent change, the data is therefore either still inline or in the
- * object. The next mount that syncs the file compacts what is left. While
- * compaction fails, no more data is stored inline. */
+ * object. The next mount that syncs the file compacts what is left in the parts
+ * that it has used. While compaction fails, no more data is stored inline. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -87,13 +88,17 @@ static int copy_locked(struct file *file, struct compaction *compaction)
     const struct log_env *env = file_store_env(
         file->store, default_policy_resolve(file->store, file->policy));
     struct map_extent extent = { .length = 0 };
+    struct byte_range range;
     int rc = env != NULL ? log_object_new(env, file->log.pool, NULL, NULL,
                                           &compaction->object)
                          : -ENOMEM;
 
     compaction->version = file->layout_version;
     while (rc == 0 && has_room(compaction) &&
-           extent_map_find(&file->layout, map_extent_end(&extent), &extent)) {
+           range_set_find(&file->inlined, map_extent_end(&extent), &range) &&
+           extent_map_find(&file->layout.extents,
+                           MAX(range.start, map_extent_end(&extent)),
+                           &extent)) {
         if (extent.source->data != NULL) {
             rc = copy_extent(compaction, &extent);
         }
@@ -139,16 +144,32 @@ static int compact_held(struct file *file, struct compaction *compaction)
 
     (void)pthread_mutex_lock(&file->lock);
     if (file->layout_valid && file->layout_is_current) {
-        file->inline_size = extent_map_inline_size(&file->layout);
+        file_count_inline_locked(file, (struct byte_range){ 0 });
         rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, compaction)
                                                  : 0;
     }
     (void)pthread_mutex_unlock(&file->lock);
-    if (rc != 0 || compaction->object == NULL) {
+    if (rc != 0 || compaction->n_extents == 0) {
         return rc;
     }
     rc = log_object_store(compaction->object);
     return rc != 0 ? rc : commit(file, compaction);
+}
+
+/* Load the layout of the file's start and of its inline data.
+ * Errors: -EAGAIN another mount is changing the file; as get_layout() */
+static int load_inline_locked(struct file *file)
+{
+    struct byte_range range = { 0 };
+    int rc = file_load_layout_locked(file, 0, 1);
+    uint64_t base = file->layout_base;
+
+    while (rc == 0 && range_set_find(&file->inlined, range.end, &range)) {
+        rc =
+            file_load_layout_locked(file, range.start, range.end - range.start);
+        rc = rc == 0 && file->layout_base != base ? -EAGAIN : rc;
+    }
+    return rc;
 }
 
 /* Send local changes to the shard and load a current layout. Either may flush
@@ -167,7 +188,7 @@ static int prepare(struct file *file, struct compaction *compaction)
     if (!file->layout_is_current) {
         file_drop_layout_locked(file);
     }
-    rc = file_load_layout_locked(file);
+    rc = load_inline_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     return rc;
 }
@@ -220,7 +241,7 @@ void file_compact(struct file *file, bool is_closed)
         file->layout_is_current = false;
         file->compact_after_ms = clock_mono_ms() + RETRY_MS;
     } else if (file->layout_valid) {
-        file->inline_size = extent_map_inline_size(&file->layout);
+        file_count_inline_locked(file, (struct byte_range){ 0 });
     }
     (void)pthread_mutex_unlock(&file->lock);
 }

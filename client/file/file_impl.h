@@ -25,6 +25,7 @@
 #include "client/data/extent_map.h"
 #include "client/data/fetch.h"
 #include "client/data/io_window.h"
+#include "client/data/layout_map.h"
 #include "client/data/pending.h"
 #include "client/data/read_cache.h"
 #include "client/data/readahead.h"
@@ -75,11 +76,14 @@ struct file {
     struct stripe_log log;    /* where bytes of `active` are appended */
     uint32_t policy;          /* see file_set_policy() */
     uint32_t log_policy;      /* the policy of log.env */
-    struct extent_map layout; /* committed extents, when layout_valid */
+    struct layout_map layout; /* committed extents; empty unless layout_valid */
+    struct range_set inlined; /* may hold committed inline data */
     struct file_attr attr;    /* latest from the shard, if attr_known */
     struct file_basis base;   /* see file_set_base_locked() */
     uint64_t layout_version;  /* data version of layout */
-    uint64_t inline_size;     /* upper bound of the layout's inline bytes */
+    uint64_t layout_base;     /* see layout_fetch.c */
+    uint64_t loading_offset;  /* of the first page, while is_loading */
+    uint64_t inline_size;     /* upper bound of the inline bytes in `inlined` */
     uint64_t active_since;    /* `since` of active alone */
     uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
     int64_t compact_after_ms; /* earliest next compaction; clock_mono_ms() */
@@ -89,7 +93,7 @@ struct file {
     unsigned n_changes;       /* see file_begin_change() */
     bool is_fenced;           /* see file_is_fenced() */
     bool has_failed;          /* the last flush failed */
-    bool layout_valid;        /* layout is complete */
+    bool layout_valid;        /* layout_version is set */
     bool
         layout_is_current; /* layout was loaded, and no change inferred since */
     bool
@@ -130,6 +134,7 @@ struct file_store {
     size_t n_left;                 /* atomic: files with is_closed_dirty set */
     uint64_t short_bytes;          /* atomic: buffers held by short objects */
     uint64_t n_cursors;            /* atomic: layout cursors that may cache */
+    uint64_t n_extents_fetched;    /* atomic */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */
@@ -213,12 +218,26 @@ void file_discarded_locked(struct file *file,
                            uint64_t size,
                            const char *reason);
 
+/* layout_fetch.c ------------------------------------------------------------
+ */
+
+/* Fetch the attributes and the layout of a range, as far as they are not
+ * cached. Other ranges may be dropped. The file's lock must be held; it is
+ * released during the RPCs. Errors: those of get_layout(); -EPROTO; -ENOMEM */
+MUST_CHECK int file_load_layout_locked(struct file *file,
+                                       uint64_t offset,
+                                       uint64_t length);
+
 /* file_layout.c -------------------------------------------------------------
  */
 
-/* Load the layout unless it is cached. The file's lock must be held; it is
- * released during the RPC. Errors: those of get_layout(); -EPROTO; -ENOMEM */
-MUST_CHECK int file_load_layout_locked(struct file *file);
+/* Start a layout, with no byte known yet, of the file as `attr` describes it.
+ * The old one must have been dropped. */
+void file_begin_layout_locked(struct file *file, const struct file_attr *attr);
+
+/* Update `inlined` and `inline_size` from the layout, in which the range
+ * `fetched` is new. That range may be empty. */
+void file_count_inline_locked(struct file *file, struct byte_range fetched);
 
 void file_drop_layout_locked(struct file *file);
 

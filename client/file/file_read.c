@@ -215,31 +215,47 @@ static void add_ahead(struct read *read, const struct file_piece *range)
     }
 }
 
-/* Find out how the file is read, and what to read ahead. */
-static void plan_locked(struct read *read)
+/* Find out how the file is read. Returns the range to read ahead. */
+static struct byte_range plan_locked(struct read *read)
 {
     struct file *file = read->file;
     uint64_t size = file_size_locked(file);
     struct readahead_advice advice;
-    uint64_t offset;
 
     readahead_record(&file->readahead, read->offset, read->length,
                      read_cache_ahead_max(file->store->cache), &advice);
     read->use_cache = advice.is_sequential;
     read->is_whole = read->offset == 0 && read->length == size;
-    advice.ahead_to = MIN(advice.ahead_to, size);
-    for (offset = advice.ahead_from; offset < advice.ahead_to;) {
+    return (struct byte_range){ advice.ahead_from, MIN(advice.ahead_to, size) };
+}
+
+/* Collect what to read ahead. If the read has needed the layout, more of it is
+ * fetched for that. Returns whether the lock was released. */
+static bool collect_ahead_locked(struct read *read, struct byte_range ahead)
+{
+    struct file *file = read->file;
+    bool has_unlocked = false;
+    int rc = 0;
+
+    while (rc == 0 && ahead.start < ahead.end) {
         struct file_piece piece;
 
-        file_find_locked(file, offset, advice.ahead_to, &piece);
-        if (piece.is_unknown) {
+        file_find_locked(file, ahead.start, ahead.end, &piece);
+        if (piece.is_unknown && (has_unlocked || !file->layout_valid)) {
             break;
+        }
+        if (piece.is_unknown) {
+            rc = file_load_layout_locked(file, ahead.start,
+                                         ahead.end - ahead.start);
+            has_unlocked = true;
+            continue;
         }
         if (piece.source != NULL) {
             add_ahead(read, &piece);
         }
-        offset += piece.length;
+        ahead.start += piece.length;
     }
+    return has_unlocked;
 }
 
 /* Limit the read to the file size. If the file grows faster than its layout can
@@ -278,24 +294,35 @@ static bool needs_layout_locked(const struct read *read)
     return false;
 }
 
-/* Copy what is in memory, collect what to read and what to read ahead. */
-static int prepare(struct read *read, size_t length)
+/* Fetch the layout that a read of `length` bytes needs, and cut the read. */
+static int load_locked(struct read *read, size_t length)
 {
     struct file *file = read->file;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&file->lock);
     file_drop_old_layout_locked(file);
-    if (!file->attr_known) {
-        rc = file_load_layout_locked(file);
-    }
     cut_locked(read, length);
-    while (rc == 0 && needs_layout_locked(read)) {
-        rc = file_load_layout_locked(file);
+    while (rc == 0 && (!file->attr_known || needs_layout_locked(read))) {
+        rc = file_load_layout_locked(file, read->offset, length);
         cut_locked(read, length);
     }
+    return rc;
+}
+
+/* Copy what is in memory, collect what to read and what to read ahead. */
+static int prepare(struct read *read, size_t length)
+{
+    struct file *file = read->file;
+    int rc;
+
+    (void)pthread_mutex_lock(&file->lock);
+    rc = load_locked(read, length);
     if (rc == 0 && read->length > 0) {
-        plan_locked(read);
+        bool has_unlocked = collect_ahead_locked(read, plan_locked(read));
+
+        rc = has_unlocked ? load_locked(read, length) : 0;
+    }
+    if (rc == 0) {
         rc = resolve_locked(read);
     }
     (void)pthread_mutex_unlock(&file->lock);
@@ -370,14 +397,15 @@ static int fetch(struct read *read)
 
 /* Whether the layout has changed. An unreadable object may have been replaced
  * and deleted by another mount or by the shard. */
-static bool has_changed(struct file *file, uint64_t version)
+static bool has_changed(const struct read *read, uint64_t version)
 {
+    struct file *file = read->file;
     bool changed = false;
 
     (void)pthread_mutex_lock(&file->lock);
     if (!file->layout_valid || file->layout_version == version) {
         file_drop_layout_locked(file);
-        if (file_load_layout_locked(file) == 0) {
+        if (file_load_layout_locked(file, read->offset, read->length) == 0) {
             changed = file->layout_version != version;
         }
     } else {
@@ -405,7 +433,7 @@ static int run_read(struct read *read, size_t length)
         if (rc != -EIO) {
             break;
         }
-        if (has_changed(file, version)) {
+        if (has_changed(read, version)) {
             read->is_current = false;
         } else if (read->is_current) {
             break;

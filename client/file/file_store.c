@@ -367,6 +367,8 @@ void file_store_get_stats(struct file_store *store,
         .hits = cache.hits,
         .misses = cache.misses,
         .copied_bytes = cache.bytes,
+        .n_extents_fetched =
+            __atomic_load_n(&store->n_extents_fetched, __ATOMIC_RELAXED),
         .write_window = io_window_size(store->writes),
         .read_window = io_window_size(store->reads),
     };

@@ -274,7 +274,7 @@ static int write_piece(struct file *file,
 
         rc = try_write(file, request, append_to);
         if (rc == NEED_LAYOUT) {
-            rc = file_load_layout_locked(file);
+            rc = file_load_layout_locked(file, 0, FILE_INLINE_MAX);
         } else if (rc == -EAGAIN) {
             (void)pthread_mutex_unlock(&file->lock);
             rc = file_store_wait_memory(store, changes);

@@ -9,9 +9,11 @@ client_sources += files(
   'file_order.c',
   'file_outcome.c',
   'file_read.c',
+  'file_seek.c',
   'file_store.c',
   'file_write.c',
   'flush_batch.c',
+  'layout_fetch.c',
   'layout_read.c',
   'short_object.c',
 )

@@ -11,9 +11,6 @@
 #include "client/inode/inode_pages.h"
 #include "client/meta/borrow.h"
 
-/* Maximum number of extents per request. */
-#define LAYOUT_PAGE 2048u
-
 /* SetAttr.valid */
 #define VALID_SIZE  8u
 #define VALID_MTIME 32u
@@ -168,6 +165,7 @@ static int decrypt_inline(struct key_ring *keys,
 static int ask_layout(const struct file_meta_rpc *meta,
                       uint64_t ino,
                       uint64_t offset,
+                      uint32_t limit,
                       Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutRequest query = GABION__GET_LAYOUT_REQUEST__INIT;
@@ -177,7 +175,7 @@ static int ask_layout(const struct file_meta_rpc *meta,
 
     query.ino = ino;
     query.offset = offset;
-    query.limit = LAYOUT_PAGE;
+    query.limit = limit;
     query.also = also;
     query.n_also =
         offset == 0 ? layout_cache_choose(meta->ahead, ino, also) : 0;
@@ -226,12 +224,13 @@ int file_meta_take_layout(const struct file_meta_rpc *meta,
 static int get_layout(struct file_meta *base,
                       uint64_t ino,
                       uint64_t offset,
+                      uint32_t limit,
                       struct layout *ret_layout)
 {
     struct file_meta_rpc *meta = of(base);
     Gabion__GetLayoutReply *reply =
         offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
-    int rc = reply == NULL ? ask_layout(meta, ino, offset, &reply) : 0;
+    int rc = reply == NULL ? ask_layout(meta, ino, offset, limit, &reply) : 0;
 
     return rc != 0 ? rc : file_meta_take_layout(meta, ino, reply, ret_layout);
 }

@@ -12,11 +12,6 @@
 #include "client/file/layout_read.h"
 #include "client/whole/whole_impl.h"
 
-/* Extents in the first page, which a read of a later range does not use, and in
- * the other pages. */
-#define FIRST_PAGE 256u
-#define LATER_PAGE 2048u
-
 /* Data may be moved repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
 
@@ -68,7 +63,9 @@ static int fetch_page(struct fs_reader *reader, uint64_t offset)
 
     query.ino = reader->info.ino;
     query.offset = offset;
-    query.n_extents = LATER_PAGE;
+    query.n_extents = offset == layout_page_end(&reader->cursor.layout)
+                          ? LAYOUT_PAGE_LONG
+                          : LAYOUT_PAGE_SHORT;
     rc = whole_inspect(reader->client, &query, &reply);
     if (rc != 0) {
         return fs_stale_if_missing(rc);
@@ -133,7 +130,7 @@ static int open_reader(struct client *client,
 
     query.ino = ino;
     query.name = wire_text(name);
-    query.n_extents = FIRST_PAGE;
+    query.n_extents = LAYOUT_PAGE_SHORT;
     rc = open_once(client, &query, &reader);
     if (rc != 0) {
         return rc;

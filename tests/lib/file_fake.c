@@ -421,13 +421,16 @@ static void release_layout(struct layout *layout)
 static int get_layout(struct file_meta *meta,
                       uint64_t ino,
                       uint64_t offset,
+                      uint32_t limit,
                       struct layout *ret)
 {
     struct file_fake *fake = fake_of(meta);
     struct fake_inode *inode = &fake->inodes[ino];
+    size_t page;
     size_t from = 0;
 
     (void)pthread_mutex_lock(&fake->meta_lock);
+    page = limit < fake->page ? limit : fake->page;
     fake->counts.n_layouts++;
     if (inode->is_gone) {
         (void)pthread_mutex_unlock(&fake->meta_lock);
@@ -442,8 +445,8 @@ static int get_layout(struct file_meta *meta,
         from++;
     }
     ret->n_extents = inode->n - from;
-    ret->end = ret->n_extents <= fake->page;
-    ret->n_extents = ret->end ? ret->n_extents : fake->page;
+    ret->end = ret->n_extents <= page;
+    ret->n_extents = ret->end ? ret->n_extents : page;
     ret->extents = calloc(ret->n_extents + 1, sizeof *ret->extents);
     ret->objects = calloc(ret->n_extents + 1, sizeof *ret->objects);
     assert(ret->extents != NULL && ret->objects != NULL);

@@ -74,7 +74,7 @@ void file_fake_change_name(struct file_fake *fake);
 /* The inode is gone from the shard. */
 void file_fake_unlink(struct file_fake *fake, uint64_t ino);
 
-/* Pages of layouts have this many extents. */
+/* Pages of layouts have at most this many extents. */
 void file_fake_set_page(struct file_fake *fake, size_t n_extents);
 
 /* What the shard says of an inode; one that was never seen is empty. */

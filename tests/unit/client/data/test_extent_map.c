@@ -119,7 +119,6 @@ static void check_same(void)
         n++;
     }
     ck_assert(same);
-    ck_assert_uint_eq(extent_map_end(&map), pos);
     ck_assert(same_bytes(pos, SPACE, NULL));
     ck_assert_uint_eq(map.bytes, bytes);
     ck_assert_uint_eq(map.count, n);

@@ -290,10 +290,11 @@ END_TEST
 static int get_then_append(struct file_meta *meta,
                            uint64_t ino,
                            uint64_t offset,
+                           uint32_t limit,
                            struct layout *ret_layout)
 {
     struct file *other = open_in(file_fake_second_store(fake), INO);
-    int rc = plain_meta.get_layout(meta, ino, offset, ret_layout);
+    int rc = plain_meta.get_layout(meta, ino, offset, limit, ret_layout);
 
     ck_assert_int_eq(write_at(other, shard_attr(INO).size, 100), 0);
     ck_assert_int_eq(file_flush(other), 0);

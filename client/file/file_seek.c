@@ -1,0 +1,90 @@
+/* lseek(2) with SEEK_DATA and SEEK_HOLE. The layout is fetched as the search
+ * advances. */
+#include <errno.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "client/file/file_impl.h"
+
+/* One file_seek() in progress. The file's lock is held, except in fetches. */
+struct seek {
+    struct file *file; /* borrowed */
+    uint64_t size;     /* of the file when the search began */
+    int rc;            /* of a failed fetch, which ends the search */
+};
+
+/* The first data or hole byte at or after `offset`; the size if there is
+ * none. */
+static uint64_t find_byte(struct seek *seek, uint64_t offset, bool want_data)
+{
+    while (seek->rc == 0 && offset < seek->size) {
+        struct file_piece piece;
+
+        file_find_locked(seek->file, offset, seek->size, &piece);
+        if (piece.is_unknown) {
+            seek->rc = file_load_layout_locked(seek->file, offset, 1);
+        } else if ((piece.source != NULL || piece.data != NULL) == want_data) {
+            return offset;
+        } else {
+            offset += piece.length;
+        }
+    }
+    return seek->size;
+}
+
+static uint64_t block_start(uint64_t offset)
+{
+    return offset - offset % FILE_BLOCK_SIZE;
+}
+
+/* The first block with data, starting with the one at `offset`; the size if
+ * there is none. */
+static uint64_t find_data_block(struct seek *seek, uint64_t offset)
+{
+    uint64_t data = find_byte(seek, block_start(offset), true);
+
+    return data < seek->size ? block_start(data) : seek->size;
+}
+
+/* The first block without data, starting with the one at `offset`; the size if
+ * there is none. */
+static uint64_t find_hole_block(struct seek *seek, uint64_t offset)
+{
+    uint64_t block = block_start(offset);
+
+    while (block < seek->size && find_data_block(seek, block) == block) {
+        uint64_t hole = block + FILE_BLOCK_SIZE;
+
+        block = block_start(MAX(find_byte(seek, hole, false), hole));
+    }
+    return MIN(block, seek->size);
+}
+
+int file_seek(struct file *file,
+              uint64_t offset,
+              int whence,
+              uint64_t *ret_offset)
+{
+    struct seek seek = { .file = file };
+    uint64_t found = 0;
+
+    if (whence != SEEK_DATA && whence != SEEK_HOLE) {
+        return -EINVAL;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    seek.rc = file_load_layout_locked(file, offset, 1);
+    seek.size = file_size_locked(file);
+    if (seek.rc == 0 && offset < seek.size) {
+        found = whence == SEEK_DATA ? find_data_block(&seek, offset)
+                                    : find_hole_block(&seek, offset);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (seek.rc != 0) {
+        return seek.rc;
+    }
+    if (offset >= seek.size || (whence == SEEK_DATA && found == seek.size)) {
+        return -ENXIO;
+    }
+    *ret_offset = MAX(found, offset);
+    return 0;
+}

@@ -1,0 +1,287 @@
+/* Fetching the committed extents of a file, a page at a time, for the ranges
+ * that are used.
+ *
+ * `layout` describes the file at `layout_version`. Every change since
+ * `layout_base` was made by this mount, and has made its bytes known. So a page
+ * of any version between these two is right about the bytes that are still
+ * unknown, and fills them. A page of a later version replaces the layout. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/file/file_impl.h"
+#include "client/file/layout_read.h"
+
+/* A file that other mounts keep changing never yields a consistent layout.
+ * After this many attempts, pages of different versions are accepted. */
+#define CHANGES_MAX 8u
+
+/* A page for a random access starts at a multiple of this, so that a program
+ * that reads backwards does not need a page for every extent. */
+#define PAGE_ALIGN ((uint64_t)256 << 10)
+
+/* A layout with more extents or separate ranges is replaced, not extended. */
+#define KEPT_EXTENTS_MAX 524288u
+#define KEPT_RANGES_MAX  16384u
+
+/* Pages being fetched. */
+struct fetch {
+    struct byte_range range; /* that `map` describes */
+    uint32_t limit;          /* extents in the next page */
+    struct extent_map map;
+    struct file_attr attr; /* of the first page */
+    bool is_mixed;         /* pages are of different versions */
+};
+
+/* Sources of a page's objects, in its order. */
+static struct source **make_sources(const struct layout *page)
+{
+    struct source **sources =
+        calloc(page->n_objects + 1, sizeof(struct source *));
+
+    for (size_t i = 0; sources != NULL && i < page->n_objects; i++) {
+        sources[i] = source_new_object(&page->objects[i]);
+        if (sources[i] == NULL) {
+            while (i-- > 0) {
+                source_unref(sources[i]);
+            }
+            free(sources);
+            return NULL;
+        }
+    }
+    return sources;
+}
+
+static bool is_extent_valid(const struct layout *page,
+                            const struct extent *extent)
+{
+    if (extent->length == 0 || extent->offset > FILE_SIZE_MAX ||
+        extent->length > FILE_SIZE_MAX - extent->offset) {
+        return false;
+    }
+    if (extent->data != NULL) {
+        return extent->length <= SIZE_MAX;
+    }
+    return extent->object < page->n_objects &&
+           extent->object_offset <= page->objects[extent->object].size &&
+           extent->length <=
+               page->objects[extent->object].size - extent->object_offset;
+}
+
+static int put_extent(struct fetch *fetch,
+                      const struct extent *extent,
+                      struct source **sources)
+{
+    struct map_extent new = { .offset = extent->offset,
+                              .length = extent->length };
+    int rc;
+
+    if (extent->data != NULL) {
+        new.source = source_new_inline(extent->data, extent->length);
+        if (new.source == NULL) {
+            return -ENOMEM;
+        }
+    } else {
+        new.source = source_ref(sources[extent->object]);
+        new.source_offset = extent->object_offset;
+    }
+    rc = extent_map_put(&fetch->map, &new);
+    source_unref(new.source);
+    return rc;
+}
+
+static int put_page(struct fetch *fetch, const struct layout *page)
+{
+    struct source **sources = make_sources(page);
+    int rc = 0;
+
+    if (sources == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; rc == 0 && i < page->n_extents; i++) {
+        rc = is_extent_valid(page, &page->extents[i])
+                 ? put_extent(fetch, &page->extents[i], sources)
+                 : -EPROTO;
+    }
+    for (size_t i = 0; i < page->n_objects; i++) {
+        source_unref(sources[i]);
+    }
+    free(sources);
+    return rc;
+}
+
+/* Extend the fetched range by one page. */
+static int fetch_page(struct file *file, struct fetch *fetch)
+{
+    struct file_meta *meta = file->store->config.meta;
+    struct layout page = { 0 };
+    uint64_t offset = fetch->range.end;
+    int rc = meta->get_layout(meta, file->ino, offset, fetch->limit, &page);
+
+    if (rc != 0) {
+        return rc;
+    }
+    (void)__atomic_fetch_add(&file->store->n_extents_fetched, page.n_extents,
+                             __ATOMIC_RELAXED);
+    if (offset == fetch->range.start) {
+        fetch->attr = page.attr;
+    }
+    fetch->is_mixed =
+        fetch->is_mixed || page.attr.data_version != fetch->attr.data_version;
+    fetch->limit = LAYOUT_PAGE_LONG;
+    fetch->range.end = layout_page_end(&page);
+    rc = fetch->range.end > offset ? put_page(fetch, &page) : -EPROTO;
+    if (page.release != NULL) {
+        page.release(&page);
+    }
+    return rc;
+}
+
+/* Fetch pages until they reach `end`. The first extent is kept whole. */
+static int fetch_pages(struct file *file, struct fetch *fetch, uint64_t end)
+{
+    struct map_extent first;
+    int rc;
+
+    do {
+        rc = fetch_page(file, fetch);
+    } while (rc == 0 && fetch->range.end < end);
+    if (extent_map_find(&fetch->map, 0, &first)) {
+        fetch->range.start = MIN(fetch->range.start, first.offset);
+    }
+    return rc;
+}
+
+/* Choose the first page for `offset`. Shortly after a fetched range, a long
+ * page continues that range, because the file is probably read sequentially. */
+static struct fetch plan_locked(const struct file *file, uint64_t offset)
+{
+    uint64_t start = offset - offset % PAGE_ALIGN;
+    struct byte_range before;
+
+    if (range_set_find(&file->layout.complete, start - MIN(start, PAGE_ALIGN),
+                       &before) &&
+        before.end <= offset) {
+        return (struct fetch){ .range = { before.end, before.end },
+                               .limit = LAYOUT_PAGE_LONG };
+    }
+    return (struct fetch){ .range = { start, start },
+                           .limit = LAYOUT_PAGE_SHORT };
+}
+
+static bool can_fill_locked(const struct file *file, const struct fetch *fetch)
+{
+    return file->layout_valid && file->attr_known && !fetch->is_mixed &&
+           fetch->attr.data_version >= file->layout_base &&
+           fetch->attr.data_version <= file->layout_version &&
+           file->layout.extents.count < KEPT_EXTENTS_MAX &&
+           file->layout.complete.n_ranges < KEPT_RANGES_MAX;
+}
+
+static int replace_locked(struct file *file, struct fetch *fetch)
+{
+    file_drop_layout_locked(file);
+    file_set_attr_locked(file, &fetch->attr);
+    file_begin_layout_locked(file, &fetch->attr);
+    file->layout.extents = fetch->map;
+    fetch->map = (struct extent_map){ 0 };
+    return range_set_add(&file->layout.complete, fetch->range.start,
+                         fetch->range.end);
+}
+
+/* Take over what was fetched. Errors: -ESTALE the file has changed since, and
+ * `anyway` is not set; -ENOMEM */
+static int install_locked(struct file *file, struct fetch *fetch, bool anyway)
+{
+    bool is_stale =
+        fetch->is_mixed || (file->attr_known &&
+                            fetch->attr.data_version < file->attr.data_version);
+    int rc;
+
+    file_drop_old_layout_locked(file);
+    if (can_fill_locked(file, fetch)) {
+        rc = layout_map_fill(&file->layout, &fetch->map, fetch->range);
+    } else if (is_stale && !anyway) {
+        return -ESTALE;
+    } else {
+        rc = replace_locked(file, fetch);
+    }
+    if (rc != 0) {
+        file_drop_layout_locked(file);
+        return rc;
+    }
+    file_count_inline_locked(file, fetch->range);
+    return 0;
+}
+
+/* Fetch and install pages up to `end`; the lock is released meanwhile. */
+static int load_locked(struct file *file,
+                       struct fetch *fetch,
+                       uint64_t end,
+                       bool anyway)
+{
+    bool is_first = !file->is_loading;
+    int rc;
+
+    if (is_first) {
+        file->is_loading = true;
+        file->loading_offset = fetch->range.start;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = fetch_pages(file, fetch, end);
+    (void)pthread_mutex_lock(&file->lock);
+    if (is_first) {
+        file->is_loading = false;
+        (void)pthread_cond_broadcast(&file->changed);
+    }
+    if (rc == 0) {
+        rc = install_locked(file, fetch, anyway);
+        rc = rc == -ESTALE ? 0 : rc;
+    }
+    extent_map_clear(&fetch->map);
+    return rc;
+}
+
+int file_load_layout_locked(struct file *file, uint64_t offset, uint64_t length)
+{
+    uint64_t start = MIN(offset, FILE_SIZE_MAX - 1);
+    uint64_t end = start + MIN(MAX(length, 1), FILE_SIZE_MAX - start);
+    unsigned n = 0;
+    int rc = 0;
+
+    file_drop_old_layout_locked(file);
+    while (rc == 0) {
+        uint64_t unknown = layout_map_first_unknown(&file->layout, start, end);
+        struct fetch fetch;
+
+        if (unknown == end && file->attr_known) {
+            break;
+        }
+        /* After a change, what is known may be lost again during the fetch. */
+        fetch = plan_locked(file, n == 0 && unknown < end ? unknown : start);
+        if (file->is_loading && file->loading_offset == fetch.range.start) {
+            (void)pthread_cond_wait(&file->changed, &file->lock);
+            file_drop_old_layout_locked(file);
+        } else {
+            rc = load_locked(file, &fetch, end, ++n >= CHANGES_MAX);
+        }
+    }
+    return rc;
+}
+
+int file_load_layout(struct file *file,
+                     bool *ret_fetched,
+                     uint64_t *ret_version)
+{
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&file->lock);
+    file_drop_old_layout_locked(file);
+    *ret_fetched = !file->layout_valid;
+    if (*ret_fetched) {
+        rc = file_load_layout_locked(file, 0, 1);
+    }
+    *ret_version = file->layout_version;
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
