@@ -262,11 +262,11 @@ int argument_check_name(const char *what, const char *name, struct errmsg *msg)
 
 int argument_check_policy(const char *text, struct errmsg *msg)
 {
-    bool is_encrypted;
+    uint32_t suffixes;
     uint32_t k;
     uint32_t m;
 
-    return policy_parse_full(text, &k, &m, &is_encrypted, msg);
+    return policy_parse_full(text, &k, &m, &suffixes, msg);
 }
 
 int argument_clean_token(const char *text, char **ret_token)

@@ -222,6 +222,7 @@ static int take_get(struct block_op *op, const struct rpc_call *call)
             op->node, op->key.stripe, op->key.index, reply->offset, size);
         return -EPROTO;
     }
+    op->result_block_size = reply->block_length;
     if (size <= op->length) {
         rc = copy_and_verify(call, reply, op->target, size);
         op->result_length = rc == 0 ? (uint32_t)size : 0;
@@ -257,6 +258,7 @@ static int take_range(struct block_op *op, const Gabion__BlockRangeData *range)
     if (checksum_verify(range->data.data, size, range->checksum) >= 0) {
         return -EBADMSG;
     }
+    op->result_block_size = range->block_length;
     op->result_length = size < op->length ? (uint32_t)size : op->length;
     memcpy(op->target, range->data.data, op->result_length);
     return 0;

@@ -140,7 +140,7 @@ bool cluster_setting_is_valid(Gabion__Setting setting, uint64_t value)
     case GABION__SETTING__SETTING_POLICY:
         return value != 0 && value <= UINT32_MAX &&
                policy_is_valid((uint32_t)value) &&
-               !policy_is_encrypted((uint32_t)value);
+               (value & (POLICY_ENCRYPTED | POLICY_COMPRESSED)) == 0;
     case GABION__SETTING__SETTING_REPAIR_LIMIT:
         return value == 0 ||
                (value >= REPAIR_LIMIT_MIN && value <= REPAIR_LIMIT_MAX);

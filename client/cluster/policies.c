@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
@@ -86,18 +87,18 @@ int policies_find(struct policies *policies,
                   uint32_t *ret_policy,
                   struct errmsg *msg)
 {
-    bool is_encrypted;
+    uint32_t suffixes;
     uint32_t k;
     uint32_t m;
-    int rc = policy_parse_full(text, &k, &m, &is_encrypted, msg);
+    int rc = policy_parse_full(text, &k, &m, &suffixes, msg);
 
     if (rc != 0) {
         return rc;
     }
-    *ret_policy = k != 0 ? policy_pack(k, m) : 0;
-    if (is_encrypted) {
-        *ret_policy =
-            policy_encrypt(k != 0 ? *ret_policy : get_default(policies));
+    if (k != 0) {
+        *ret_policy = policy_pack(k, m) | suffixes;
+    } else {
+        *ret_policy = suffixes != 0 ? get_default(policies) | suffixes : 0;
     }
     return 0;
 }
@@ -166,7 +167,9 @@ int policies_admit(struct policies *policies,
     struct cluster_map *map = take_map(policies, &n_assigned);
     int rc = 0;
 
-    if (n_blocks > n_assigned || policy_is_encrypted(policy)) {
+    if (n_blocks > n_assigned || policy_is_encrypted(policy) ||
+        (policy_is_compressed(policy) &&
+         map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
         rc = ask(policies, map, policy, msg);
     }
     cluster_map_unref(map);

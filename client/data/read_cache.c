@@ -90,11 +90,11 @@ int read_cache_new(struct objio *objio,
 
 uint32_t read_cache_chunk_size(const struct object_info *object)
 {
-    uint32_t stripe = object->k * object->unit;
+    uint32_t unit = object_unit(object);
+    uint32_t stripe = object->k * unit;
 
-    return stripe <= READ_CHUNK_MAX
-               ? stripe * (READ_CHUNK_MAX / stripe)
-               : object->unit * (READ_CHUNK_MAX / object->unit);
+    return stripe <= READ_CHUNK_MAX ? stripe * (READ_CHUNK_MAX / stripe)
+                                    : unit * (READ_CHUNK_MAX / unit);
 }
 
 /* ---------------------------------------------------------- list and table */

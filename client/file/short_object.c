@@ -110,10 +110,11 @@ int short_object_store(const struct short_object *object,
     int rc;
 
     assert(has_stripe_buffer(object) && env != NULL);
-    *ret_info = (struct object_info){ .size = object->size,
-                                      .k = env->policy.k,
-                                      .m = env->policy.m,
-                                      .unit = env->policy.unit };
+    *ret_info =
+        (struct object_info){ .size = object->size,
+                              .k = env->policy.k,
+                              .m = env->policy.m,
+                              .unit = objio_policy_object_unit(&env->policy) };
     rc = meta->new_object_id(meta, meta->pool(meta, ino), &ret_info->id);
     return rc != 0 ? rc : put_and_sync(object, env, ret_info);
 }

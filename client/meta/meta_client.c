@@ -479,6 +479,7 @@ int meta_client_get_layout(struct meta_client *client,
     void *reply;
     int rc;
 
+    request.reads_compressed = true;
     rc =
         read_shard(client, request.ino, "/gabion.Meta/GetLayout", &request.base,
                    &gabion__get_layout_reply__descriptor, &reply);

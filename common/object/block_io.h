@@ -55,6 +55,7 @@ struct block_op {
     /* GET: bytes written to target; fewer than requested at the end of the
      * block. */
     uint32_t result_length;
+    uint32_t result_block_size; /* GET: of the whole block */
     /* PUT, SYNC: instance id of the node's process, which changes when the node
      * restarts. */
     uint64_t result_instance;

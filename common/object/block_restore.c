@@ -4,13 +4,14 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/object/compressed_read.h"
 #include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
 
 /* Time limit for copying a block from a node that should have it. */
 #define COPY_TIMEOUT_MS 5000
 
-/* One stripe of an object. */
+/* One stripe of an uncompressed object or of a view (compressed_read.h). */
 struct place {
     const struct object_info *object; /* borrowed */
     uint32_t stripe;
@@ -20,7 +21,7 @@ struct place {
 
 size_t block_restore_buf_size(const struct object_info *object)
 {
-    return (size_t)(object->k + object->m) * object->unit;
+    return (size_t)(object->k + object->m) * object_unit(object);
 }
 
 /* -------------------------------------------------------------------- copy */
@@ -32,19 +33,21 @@ static void copied(struct block_op *op)
 
 /* Errors: as struct block_op */
 static int copy(struct objio *objio,
-                const struct place *place,
-                uint32_t index,
-                uint32_t source,
-                struct buf *buf)
+                const struct lost_block *block,
+                struct buf *buf,
+                uint32_t *ret_length)
 {
+    const struct object_info *object = block->object;
+    uint32_t length = stripe_length(object->size, object->k,
+                                    object_unit(object), block->stripe);
     struct block_io *io = objio->config.io;
     struct block_queue *queue = io->queue(io);
     bool is_done = false;
     struct block_op op = {
         .type = BLOCK_GET,
-        .node = source,
-        .key = { place->object->id, place->stripe, index },
-        .length = place->block_size,
+        .node = block->source,
+        .key = { object->id, block->stripe, block->index },
+        .length = stripe_block_size(length, object->k),
         .target = buf->data,
         .deadline_ms = clock_mono_ms() + COPY_TIMEOUT_MS,
         .done = copied,
@@ -58,8 +61,11 @@ static int copy(struct objio *objio,
     while (!is_done) {
         (void)io->wait(io, queue, op.deadline_ms + COPY_TIMEOUT_MS);
     }
-    return op.rc == 0 && op.result_length != place->block_size ? -EBADMSG
-                                                               : op.rc;
+    *ret_length = op.result_length;
+    return op.rc != 0 || object_allows_block_size(object, block->stripe,
+                                                  op.result_length)
+               ? op.rc
+               : -EBADMSG;
 }
 
 /* ----------------------------------------------------------------- rebuild */
@@ -114,10 +120,9 @@ static bool is_valid(const struct lost_block *block)
 {
     const struct object_info *object = block->object;
 
-    return stripe_is_valid(object->k, object->unit) && object->m <= EC_M_MAX &&
-           object->size > 0 && object->size <= OBJECT_SIZE_MAX &&
-           block->index < object->k + object->m &&
-           block->stripe < stripe_count(object->size, object->k, object->unit);
+    return object_is_valid(object) && block->index < object->k + object->m &&
+           block->stripe <
+               stripe_count(object->size, object->k, object_unit(object));
 }
 
 int block_restore(struct objio *objio,
@@ -126,22 +131,29 @@ int block_restore(struct objio *objio,
                   size_t *ret_offset,
                   uint32_t *ret_length)
 {
-    const struct object_info *object = block->object;
-    struct place place = { .object = object, .stripe = block->stripe };
+    struct object_info object = *block->object;
+    struct place place = { .object = &object, .stripe = block->stripe };
 
     if (!is_valid(block)) {
         return -EINVAL;
     }
-    place.length =
-        stripe_length(object->size, object->k, object->unit, block->stripe);
-    place.block_size = stripe_block_size(place.length, object->k);
-    *ret_length = place.block_size;
     *ret_offset = 0;
-    if (block->source != 0 &&
-        copy(objio, &place, block->index, block->source, buf) == 0) {
+    if (block->source != 0 && copy(objio, block, buf, ret_length) == 0) {
         return 0;
     }
-    if (block->index < object->k) {
+    if (object_is_compressed(&object)) {
+        int rc =
+            compressed_read_view(objio, block->object, block->stripe, &object);
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    place.length =
+        stripe_length(object.size, object.k, object.unit, block->stripe);
+    place.block_size = stripe_block_size(place.length, object.k);
+    *ret_length = place.block_size;
+    if (block->index < object.k) {
         return read_padded(objio, &place, block->index * place.block_size,
                            place.block_size, buf->data);
     }

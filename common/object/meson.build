@@ -1,6 +1,9 @@
 common_sources += files(
   'block_restore.c',
+  'compressed_read.c',
+  'compression.c',
   'ec.c',
+  'frame_cache.c',
   'get_merger.c',
   'object_read.c',
   'object_sync.c',

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/object/compressed_read.h"
 #include "common/object/stripe_read.h"
 
 /* Limits on the transfers that one call has in flight. */
@@ -20,12 +21,6 @@ struct object_read {
     uint32_t active; /* bit i: stripes[i] is in use */
     struct stripe_read stripes[STRIPES_IN_FLIGHT];
 };
-
-static bool is_info_valid(const struct object_info *object)
-{
-    return stripe_is_valid(object->k, object->unit) && object->m <= EC_M_MAX &&
-           object->size >= 1 && object->size <= OBJECT_SIZE_MAX;
-}
 
 static bool has_room(const struct object_read *read)
 {
@@ -236,7 +231,8 @@ static int read_stored(struct objio *objio,
                        const struct object_info *object,
                        uint64_t offset,
                        size_t length,
-                       uint8_t *target)
+                       uint8_t *target,
+                       uint32_t *ret_block_size)
 {
     const struct objio_config *config = &objio->config;
     struct placement *placement;
@@ -246,7 +242,7 @@ static int read_stored(struct objio *objio,
     int rc;
 
     read.context.deadline_ms = begin_ms + config->timeout_ms;
-    if (should_merge(config, length) &&
+    if (ret_block_size == NULL && should_merge(config, length) &&
         try_merged(objio, object, offset, length, target,
                    earlier(stripe_read_slow_ms(objio, length, begin_ms),
                            read.context.deadline_ms))) {
@@ -259,6 +255,7 @@ static int read_stored(struct objio *objio,
         return rc;
     }
     read.context.objio = objio;
+    read.context.block_size_seen = 0;
     read.context.object = object;
     read.context.queue = config->io->queue(config->io);
     if (read.context.queue == NULL) {
@@ -273,6 +270,36 @@ static int read_stored(struct objio *objio,
     } while (placement != NULL && placement != tried);
     placement_unref(placement);
     placement_unref(tried);
+    if (ret_block_size != NULL) {
+        *ret_block_size = read.context.block_size_seen;
+    }
+    return rc;
+}
+
+int object_read_uncompressed(struct objio *objio,
+                             const struct object_info *object,
+                             uint64_t offset,
+                             size_t length,
+                             uint8_t *target,
+                             uint32_t *ret_block_size)
+{
+    struct cipher_key key;
+    int rc;
+
+    assert(!object_is_compressed(object));
+    if (object_id_key(&object->id) == 0 || object->as_stored) {
+        return read_stored(objio, object, offset, length, target,
+                           ret_block_size);
+    }
+    rc = key_ring_get(objio->config.keys, &object->id, &key);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = read_stored(objio, object, offset, length, target, ret_block_size);
+    if (rc == 0) {
+        rc = cipher_apply(&key, offset, target, length, target);
+    }
+    cipher_key_wipe(&key);
     return rc;
 }
 
@@ -282,24 +309,14 @@ int objio_read(struct objio *objio,
                size_t length,
                uint8_t *target)
 {
-    struct cipher_key key;
-    int rc;
-
-    if (!is_info_valid(object) || offset > object->size ||
+    if (!object_is_valid(object) || offset > object->size ||
         length > object->size - offset) {
         return -EINVAL;
     }
-    if (object_id_key(&object->id) == 0 || object->as_stored) {
-        return read_stored(objio, object, offset, length, target);
+    if (object_is_compressed(object)) {
+        assert(!object->as_stored);
+        return compressed_read(objio, object, offset, length, target);
     }
-    rc = key_ring_get(objio->config.keys, &object->id, &key);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = read_stored(objio, object, offset, length, target);
-    if (rc == 0) {
-        rc = cipher_apply(&key, offset, target, length, target);
-    }
-    cipher_key_wipe(&key);
-    return rc;
+    return object_read_uncompressed(objio, object, offset, length, target,
+                                    NULL);
 }

@@ -547,6 +547,39 @@ static int put_stripe(struct object_writer *writer,
     return rc;
 }
 
+/* Compress and encrypt the stripe's data as the policy requires. `*buf` and
+ * `*length` describe the data, and then the result. That is in `scratch` unless
+ * it equals the data, which other threads may be reading.
+ *
+ * The result is never longer than the data, so it uses only the stripe's own
+ * part of the key stream. */
+static int transform(const struct object_writer *writer,
+                     uint32_t stripe,
+                     struct buf *scratch,
+                     struct buf **buf,
+                     size_t *length)
+{
+    const struct objio_policy *policy = &writer->policy;
+    uint32_t compressed = 0;
+    int rc = 0;
+
+    if (policy->is_compressed) {
+        rc = compression_encode((*buf)->data, (uint32_t)*length, policy->k,
+                                scratch->data, &compressed);
+    }
+    if (compressed > 0) {
+        *buf = scratch;
+        *length = compressed;
+    }
+    if (rc == 0 && policy->is_encrypted) {
+        rc = cipher_apply(&writer->key,
+                          (uint64_t)stripe * policy->k * policy->unit,
+                          (*buf)->data, *length, scratch->data);
+        *buf = scratch;
+    }
+    return rc;
+}
+
 int object_writer_put(struct object_writer *writer,
                       uint32_t stripe,
                       struct buf *buf,
@@ -554,7 +587,7 @@ int object_writer_put(struct object_writer *writer,
 {
     size_t capacity = (size_t)writer->policy.k * writer->policy.unit;
     size_t buf_size = objio_stripe_buf_size(&writer->policy);
-    struct buf *encrypted;
+    struct buf *scratch;
     int rc;
 
     if (length == 0 || length > capacity ||
@@ -562,17 +595,15 @@ int object_writer_put(struct object_writer *writer,
         buf->size < buf_size) {
         return -EINVAL;
     }
-    if (!writer->policy.is_encrypted) {
+    if (!writer->policy.is_encrypted && !writer->policy.is_compressed) {
         return put_stripe(writer, stripe, buf, length);
     }
-    encrypted = buf_new(buf_size); /* `buf` may be read by others */
-    rc = encrypted != NULL
-             ? cipher_apply(&writer->key, stripe * (uint64_t)capacity,
-                            buf->data, length, encrypted->data)
-             : -ENOMEM;
+    scratch = buf_new(buf_size);
+    rc = scratch != NULL ? transform(writer, stripe, scratch, &buf, &length)
+                         : -ENOMEM;
     if (rc == 0) {
-        rc = put_stripe(writer, stripe, encrypted, length);
+        rc = put_stripe(writer, stripe, buf, length);
     }
-    buf_unref(encrypted);
+    buf_unref(scratch);
     return rc;
 }

@@ -8,6 +8,26 @@
 /* A small read waits at most this long for others to join it. */
 #define MERGE_HOLD_MS 4
 
+bool object_is_valid(const struct object_info *object)
+{
+    return stripe_is_valid(object->k, object_unit(object)) &&
+           object->m <= EC_M_MAX && object->size >= 1 &&
+           object->size <= OBJECT_SIZE_MAX;
+}
+
+bool object_allows_block_size(const struct object_info *object,
+                              uint32_t stripe,
+                              uint32_t size)
+{
+    uint32_t length =
+        stripe_length(object->size, object->k, object_unit(object), stripe);
+    uint32_t usual = stripe_block_size(length, object->k);
+
+    return size == usual || (object_is_compressed(object) && size < usual &&
+                             size >= compression_head_size(length) &&
+                             size % EC_BLOCK_ALIGN == 0);
+}
+
 int objio_new(const struct objio_config *config, struct objio **ret_objio)
 {
     struct objio *objio = calloc(1, sizeof *objio);
@@ -23,6 +43,7 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
     objio->place.layout = config->layout;
     (void)pthread_mutex_init(&objio->place_lock, NULL);
     (void)pthread_mutex_init(&objio->lock, NULL);
+    frame_cache_init(&objio->frame_cache);
     *ret_objio = objio;
     return 0;
 }
@@ -41,6 +62,8 @@ void objio_free(struct objio *objio)
     (void)pthread_mutex_destroy(&objio->place_lock);
     placement_unref(objio->place.placement);
     get_merger_free(objio->merger);
+    frame_cache_close(&objio->frame_cache);
+    decompressor_pool_close(&objio->decompressors);
     free(objio);
 }
 

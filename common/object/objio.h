@@ -9,6 +9,10 @@
  * An object whose id contains a key number is encrypted before it is encoded,
  * so storing or restoring its blocks needs no key.
  *
+ * The stripes of a compressed object are compressed first, each on its own, and
+ * then have shorter blocks (compressed_read.h). Sizes and offsets in this
+ * interface always count uncompressed bytes.
+ *
  * Thread-safe. Calls block; each thread has several transfers in flight. */
 #pragma once
 
@@ -26,22 +30,55 @@ struct objio_policy {
     uint32_t unit; /* bytes of a full block: a multiple of 4096 up to 1 MiB */
     uint32_t min_write; /* blocks that must be stored, k..k+m */
     bool is_encrypted;  /* encrypt new objects before sending them */
+    bool is_compressed; /* compress new objects before that */
 };
+
+/* Set in the `unit` of a compressed object, in memory, in messages and in the
+ * database. Release 92a8e1c rejects such a unit, so none of its programs can
+ * mistake compressed bytes for data. */
+#define OBJECT_COMPRESSED 1u
 
 /* What a reader needs to know about an object. */
 struct object_info {
     struct object_id id;
     uint64_t size;    /* 1..OBJECT_SIZE_MAX */
     uint32_t k, m;    /* as written */
-    uint32_t unit;    /* as written */
+    uint32_t unit;    /* as written, with OBJECT_COMPRESSED: object_unit() */
     uint32_t missing; /* bit i: block i of some stripe could not be stored */
     uint64_t layout;  /* of a new object: object_writer_layout(); else 0 */
     /* The object may have been deleted. A read fails with -EIO once more than m
      * blocks are missing from their assigned nodes, even if other nodes that
      * might have them are unreachable. */
     bool may_be_deleted;
-    bool as_stored; /* read the stored bytes without decrypting them */
+    bool as_stored; /* do not decrypt; not for compressed objects */
 };
+
+static inline bool object_is_compressed(const struct object_info *object)
+{
+    return (object->unit & OBJECT_COMPRESSED) != 0;
+}
+
+/* Bytes of a full block before compression. */
+static inline uint32_t object_unit(const struct object_info *object)
+{
+    return object->unit & ~OBJECT_COMPRESSED;
+}
+
+/* The `unit` of the objects that are written with `policy`. */
+static inline uint32_t objio_policy_object_unit(
+    const struct objio_policy *policy)
+{
+    return policy->unit | (policy->is_compressed ? OBJECT_COMPRESSED : 0);
+}
+
+/* Whether the size and the coding of the object are in range. */
+bool object_is_valid(const struct object_info *object);
+
+/* Whether the blocks of `stripe`, which must be one of the object's, can have
+ * `size` bytes. Only a compressed object allows more than one size. */
+bool object_allows_block_size(const struct object_info *object,
+                              uint32_t stripe,
+                              uint32_t size);
 
 struct objio;
 
@@ -116,10 +153,11 @@ void object_writer_use_reserve(struct object_writer *writer);
 /* Encode and store one stripe.
  *
  * `buf` holds at least objio_stripe_buf_size() bytes. Its first `length` bytes
- * are the stripe's data; this call overwrites the rest with padding and parity.
- * The buffer must not change until its last reference is dropped, because gRPC
- * may hold it after the call returns. A block whose assigned node is down goes
- * to a spare of the partition; without a spare it is recorded as missing.
+ * are the stripe's data; this call may overwrite the rest with padding and
+ * parity. The buffer must not change until its last reference is dropped,
+ * because gRPC may hold it after the call returns. A block whose assigned node
+ * is down goes to a spare of the partition; without a spare it is recorded as
+ * missing.
  *
  * Errors: -EIO     Fewer than min_write blocks were stored (also -ETIMEDOUT,
  *                  -EHOSTUNREACH). The caller may retry with the same bytes.
@@ -155,7 +193,8 @@ uint64_t object_writer_layout(const struct object_writer *writer);
  * slow. Never returns bytes that fail their checksum. Several stripes are in
  * flight at once.
  *
- * Errors: -EIO        More than m blocks of a stripe are lost or damaged.
+ * Errors: -EIO        More than m blocks of a stripe are lost or damaged, or
+ *                     its compressed form is malformed.
  *         -ETIMEDOUT  Too many nodes are unreachable (also -EHOSTUNREACH).
  *         -ENOKEY     The object is encrypted and its key is unavailable.
  *         -EINVAL     The range extends beyond the object.

@@ -1,8 +1,9 @@
-/* Declarations private to objio.c, object_read.c and object_write.c. */
+/* Declarations private to the files that implement objio.h. */
 #pragma once
 
 #include <pthread.h>
 
+#include "common/object/frame_cache.h"
 #include "common/object/get_merger.h"
 #include "common/object/objio.h"
 
@@ -31,6 +32,8 @@ struct objio {
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];
+    struct frame_cache frame_cache;
+    struct decompressor_pool decompressors;
 };
 
 /* The codec for k + m blocks, made on first use; borrowed from the objio.
@@ -42,6 +45,16 @@ MUST_CHECK int objio_codec(struct objio *objio,
 
 /* Return the current placement with a reference, which the caller releases. */
 struct objio_place objio_take_place(struct objio *objio);
+
+/* As objio_read(), for a valid range of a valid, uncompressed object. Unless
+ * `ret_block_size` is NULL, it receives the real size of a block that was
+ * read. */
+MUST_CHECK int object_read_uncompressed(struct objio *objio,
+                                        const struct object_info *object,
+                                        uint64_t offset,
+                                        size_t length,
+                                        uint8_t *target,
+                                        uint32_t *ret_block_size);
 
 /* Add one to a counter of the objio's stats. */
 #define OBJIO_COUNT(objio, counter) \

@@ -9,10 +9,8 @@
 #include "common/config.h"
 #include "common/object/ec.h"
 
-#define M_BITS    8u
-#define K_BITS    8u
-#define SUFFIX    ",encrypted"
-#define ENCRYPTED (1u << (K_BITS + M_BITS))
+#define M_BITS 8u
+#define K_BITS 8u
 
 /* Copy the first `length` bytes of `text` in lower case and without blanks. The
  * copy is empty if it would not fit. */
@@ -73,20 +71,42 @@ int policy_parse(const char *text,
     return 0;
 }
 
+/* Parse what follows the coding: nothing, or suffixes with their commas. */
+static int parse_suffixes(const char *text, uint32_t *ret_suffixes)
+{
+    *ret_suffixes = 0;
+    while (*text != '\0') {
+        size_t length = strcspn(text + 1, ",");
+        char word[POLICY_TEXT_SIZE] = "";
+        uint32_t bit;
+
+        memcpy(word, text + 1, length < sizeof word ? length : 0);
+        bit = config_is_word(word, "zstd")        ? POLICY_COMPRESSED
+              : config_is_word(word, "encrypted") ? POLICY_ENCRYPTED
+                                                  : 0;
+        if (bit == 0 || (*ret_suffixes & bit) != 0) {
+            return -EINVAL;
+        }
+        *ret_suffixes |= bit;
+        text += 1 + length;
+    }
+    return 0;
+}
+
 int policy_parse_full(const char *text,
                       uint32_t *ret_k,
                       uint32_t *ret_m,
-                      bool *ret_is_encrypted,
+                      uint32_t *ret_suffixes,
                       struct errmsg *msg)
 {
     char coding[POLICY_TEXT_SIZE];
     size_t length = strcspn(text, ",");
 
-    *ret_is_encrypted = text[length] != '\0';
     if (length >= sizeof coding ||
-        (*ret_is_encrypted && !config_is_word(text + length + 1, &SUFFIX[1]))) {
+        parse_suffixes(text + length, ret_suffixes) != 0) {
         errmsg_set(msg,
-                   "invalid policy '%s': the only allowed suffix is " SUFFIX,
+                   "invalid policy '%s': the allowed suffixes are ,zstd and "
+                   ",encrypted, each at most once",
                    text);
         return -EINVAL;
     }
@@ -118,8 +138,13 @@ void policy_print(uint32_t k, uint32_t m, char *ret_text)
 
 void policy_print_full(uint32_t policy, char *ret_text)
 {
+    static const char *const suffixes[2][2] = {
+        { "", ",encrypted" }, { ",zstd", ",zstd,encrypted" }
+    };
+
     print(policy_k(policy), policy_m(policy),
-          policy_is_encrypted(policy) ? SUFFIX : "", ret_text);
+          suffixes[policy_is_compressed(policy)][policy_is_encrypted(policy)],
+          ret_text);
 }
 
 uint32_t policy_pack(uint32_t k, uint32_t m)
@@ -139,19 +164,26 @@ uint32_t policy_m(uint32_t policy)
 
 uint32_t policy_encrypt(uint32_t policy)
 {
-    return policy | ENCRYPTED;
+    return policy | POLICY_ENCRYPTED;
 }
 
 bool policy_is_encrypted(uint32_t policy)
 {
-    return (policy & ENCRYPTED) != 0;
+    return (policy & POLICY_ENCRYPTED) != 0;
 }
 
-uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m)
+bool policy_is_compressed(uint32_t policy)
 {
-    uint32_t policy = policy_pack(k, m);
+    return (policy & POLICY_COMPRESSED) != 0;
+}
 
-    return object_id_key(id) != 0 ? policy_encrypt(policy) : policy;
+uint32_t policy_of_object(const struct object_id *id,
+                          uint32_t k,
+                          uint32_t m,
+                          uint32_t unit)
+{
+    return policy_pack(k, m) | (object_id_key(id) != 0 ? POLICY_ENCRYPTED : 0) |
+           ((unit & OBJECT_COMPRESSED) != 0 ? POLICY_COMPRESSED : 0);
 }
 
 struct objio_policy policy_to_objio(uint32_t policy,
@@ -169,12 +201,13 @@ struct objio_policy policy_to_objio(uint32_t policy,
         .unit = defaults->unit,
         .min_write = m > 0 ? k + 1 : k,
         .is_encrypted = policy_is_encrypted(policy),
+        .is_compressed = policy_is_compressed(policy),
     };
 }
 
 bool policy_is_valid(uint32_t policy)
 {
     return policy == 0 ||
-           (policy < 2 * ENCRYPTED && policy_k(policy) >= 1 &&
+           (policy < 2 * POLICY_COMPRESSED && policy_k(policy) >= 1 &&
             policy_k(policy) <= EC_K_MAX && policy_m(policy) <= EC_M_MAX);
 }

@@ -1,8 +1,9 @@
 /* Storage policies of files, as text and packed into one number.
  *
  * `ec:K+M` is K data and M parity blocks, and `copies:N` is N identical copies.
- * With the suffix `,encrypted`, nodes receive only ciphertext. The packed
- * number holds all of this; 0 stands for the cluster's default policy. */
+ * With the suffix `,zstd`, data is compressed. With `,encrypted`, nodes receive
+ * only ciphertext. The packed number holds all of this; 0 stands for the
+ * cluster's default policy. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,6 +15,10 @@
 /* Buffer size for any policy text, including the NUL. */
 #define POLICY_TEXT_SIZE 32u
 
+/* The bits of a packed policy that stand for its suffixes. */
+#define POLICY_ENCRYPTED  (1u << 16)
+#define POLICY_COMPRESSED (1u << 17)
+
 /* Parse the coding of a policy, without a suffix. Case and blanks are ignored,
  * and "K+M" means "ec:K+M". `*ret_k` is 1..EC_K_MAX and
  * `*ret_m` 0..EC_M_MAX.
@@ -24,20 +29,20 @@ MUST_CHECK int policy_parse(const char *text,
                             struct errmsg *msg);
 
 /* Parse the policy requested for a file: a coding or "default", optionally
- * followed by ",encrypted". For "default", `*ret_k` is 0. Errors: those of
- * policy_parse() */
+ * followed by ",zstd" and ",encrypted" in any order. For "default", `*ret_k` is
+ * 0. `*ret_suffixes` has their bits. Errors: those of policy_parse() */
 MUST_CHECK int policy_parse_full(const char *text,
                                  uint32_t *ret_k,
                                  uint32_t *ret_m,
-                                 bool *ret_is_encrypted,
+                                 uint32_t *ret_suffixes,
                                  struct errmsg *msg);
 
 /* Format a coding as policy_parse() reads it. `ret_text` has room for
  * POLICY_TEXT_SIZE bytes. */
 void policy_print(uint32_t k, uint32_t m, char *ret_text);
 
-/* Format a nonzero packed policy, including its suffix. `ret_text` has room for
- * POLICY_TEXT_SIZE bytes. */
+/* Format a nonzero packed policy, including its suffixes. `ret_text` has room
+ * for POLICY_TEXT_SIZE bytes. */
 void policy_print_full(uint32_t policy, char *ret_text);
 
 /* Pack k and m, which must be in range, into a nonzero policy; unpack them. */
@@ -50,8 +55,14 @@ uint32_t policy_m(uint32_t policy);
 uint32_t policy_encrypt(uint32_t policy);
 bool policy_is_encrypted(uint32_t policy);
 
-/* Return the policy of an object with this id and coding. */
-uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m);
+bool policy_is_compressed(uint32_t policy);
+
+/* Return the policy of an object with this id and coding. `unit` is as in
+ * struct object_info. */
+uint32_t policy_of_object(const struct object_id *id,
+                          uint32_t k,
+                          uint32_t m,
+                          uint32_t unit);
 
 /* Return the object parameters for `policy`. `defaults` holds those of the
  * cluster's default policy: they apply to it and to policy 0, and all policies

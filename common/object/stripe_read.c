@@ -145,6 +145,7 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
         }
         read->delivered |= bit;
     }
+    read->context->block_size_seen = op->result_block_size;
     OBJIO_COUNT(read->context->objio, blocks_got);
 }
 

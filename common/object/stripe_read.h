@@ -29,6 +29,7 @@ struct read_context {
     struct block_queue *queue; /* borrowed: the calling thread's */
     int64_t deadline_ms;       /* of the whole read */
     int64_t waited_ms;         /* for an earlier attempt; counts as latency */
+    uint32_t block_size_seen;  /* result_block_size of the last good transfer */
 };
 
 enum stripe_read_phase {

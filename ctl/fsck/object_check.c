@@ -17,8 +17,9 @@ struct stripe {
     const uint32_t *nodes;            /* borrowed: of the partition */
     uint32_t n_nodes;
     uint32_t number;
-    uint32_t n;          /* blocks */
-    uint32_t block_size; /* of each */
+    uint32_t n;           /* blocks */
+    uint32_t block_size;  /* of each, if the stripe is not compressed */
+    uint32_t stored_size; /* of each as stored; 0: not known yet */
     uint32_t good;
     uint32_t damaged;     /* found corrupt; another copy is unlikely */
     uint32_t unreachable; /* a node that may have it is unreachable */
@@ -115,6 +116,30 @@ static int note_bad(struct object_check *check, const struct block_op *op)
     return rc;
 }
 
+/* The size that most of the blocks just fetched have, among those that the
+ * object allows; 0 if there is none. Only compression leaves a choice. */
+static uint32_t find_stored_size(const struct stripe *stripe, uint32_t wanted)
+{
+    uint32_t best = 0;
+    uint32_t n_best = 0;
+
+    for (uint32_t i = 0; i < stripe->n; i++) {
+        uint32_t size = stripe->ops[i].result_length;
+        uint32_t n = 0;
+
+        for (uint32_t j = i; j < stripe->n; j++) {
+            n += (wanted & 1u << j) != 0 && stripe->ops[j].rc == 0 &&
+                 stripe->ops[j].result_length == size;
+        }
+        if (n > n_best &&
+            object_allows_block_size(stripe->object, stripe->number, size)) {
+            best = size;
+            n_best = n;
+        }
+    }
+    return best;
+}
+
 /* Handle the result of a transfer. */
 static int take(struct object_check *check,
                 struct stripe *stripe,
@@ -122,7 +147,7 @@ static int take(struct object_check *check,
 {
     const struct block_op *op = &stripe->ops[index];
 
-    if (op->rc == 0 && op->result_length == stripe->block_size) {
+    if (op->rc == 0 && op->result_length == stripe->stored_size) {
         stripe->good |= 1u << index;
         return 0;
     }
@@ -151,6 +176,9 @@ static int fetch(struct object_check *check, struct stripe *stripe)
         }
         while (stripe->n_running > 0) {
             (void)check->io->wait(check->io, queue, INT64_MAX);
+        }
+        if (stripe->stored_size == 0) {
+            stripe->stored_size = find_stored_size(stripe, wanted);
         }
         for (uint32_t i = 0; i < stripe->n && rc == 0; i++) {
             if ((wanted & 1u << i) != 0) {
@@ -188,11 +216,11 @@ static int compare(struct object_check *check,
         blocks[i] = ((present & 1u << i) != 0 ? check->buf : computed) +
                     (size_t)i * stripe->block_size;
     }
-    rc = ec_decode(check->codec, blocks, present, others, stripe->block_size);
+    rc = ec_decode(check->codec, blocks, present, others, stripe->stored_size);
     for (uint32_t i = 0; i < stripe->n && rc == 0; i++) {
         if ((others & 1u << i) != 0 &&
             memcmp(blocks[i], check->buf + (size_t)i * stripe->block_size,
-                   stripe->block_size) != 0) {
+                   stripe->stored_size) != 0) {
             *ret_fits = false;
         }
     }
@@ -235,8 +263,8 @@ static int check_stripe(struct object_check *check,
         .n = object->k + object->m,
     };
     uint32_t length =
-        stripe_length(object->size, object->k, object->unit, number);
-    uint64_t from = (uint64_t)number * object->k * object->unit;
+        stripe_length(object->size, object->k, object_unit(object), number);
+    uint64_t from = (uint64_t)number * object->k * object_unit(object);
     enum data_state state;
     bool fits = true;
     uint32_t lacking;
@@ -265,7 +293,7 @@ static int check_stripe(struct object_check *check,
 /* Set up the codec and the buffer for the object's policy. */
 static int prepare(struct object_check *check, const struct object_info *object)
 {
-    size_t size = (size_t)2 * (object->k + object->m) * object->unit;
+    size_t size = (size_t)2 * (object->k + object->m) * object_unit(object);
 
     if (check->codec == NULL || ec_k(check->codec) != object->k ||
         ec_m(check->codec) != object->m) {
@@ -296,12 +324,11 @@ int object_check_run(struct object_check *check,
     check->n_damages = 0;
     check->n_bad = 0;
     check->n_missing = 0;
-    if (!stripe_is_valid(object->k, object->unit) || object->size == 0 ||
-        object->size > OBJECT_SIZE_MAX) {
+    if (!object_is_valid(object)) {
         return -EINVAL;
     }
     rc = prepare(check, object);
-    n = stripe_count(object->size, object->k, object->unit);
+    n = stripe_count(object->size, object->k, object_unit(object));
     for (uint32_t i = 0; i < n && rc == 0; i++) {
         rc = check_stripe(check, object, i);
     }

@@ -173,7 +173,8 @@ int validate_object_info(const Gabion__ObjectInfo *object, struct errmsg *msg)
     int rc = validate_object_id(&object->id, &id, msg);
 
     if (rc == 0) {
-        rc = validate_coding(object->k, object->m, object->unit, msg);
+        rc = validate_coding(object->k, object->m,
+                             object->unit & ~OBJECT_COMPRESSED, msg);
     }
     if (rc != 0) {
         return rc;

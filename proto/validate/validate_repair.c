@@ -12,7 +12,8 @@ int validate_stored_object(const Gabion__StoredObject *object,
     int rc = validate_object_id(&object->id, &ret_object->id, msg);
 
     if (rc == 0) {
-        rc = validate_coding(object->k, object->m, object->unit, msg);
+        rc = validate_coding(object->k, object->m,
+                             object->unit & ~OBJECT_COMPRESSED, msg);
     }
     if (rc == 0) {
         rc = REQUIRE(object->size > 0 && object->size <= OBJECT_SIZE_MAX, msg,

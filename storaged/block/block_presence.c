@@ -42,10 +42,7 @@ static bool is_usable(const struct walk *walk, const struct index_row *row)
     return row->damage == DAMAGE_NONE &&
            row->key.index < object->k + object->m &&
            row->key.stripe < walk->n_stripes &&
-           row->length ==
-               stripe_block_size(stripe_length(object->size, object->k,
-                                               object->unit, row->key.stripe),
-                                 object->k);
+           object_allows_block_size(object, row->key.stripe, row->length);
 }
 
 static int walk_object(struct walk *walk)
@@ -54,8 +51,8 @@ static int walk_object(struct walk *walk)
     struct index_row rows[ROWS];
     size_t n;
 
-    walk->n_stripes =
-        stripe_count(walk->object->size, walk->object->k, walk->object->unit);
+    walk->n_stripes = stripe_count(walk->object->size, walk->object->k,
+                                   object_unit(walk->object));
     do {
         int rc = block_store_index_result(
             walk->store,
@@ -123,7 +120,8 @@ int block_presence_stripes(struct block_store *store,
                          .visit = mark_stripe,
                          .stripes = ret_stripes,
                          .index = index };
-    uint32_t n_stripes = stripe_count(object->size, object->k, object->unit);
+    uint32_t n_stripes =
+        stripe_count(object->size, object->k, object_unit(object));
     int rc = index_tx_flush(store);
 
     memset(ret_stripes, 0, (n_stripes + 63) / 64 * sizeof *ret_stripes);

@@ -310,7 +310,8 @@ int block_source_get(struct block_source *source,
                      uint32_t offset,
                      uint32_t length,
                      uint8_t *target,
-                     uint32_t *ret_length)
+                     uint32_t *ret_length,
+                     uint32_t *ret_block_size)
 {
     struct index_row row;
     struct record record;
@@ -328,6 +329,7 @@ int block_source_get(struct block_source *source,
     if (block_key_compare(&record.key, key) != 0 || offset >= record.length) {
         return -EBADMSG;
     }
+    *ret_block_size = record.length;
     *ret_length =
         length < record.length - offset ? length : record.length - offset;
     end = (offset + *ret_length + CHECKSUM_UNIT - 1) & ~(CHECKSUM_UNIT - 1);

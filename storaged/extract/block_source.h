@@ -32,7 +32,8 @@ MUST_CHECK int block_source_get(struct block_source *source,
                                 uint32_t offset,
                                 uint32_t length,
                                 uint8_t *target,
-                                uint32_t *ret_length);
+                                uint32_t *ret_length,
+                                uint32_t *ret_block_size);
 
 /* Start readahead for a block_source_get() with the same arguments, so that
  * several disks can read in parallel. */

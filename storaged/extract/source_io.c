@@ -18,9 +18,9 @@ static int get(struct source_io *io, struct block_op *op)
     int rc = -ENOENT;
 
     for (size_t i = 0; i < io->n_sources; i++) {
-        int one_rc =
-            block_source_get(io->sources[i], &op->key, op->offset, op->length,
-                             op->target, &op->result_length);
+        int one_rc = block_source_get(
+            io->sources[i], &op->key, op->offset, op->length, op->target,
+            &op->result_length, &op->result_block_size);
 
         if (one_rc == 0) {
             return 0;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/failure_domain.h"
 #include "storaged/membership/map_spread.h"
@@ -149,6 +150,14 @@ int map_place_add_policy(Gabion__ClusterMap *map,
     if (policy == 0 || !policy_is_valid(policy)) {
         errmsg_set(msg, "this node does not support the policy: upgrade it");
         return -EINVAL;
+    }
+    if (policy_is_compressed(policy) &&
+        map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
+        errmsg_set(msg,
+                   "compression needs feature level %d, but the cluster is at "
+                   "level %" PRIu32 "; upgrade and start all nodes",
+                   FEATURE_LEVEL_WHOLE_FILES, map->feature_level);
+        return -EOPNOTSUPP;
     }
     if (n_blocks <= cluster_map_count_assigned(map)) {
         return -EALREADY;

@@ -7,6 +7,7 @@ fuzz_targets = {
   'acl': [],
   'apply': ['wire_mutate.c', 'wire_sample.c'],
   'arguments': [],
+  'compression': [],
   'config': [],
   'join': [],
   'manifest': [],

@@ -75,7 +75,7 @@ static bool is_object(const Gabion__ObjectInfo *object)
 {
     return wire_is_object_id(&object->id) &&
            in(object->size, 1, 64 * 1024 * KIB) &&
-           is_coding(object->k, object->m, object->unit) &&
+           is_coding(object->k, object->m, object->unit & ~1u) &&
            object->missing < (uint64_t)1 << (object->k + object->m) &&
            (object->missing == 0 || object->layout == 0);
 }

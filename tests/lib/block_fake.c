@@ -8,6 +8,7 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/object/stripe.h"
 
 #define N_BUCKETS   256u
 #define N_SCHEDULED 8u
@@ -147,6 +148,7 @@ static int do_get(struct fake_node *node, struct block_op *op)
 {
     const struct fake_block *block = *find(node, &op->key);
     uint32_t length = op->length;
+    struct block_range units;
 
     assert(op->offset % CHECKSUM_UNIT == 0);
     if (block == NULL) {
@@ -158,10 +160,12 @@ static int do_get(struct fake_node *node, struct block_op *op)
     if (length > block->length - op->offset) {
         length = block->length - op->offset;
     }
-    assert(length % CHECKSUM_UNIT == 0 || op->offset + length == block->length);
     memcpy(op->target, block->data + op->offset, length);
     op->result_length = length;
-    return checksum_verify(op->target, length,
+    op->result_block_size = block->length;
+    units = block_range_widen((struct block_range){ op->offset, length },
+                              block->length);
+    return checksum_verify(block->data + units.start, units.length,
                            block->checksums + op->offset / CHECKSUM_UNIT) < 0
                ? 0
                : -EBADMSG;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct objio_policy ec42 = { 4, 2, 256u * KIB, 5, false };
+static const struct objio_policy ec42 = { 4, 2, 256u * KIB, 5, false, false };
 
 struct file_fake *fake;
 uint8_t *bytes;

@@ -119,6 +119,7 @@ static int get_block(struct file_nodes *nodes, struct block_op *op)
     op->result_length = op->length < block->length - op->offset
                             ? op->length
                             : block->length - op->offset;
+    op->result_block_size = block->length;
     memcpy(op->target, block->data + op->offset, op->result_length);
     return 0;
 }

@@ -13,9 +13,9 @@
 
 #define GUARD_BYTE 0xa5
 
-const struct objio_policy ec42 = { 4, 2, UNIT, 5, false };
+const struct objio_policy ec42 = { 4, 2, UNIT, 5, false, false };
 
-const struct objio_policy small42 = { 4, 2, 4096, 5, false };
+const struct objio_policy small42 = { 4, 2, 4096, 5, false, false };
 
 uint64_t random_state = 1;
 
@@ -110,7 +110,7 @@ void begin_object(struct cluster *c, uint64_t size)
     c->info.size = size;
     c->info.k = c->policy.k;
     c->info.m = c->policy.m;
-    c->info.unit = c->policy.unit;
+    c->info.unit = objio_policy_object_unit(&c->policy);
     c->info.missing = 0;
     c->bytes = malloc(size);
     assert(c->bytes != NULL);

@@ -7,14 +7,16 @@
 struct block_fake *fake;
 struct placement *placement;
 struct objio *objio;
-const struct objio_policy policy = { K, M, UNIT, K + 1, false };
+const struct objio_policy policy = { K, M, UNIT, K + 1, false, false };
 struct object_info object;
 
 void put_object(void)
 {
+    struct objio_policy used = policy;
     struct object_writer *writer;
 
-    ck_assert_int_eq(object_writer_new(objio, &policy, &object.id, &writer), 0);
+    used.is_compressed = object_is_compressed(&object);
+    ck_assert_int_eq(object_writer_new(objio, &used, &object.id, &writer), 0);
     for (uint32_t i = 0; i < 3; i++) {
         struct buf *stripe = buf_new(objio_stripe_buf_size(&policy));
         uint32_t length = stripe_length(SIZE, K, UNIT, i);

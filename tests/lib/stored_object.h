@@ -26,7 +26,7 @@ extern struct object_info object;
 void open_nodes(void);
 void close_nodes(void);
 
-/* Store it on all its homes, durably. */
+/* Store it on all its homes, durably; compressed if its unit has that flag. */
 void put_object(void);
 /* The node for the block of this index. */
 uint32_t home(uint32_t index);

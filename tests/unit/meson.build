@@ -63,6 +63,7 @@ unit_tests = {
   'common/crypto/test_cipher.c': [],
   'common/crypto/test_digest.c': [],
   'common/object/test_block_restore.c': ['lib/block_fake.c', 'lib/stored_object.c'],
+  'common/object/test_compressed.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_ec.c': [],
   'common/object/test_get_merger.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_objio.c': ['lib/block_fake.c', 'lib/objio_world.c'],

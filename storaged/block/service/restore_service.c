@@ -250,7 +250,7 @@ static int find_stripes(struct restore *restore,
     block_store_lock_placement(store);
     if (!has_layout(service, restore->layout)) {
         rc = -EAGAIN;
-    } else if (stripe_count(object->size, object->k, object->unit) > 1) {
+    } else if (stripe_count(object->size, object->k, object_unit(object)) > 1) {
         rc = block_presence_stripes(store, object, index, ret_stripes);
     }
     block_store_unlock_placement(store);
@@ -275,7 +275,7 @@ static int restore_block(struct restore *restore,
         rc = reserve_buf(restore, &object);
     }
     if (rc == 0) {
-        n_stripes = stripe_count(object.size, object.k, object.unit);
+        n_stripes = stripe_count(object.size, object.k, object_unit(&object));
         rc = find_stripes(restore, &object, block->index, stripes);
     }
     for (uint32_t i = 0; i < n_stripes && rc == 0; i++) {

@@ -149,6 +149,16 @@ static bool has_cuts(const Gabion__CommitWrites *op)
     return has;
 }
 
+static bool has_compressed(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_object && !has; i++) {
+        has = (op->object[i]->unit & OBJECT_COMPRESSED) != 0;
+    }
+    return has;
+}
+
 static bool is_whole(const Gabion__Op *op)
 {
     if (op->cross_shard != NULL) {
@@ -158,7 +168,9 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_TAKE_LEASE:
         return op->take_lease->is_file_lease;
     case GABION__OP__BODY_COMMIT_WRITES:
-        return has_cuts(op->commit_writes);
+        return has_cuts(op->commit_writes) || has_compressed(op->commit_writes);
+    case GABION__OP__BODY_SET_ATTR:
+        return policy_is_compressed(op->set_attr->policy);
     case GABION__OP__BODY_CREATE_DRAFT:
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:

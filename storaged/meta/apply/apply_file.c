@@ -442,19 +442,21 @@ static bool is_of_policy(const Gabion__CommitWrites *op,
 {
     const Gabion__ObjectInfo *object;
     struct object_id id;
+    uint32_t written;
 
     if (extent->object == 0) {
         return (extent->stream != 0) == policy_is_encrypted(policy);
     }
     object = op->object[extent->object - 1];
     object_id_decode(object->id.data, &id);
-    return policy != 0 ? policy_of_object(&id, object->k, object->m) == policy
-                       : object_id_key(&id) == 0;
+    written = policy_of_object(&id, object->k, object->m, object->unit);
+    return written ==
+           (policy != 0 ? policy : policy_pack(object->k, object->m));
 }
 
 /* Whether the written data does not match the file's policy, because the mount
  * stored it before it learned of the policy. For the default policy, 0, the
- * shard knows only that it does not encrypt. */
+ * shard knows only that it neither encrypts nor compresses. */
 static bool has_other_code(const Gabion__CommitWrites *op,
                            const Gabion__FileWrite *file,
                            const struct meta_inode *inode)

@@ -187,7 +187,7 @@ int object_copier_run(struct object_copier *copier,
             .size = copy->plan->bytes,
             .k = policy->k,
             .m = policy->m,
-            .unit = policy->unit,
+            .unit = objio_policy_object_unit(policy),
             .missing = object_writer_missing(writer),
             .layout = object_writer_layout(writer),
         };

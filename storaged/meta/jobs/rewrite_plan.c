@@ -20,7 +20,7 @@ static bool has_code(const struct object_info *object,
                      const struct objio_policy *policy)
 {
     return object->k == policy->k && object->m == policy->m &&
-           object->unit == policy->unit &&
+           object->unit == objio_policy_object_unit(policy) &&
            is_encrypted(object) == policy->is_encrypted;
 }
 
@@ -33,11 +33,12 @@ static struct objio_policy policy_of(const struct object_info *object,
     return (struct objio_policy){
         .k = object->k,
         .m = object->m,
-        .unit = object->unit,
+        .unit = object_unit(object),
         .min_write = has_code(object, policy) ? policy->min_write
                      : object->k < n          ? object->k + 1
                                               : n,
         .is_encrypted = is_encrypted(object),
+        .is_compressed = object_is_compressed(object),
     };
 }
 
@@ -142,7 +143,8 @@ static bool has_other_code(const struct meta_rewrite_item *note,
 {
     return (note->why & META_REWRITE_CODING) != 0 &&
            (piece->object.k != policy->k || piece->object.m != policy->m ||
-            is_encrypted(&piece->object) != policy->is_encrypted);
+            is_encrypted(&piece->object) != policy->is_encrypted ||
+            object_is_compressed(&piece->object) != policy->is_compressed);
 }
 
 /* An object with more live bytes than it has is shared by clones: copying would

@@ -1,12 +1,14 @@
 #include "storaged/meta/service/meta_reads.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
@@ -131,19 +133,48 @@ static int read_xattr(struct meta_reader *reader,
     return meta_read_xattr(reader, request, &ret_reply->xattr);
 }
 
+/* Adapt a layout for a mount that cannot read compressed objects. It would
+ * reject them, and the file's policy, as protocol errors. */
+static void hide_compression(Gabion__GetLayoutReply *reply)
+{
+    static struct log_limit limit;
+    uint64_t dropped;
+
+    if (reply->error != 0) {
+        return;
+    }
+    reply->attr->policy &= ~POLICY_COMPRESSED;
+    for (size_t i = 0; i < reply->n_object; i++) {
+        if ((reply->object[i]->unit & OBJECT_COMPRESSED) != 0) {
+            reply->error = EOPNOTSUPP;
+        }
+    }
+    if (reply->error != 0 && log_limit_allow(&limit, 60000, &dropped)) {
+        log_warn("a mount of an older release cannot read a compressed file; "
+                 "upgrade it and remount stored_inode=%" PRIu64
+                 " more=%" PRIu64,
+                 reply->attr->ino, dropped);
+    }
+}
+
 static int read_layout(struct meta_reader *reader,
                        const void *message,
                        union reply *ret_reply)
 {
     Gabion__GetLayoutRequest request =
         *(const Gabion__GetLayoutRequest *)message;
+    int rc;
 
     if (!is_ino(request.ino) || request.offset > INT64_MAX ||
         request.n_also > LAYOUTS_ALSO_MAX || request.limit == 0) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
-    return meta_read_layout(reader, &request, &ret_reply->layout);
+    rc = meta_read_layout(reader, &request, &ret_reply->layout);
+    if (rc == 0 && !request.reads_compressed) {
+        hide_compression(ret_reply->layout);
+    }
+    return rc;
 }
 
 static int inspect(struct meta_reader *reader,

@@ -70,32 +70,59 @@ END_TEST
 
 START_TEST(a_choice_may_be_encrypted)
 {
-    static const char *const wrong[] = { "ec:4+2,", "ec:4+2,plain",
-                                         ",encrypted", "encrypted",
-                                         "default,encrypted,encrypted" };
+    static const char *const wrong[] = {
+        "ec:4+2,",       "ec:4+2,plain",   ",encrypted",
+        "encrypted",     "zstd",           "default,zstd,zstd",
+        "default,zstd,", "default,zstd:9", "default,encrypted,encrypted"
+    };
     char text[POLICY_TEXT_SIZE];
     struct errmsg msg = { "" };
-    bool is_encrypted;
+    uint32_t suffixes;
     uint32_t policy;
     uint32_t k;
     uint32_t m;
 
     ck_assert_int_eq(
-        policy_parse_full("ec:16+8,encrypted", &k, &m, &is_encrypted, &msg), 0);
-    ck_assert(is_encrypted);
+        policy_parse_full("ec:16+8,encrypted", &k, &m, &suffixes, &msg), 0);
+    ck_assert_uint_eq(suffixes, POLICY_ENCRYPTED);
     policy = policy_encrypt(policy_pack(k, m));
     ck_assert(policy_is_valid(policy));
     ck_assert_uint_eq(policy_k(policy), 16);
     ck_assert_uint_eq(policy_m(policy), 8);
     policy_print_full(policy, text);
     ck_assert_str_eq(text, "ec:16+8,encrypted");
-    ck_assert_int_eq(policy_parse_full("default", &k, &m, &is_encrypted, &msg),
-                     0);
-    ck_assert(!is_encrypted && k == 0);
+    ck_assert_int_eq(policy_parse_full("default", &k, &m, &suffixes, &msg), 0);
+    ck_assert(suffixes == 0 && k == 0);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
-        ck_assert_int_eq(
-            policy_parse_full(wrong[i], &k, &m, &is_encrypted, &msg), -EINVAL);
+        ck_assert_int_eq(policy_parse_full(wrong[i], &k, &m, &suffixes, &msg),
+                         -EINVAL);
     }
+}
+END_TEST
+
+START_TEST(compression_combines_with_encryption_in_any_order)
+{
+    static const struct objio_policy defaults = { .k = 4,
+                                                  .m = 2,
+                                                  .unit = 4096 };
+    static const char *const texts[] = { "ec:4+2,zstd,encrypted",
+                                         "4+2, Encrypted, ZSTD" };
+    char text[POLICY_TEXT_SIZE];
+    struct errmsg msg = { "" };
+    uint32_t suffixes;
+    uint32_t policy;
+    uint32_t k;
+    uint32_t m;
+
+    ck_assert_int_eq(policy_parse_full(texts[_i], &k, &m, &suffixes, &msg), 0);
+    policy = policy_pack(k, m) | suffixes;
+    ck_assert(policy_is_valid(policy));
+    policy_print_full(policy, text);
+    ck_assert_str_eq(text, texts[0]);
+    policy &= ~POLICY_ENCRYPTED;
+    policy_print_full(policy, text);
+    ck_assert_str_eq(text, "ec:4+2,zstd");
+    ck_assert(policy_to_objio(policy, &defaults).is_compressed);
 }
 END_TEST
 
@@ -107,6 +134,8 @@ START_TEST(other_numbers_are_no_policy)
     ck_assert(!policy_is_valid(policy_pack(1, 9)));
     ck_assert(!policy_is_valid(UINT32_MAX));
     ck_assert(!policy_is_valid(policy_encrypt(0)));
+    ck_assert(!policy_is_valid(POLICY_COMPRESSED));
+    ck_assert(!policy_is_valid(policy_pack(4, 2) | 2 * POLICY_COMPRESSED));
 }
 END_TEST
 
@@ -120,6 +149,8 @@ int main(void)
     tcase_add_loop_test(tcase, other_words_are_no_policy, 0,
                         sizeof bad / sizeof bad[0]);
     tcase_add_test(tcase, a_choice_may_be_encrypted);
+    tcase_add_loop_test(
+        tcase, compression_combines_with_encryption_in_any_order, 0, 2);
     tcase_add_test(tcase, other_numbers_are_no_policy);
     tcase_add_test(tcase, case_blanks_and_the_prefix_do_not_matter);
     suite_add_tcase(suite, tcase);

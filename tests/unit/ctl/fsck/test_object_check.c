@@ -17,6 +17,12 @@ static void setup(void)
                                    .placement = placement };
 }
 
+static void setup_compressed(void)
+{
+    setup();
+    object.unit |= OBJECT_COMPRESSED;
+}
+
 static void teardown(void)
 {
     object_check_close(&check);
@@ -163,7 +169,8 @@ START_TEST(blocks_that_do_not_fit_together_are_found)
     }
     run();
     ck_assert_int_eq(check.state, DATA_PARITY_MISMATCH);
-    ck_assert_uint_eq(check.n_bad, 0);
+    /* The two full stripes then also differ in the size of that block. */
+    ck_assert_uint_eq(check.n_bad, object_is_compressed(&object) ? 2 : 0);
 }
 END_TEST
 
@@ -183,6 +190,7 @@ int main(void)
 {
     Suite *suite = suite_create("object_check");
     TCase *tcase = tcase_create("object_check");
+    TCase *compressed = tcase_create("compressed");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
@@ -197,5 +205,14 @@ int main(void)
     tcase_add_test(tcase, blocks_that_do_not_fit_together_are_found);
     tcase_add_test(tcase, impossible_object_is_refused);
     suite_add_tcase(suite, tcase);
+
+    tcase_add_checked_fixture(compressed, setup_compressed, teardown);
+    tcase_set_timeout(compressed, 60);
+    tcase_add_test(compressed, object_with_all_blocks_is_sound);
+    tcase_add_test(compressed, block_on_a_spare_is_as_good);
+    tcase_add_test(compressed, flipped_bit_is_found_with_its_place);
+    tcase_add_test(compressed, more_than_m_lost_nodes_lose_the_object);
+    tcase_add_test(compressed, blocks_that_do_not_fit_together_are_found);
+    suite_add_tcase(suite, compressed);
     return run_suite(suite);
 }

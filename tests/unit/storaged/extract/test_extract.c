@@ -75,15 +75,18 @@ static void check_block(struct block_source *source, uint32_t index)
     uint8_t expected[LENGTH];
     uint8_t bytes[LENGTH];
     uint32_t length = 0;
+    uint32_t size = 0;
 
     fixture_fill(&key, 0, LENGTH, expected);
-    ck_assert_int_eq(block_source_get(source, &key, 0, LENGTH, bytes, &length),
-                     0);
+    ck_assert_int_eq(
+        block_source_get(source, &key, 0, LENGTH, bytes, &length, &size), 0);
     ck_assert_uint_eq(length, LENGTH);
     ck_assert_mem_eq(bytes, expected, LENGTH);
     ck_assert_int_eq(
-        block_source_get(source, &key, 16384, LENGTH, bytes, &length), 0);
+        block_source_get(source, &key, 16384, LENGTH, bytes, &length, &size),
+        0);
     ck_assert_uint_eq(length, LENGTH - 16384);
+    ck_assert_uint_eq(size, LENGTH);
     ck_assert_mem_eq(bytes, expected + 16384, length);
 }
 
@@ -93,14 +96,15 @@ START_TEST(blocks_are_found_by_the_index)
     struct block_source *source;
     uint8_t byte;
     uint32_t length;
+    uint32_t size;
 
     fill();
     source = open_source();
     ck_assert_uint_eq(block_source_count(source), 3);
     check_block(source, 0);
     check_block(source, 2);
-    ck_assert_int_eq(block_source_get(source, &other, 0, 1, &byte, &length),
-                     -ENOENT);
+    ck_assert_int_eq(
+        block_source_get(source, &other, 0, 1, &byte, &length, &size), -ENOENT);
     block_source_close(source);
     ck_assert_int_ne(access(copy, F_OK), 0);
 }
@@ -151,6 +155,7 @@ START_TEST(damage_is_never_handed_out)
     struct block_source *source;
     uint8_t bytes[LENGTH];
     uint32_t length;
+    uint32_t size;
     char path[128];
     FILE *file;
 
@@ -162,11 +167,12 @@ START_TEST(damage_is_never_handed_out)
     ck_assert_uint_eq(fwrite("rot", 1, 3, file), 3);
     ck_assert_int_eq(fclose(file), 0);
     source = open_source();
-    ck_assert_int_eq(block_source_get(source, &key, 0, LENGTH, bytes, &length),
-                     -EBADMSG);
+    ck_assert_int_eq(
+        block_source_get(source, &key, 0, LENGTH, bytes, &length, &size),
+        -EBADMSG);
     /* Its first unit is sound. */
-    ck_assert_int_eq(block_source_get(source, &key, 0, 4096, bytes, &length),
-                     0);
+    ck_assert_int_eq(
+        block_source_get(source, &key, 0, 4096, bytes, &length, &size), 0);
     check_block(source, 1);
     block_source_close(source);
 }
