@@ -48,7 +48,6 @@ if not isal.found()
   isal = cc.find_library('isal')
 endif
 zstd = dependency('libzstd', version: '>= 1.4')
-add_project_dependencies(zstd, language: 'c')
 # Neither ships a pkg-config file.
 jerasure = [cc.find_library('Jerasure'), cc.find_library('gf_complete')]
 

@@ -29,7 +29,7 @@ subdir('rpc')
 
 common_lib = static_library('common', common_sources,
   include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],
-  dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure],
+  dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure, zstd],
   cpp_args: '-std=c++17')
 common = declare_dependency(
   link_with: common_lib,
