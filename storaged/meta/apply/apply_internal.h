@@ -278,6 +278,10 @@ MUST_CHECK int apply_settle_files(struct apply *apply,
 MUST_CHECK int apply_refuse_objects(struct apply *apply,
                                     const Gabion__RefuseObjects *op);
 
+/* Open a session that another shard has reported, unless it is or was open in
+ * this one. Its mount may still attach to this shard afterwards. */
+MUST_CHECK int apply_adopt_session(struct apply *apply, uint64_t id);
+
 /* Handlers (apply_session.c). */
 MUST_CHECK int apply_open_session(struct apply *apply,
                                   const Gabion__OpenSession *op);

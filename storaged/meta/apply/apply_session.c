@@ -111,21 +111,18 @@ static int check_session(struct meta_db *db, uint64_t id)
     return client != 0 ? check_own_mark(db, client, id) : 0;
 }
 
-int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
+/* Errors: those of check_session() */
+static int add_session(struct apply *apply, uint64_t id, const char *host)
 {
     struct meta_db *db = apply->db;
     sqlite3_stmt *insert = meta_db_statement(db, META_SESSION_INSERT);
-    uint64_t id =
-        apply->op->session != 0
-            ? apply->op->session
-            : session_number_from(db->counters.next_session, op->client);
     int rc = check_session(db, id);
 
     if (rc != 0) {
         return rc;
     }
     meta_sql_bind(insert, (int64_t[]){ (int64_t)id, apply->op->now_ns }, 2);
-    meta_sql_bind_bytes(insert, 3, op->host, strlen(op->host));
+    meta_sql_bind_bytes(insert, 3, host, strlen(host));
     rc = meta_sql_run(insert);
     if (rc != 0) {
         return rc;
@@ -136,8 +133,33 @@ int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
     if (id >= db->counters.next_session) {
         db->counters.next_session = id + 1;
     }
-    apply->result->ino = id;
     return 0;
+}
+
+/* A session without any result has been adopted, and its mount attaches now. */
+int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
+{
+    struct meta_db *db = apply->db;
+    uint64_t id =
+        apply->op->session != 0
+            ? apply->op->session
+            : session_number_from(db->counters.next_session, op->client);
+    const struct meta_session *session = meta_db_session(db, id);
+    int rc = session != NULL && session->highest == 0
+                 ? 0
+                 : add_session(apply, id, op->host);
+
+    if (rc == 0) {
+        apply->result->ino = id;
+    }
+    return rc;
+}
+
+int apply_adopt_session(struct apply *apply, uint64_t id)
+{
+    int rc = add_session(apply, id, "");
+
+    return apply_is_fatal(rc) ? rc : 0;
 }
 
 /* Delete the lowest closed session if there are too many; the mark then rejects
