@@ -6,14 +6,10 @@
 
 #include "ctl/join.h"
 #include "ctl/local_cluster.h"
-#include "ctl/status/repair_wait.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
 #include "proto/cluster_space.h"
-
-/* A cluster with little data has finished a move by then. */
-#define MOVE_PATIENCE_MS 15000
 
 static void print_json(uint32_t node, FILE *file)
 {
@@ -394,27 +390,6 @@ static void print_zone(const struct invocation *invocation,
                   zone->number != 0 ? "zone " : "no zone", text);
 }
 
-/* A list of the placement has room for few displaced nodes, and blocks on a
- * node that has left the list are not found. Each change of zones displaces
- * many. */
-static int check_no_move(const struct invocation *invocation,
-                         struct errmsg *msg)
-{
-    int rc = invocation->map->n_nodes > PLACEMENT_WIDTH_MAX
-                 ? repair_wait_briefly(invocation->rpc, invocation->map,
-                                       MOVE_PATIENCE_MS)
-                 : 0;
-
-    if (rc == -EBUSY) {
-        errmsg_set(msg,
-                   "with more than %u nodes, zones can change only while no "
-                   "data is moving: wait for 'gabion rebalance', and run this "
-                   "command again",
-                   PLACEMENT_WIDTH_MAX);
-    }
-    return rc;
-}
-
 int node_zone(const struct invocation *invocation, struct errmsg *msg)
 {
     const struct arguments *arguments = invocation->arguments;
@@ -427,9 +402,6 @@ int node_zone(const struct invocation *invocation, struct errmsg *msg)
 
     for (size_t i = 0; i + 1 < arguments->n_words && rc == 0; i++) {
         rc = node_name_mark(map, arguments->words[i], is_chosen, msg);
-    }
-    if (rc == 0) {
-        rc = check_no_move(invocation, msg);
     }
     if (rc != 0) {
         return rc;

@@ -118,8 +118,9 @@ static int read_by(struct object_read *read,
 {
     int64_t now_ms = clock_mono_ms();
 
-    read->context.nodes = placement_nodes(placement, &read->context.object->id);
-    read->context.n_nodes = placement_width(placement);
+    read->context.n_nodes = placement_search_order(
+        placement, &read->context.object->id, read->context.nodes);
+    read->context.n_listed = placement_width(placement);
     read->context.n_running = 0;
     read->next = offset;
     read->end = offset + length;

@@ -18,7 +18,9 @@ struct placement {
     uint32_t width;               /* nodes listed per partition */
     struct placement_node *nodes; /* owned: by id; NULL: no zones recorded */
     uint32_t n_nodes;             /* elements of `nodes` */
-    uint32_t table[];             /* node ids: [partition][position] */
+    uint32_t *ids;                /* owned: the recorded nodes, or NULL */
+    uint32_t n_ids;
+    uint32_t table[]; /* node ids: [partition][position] */
 };
 
 static int placement_alloc(uint32_t width, struct placement **ret_placement)
@@ -36,6 +38,17 @@ static int placement_alloc(uint32_t width, struct placement **ret_placement)
     return 0;
 }
 
+/* Sets of node ids, as bitmaps. */
+static bool has_id(const uint8_t *set, uint32_t id)
+{
+    return (set[id / 8] >> id % 8 & 1) != 0;
+}
+
+static void add_id(uint8_t *set, uint32_t id)
+{
+    set[id / 8] = (uint8_t)(set[id / 8] | 1U << id % 8);
+}
+
 static int check_nodes(const struct placement_node *nodes,
                        size_t n_nodes,
                        uint32_t weight_min)
@@ -49,10 +62,10 @@ static int check_nodes(const struct placement_node *nodes,
         uint32_t id = nodes[i].id;
 
         if (id == 0 || id > NODE_ID_MAX || nodes[i].weight < weight_min ||
-            nodes[i].weight > WEIGHT_MAX || (seen[id / 8] >> id % 8 & 1) != 0) {
+            nodes[i].weight > WEIGHT_MAX || has_id(seen, id)) {
             return -EINVAL;
         }
-        seen[id / 8] = (uint8_t)(seen[id / 8] | 1U << id % 8);
+        add_id(seen, id);
     }
     return 0;
 }
@@ -221,12 +234,14 @@ int placement_set_zones(struct placement *placement,
         id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
     }
     placement->nodes = calloc((size_t)id_max + 1, sizeof *placement->nodes);
-    if (placement->nodes == NULL) {
+    placement->ids = calloc(n_nodes, sizeof *placement->ids);
+    if (placement->nodes == NULL || placement->ids == NULL) {
         return -ENOMEM;
     }
     placement->n_nodes = id_max + 1;
     for (size_t i = 0; i < n_nodes; i++) {
         placement->nodes[nodes[i].id] = nodes[i];
+        placement->ids[placement->n_ids++] = nodes[i].id;
     }
     return 0;
 }
@@ -257,6 +272,7 @@ void placement_unref(struct placement *placement)
     if (placement != NULL &&
         __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
         free(placement->nodes);
+        free(placement->ids);
         free(placement);
     }
 }
@@ -283,4 +299,28 @@ const uint32_t *placement_nodes(const struct placement *placement,
 {
     return placement->table +
            (size_t)placement_partition(object) * placement->width;
+}
+
+uint32_t placement_search_order(const struct placement *placement,
+                                const struct object_id *object,
+                                uint32_t ret_nodes[PLACEMENT_NODES_MAX])
+{
+    const uint32_t *list = placement_nodes(placement, object);
+    uint32_t n = placement->width;
+    uint8_t listed[(NODE_ID_MAX + 1) / 8];
+
+    memcpy(ret_nodes, list, n * sizeof *list);
+    if (placement->n_ids <= n) {
+        return n;
+    }
+    memset(listed, 0, sizeof listed);
+    for (uint32_t i = 0; i < placement->width; i++) {
+        add_id(listed, list[i]);
+    }
+    for (uint32_t i = 0; i < placement->n_ids && n < PLACEMENT_NODES_MAX; i++) {
+        if (!has_id(listed, placement->ids[i])) {
+            ret_nodes[n++] = placement->ids[i];
+        }
+    }
+    return n;
 }

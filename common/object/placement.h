@@ -68,9 +68,10 @@ MUST_CHECK int placement_decode(const uint32_t *table,
                                 uint32_t width,
                                 struct placement **ret_placement);
 
-/* Record the zone and the host of each node, for writers that choose a
- * spare. Call it at most once, before other threads can see the placement.
- * `nodes` are valid. Errors: -ENOMEM */
+/* Record all nodes of the cluster, for placement_search_order(), with their
+ * zones and hosts, for writers that choose a spare. Call it at most once,
+ * before other threads can see the placement. `nodes` are valid. Errors:
+ * -ENOMEM */
 MUST_CHECK int placement_set_zones(struct placement *placement,
                                    const struct placement_node *nodes,
                                    size_t n_nodes);
@@ -102,3 +103,11 @@ uint32_t placement_partition(const struct object_id *object);
 /* The placement_width() nodes of the object's partition, in order. Borrowed. */
 const uint32_t *placement_nodes(const struct placement *placement,
                                 const struct object_id *object);
+
+/* All nodes that may have a block of the object: its list, and then the other
+ * recorded nodes. A list has no room for every node of a large cluster, so
+ * changes in quick succession can push a node off it before its blocks have
+ * moved. Returns their number. */
+uint32_t placement_search_order(const struct placement *placement,
+                                const struct object_id *object,
+                                uint32_t ret_nodes[PLACEMENT_NODES_MAX]);

@@ -55,13 +55,13 @@ static bool is_same_range(struct block_range a, struct block_range b)
     return a.start == b.start && a.length == b.length;
 }
 
-/* The places of a block are its assigned node, then the spares, then the nodes
- * assigned to the other blocks: after a change of the placement one of those
- * may hold the block until it has been moved. Returns how many places come
- * before that last group. */
+/* The places of a block are its assigned node, then the spares, and then the
+ * nodes assigned to the other blocks and those that are not listed: after a
+ * change of the placement one of those may hold the block until it has been
+ * moved. Returns how many places come before that last group. */
 static uint32_t n_usual_places(const struct stripe_read *read)
 {
-    uint32_t n_nodes = read->context->n_nodes;
+    uint32_t n_nodes = read->context->n_listed;
 
     return n_nodes > n_blocks(read) ? 1 + n_nodes - n_blocks(read) : 1;
 }
@@ -70,7 +70,7 @@ static uint32_t n_usual_places(const struct stripe_read *read)
  * once the assigned node has replied that it does not have the block. */
 static uint32_t n_places(const struct stripe_read *read, uint32_t index)
 {
-    if (index >= read->context->n_nodes) {
+    if (index >= read->context->n_listed) {
         return 0;
     }
     return read->absent & 1u << index ? read->context->n_nodes
@@ -85,6 +85,9 @@ static uint32_t place_node(const struct stripe_read *read, uint32_t index)
 
     if (place < n_usual_places(read)) {
         return nodes[place == 0 ? index : n_blocks(read) + place - 1];
+    }
+    if (place >= read->context->n_listed) {
+        return nodes[place];
     }
     place -= n_usual_places(read);
     return nodes[place < index ? place : place + 1];
@@ -149,8 +152,8 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
     OBJIO_COUNT(read->context->objio, blocks_got);
 }
 
-/* Advance to the block's next place. A node that is assigned to another block
- * rarely has this one, so the read does not wait for it while it is down. */
+/* Advance to the block's next place. A node of the last group rarely has
+ * the block, so the read does not wait for it while it is down. */
 static void skip_place(struct stripe_read *read, uint32_t index)
 {
     do {

@@ -20,11 +20,12 @@
 
 /* What the stripes of one objio_read() share. */
 struct read_context {
-    struct objio *objio;              /* borrowed */
-    const struct object_info *object; /* borrowed */
-    const struct ec *codec;           /* borrowed */
-    const uint32_t *nodes;            /* borrowed: ids in placement order */
+    struct objio *objio;                 /* borrowed */
+    const struct object_info *object;    /* borrowed */
+    const struct ec *codec;              /* borrowed */
+    uint32_t nodes[PLACEMENT_NODES_MAX]; /* see placement_search_order() */
     uint32_t n_nodes;
+    uint32_t n_listed;         /* of these, in the partition's list */
     uint32_t n_running;        /* transfers in flight, of all stripes */
     struct block_queue *queue; /* borrowed: the calling thread's */
     int64_t deadline_ms;       /* of the whole read */
@@ -67,7 +68,7 @@ struct stripe_read {
     int64_t retry_ms; /* when unavailable blocks are retried */
     int64_t pause_ms; /* backoff before the following retry */
 
-    uint8_t places[EC_BLOCKS_MAX];   /* next to try; 0: the assigned node */
+    uint16_t places[EC_BLOCKS_MAX];  /* next to try; 0: the assigned node */
     uint8_t *slots[EC_BLOCKS_MAX];   /* owned: room for the hull, or NULL */
     uint8_t *sources[EC_BLOCKS_MAX]; /* borrowed: slot or part of target */
     struct block_op ops[EC_BLOCKS_MAX];

@@ -13,8 +13,8 @@
 
 /* A stripe being checked. Masks have bit i set for block i. */
 struct stripe {
-    const struct object_info *object; /* borrowed */
-    const uint32_t *nodes;            /* borrowed: of the partition */
+    const struct object_info *object;    /* borrowed */
+    uint32_t nodes[PLACEMENT_NODES_MAX]; /* see placement_search_order() */
     uint32_t n_nodes;
     uint32_t number;
     uint32_t n;           /* blocks */
@@ -257,8 +257,6 @@ static int check_stripe(struct object_check *check,
 {
     struct stripe stripe = {
         .object = object,
-        .nodes = placement_nodes(check->placement, &object->id),
-        .n_nodes = placement_width(check->placement),
         .number = number,
         .n = object->k + object->m,
     };
@@ -271,6 +269,8 @@ static int check_stripe(struct object_check *check,
     int rc;
 
     stripe.block_size = stripe_block_size(length, object->k);
+    stripe.n_nodes =
+        placement_search_order(check->placement, &object->id, stripe.nodes);
     rc = fetch(check, &stripe);
     if (rc != 0) {
         return rc;

@@ -29,10 +29,3 @@ enum repair_wait_result repair_wait(struct rpc_client *rpc,
                                     FILE *progress,
                                     FILE *file,
                                     struct errmsg *msg);
-
-/* Wait at most `patience_ms` until no block is misplaced.
- * Errors: -EBUSY some are, or a shard does not know; those of status_collect()
- */
-MUST_CHECK int repair_wait_briefly(struct rpc_client *rpc,
-                                   struct cluster_map *map,
-                                   int64_t patience_ms);

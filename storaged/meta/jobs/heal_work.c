@@ -84,18 +84,23 @@ static int place_of(const struct heal_work *work,
     return -1;
 }
 
-/* Whether to query the node for the object: first the assigned nodes, then, for
- * misplaced objects, the others. */
+/* Whether the current round queries the node for the object. */
 static bool is_asked(const struct heal_work *work,
                      const struct heal_object *object,
                      uint32_t node)
 {
-    int place = place_of(work, object, node);
-    bool is_home =
-        place >= 0 && (uint32_t)place < object->stored.k + object->stored.m;
+    int place;
 
-    return object->is_misplaced ? place >= 0 && !is_home
-                                : !work->queries_spares && is_home;
+    if (object->scope != work->scope) {
+        return false;
+    }
+    place = place_of(work, object, node);
+    if (place < 0) {
+        return work->scope == HEAL_UNLISTED;
+    }
+    return (uint32_t)place < object->stored.k + object->stored.m
+               ? work->scope == HEAL_HOMES
+               : work->scope == HEAL_SPARES;
 }
 
 /* Note what a node has of an object. */
@@ -105,7 +110,7 @@ static void note_held(const struct heal_work *work,
                       uint32_t held)
 {
     int place = place_of(work, object, node);
-    uint32_t home = place < (int)EC_BLOCKS_MAX ? 1u << place : 0;
+    uint32_t home = place >= 0 && place < (int)EC_BLOCKS_MAX ? 1u << place : 0;
 
     held &= heal_object_all(object);
     object->no_reply &= ~home;
@@ -209,9 +214,30 @@ static int check_nodes(struct heal_work *work, bool sync)
     return rc;
 }
 
+static bool needs_round(const struct heal_object *object, enum heal_scope scope)
+{
+    return scope == HEAL_SPARES
+               ? object->home != heal_object_all(object)
+               : (uint32_t)__builtin_popcount(object->found) < object->stored.k;
+}
+
+/* Query further nodes for the objects that need it. */
+static int widen_search(struct heal_work *work, enum heal_scope scope)
+{
+    bool is_needed = false;
+
+    for (size_t i = 0; i < work->n; i++) {
+        if (needs_round(&work->objects[i], scope)) {
+            work->objects[i].scope = scope;
+            is_needed = true;
+        }
+    }
+    work->scope = scope;
+    return is_needed ? check_nodes(work, false) : 0;
+}
+
 int heal_work_locate(struct heal_work *work, bool sync)
 {
-    bool any_astray = false;
     int rc;
 
     for (size_t i = 0; i < work->n; i++) {
@@ -224,16 +250,12 @@ int heal_work_locate(struct heal_work *work, bool sync)
             object->no_reply &= (1u << placement_width(work->placement)) - 1;
         }
     }
-    work->queries_spares = false;
+    work->scope = HEAL_HOMES;
     rc = check_nodes(work, sync);
-    for (size_t i = 0; i < work->n; i++) {
-        struct heal_object *object = &work->objects[i];
-
-        object->is_misplaced = object->home != heal_object_all(object);
-        any_astray = any_astray || object->is_misplaced;
+    if (rc == 0) {
+        rc = widen_search(work, HEAL_SPARES);
     }
-    work->queries_spares = true;
-    return rc == 0 && any_astray ? check_nodes(work, false) : rc;
+    return rc != 0 ? rc : widen_search(work, HEAL_UNLISTED);
 }
 
 /* ------------------------------------------------------------------ restore */

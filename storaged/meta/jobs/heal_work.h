@@ -14,6 +14,13 @@
 
 #define HEAL_BATCH 256u /* objects per batch */
 
+/* The nodes that a round of queries covers, for each object. */
+enum heal_scope {
+    HEAL_HOMES,    /* those assigned to its blocks */
+    HEAL_SPARES,   /* the rest of its list, if a home lacks its block */
+    HEAL_UNLISTED, /* all others, if too few blocks for a rebuild were found */
+};
+
 /* An object of the batch. Bit i of a mask stands for block i of every
  * stripe. */
 struct heal_object {
@@ -24,8 +31,7 @@ struct heal_object {
     uint32_t no_reply;    /* blocks whose home node has not replied */
     uint32_t wanted;      /* blocks to restore, not attempted yet */
     uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
-    /* not all blocks are on their home: query the list's other nodes too */
-    bool is_misplaced;
+    enum heal_scope scope;           /* of the last round that included it */
 };
 
 struct heal_work {
@@ -39,8 +45,8 @@ struct heal_work {
     void *context; /* borrowed, for is_stopping and restored */
     struct heal_object objects[HEAL_BATCH];
     size_t n;
-    bool queries_spares; /* the survey is now querying non-home nodes */
-    uint64_t survey;     /* number of the current round of queries */
+    enum heal_scope scope; /* of the current round of queries */
+    uint64_t survey;       /* number of the current round of queries */
 };
 
 /* Locate the blocks of the batch's objects, whose `stored` the caller has set.

@@ -149,7 +149,10 @@ static int edit_add_node(struct planner *planner,
         errmsg_set(msg, "a node with address %s already exists",
                    request->address);
     } else if (rc == -ENOSPC) {
-        errmsg_set(msg, "the cluster already has the maximum number of nodes");
+        errmsg_set(msg,
+                   "cannot add %s: a cluster has at most %u nodes, with ids up "
+                   "to %u; remove dead or drained nodes first",
+                   request->address, PLACEMENT_NODES_MAX, UINT16_MAX);
     }
     return rc;
 }

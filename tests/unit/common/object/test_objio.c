@@ -403,6 +403,45 @@ static void *change_soon(void *context)
     return NULL;
 }
 
+/* A placement with lists of six nodes, none of which has a block. */
+static struct placement *push_off_lists(const struct cluster *c)
+{
+    size_t n = (size_t)PLACEMENT_PARTITIONS * 6;
+    uint32_t *table = calloc(n, sizeof *table);
+    struct placement_node nodes[14];
+    struct placement *placement = NULL;
+
+    for (size_t i = 0; i < n; i++) {
+        table[i] = placement_table(c->placement)[i / 6 * 14 + 6 + i % 6];
+    }
+    for (uint32_t i = 0; i < 14; i++) {
+        nodes[i] = (struct placement_node){ .id = i + 1, .weight = 1 };
+    }
+    ck_assert_int_eq(placement_decode(table, 6, &placement), 0);
+    ck_assert_int_eq(placement_set_zones(placement, nodes, 14), 0);
+    free(table);
+    return placement;
+}
+
+START_TEST(blocks_are_found_on_nodes_that_have_left_the_list)
+{
+    struct cluster *c = new_cluster(14, &ec42);
+    struct placement *newer;
+
+    write_object(c, STRIPE);
+    newer = push_off_lists(c);
+    objio_set_placement(c->objio, newer, LAYOUT + 1);
+    expect_readable(c);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    expect_readable(c);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
+    ck_assert_int_eq(read_range(c, 0, STRIPE), -EIO);
+    placement_unref(newer);
+    free_cluster(c);
+}
+END_TEST
+
 /* By the old placement, of six nodes, three of the blocks are nowhere. */
 START_TEST(a_read_that_finds_too_little_goes_by_a_newer_placement)
 {
@@ -621,6 +660,7 @@ int main(void)
     tcase_add_test(reads, two_hung_nodes_are_hedged);
     tcase_add_test(reads,
                    a_read_that_finds_too_little_goes_by_a_newer_placement);
+    tcase_add_test(reads, blocks_are_found_on_nodes_that_have_left_the_list);
     tcase_add_loop_test(reads, reads_are_right_with_any_two_bad_nodes, 0, 6);
     suite_add_tcase(suite, reads);
 

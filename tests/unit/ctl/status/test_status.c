@@ -455,19 +455,6 @@ START_TEST(what_is_in_repair_is_told)
 }
 END_TEST
 
-START_TEST(blocks_are_in_place_only_once_checked_and_moved)
-{
-    ck_assert_int_eq(repair_wait_briefly(rpc, map, 0), 0);
-    fakes[1].is_looking = true;
-    ck_assert_int_eq(repair_wait_briefly(rpc, map, 0), -EBUSY);
-    fakes[1].is_looking = false;
-    fakes[1].n_repair = 3;
-    ck_assert_int_eq(repair_wait_briefly(rpc, map, 0), -EBUSY);
-    fakes[1].n_lost = 3;
-    ck_assert_int_eq(repair_wait_briefly(rpc, map, 0), 0);
-}
-END_TEST
-
 START_TEST(repair_that_lacks_nodes_says_so)
 {
     struct cluster_status status;
@@ -762,7 +749,6 @@ int main(void)
                         (int)(sizeof repairs / sizeof *repairs));
     tcase_add_loop_test(tcase, unverified_nodes_are_no_redundancy, 0,
                         sizeof verdicts / sizeof *verdicts);
-    tcase_add_test(tcase, blocks_are_in_place_only_once_checked_and_moved);
     tcase_add_test(tcase, repair_that_lacks_nodes_says_so);
     tcase_add_test(tcase, lost_objects_are_in_no_repair);
     tcase_add_test(tcase, blocks_on_dead_nodes_are_not_at_home);
