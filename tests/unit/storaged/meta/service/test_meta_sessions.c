@@ -102,10 +102,11 @@ START_TEST(sessions_live_on_over_a_restart_and_then_expire)
     struct mount mount;
     struct mount silent;
 
-    start_with_short_expiry();
     mount = mount_open();
     silent = mount_open();
     fixture_stop();
+    /* After the restart, the first reply waits for a lease term. */
+    fixture.expiry_ms = SHARED_LEASE_TERM_MS + 2 * EXPIRY_MS;
     fixture_set_clock(10 * EXPIRY_MS);
     fixture_start();
     ck_assert_uint_gt(mount_open().session, silent.session);
