@@ -4,6 +4,7 @@ common_sources = files(
   'buf.c',
   'checksum.c',
   'clock.c',
+  'coarse_set.c',
   'command_line.c',
   'crc.c',
   'encoding.c',

@@ -19,6 +19,9 @@
 /* Time limit for the orphans in one step, so that sessions expire on time. */
 #define REAP_MS 2000
 
+/* Time limit for expiring sessions in one step. */
+#define EXPIRE_MS 500
+
 /* A longer gap between steps means that the process or machine was stopped, or
  * that nothing could be committed, which also blocks heartbeats. */
 #define LATE_MS (REAPER_PERIOD_MS + REAP_MS + 2000)
@@ -34,7 +37,8 @@ static int run_reap(struct reaper *reaper, Gabion__ReapOrphans *body)
                         GABION__OP__BODY_REAP_ORPHANS, body);
 }
 
-static void expire_session(struct reaper *reaper, uint64_t id)
+/* Returns whether the session has been closed. */
+static bool close_session(struct reaper *reaper, uint64_t id)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -48,11 +52,7 @@ static void expire_session(struct reaper *reaper, uint64_t id)
     op.close_session = &body;
     rc = shard_run(reaper->config.shard, &op, &error);
     rc = rc < 0 ? rc : -error;
-    if (rc < 0 && rc != -ESTALE) {
-        return; /* still marked: tried again in the next step */
-    }
-    log_info("session expired session=%" PRIx64, id);
-    sessions_remove(reaper->config.sessions, id);
+    return rc == 0 || rc == -ESTALE;
 }
 
 /* Do not expire sessions whose heartbeats this node could not receive. */
@@ -64,16 +64,6 @@ static void pardon_if_late(struct reaper *reaper)
         log_warn("process was stalled, extending session timeouts "
                  "milliseconds=%" PRId64,
                  late_ms);
-    }
-}
-
-static void expire(struct reaper *reaper)
-{
-    uint64_t ids[PORTION];
-    size_t n = sessions_expired(reaper->config.sessions, ids, PORTION);
-
-    for (size_t i = 0; i < n; i++) {
-        expire_session(reaper, ids[i]);
     }
 }
 
@@ -92,6 +82,39 @@ static int begin_graces(struct reaper *reaper)
         rc = meta_read_expired(reader, begin_grace, reaper->config.sessions);
         shard_reader_release(reaper->config.shard, reader);
     }
+    return rc;
+}
+
+/* Expire a portion of the sessions, `*ret_n` of them. One that cannot be closed
+ * stays marked, and is tried again in the next step. */
+static int expire_portion(struct reaper *reaper, size_t *ret_n)
+{
+    uint64_t ids[PORTION];
+    size_t n = sessions_expired(reaper->config.sessions, ids, PORTION);
+    size_t n_closed = 0;
+    int rc;
+
+    while (n_closed < n && close_session(reaper, ids[n_closed])) {
+        n_closed++;
+    }
+    rc = begin_graces(reaper);
+    for (size_t i = 0; i < n_closed; i++) {
+        log_info("session expired session=%" PRIx64, ids[i]);
+        sessions_remove(reaper->config.sessions, ids[i]);
+    }
+    *ret_n = n_closed;
+    return rc;
+}
+
+static int expire(struct reaper *reaper)
+{
+    int64_t end_ms = clock_mono_ms() + EXPIRE_MS;
+    size_t n;
+    int rc;
+
+    do {
+        rc = expire_portion(reaper, &n);
+    } while (rc == 0 && n == PORTION && clock_mono_ms() < end_ms);
     return rc;
 }
 
@@ -123,22 +146,20 @@ static int reap_portion(struct reaper *reaper,
                         size_t *ret_n)
 {
     Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
-    struct sessions_survey survey;
+    struct sessions_orphan candidates[PORTION];
     uint64_t inos[PORTION];
-    int rc;
 
     body.ino = inos;
-    rc = sessions_survey_get(reaper->config.sessions, &survey);
-    if (rc < 0) {
-        return rc;
-    }
     for (size_t i = 0; i < n; i++) {
-        if (sessions_survey_allows(&survey, orphans[i].number,
-                                   orphans[i].ino)) {
-            inos[body.n_ino++] = orphans[i].ino;
+        candidates[i] = (struct sessions_orphan){ .number = orphans[i].number,
+                                                  .ino = orphans[i].ino };
+    }
+    sessions_find_needed(reaper->config.sessions, candidates, n);
+    for (size_t i = 0; i < n; i++) {
+        if (!candidates[i].is_needed) {
+            inos[body.n_ino++] = candidates[i].ino;
         }
     }
-    sessions_survey_clear(&survey);
     *ret_n = body.n_ino;
     if (body.n_ino == 0) {
         return 0;
@@ -211,8 +232,7 @@ static int64_t reaper_step(void *context)
         return -1;
     }
     pardon_if_late(reaper);
-    expire(reaper);
-    rc = begin_graces(reaper);
+    rc = expire(reaper);
     if (rc == 0) {
         rc = end_graces(reaper);
     }

@@ -8,8 +8,7 @@
  * If the reaper wakes up late, the process was stalled and could not receive
  * heartbeats either. All sessions then get a full expiry period again.
  *
- * An orphan is reaped only when every session of the shard has seen its number
- * and none holds it, and no grace period covers it (see sessions.h). */
+ * sessions.h defines which orphans the sessions still need. */
 #pragma once
 
 #include <stdbool.h>

@@ -3,9 +3,11 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/hash_table.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How often held requests are checked for timeouts. */
@@ -14,7 +16,7 @@
 /* A held request. With a reply it waits for its session's debts, otherwise for
  * a recall. */
 struct held {
-    struct held *next;
+    LIST_ENTRY(held) in_list;
     struct lease_service *service; /* borrowed */
     struct rpc_request *rpc;       /* owned */
     uint64_t session;
@@ -23,14 +25,19 @@ struct held {
     struct shard_read read;  /* without: confirms the leadership */
     bool is_renewed;         /* then: by shared_leases_renew() */
     int64_t until_ms;        /* then: when it times out */
+    struct hash_link link;   /* then: in lease_service.by_session */
 };
+
+LIST_HEAD(held_list, held);
 
 struct lease_service {
     struct shard *shard;                 /* borrowed */
     struct shared_leases *shared_leases; /* borrowed */
     struct txn_shard *timer;             /* borrowed */
-    pthread_mutex_t lock; /* guards all below; before shared_leases' lock */
-    struct held *helds;   /* owned */
+    pthread_mutex_t lock;     /* guards all below; before shared_leases' lock */
+    struct held_list replies; /* owned */
+    struct held_list renewals;    /* owned, at most one per session */
+    struct hash_table by_session; /* borrowed: the renewals */
     struct txn_timer tick;
     bool is_ticking; /* the timer has `tick` */
 };
@@ -98,22 +105,63 @@ static bool try_renewal(const struct held *held)
     return true;
 }
 
-/* Send the replies that are due. Sending does not block. */
+/* Reply to the request and free it, if it is due. Sending does not block. */
+static void try_held_locked(struct held *held)
+{
+    bool is_renewal = held->reply == NULL;
+
+    if (is_renewal ? try_renewal(held) : try_reply(held)) {
+        if (is_renewal) {
+            hash_table_remove(&held->service->by_session, &held->link);
+        }
+        LIST_REMOVE(held, in_list);
+        free(held);
+    }
+}
+
+static void try_all_locked(struct held_list *list)
+{
+    struct held *next = LIST_FIRST(list);
+
+    while (next != NULL) {
+        struct held *held = next;
+
+        next = LIST_NEXT(held, in_list);
+        try_held_locked(held);
+    }
+}
+
+static struct held *find_renewal_locked(const struct lease_service *service,
+                                        uint64_t session)
+{
+    return HASH_ENTRY(hash_table_find(&service->by_session, hash_u64(session)),
+                      struct held, link);
+}
+
+/* Runs after each commit, so it visits only the renewals that have news. */
 static void flush_locked(struct lease_service *service)
 {
-    struct held **link = &service->helds;
+    uint64_t session;
+    int rc;
 
-    while (*link != NULL) {
-        struct held *held = *link;
+    while ((rc = shared_leases_take_news(service->shared_leases, &session)) ==
+           0) {
+        struct held *held = find_renewal_locked(service, session);
 
-        if (held->reply != NULL ? try_reply(held) : try_renewal(held)) {
-            *link = held->next;
-            free(held);
-        } else {
-            link = &held->next;
+        if (held != NULL) {
+            try_held_locked(held);
         }
     }
-    if (service->helds != NULL && !service->is_ticking) {
+    if (rc == -EREMCHG) {
+        try_all_locked(&service->renewals);
+    }
+    try_all_locked(&service->replies);
+}
+
+static void keep_ticking_locked(struct lease_service *service)
+{
+    if (!service->is_ticking &&
+        (!LIST_EMPTY(&service->replies) || !LIST_EMPTY(&service->renewals))) {
         service->is_ticking = true;
         txn_shard_schedule(service->timer, &service->tick, TICK_MS);
     }
@@ -133,7 +181,9 @@ static void tick(struct txn_timer *later)
 
     (void)pthread_mutex_lock(&service->lock);
     service->is_ticking = false;
+    try_all_locked(&service->renewals);
     flush_locked(service);
+    keep_ticking_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
@@ -141,19 +191,31 @@ static void tick(struct txn_timer *later)
 
 /* A session has one RenewShares request waiting; a new one ends the previous
  * one. */
+static void add_renewal_locked(struct lease_service *service, struct held *held)
+{
+    struct held *previous = find_renewal_locked(service, held->session);
+
+    if (previous != NULL) {
+        previous->until_ms = 0;
+        try_held_locked(previous);
+    }
+    hash_table_insert(&service->by_session, &held->link,
+                      hash_u64(held->session));
+    LIST_INSERT_HEAD(&service->renewals, held, in_list);
+}
+
 static void hold(struct held *held)
 {
     struct lease_service *service = held->service;
 
     (void)pthread_mutex_lock(&service->lock);
-    for (struct held *h = service->helds; h != NULL; h = h->next) {
-        if (held->reply == NULL && h->session == held->session) {
-            h->until_ms = 0;
-        }
+    if (held->reply != NULL) {
+        LIST_INSERT_HEAD(&service->replies, held, in_list);
+    } else {
+        add_renewal_locked(service, held);
     }
-    held->next = service->helds;
-    service->helds = held;
-    flush_locked(service);
+    try_held_locked(held);
+    keep_ticking_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
@@ -250,6 +312,7 @@ void lease_service_set_timer(struct lease_service *service,
 void lease_service_free(struct lease_service *service)
 {
     if (service != NULL) {
+        hash_table_close(&service->by_session);
         (void)pthread_mutex_destroy(&service->lock);
         free(service);
     }

@@ -16,6 +16,8 @@ static void grant_attr(struct shared_leases *shared_leases,
     if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
         attr->is_shared =
             shared_leases_grant(shared_leases, session, attr->ino, commit_seq);
+    } else if (attr != NULL) {
+        shared_leases_disclose(shared_leases, session, attr->ino);
     }
 }
 

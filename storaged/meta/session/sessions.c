@@ -4,18 +4,33 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
+#include "common/coarse_set.h"
 #include "proto/session_number.h"
+#include "proto/validate.h"
 
 /* See sessions_use_quota(). */
 #define RECOUNT_MS 1000
 
+/* A session is quiet after this part of the expiry. */
+#define QUIET_PART 3
+
+/* A live session, or an expired one in its grace period. */
 struct session {
     uint64_t id;
-    int64_t heard_ms;      /* last sign of life */
+    int64_t heard_ms; /* last sign of life, or the start of the grace period */
+    struct coarse_set known;
+    bool is_complete;   /* `known` has all inodes that the mount may hold */
+    bool is_requested;  /* see sessions_request_known() */
+    int64_t request_ms; /* no such request before this time */
+
+    /* While it lives. */
+    int64_t active_ms;     /* of its last read or op */
+    uint64_t orphan_kept;  /* the highest that was kept because it is known */
     uint64_t orphans_seen; /* as of the last heartbeat */
-    uint64_t *held;        /* owned: inodes open, as of the last heartbeat */
+    uint64_t *held; /* owned, ascending: inodes open, as of that heartbeat */
     size_t n_held;
     uint8_t *note; /* owned: see sessions_set_note() */
     size_t note_size;
@@ -23,29 +38,30 @@ struct session {
     int64_t recount_ms; /* no recount before this time */
     size_t n_ops;       /* submitted since `ops_since_ms` */
     int64_t ops_since_ms;
-    int64_t writer_until_ms; /* see sessions_note_ops() */
+    int64_t writer_until_ms; /* see sessions_note_ops(); 0: not counted */
+    uint64_t previous;       /* see sessions_replace() */
     bool expired;            /* marked; waits for its CloseSession */
+
+    /* In its grace period. */
+    uint64_t next_orphan; /* see sessions_begin_grace() */
+    bool is_replaced;     /* see sessions_replace() */
 };
 
-/* An expired session in its grace period. */
-struct grace {
-    uint64_t id;
-    uint64_t next_orphan; /* see sessions_begin_grace() */
-    int64_t since_ms;
-    bool is_replaced; /* see sessions_replace() */
+struct table {
+    struct session **entries; /* owned, ascending ids */
+    size_t n;
 };
 
 struct sessions {
     int64_t expiry_ms;
     int64_t (*mono_ms)(void);
-    pthread_mutex_t lock;    /* guards all below */
-    int64_t attended_ms;     /* sessions_detect_stall(); -1: not yet, or there
-                                were no sessions to attend to */
-    struct session *entries; /* owned, ascending ids */
-    size_t n;
-    size_t capacity;
-    struct grace *graces; /* owned, in no order */
-    size_t n_graces;
+    pthread_mutex_t lock; /* guards all below */
+    int64_t attended_ms;  /* sessions_detect_stall(); -1: not yet, or there
+                             were no sessions to attend to */
+    struct table live;
+    struct table graces;
+    uint32_t n_writers;
+    int64_t writers_until_ms; /* `n_writers` needs no recount before */
 };
 
 int sessions_new(int64_t expiry_ms,
@@ -65,36 +81,35 @@ int sessions_new(int64_t expiry_ms,
     return 0;
 }
 
-static void clear_session(struct session *session)
+/* ------------------------------------------------------------------- tables */
+
+static void free_session(struct session *session)
 {
+    coarse_set_close(&session->known);
     free(session->held);
     free(session->note);
+    free(session);
 }
 
-void sessions_free(struct sessions *sessions)
+static void clear_table(struct table *table)
 {
-    if (sessions == NULL) {
-        return;
+    for (size_t i = 0; i < table->n; i++) {
+        free_session(table->entries[i]);
     }
-    for (size_t i = 0; i < sessions->n; i++) {
-        clear_session(&sessions->entries[i]);
-    }
-    free(sessions->entries);
-    free(sessions->graces);
-    (void)pthread_mutex_destroy(&sessions->lock);
-    free(sessions);
+    free(table->entries);
+    *table = (struct table){ .entries = NULL };
 }
 
 /* Index of the first session whose id is not below `id`. */
-static size_t lower_bound(const struct sessions *sessions, uint64_t id)
+static size_t lower_bound(const struct table *table, uint64_t id)
 {
     size_t low = 0;
-    size_t high = sessions->n;
+    size_t high = table->n;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
 
-        if (sessions->entries[middle].id < id) {
+        if (table->entries[middle]->id < id) {
             low = middle + 1;
         } else {
             high = middle;
@@ -103,63 +118,117 @@ static size_t lower_bound(const struct sessions *sessions, uint64_t id)
     return low;
 }
 
+static struct session *find(const struct table *table, uint64_t id)
+{
+    size_t index = lower_bound(table, id);
+
+    return index < table->n && table->entries[index]->id == id
+               ? table->entries[index]
+               : NULL;
+}
+
+/* Insert a copy of `session`. Errors: -EEXIST, -ENOMEM */
+static int insert(struct table *table, const struct session *session)
+{
+    size_t index = lower_bound(table, session->id);
+    struct session *copy;
+
+    if (find(table, session->id) != NULL) {
+        return -EEXIST;
+    }
+    copy = ARRAY_GROW(&table->entries, table->n) == 0 ? malloc(sizeof *copy)
+                                                      : NULL;
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    *copy = *session;
+    memmove(&table->entries[index + 1], &table->entries[index],
+            (table->n++ - index) * sizeof(struct session *));
+    table->entries[index] = copy;
+    return 0;
+}
+
+static void erase(struct table *table, uint64_t id)
+{
+    size_t index = lower_bound(table, id);
+
+    if (index < table->n && table->entries[index]->id == id) {
+        free_session(table->entries[index]);
+        memmove(&table->entries[index], &table->entries[index + 1],
+                (--table->n - index) * sizeof(struct session *));
+    }
+}
+
+/* ------------------------------------------------------------ live sessions */
+
+void sessions_free(struct sessions *sessions)
+{
+    if (sessions != NULL) {
+        sessions_clear(sessions);
+        (void)pthread_mutex_destroy(&sessions->lock);
+        free(sessions);
+    }
+}
+
 static struct session *find_locked(struct sessions *sessions, uint64_t id)
 {
-    size_t index = lower_bound(sessions, id);
+    return find(&sessions->live, id);
+}
 
-    if (index == sessions->n || sessions->entries[index].id != id) {
-        return NULL;
+/* The mount may still use leases of an earlier leader for one term, and so get
+ * hold of further inodes without a request. Its report must come later. */
+static void mark_incomplete(struct session *session, int64_t now_ms)
+{
+    session->is_complete = false;
+    session->is_requested = false;
+    session->request_ms = now_ms + SHARED_LEASE_TERM_MS;
+}
+
+static int add(struct sessions *sessions, uint64_t id, bool is_new)
+{
+    struct session session = { .id = id,
+                               .heard_ms = sessions->mono_ms(),
+                               .active_ms = sessions->mono_ms(),
+                               .is_complete = true };
+    int rc;
+
+    if (!is_new) {
+        mark_incomplete(&session, session.heard_ms);
     }
-    return &sessions->entries[index];
+    (void)pthread_mutex_lock(&sessions->lock);
+    rc = insert(&sessions->live, &session);
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return rc;
 }
 
 int sessions_add(struct sessions *sessions, uint64_t id)
 {
-    size_t index;
-    int rc;
+    return add(sessions, id, false);
+}
 
-    (void)pthread_mutex_lock(&sessions->lock);
-    rc = find_locked(sessions, id) != NULL
-             ? -EEXIST
-             : ARRAY_RESERVE(&sessions->entries, &sessions->capacity,
-                             sessions->n + 1);
-    if (rc == 0) {
-        index = lower_bound(sessions, id);
-        memmove(&sessions->entries[index + 1], &sessions->entries[index],
-                (sessions->n - index) * sizeof *sessions->entries);
-        sessions->entries[index] =
-            (struct session){ .id = id, .heard_ms = sessions->mono_ms() };
-        sessions->n++;
-    }
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return rc;
+int sessions_add_new(struct sessions *sessions, uint64_t id)
+{
+    return add(sessions, id, true);
 }
 
 void sessions_clear(struct sessions *sessions)
 {
     (void)pthread_mutex_lock(&sessions->lock);
-    for (size_t i = 0; i < sessions->n; i++) {
-        clear_session(&sessions->entries[i]);
-    }
-    sessions->n = 0;
-    sessions->n_graces = 0;
+    clear_table(&sessions->live);
+    clear_table(&sessions->graces);
+    sessions->n_writers = 0;
     sessions->attended_ms = -1;
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 void sessions_remove(struct sessions *sessions, uint64_t id)
 {
-    struct session *session;
+    const struct session *session;
 
     (void)pthread_mutex_lock(&sessions->lock);
     session = find_locked(sessions, id);
-    if (session != NULL) {
-        size_t index = (size_t)(session - sessions->entries);
-
-        clear_session(session);
-        sessions->n--;
-        memmove(session, session + 1, (sessions->n - index) * sizeof *session);
-    }
+    sessions->n_writers -= session != NULL && session->writer_until_ms != 0;
+    erase(&sessions->live, id);
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
@@ -180,8 +249,8 @@ size_t sessions_count(struct sessions *sessions, uint32_t client)
     size_t n = 0;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    for (size_t i = 0; i < sessions->n; i++) {
-        n += session_number_client(sessions->entries[i].id) == client;
+    for (size_t i = 0; i < sessions->live.n; i++) {
+        n += session_number_client(sessions->live.entries[i]->id) == client;
     }
     (void)pthread_mutex_unlock(&sessions->lock);
     return n;
@@ -224,31 +293,58 @@ void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
     (void)pthread_mutex_lock(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL) {
+        session->active_ms = now_ms;
         if (now_ms - session->ops_since_ms >= SESSIONS_WRITER_MS) {
             session->ops_since_ms = now_ms;
             session->n_ops = 0;
         }
         session->n_ops += n;
         if (session->n_ops >= SESSIONS_WRITER_OPS) {
+            sessions->n_writers += session->writer_until_ms == 0;
             session->writer_until_ms = now_ms + SESSIONS_WRITER_MS;
         }
     }
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
+static void recount_writers_locked(struct sessions *sessions, int64_t now_ms)
+{
+    sessions->writers_until_ms = now_ms + SESSIONS_WRITER_MS;
+    for (size_t i = 0; i < sessions->live.n; i++) {
+        struct session *session = sessions->live.entries[i];
+
+        if (session->writer_until_ms > now_ms) {
+            sessions->writers_until_ms =
+                MIN(sessions->writers_until_ms, session->writer_until_ms);
+        } else if (session->writer_until_ms != 0) {
+            session->writer_until_ms = 0;
+            sessions->n_writers--;
+        }
+    }
+}
+
 uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
 {
     int64_t now_ms = sessions->mono_ms();
-    uint32_t n = 0;
+    const struct session *own;
+    uint32_t n;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    for (size_t i = 0; i < sessions->n; i++) {
-        const struct session *session = &sessions->entries[i];
-
-        n += session->id != except && now_ms < session->writer_until_ms;
+    if (now_ms >= sessions->writers_until_ms) {
+        recount_writers_locked(sessions, now_ms);
     }
+    own = find_locked(sessions, except);
+    n = sessions->n_writers - (own != NULL && own->writer_until_ms != 0);
     (void)pthread_mutex_unlock(&sessions->lock);
     return n;
+}
+
+static int compare_ino(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *)a;
+    uint64_t right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
 }
 
 int sessions_touch(struct sessions *sessions, uint64_t id)
@@ -276,6 +372,7 @@ int sessions_heartbeat(struct sessions *sessions,
             return -ENOMEM;
         }
         memcpy(copy, held, n_held * sizeof *copy);
+        qsort(copy, n_held, sizeof *copy, compare_ino);
     }
     (void)pthread_mutex_lock(&sessions->lock);
     session = touch_locked(sessions, id);
@@ -332,6 +429,106 @@ int sessions_get_note(struct sessions *sessions,
     return rc;
 }
 
+/* ------------------------------------------------------------- known inodes */
+
+void sessions_note_read(struct sessions *sessions, uint64_t id)
+{
+    struct session *session;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL) {
+        session->active_ms = sessions->mono_ms();
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+/* Whether the session needs only the orphans that it knows. */
+static bool is_selective(const struct sessions *sessions,
+                         const struct session *session,
+                         int64_t now_ms)
+{
+    return session->is_complete &&
+           now_ms - session->active_ms >= sessions->expiry_ms / QUIET_PART;
+}
+
+bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id)
+{
+    const struct session *session;
+    bool must_see;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    must_see = session == NULL ||
+               session->orphan_kept > session->orphans_seen ||
+               !is_selective(sessions, session, sessions->mono_ms());
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return must_see;
+}
+
+void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino)
+{
+    struct session *session;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find(&sessions->graces, id);
+    session = session != NULL ? session : find_locked(sessions, id);
+    if (session != NULL) {
+        coarse_set_add(&session->known, ino);
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+bool sessions_request_known(struct sessions *sessions, uint64_t id)
+{
+    struct session *session;
+    bool is_requested;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    is_requested = session != NULL && !session->is_complete &&
+                   sessions->mono_ms() >= session->request_ms;
+    if (is_requested) {
+        session->is_requested = true;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return is_requested;
+}
+
+void sessions_complete_known(struct sessions *sessions,
+                             uint64_t id,
+                             const uint64_t *keys,
+                             size_t n_keys,
+                             unsigned shift)
+{
+    struct session *session;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL && session->is_requested) {
+        coarse_set_merge(&session->known, keys, n_keys, shift);
+        session->is_requested = false;
+        session->is_complete = true;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+void sessions_forget_known(struct sessions *sessions)
+{
+    int64_t now_ms = sessions->mono_ms();
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    for (size_t i = 0; i < sessions->live.n; i++) {
+        mark_incomplete(sessions->live.entries[i], now_ms);
+    }
+    for (size_t i = 0; i < sessions->graces.n; i++) {
+        mark_incomplete(sessions->graces.entries[i], now_ms);
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+/* ------------------------------------------------------------------- expiry */
+
 int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms)
 {
     int64_t now = sessions->mono_ms();
@@ -340,14 +537,15 @@ int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms)
     (void)pthread_mutex_lock(&sessions->lock);
     gap = sessions->attended_ms >= 0 ? now - sessions->attended_ms : 0;
     if (sessions->attended_ms < 0 || gap > gap_ms) {
-        for (size_t i = 0; i < sessions->n; i++) {
-            sessions->entries[i].heard_ms = now;
+        for (size_t i = 0; i < sessions->live.n; i++) {
+            sessions->live.entries[i]->heard_ms = now;
         }
-        for (size_t i = 0; i < sessions->n_graces; i++) {
-            sessions->graces[i].since_ms += gap;
+        for (size_t i = 0; i < sessions->graces.n; i++) {
+            sessions->graces.entries[i]->heard_ms += gap;
         }
     }
-    sessions->attended_ms = sessions->n + sessions->n_graces > 0 ? now : -1;
+    sessions->attended_ms =
+        sessions->live.n + sessions->graces.n > 0 ? now : -1;
     (void)pthread_mutex_unlock(&sessions->lock);
     return gap > gap_ms ? gap : 0;
 }
@@ -361,8 +559,8 @@ size_t sessions_expired(struct sessions *sessions,
 
     (void)pthread_mutex_lock(&sessions->lock);
     now = sessions->mono_ms();
-    for (size_t i = 0; i < sessions->n && n < max; i++) {
-        struct session *session = &sessions->entries[i];
+    for (size_t i = 0; i < sessions->live.n && n < max; i++) {
+        struct session *session = sessions->live.entries[i];
 
         if (now - session->heard_ms >= sessions->expiry_ms) {
             session->expired = true;
@@ -375,43 +573,64 @@ size_t sessions_expired(struct sessions *sessions,
     return n;
 }
 
-static struct grace *find_grace_locked(struct sessions *sessions, uint64_t id)
+int64_t sessions_next_expiry_ms(struct sessions *sessions)
 {
-    for (size_t i = 0; i < sessions->n_graces; i++) {
-        if (sessions->graces[i].id == id) {
-            return &sessions->graces[i];
-        }
+    int64_t heard_ms = INT64_MAX;
+    int64_t left = -1;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    for (size_t i = 0; i < sessions->live.n; i++) {
+        heard_ms = MIN(heard_ms, sessions->live.entries[i]->heard_ms);
     }
-    return NULL;
+    if (sessions->live.n > 0) {
+        left = heard_ms + sessions->expiry_ms - sessions->mono_ms();
+        left = left > 0 ? left : 0;
+    } else if (sessions->graces.n > 0) {
+        left = sessions->expiry_ms;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return left;
 }
+
+/* ------------------------------------------------------------ grace periods */
 
 int sessions_begin_grace(struct sessions *sessions,
                          uint64_t id,
                          uint64_t next_orphan)
 {
-    int rc = 0;
+    struct session grace = { .id = id,
+                             .heard_ms = sessions->mono_ms(),
+                             .next_orphan = next_orphan };
+    struct session *live;
+    int rc;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    if (find_grace_locked(sessions, id) == NULL) {
-        rc = ARRAY_GROW(&sessions->graces, sessions->n_graces);
-        if (rc == 0) {
-            sessions->graces[sessions->n_graces++] =
-                (struct grace){ .id = id,
-                                .next_orphan = next_orphan,
-                                .since_ms = sessions->mono_ms() };
-        }
+    live = find_locked(sessions, id);
+    if (live != NULL) {
+        grace.known = live->known;
+        grace.is_complete = live->is_complete;
+    }
+    rc = insert(&sessions->graces, &grace);
+    if (rc == 0 && live != NULL) {
+        live->known = (struct coarse_set){ .keys = NULL };
     }
     (void)pthread_mutex_unlock(&sessions->lock);
-    return rc;
+    return rc == -EEXIST ? 0 : rc;
 }
 
 void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
 {
-    struct grace *grace;
+    struct session *session;
+    struct session *grace;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    grace = find_grace_locked(sessions, previous);
-    if (grace != NULL && find_locked(sessions, id) != NULL &&
+    session = find_locked(sessions, id);
+    grace = find(&sessions->graces, previous);
+    if (session != NULL && previous != 0 && session->previous != previous) {
+        session->previous = previous;
+        mark_incomplete(session, sessions->mono_ms());
+    }
+    if (session != NULL && grace != NULL &&
         session_number_client(id) == session_number_client(previous)) {
         grace->is_replaced = true;
     }
@@ -419,10 +638,10 @@ void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
 }
 
 static bool has_lasted(const struct sessions *sessions,
-                       const struct grace *grace,
+                       const struct session *grace,
                        int64_t n_periods)
 {
-    return sessions->mono_ms() - grace->since_ms >=
+    return sessions->mono_ms() - grace->heard_ms >=
            n_periods * sessions->expiry_ms;
 }
 
@@ -433,8 +652,8 @@ size_t sessions_grace_over(struct sessions *sessions,
     size_t n = 0;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    for (size_t i = 0; i < sessions->n_graces && n < max; i++) {
-        const struct grace *grace = &sessions->graces[i];
+    for (size_t i = 0; i < sessions->graces.n && n < max; i++) {
+        const struct session *grace = sessions->graces.entries[i];
 
         if (grace->is_replaced ||
             has_lasted(sessions, grace, SESSIONS_GRACE_PERIODS)) {
@@ -447,125 +666,106 @@ size_t sessions_grace_over(struct sessions *sessions,
 
 void sessions_end_grace(struct sessions *sessions, uint64_t id)
 {
-    struct grace *grace;
-
     (void)pthread_mutex_lock(&sessions->lock);
-    grace = find_grace_locked(sessions, id);
-    if (grace != NULL) {
-        *grace = sessions->graces[--sessions->n_graces];
-    }
+    erase(&sessions->graces, id);
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
-static uint64_t kept_below_locked(const struct sessions *sessions)
+/* ------------------------------------------------------------------ orphans */
+
+/* The orphans that sessions_find_needed() examines. */
+struct portion {
+    struct sessions_orphan *orphans; /* borrowed */
+    size_t n;
+    uint64_t ino_min;
+    uint64_t ino_max;
+};
+
+/* Keep the orphans with numbers from `first` to `last` that the session may
+ * know. Returns the highest of those numbers, or 0. */
+static uint64_t keep_known(const struct session *session,
+                           uint64_t first,
+                           uint64_t last,
+                           const struct portion *portion)
 {
-    uint64_t below = 0;
+    uint64_t highest = 0;
 
-    for (size_t i = 0; i < sessions->n_graces; i++) {
-        const struct grace *grace = &sessions->graces[i];
-
-        if (!has_lasted(sessions, grace, SESSIONS_GRACE_ALL_PERIODS)) {
-            return UINT64_MAX;
-        }
-        below = grace->next_orphan > below ? grace->next_orphan : below;
-    }
-    return below;
-}
-
-int64_t sessions_next_expiry_ms(struct sessions *sessions)
-{
-    int64_t heard_ms = INT64_MAX;
-    int64_t left = -1;
-
-    (void)pthread_mutex_lock(&sessions->lock);
-    for (size_t i = 0; i < sessions->n; i++) {
-        if (sessions->entries[i].heard_ms < heard_ms) {
-            heard_ms = sessions->entries[i].heard_ms;
-        }
-    }
-    if (sessions->n > 0) {
-        left = heard_ms + sessions->expiry_ms - sessions->mono_ms();
-        left = left > 0 ? left : 0;
-    } else if (sessions->n_graces > 0) {
-        left = sessions->expiry_ms;
-    }
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return left;
-}
-
-static int compare_ino(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-
-    return (left > right) - (left < right);
-}
-
-static int survey_locked(struct sessions *sessions,
-                         struct sessions_survey *survey)
-{
-    size_t n_held = 0;
-
-    for (size_t i = 0; i < sessions->n; i++) {
-        const struct session *session = &sessions->entries[i];
-
-        n_held += session->n_held;
-        if (session->orphans_seen < survey->seen_min) {
-            survey->seen_min = session->orphans_seen;
-        }
-    }
-    if (n_held == 0) {
+    if (session->is_complete &&
+        !coarse_set_may_overlap(&session->known, portion->ino_min,
+                                portion->ino_max)) {
         return 0;
     }
-    survey->held = calloc(n_held, sizeof *survey->held);
-    if (survey->held == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < sessions->n; i++) {
-        const struct session *session = &sessions->entries[i];
+    for (size_t i = 0; i < portion->n; i++) {
+        struct sessions_orphan *orphan = &portion->orphans[i];
 
-        if (session->n_held > 0) {
-            memcpy(survey->held + survey->n_held, session->held,
-                   session->n_held * sizeof *survey->held);
-            survey->n_held += session->n_held;
+        if (orphan->number >= first && orphan->number <= last &&
+            (!session->is_complete ||
+             coarse_set_may_contain(&session->known, orphan->ino))) {
+            orphan->is_needed = true;
+            highest = MAX(highest, orphan->number);
         }
     }
-    return 0;
+    return highest;
 }
 
-int sessions_survey_get(struct sessions *sessions,
-                        struct sessions_survey *ret_survey)
+static void keep_held(const struct session *session,
+                      const struct portion *portion)
 {
-    struct sessions_survey survey = { .seen_min = UINT64_MAX };
-    int rc;
+    for (size_t i = 0; session->n_held > 0 && i < portion->n; i++) {
+        struct sessions_orphan *orphan = &portion->orphans[i];
 
+        if (bsearch(&orphan->ino, session->held, session->n_held,
+                    sizeof orphan->ino, compare_ino) != NULL) {
+            orphan->is_needed = true;
+        }
+    }
+}
+
+static void keep_for_live_locked(struct sessions *sessions,
+                                 const struct portion *portion)
+{
+    int64_t now_ms = sessions->mono_ms();
+    uint64_t seen_min = UINT64_MAX;
+
+    for (size_t i = 0; i < sessions->live.n; i++) {
+        struct session *session = sessions->live.entries[i];
+
+        keep_held(session, portion);
+        if (is_selective(sessions, session, now_ms)) {
+            uint64_t highest = keep_known(session, session->orphans_seen + 1,
+                                          UINT64_MAX, portion);
+
+            session->orphan_kept = MAX(session->orphan_kept, highest);
+        } else {
+            seen_min = MIN(seen_min, session->orphans_seen);
+        }
+    }
+    for (size_t i = 0; i < portion->n; i++) {
+        portion->orphans[i].is_needed |= portion->orphans[i].number > seen_min;
+    }
+}
+
+void sessions_find_needed(struct sessions *sessions,
+                          struct sessions_orphan *orphans,
+                          size_t n)
+{
+    struct portion portion = { orphans, n, UINT64_MAX, 0 };
+
+    for (size_t i = 0; i < n; i++) {
+        orphans[i].is_needed = false;
+        portion.ino_min = MIN(portion.ino_min, orphans[i].ino);
+        portion.ino_max = MAX(portion.ino_max, orphans[i].ino);
+    }
     (void)pthread_mutex_lock(&sessions->lock);
-    survey.kept_below = kept_below_locked(sessions);
-    rc = survey_locked(sessions, &survey);
+    keep_for_live_locked(sessions, &portion);
+    for (size_t i = 0; i < sessions->graces.n; i++) {
+        const struct session *grace = sessions->graces.entries[i];
+
+        (void)keep_known(grace, 0,
+                         has_lasted(sessions, grace, SESSIONS_GRACE_ALL_PERIODS)
+                             ? grace->next_orphan - 1
+                             : UINT64_MAX,
+                         &portion);
+    }
     (void)pthread_mutex_unlock(&sessions->lock);
-    if (rc < 0) {
-        return rc;
-    }
-    if (survey.n_held > 0) {
-        qsort(survey.held, survey.n_held, sizeof *survey.held, compare_ino);
-    }
-    *ret_survey = survey;
-    return 0;
-}
-
-void sessions_survey_clear(struct sessions_survey *survey)
-{
-    free(survey->held);
-    *survey = (struct sessions_survey){ 0 };
-}
-
-bool sessions_survey_allows(const struct sessions_survey *survey,
-                            uint64_t number,
-                            uint64_t ino)
-{
-    if (number > survey->seen_min || number < survey->kept_below) {
-        return false;
-    }
-    return survey->n_held == 0 || bsearch(&ino, survey->held, survey->n_held,
-                                          sizeof ino, compare_ino) == NULL;
 }

@@ -15,7 +15,15 @@
  * SESSIONS_GRACE_PERIODS times the expiry, and later ones, which the mount may
  * have open as well, for SESSIONS_GRACE_ALL_PERIODS. The grace period ends
  * early when the mount returns with a new session. The database lists these
- * sessions too, and a new leader gives each a full grace period. */
+ * sessions too, and a new leader gives each a full grace period.
+ *
+ * A mount can hold only inodes that replies have named, so the leader records
+ * those as the session's *known* inodes. A session is *quiet* if it has made no
+ * read or op for a third of the expiry, so that no such reply is in flight. A
+ * quiet session, and one in its grace period, keeps only the orphans that it
+ * knows. The record is incomplete if the mount has had replies from an earlier
+ * leader or under an earlier session. Until the mount has reported the inodes
+ * that it has, the session then keeps all orphans. */
 #pragma once
 
 #include <stdbool.h>
@@ -36,8 +44,10 @@ MUST_CHECK int sessions_new(int64_t expiry_ms,
                             struct sessions **ret_sessions);
 void sessions_free(struct sessions *sessions); /* NULL is allowed */
 
-/* Add a live session. Errors: -ENOMEM; -EEXIST it already exists */
+/* Add a live session: one that may know any inode, or a new one that knows none
+ * yet. Errors: -ENOMEM; -EEXIST it already exists */
 MUST_CHECK int sessions_add(struct sessions *sessions, uint64_t id);
+MUST_CHECK int sessions_add_new(struct sessions *sessions, uint64_t id);
 
 /* Remove all sessions, because another replica tracks them now. */
 void sessions_clear(struct sessions *sessions);
@@ -80,6 +90,32 @@ MUST_CHECK int sessions_heartbeat(struct sessions *sessions,
                                   const uint64_t *held,
                                   size_t n_held);
 
+/* Record that the session has begun a read, so that it is not quiet. */
+void sessions_note_read(struct sessions *sessions, uint64_t id);
+
+/* Whether a heartbeat reply must list the orphans that the session has not
+ * seen. A quiet session gets them only if sessions_find_needed() has kept one
+ * for it. */
+bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id);
+
+/* Add an inode to those that the session knows, also in its grace period. */
+void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino);
+
+/* Whether to request a report of the inodes that the session's mount has. */
+bool sessions_request_known(struct sessions *sessions, uint64_t id);
+
+/* Complete the session's known inodes with that report, a coarse set
+ * (common/coarse_set.h). A report that was not requested is ignored. */
+void sessions_complete_known(struct sessions *sessions,
+                             uint64_t id,
+                             const uint64_t *keys,
+                             size_t n_keys,
+                             unsigned shift);
+
+/* Mark the known inodes of all sessions as incomplete, because the shard has
+ * received inodes from another. */
+void sessions_forget_known(struct sessions *sessions);
+
 /* A session's note is opaque bytes that describe its mount. */
 struct sessions_note {
     uint8_t *bytes; /* owned */
@@ -109,13 +145,14 @@ int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms);
 
 /* Mark the sessions that have timed out. List up to `max` of all marked
  * sessions, in ascending order, and return their number. A marked session is
- * rejected from then on, but counts in the survey until sessions_remove(). */
+ * rejected from then on, but keeps its orphans until sessions_remove(). */
 size_t sessions_expired(struct sessions *sessions,
                         uint64_t *ret_ids,
                         size_t max);
 
 /* Begin the grace period of an expired session, unless it has begun. Orphans
- * from `next_orphan` on were made after the expiry. Errors: -ENOMEM */
+ * from `next_orphan` on were made after the expiry. Call it before
+ * sessions_remove(), which discards the known inodes. Errors: -ENOMEM */
 MUST_CHECK int sessions_begin_grace(struct sessions *sessions,
                                     uint64_t id,
                                     uint64_t next_orphan);
@@ -137,22 +174,13 @@ void sessions_end_grace(struct sessions *sessions, uint64_t id);
  * there is no session, live or in its grace period. */
 int64_t sessions_next_expiry_ms(struct sessions *sessions);
 
-/* The orphans that the sessions, taken together, still need. */
-struct sessions_survey {
-    uint64_t seen_min; /* every session has seen the orphans up to this number;
-                          UINT64_MAX without sessions */
-    uint64_t
-        kept_below; /* lower orphan numbers are kept for expired sessions */
-    uint64_t *held; /* owned, ascending: inodes that some session has open */
-    size_t n_held;
+struct sessions_orphan {
+    uint64_t number;
+    uint64_t ino;
+    bool is_needed; /* result */
 };
 
-/* Release with sessions_survey_clear(). Errors: -ENOMEM */
-MUST_CHECK int sessions_survey_get(struct sessions *sessions,
-                                   struct sessions_survey *ret_survey);
-void sessions_survey_clear(struct sessions_survey *survey);
-
-/* Whether the orphan can be reaped because no session needs it. */
-bool sessions_survey_allows(const struct sessions_survey *survey,
-                            uint64_t number,
-                            uint64_t ino);
+/* Determine which of the orphans some session still needs. */
+void sessions_find_needed(struct sessions *sessions,
+                          struct sessions_orphan *orphans,
+                          size_t n);

@@ -3,9 +3,12 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/queue.h>
 
+#include "common/array.h"
 #include "common/hash_table.h"
+#include "storaged/meta/session/lease_debts.h"
 
 /* The size of shared_leases.changed. */
 #define CHANGED_SLOTS 16384u
@@ -13,14 +16,15 @@
 /* A leader numbers its recalls from its Raft term, shifted left by this. */
 #define NUMBER_SHIFT 36
 
-/* A value of debt.session. */
+/* The debtor whose debts delay the replies to all sessions. */
 #define ALL_SESSIONS 0u
 
 /* A session and its recalls, which are numbered consecutively. */
 struct holder {
-    struct holder *next;
+    struct hash_link link;
     uint64_t session;
-    int64_t until_ms; /* end of its term */
+    int64_t until_ms;          /* end of its term */
+    LIST_HEAD(, share) shares; /* owned */
     size_t n_shares;
     uint64_t last;  /* number of the latest recall */
     uint64_t all;   /* number of the latest recall of all its shares */
@@ -28,12 +32,20 @@ struct holder {
     uint64_t due;   /* ... and must be up to this one by `due_ms` */
     int64_t due_ms;
     uint64_t ended; /* shares granted before this recall are released */
-    uint64_t
-        inos[SHARED_LEASE_RECALLS_MAX]; /* of the latest recalls, by number */
+    uint64_t *inos; /* owned: of the recalls after both `all` and `acked` */
+    size_t n_inos;
+    bool is_idle;   /* see shared_leases_set_idle() */
+    bool is_listed; /* in shared_leases.news */
 };
 
+/* The shares of an inode form a ring. One of them is in shared_leases.by_ino
+ * and the others are in shared_leases.by_holder, so that no hash chain grows
+ * with the number of holders. */
 struct share {
     struct hash_link link;
+    struct share *next; /* in the ring */
+    struct share *previous;
+    LIST_ENTRY(share) of_holder;
     struct holder *holder; /* borrowed */
     uint64_t ino;
     uint64_t granted;  /* holder->last at the latest grant */
@@ -41,43 +53,25 @@ struct share {
     int64_t until_ms;  /* when that recall times out */
 };
 
-/* A session waits for a holder to acknowledge a recall. */
-struct debt {
-    struct debt *next;     /* an older one */
-    uint64_t ticket;       /* grows from debt to debt */
-    uint64_t commit_seq;   /* when it was made */
-    uint64_t session;      /* or ALL_SESSIONS */
-    struct holder *holder; /* borrowed */
-    uint64_t number;       /* of the recall */
-    int64_t until_ms;      /* when it times out */
-};
-
-/* A change of an inode, kept while its session may be in debt for it. */
-struct change {
-    struct hash_link link;
-    STAILQ_ENTRY(change) by_age;
-    uint64_t session;
-    uint64_t commit_seq;
-};
-
 struct shared_leases {
     int64_t (*mono_ms)(void);
-    pthread_mutex_t lock; /* guards all below */
+    shared_leases_disclosed *disclosed; /* may be NULL */
+    void *context;                      /* borrowed, for disclosed */
+    pthread_mutex_t lock;               /* guards all below */
     /* Owned; NULL unless this replica is the leader. For each slot, the first
      * commit_seq that includes the latest change of any inode that hashes to
      * it. */
     uint64_t *changed;
-    struct hash_table by_ino;         /* owned: struct share */
-    struct hash_table changes_by_ino; /* borrowed: struct change */
-    struct holder *holders;           /* owned */
-    struct debt *debts;               /* owned, the newest first */
-    STAILQ_HEAD(, change) changes;    /* owned, the oldest first */
-    uint64_t first_number;            /* see NUMBER_SHIFT */
-    uint64_t commit_seq;              /* grows with each commit */
-    uint64_t first_moment;            /* of this leader */
-    uint64_t ticket;                  /* of the next debt */
-    uint64_t first_ticket;            /* of this leader */
-    int64_t unknown_ms; /* until then, unrecorded debts may exist (ENOMEM) */
+    struct hash_table holders;   /* owned, by session */
+    struct hash_table by_ino;    /* borrowed: struct share */
+    struct hash_table by_holder; /* borrowed: struct share */
+    struct lease_debts debts;
+    uint64_t *news; /* owned: sessions for shared_leases_take_news() */
+    size_t n_news;
+    uint64_t evicted;      /* the session that make_room_locked() chose last */
+    uint64_t first_number; /* see NUMBER_SHIFT */
+    uint64_t first_moment; /* of this leader */
+    uint64_t first_ticket; /* of this leader */
 };
 
 static uint64_t *changed_of(const struct shared_leases *shared_leases,
@@ -86,81 +80,35 @@ static uint64_t *changed_of(const struct shared_leases *shared_leases,
     return &shared_leases->changed[hash_u64(ino) % CHANGED_SLOTS];
 }
 
+static struct holder *find_holder_locked(
+    const struct shared_leases *shared_leases,
+    uint64_t session)
+{
+    return HASH_ENTRY(
+        hash_table_find(&shared_leases->holders, hash_u64(session)),
+        struct holder, link);
+}
+
 /* ------------------------------------------------------------------- debts */
 
-/* Merge the debt into an existing one, if possible. Only debts of the current
- * commit are extended; otherwise a waiting reply could starve. */
-static bool merge_locked(const struct shared_leases *shared_leases,
-                         const struct debt *debt)
+/* lease_debts_config.is_released */
+static bool is_released_locked(void *context, uint64_t session, uint64_t number)
 {
-    for (struct debt *d = shared_leases->debts; d != NULL; d = d->next) {
-        if (d->session != debt->session || d->holder != debt->holder) {
-            continue;
-        }
-        if (d->number < debt->number &&
-            d->commit_seq == shared_leases->commit_seq) {
-            d->number = debt->number;
-            d->until_ms = debt->until_ms;
-        }
-        if (d->number >= debt->number) {
-            return true;
-        }
-    }
-    return false;
+    const struct holder *holder = find_holder_locked(context, session);
+
+    return holder == NULL || holder->is_idle || holder->acked >= number;
 }
 
-static void add_debt_locked(struct shared_leases *shared_leases,
-                            struct debt debt)
-{
-    struct debt *added;
-
-    if (merge_locked(shared_leases, &debt)) {
-        return;
-    }
-    added = malloc(sizeof *added);
-    if (added == NULL) {
-        shared_leases->unknown_ms =
-            shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
-        return;
-    }
-    *added = debt;
-    added->ticket = shared_leases->ticket++;
-    added->commit_seq = shared_leases->commit_seq;
-    added->next = shared_leases->debts;
-    shared_leases->debts = added;
-}
-
-static void drop_resolved_locked(struct shared_leases *shared_leases)
-{
-    int64_t now_ms = shared_leases->mono_ms();
-    struct debt **link = &shared_leases->debts;
-
-    while (*link != NULL) {
-        struct debt *debt = *link;
-
-        if (debt->holder->acked >= debt->number || now_ms >= debt->until_ms) {
-            *link = debt->next;
-            free(debt);
-        } else {
-            link = &debt->next;
-        }
-    }
-}
-
-static bool is_in_debt_locked(const struct shared_leases *shared_leases,
+static bool is_in_debt_locked(struct shared_leases *shared_leases,
                               uint64_t session,
                               uint64_t ticket)
 {
-    for (const struct debt *d = shared_leases->debts; d != NULL; d = d->next) {
-        bool is_alone = d->holder->session == session &&
-                        shared_leases->holders->next == NULL;
+    bool is_alone = shared_leases->holders.n_entries == 1 &&
+                    find_holder_locked(shared_leases, session) != NULL;
 
-        if (d->ticket < ticket && (d->session == session ||
-                                   (d->session == ALL_SESSIONS && !is_alone))) {
-            return true;
-        }
-    }
-    return shared_leases->mono_ms() < shared_leases->unknown_ms;
+    return lease_debts_is_waiting(&shared_leases->debts, session, ticket) ||
+           (!is_alone && lease_debts_is_waiting(&shared_leases->debts,
+                                                ALL_SESSIONS, ticket));
 }
 
 int shared_leases_check(struct shared_leases *shared_leases,
@@ -170,44 +118,99 @@ int shared_leases_check(struct shared_leases *shared_leases,
     int rc = -EREMCHG;
 
     (void)pthread_mutex_lock(&shared_leases->lock);
-    *ticket = *ticket != 0 ? *ticket : shared_leases->ticket;
+    *ticket = *ticket != 0 ? *ticket : shared_leases->debts.ticket;
     if (shared_leases->changed != NULL &&
         *ticket >= shared_leases->first_ticket) {
-        drop_resolved_locked(shared_leases);
         rc = is_in_debt_locked(shared_leases, session, *ticket) ? -EAGAIN : 0;
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
 }
 
-/* ----------------------------------------------------------------- holders */
+/* ------------------------------------------------------------------ shares */
 
-static struct holder **link_of_locked(struct shared_leases *shared_leases,
-                                      uint64_t session)
+static uint64_t hash_share(const struct holder *holder, uint64_t ino)
 {
-    struct holder **link = &shared_leases->holders;
+    return hash_u64(holder->link.hash + ino);
+}
 
-    while (*link != NULL && (*link)->session != session) {
-        link = &(*link)->next;
+/* The inode's share that is in `by_ino`; NULL if it has none. */
+static struct share *find_ring_locked(const struct shared_leases *shared_leases,
+                                      uint64_t ino)
+{
+    return HASH_ENTRY(hash_table_find(&shared_leases->by_ino, hash_u64(ino)),
+                      struct share, link);
+}
+
+static struct share *find_share_locked(
+    const struct shared_leases *shared_leases,
+    const struct holder *holder,
+    uint64_t ino)
+{
+    struct share *first = find_ring_locked(shared_leases, ino);
+
+    if (first == NULL || first->holder == holder) {
+        return first;
     }
-    return link;
+    HASH_TABLE_FOR_EACH_MATCH (link, &shared_leases->by_holder,
+                               hash_share(holder, ino)) {
+        struct share *share = HASH_ENTRY(link, struct share, link);
+
+        if (share->holder == holder) {
+            return share;
+        }
+    }
+    return NULL;
 }
 
 /* NULL when out of memory. */
-static struct holder *add_holder_locked(struct shared_leases *shared_leases,
-                                        uint64_t session)
+static struct share *add_share_locked(struct shared_leases *shared_leases,
+                                      struct holder *holder,
+                                      uint64_t ino)
 {
-    struct holder *holder = calloc(1, sizeof *holder);
+    struct share *first = find_ring_locked(shared_leases, ino);
+    struct share *share = malloc(sizeof *share);
 
-    if (holder != NULL) {
-        holder->session = session;
-        holder->until_ms = shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
-        holder->last = shared_leases->first_number;
-        holder->acked = shared_leases->first_number;
-        holder->next = shared_leases->holders;
-        shared_leases->holders = holder;
+    if (share == NULL) {
+        return NULL;
     }
-    return holder;
+    *share = (struct share){
+        .next = share, .previous = share, .holder = holder, .ino = ino
+    };
+    if (first == NULL) {
+        hash_table_insert(&shared_leases->by_ino, &share->link, hash_u64(ino));
+    } else {
+        share->next = first->next;
+        share->previous = first;
+        first->next->previous = share;
+        first->next = share;
+        hash_table_insert(&shared_leases->by_holder, &share->link,
+                          hash_share(holder, ino));
+    }
+    LIST_INSERT_HEAD(&holder->shares, share, of_holder);
+    holder->n_shares++;
+    return share;
+}
+
+static void free_share_locked(struct shared_leases *shared_leases,
+                              struct share *share)
+{
+    bool is_first = find_ring_locked(shared_leases, share->ino) == share;
+    struct share *next = share->next;
+
+    hash_table_remove(is_first ? &shared_leases->by_ino
+                               : &shared_leases->by_holder,
+                      &share->link);
+    if (is_first && next != share) {
+        hash_table_remove(&shared_leases->by_holder, &next->link);
+        hash_table_insert(&shared_leases->by_ino, &next->link,
+                          hash_u64(next->ino));
+    }
+    next->previous = share->previous;
+    share->previous->next = next;
+    LIST_REMOVE(share, of_holder);
+    share->holder->n_shares--;
+    free(share);
 }
 
 /* Whether the holder has stopped using the share. */
@@ -220,28 +223,93 @@ static bool is_released(const struct share *share)
             share->recalled <= holder->acked);
 }
 
-static void free_if_released_locked(struct shared_leases *shared_leases,
-                                    struct hash_link *link)
-{
-    struct share *share = HASH_ENTRY(link, struct share, link);
+/* ----------------------------------------------------------------- recalls */
 
-    if (is_released(share)) {
-        hash_table_remove(&shared_leases->by_ino, link);
-        share->holder->n_shares--;
-        free(share);
+/* Out of memory, the news waits until the holder's request times out. */
+static void add_news_locked(struct shared_leases *shared_leases,
+                            struct holder *holder)
+{
+    if (!holder->is_listed &&
+        ARRAY_GROW(&shared_leases->news, shared_leases->n_news) == 0) {
+        shared_leases->news[shared_leases->n_news++] = holder->session;
+        holder->is_listed = true;
     }
+}
+
+int shared_leases_take_news(struct shared_leases *shared_leases,
+                            uint64_t *ret_session)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    rc = shared_leases->changed == NULL ? -EREMCHG
+         : shared_leases->n_news == 0   ? -ENOENT
+                                        : 0;
+    if (rc == 0) {
+        struct holder *holder;
+
+        *ret_session = shared_leases->news[--shared_leases->n_news];
+        holder = find_holder_locked(shared_leases, *ret_session);
+        if (holder != NULL) {
+            holder->is_listed = false;
+        }
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+    return rc;
+}
+
+/* Keep only the latest `n` of the recalled inodes. */
+static void trim_inos(struct holder *holder, size_t n)
+{
+    if (n == 0) {
+        free(holder->inos);
+        holder->inos = NULL;
+    } else {
+        memmove(holder->inos, holder->inos + holder->n_inos - n,
+                n * sizeof *holder->inos);
+    }
+    holder->n_inos = n;
+}
+
+static void recall_all_locked(struct shared_leases *shared_leases,
+                              struct holder *holder)
+{
+    holder->all = ++holder->last;
+    trim_inos(holder, 0);
+    add_news_locked(shared_leases, holder);
+}
+
+static void recall_locked(struct shared_leases *shared_leases,
+                          struct share *share)
+{
+    struct holder *holder = share->holder;
+
+    if (holder->n_inos == SHARED_LEASE_RECALLS_MAX ||
+        ARRAY_GROW(&holder->inos, holder->n_inos) != 0) {
+        recall_all_locked(shared_leases, holder);
+    } else {
+        holder->inos[holder->n_inos++] = share->ino;
+        holder->last++;
+        add_news_locked(shared_leases, holder);
+    }
+    share->recalled = holder->last;
+    share->until_ms = holder->until_ms;
 }
 
 /* The latest recall of all of the holder's shares has taken effect. */
 static void end_all_locked(struct shared_leases *shared_leases,
                            struct holder *holder)
 {
+    struct share *next = LIST_FIRST(&holder->shares);
+
     holder->ended = holder->all;
-    HASH_TABLE_FOR_EACH (link, &shared_leases->by_ino) {
-        if (holder->n_shares == 0) {
-            break;
+    while (next != NULL) {
+        struct share *share = next;
+
+        next = LIST_NEXT(share, of_holder);
+        if (is_released(share)) {
+            free_share_locked(shared_leases, share);
         }
-        free_if_released_locked(shared_leases, link);
     }
 }
 
@@ -249,61 +317,25 @@ static void acknowledge_locked(struct shared_leases *shared_leases,
                                struct holder *holder,
                                uint64_t number)
 {
-    uint64_t before = holder->acked;
+    bool ends_all = holder->all > holder->acked && holder->all <= number;
+    size_t n_left = (size_t)(holder->last - number);
 
     holder->acked = number;
-    if (holder->all > before && holder->all <= number) {
+    if (ends_all) {
         end_all_locked(shared_leases, holder);
-    } else {
-        for (uint64_t i = before + 1; i <= number; i++) {
-            uint64_t hash =
-                hash_u64(holder->inos[i % SHARED_LEASE_RECALLS_MAX]);
+    }
+    if (n_left >= holder->n_inos) {
+        return;
+    }
+    for (size_t i = 0; i < holder->n_inos - n_left; i++) {
+        struct share *share =
+            find_share_locked(shared_leases, holder, holder->inos[i]);
 
-            HASH_TABLE_FOR_EACH_MATCH (link, &shared_leases->by_ino, hash) {
-                free_if_released_locked(shared_leases, link);
-            }
+        if (share != NULL && is_released(share)) {
+            free_share_locked(shared_leases, share);
         }
     }
-    drop_resolved_locked(shared_leases);
-}
-
-static void recall_all(struct holder *holder)
-{
-    holder->all = ++holder->last;
-}
-
-static void remove_holder_locked(struct shared_leases *shared_leases,
-                                 struct holder **link)
-{
-    struct holder *holder = *link;
-
-    recall_all(holder);
-    acknowledge_locked(shared_leases, holder, holder->last);
-    *link = holder->next;
-    free(holder);
-}
-
-void shared_leases_open(struct shared_leases *shared_leases, uint64_t session)
-{
-    (void)pthread_mutex_lock(&shared_leases->lock);
-    if (shared_leases->changed != NULL &&
-        *link_of_locked(shared_leases, session) == NULL) {
-        (void)add_holder_locked(shared_leases,
-                                session); /* else it gets no shares */
-    }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
-}
-
-void shared_leases_close(struct shared_leases *shared_leases, uint64_t session)
-{
-    struct holder **link;
-
-    (void)pthread_mutex_lock(&shared_leases->lock);
-    link = link_of_locked(shared_leases, session);
-    if (*link != NULL) {
-        remove_holder_locked(shared_leases, link);
-    }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
+    trim_inos(holder, n_left);
 }
 
 void shared_leases_acknowledge(struct shared_leases *shared_leases,
@@ -313,9 +345,104 @@ void shared_leases_acknowledge(struct shared_leases *shared_leases,
     struct holder *holder;
 
     (void)pthread_mutex_lock(&shared_leases->lock);
-    holder = *link_of_locked(shared_leases, session);
+    holder = find_holder_locked(shared_leases, session);
     if (holder != NULL && number > holder->acked && number <= holder->last) {
         acknowledge_locked(shared_leases, holder, number);
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+}
+
+static void list_recalled(const struct holder *holder,
+                          struct shared_leases_recalled *ret_recalled)
+{
+    ret_recalled->number = holder->last;
+    ret_recalled->is_all = holder->all > holder->acked;
+    ret_recalled->n_inos = ret_recalled->is_all ? 0 : holder->n_inos;
+    for (size_t i = 0; i < ret_recalled->n_inos; i++) {
+        ret_recalled->inos[i] = holder->inos[i];
+    }
+}
+
+int shared_leases_list_recalled(struct shared_leases *shared_leases,
+                                uint64_t session,
+                                struct shared_leases_recalled *ret_recalled)
+{
+    const struct holder *holder;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    holder = find_holder_locked(shared_leases, session);
+    if (holder != NULL) {
+        list_recalled(holder, ret_recalled);
+    } else {
+        rc = shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+    return rc;
+}
+
+/* ----------------------------------------------------------------- holders */
+
+/* NULL when out of memory. */
+static struct holder *add_holder_locked(struct shared_leases *shared_leases,
+                                        uint64_t session)
+{
+    struct holder *holder = calloc(1, sizeof *holder);
+
+    if (holder != NULL) {
+        holder->session = session;
+        holder->until_ms = shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
+        holder->last = shared_leases->first_number;
+        holder->acked = shared_leases->first_number;
+        hash_table_insert(&shared_leases->holders, &holder->link,
+                          hash_u64(session));
+    }
+    return holder;
+}
+
+static void remove_holder_locked(struct shared_leases *shared_leases,
+                                 struct holder *holder)
+{
+    recall_all_locked(shared_leases, holder);
+    end_all_locked(shared_leases, holder);
+    hash_table_remove(&shared_leases->holders, &holder->link);
+    free(holder);
+}
+
+void shared_leases_open(struct shared_leases *shared_leases, uint64_t session)
+{
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    if (shared_leases->changed != NULL &&
+        find_holder_locked(shared_leases, session) == NULL) {
+        (void)add_holder_locked(shared_leases,
+                                session); /* else it gets no shares */
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+}
+
+void shared_leases_close(struct shared_leases *shared_leases, uint64_t session)
+{
+    struct holder *holder;
+
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    holder = find_holder_locked(shared_leases, session);
+    if (holder != NULL) {
+        remove_holder_locked(shared_leases, holder);
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+}
+
+void shared_leases_set_idle(struct shared_leases *shared_leases,
+                            uint64_t session,
+                            bool is_idle)
+{
+    struct holder *holder;
+
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    holder = find_holder_locked(shared_leases, session);
+    if (holder != NULL) {
+        holder->is_idle = is_idle;
+        holder->until_ms = is_idle ? 0 : holder->until_ms;
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
@@ -328,12 +455,12 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
 
     (void)pthread_mutex_lock(&shared_leases->lock);
     now_ms = shared_leases->mono_ms();
-    holder = *link_of_locked(shared_leases, session);
+    holder = find_holder_locked(shared_leases, session);
     if (holder != NULL && holder->acked >= holder->due) {
         holder->due = holder->last;
         holder->due_ms = now_ms + SHARED_LEASE_TERM_MS;
     }
-    is_renewed = holder != NULL && now_ms < holder->due_ms;
+    is_renewed = holder != NULL && !holder->is_idle && now_ms < holder->due_ms;
     if (is_renewed) {
         holder->until_ms = now_ms + SHARED_LEASE_TERM_MS;
     }
@@ -341,79 +468,14 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
     return is_renewed;
 }
 
-static void list_recalled(const struct holder *holder,
-                          struct shared_leases_recalled *ret_recalled)
-{
-    ret_recalled->number = holder->last;
-    ret_recalled->is_all = holder->all > holder->acked;
-    ret_recalled->n_inos =
-        ret_recalled->is_all ? 0 : (size_t)(holder->last - holder->acked);
-    for (size_t i = 0; i < ret_recalled->n_inos; i++) {
-        ret_recalled->inos[i] =
-            holder->inos[(holder->acked + 1 + i) % SHARED_LEASE_RECALLS_MAX];
-    }
-}
-
-int shared_leases_list_recalled(struct shared_leases *shared_leases,
-                                uint64_t session,
-                                struct shared_leases_recalled *ret_recalled)
-{
-    const struct holder *holder;
-    int rc = 0;
-
-    (void)pthread_mutex_lock(&shared_leases->lock);
-    holder = *link_of_locked(shared_leases, session);
-    if (holder != NULL) {
-        list_recalled(holder, ret_recalled);
-    } else {
-        rc = shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
-    }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
-    return rc;
-}
-
 /* ------------------------------------------------------ changing and seeing */
 
-static void recall(struct share *share)
+void shared_leases_disclose(struct shared_leases *shared_leases,
+                            uint64_t session,
+                            uint64_t ino)
 {
-    struct holder *holder = share->holder;
-
-    if (holder->last - holder->acked >= SHARED_LEASE_RECALLS_MAX) {
-        recall_all(holder);
-    } else {
-        holder->inos[++holder->last % SHARED_LEASE_RECALLS_MAX] = share->ino;
-    }
-    share->recalled = holder->last;
-    share->until_ms = holder->until_ms;
-}
-
-static bool is_debt_for(const struct debt *debt, const struct change *change)
-{
-    return debt->session == change->session &&
-           debt->commit_seq <= change->commit_seq;
-}
-
-/* An op changes several inodes atomically. A session that reads one of them
- * therefore inherits all debts of the session that changed it, including debts
- * to itself. */
-static void see_locked(struct shared_leases *shared_leases,
-                       uint64_t session,
-                       uint64_t ino)
-{
-    const struct change *change = HASH_ENTRY(
-        hash_table_find(&shared_leases->changes_by_ino, hash_u64(ino)),
-        struct change, link);
-
-    if (session == 0 || change == NULL || change->session == session) {
-        return;
-    }
-    for (const struct debt *d = shared_leases->debts; d != NULL; d = d->next) {
-        if (is_debt_for(d, change)) {
-            struct debt debt = *d;
-
-            debt.session = session;
-            add_debt_locked(shared_leases, debt);
-        }
+    if (session != 0 && shared_leases->disclosed != NULL) {
+        shared_leases->disclosed(shared_leases->context, session, ino);
     }
 }
 
@@ -421,45 +483,28 @@ void shared_leases_observe(struct shared_leases *shared_leases,
                            uint64_t session,
                            uint64_t ino)
 {
+    shared_leases_disclose(shared_leases, session, ino);
     (void)pthread_mutex_lock(&shared_leases->lock);
     if (shared_leases->changed != NULL) {
-        see_locked(shared_leases, session, ino);
+        lease_debts_observe(&shared_leases->debts, session, ino);
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
-static void note_change_locked(struct shared_leases *shared_leases,
-                               uint64_t session,
-                               uint64_t ino)
+static void change_share_locked(struct shared_leases *shared_leases,
+                                uint64_t session,
+                                struct share *share,
+                                bool waits)
 {
-    struct change *change = malloc(sizeof *change);
-
-    if (change == NULL) {
-        shared_leases->unknown_ms =
-            shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
+    if (share->holder->session == session) {
         return;
     }
-    *change = (struct change){ .session = session,
-                               .commit_seq = shared_leases->commit_seq };
-    hash_table_insert(&shared_leases->changes_by_ino, &change->link,
-                      hash_u64(ino));
-    STAILQ_INSERT_TAIL(&shared_leases->changes, change, by_age);
-}
-
-static void forget_changes_locked(struct shared_leases *shared_leases)
-{
-    struct change *oldest;
-
-    while ((oldest = STAILQ_FIRST(&shared_leases->changes)) != NULL) {
-        for (const struct debt *d = shared_leases->debts; d != NULL;
-             d = d->next) {
-            if (is_debt_for(d, oldest)) {
-                return;
-            }
-        }
-        STAILQ_REMOVE_HEAD(&shared_leases->changes, by_age);
-        hash_table_remove(&shared_leases->changes_by_ino, &oldest->link);
-        free(oldest);
+    if (share->recalled <= share->granted) {
+        recall_locked(shared_leases, share);
+    }
+    if (waits && !share->holder->is_idle) {
+        lease_debts_add(&shared_leases->debts, session, share->holder->session,
+                        share->recalled, share->until_ms);
     }
 }
 
@@ -468,27 +513,16 @@ static void change_locked(struct shared_leases *shared_leases,
                           uint64_t ino,
                           bool waits)
 {
-    if (waits) {
-        see_locked(shared_leases, session, ino);
-        note_change_locked(shared_leases, session, ino);
-    }
-    *changed_of(shared_leases, ino) = shared_leases->commit_seq + 1;
-    HASH_TABLE_FOR_EACH_MATCH (link, &shared_leases->by_ino, hash_u64(ino)) {
-        struct share *s = HASH_ENTRY(link, struct share, link);
+    struct share *first = find_ring_locked(shared_leases, ino);
+    struct share *share = first;
 
-        if (s->holder->session == session) {
-            continue;
-        }
-        if (s->recalled <= s->granted) {
-            recall(s);
-        }
-        if (waits) {
-            add_debt_locked(shared_leases,
-                            (struct debt){ .session = session,
-                                           .holder = s->holder,
-                                           .number = s->recalled,
-                                           .until_ms = s->until_ms });
-        }
+    if (waits) {
+        lease_debts_change(&shared_leases->debts, session, ino);
+    }
+    *changed_of(shared_leases, ino) = shared_leases->debts.commit_seq + 1;
+    while (share != NULL) {
+        change_share_locked(shared_leases, session, share, waits);
+        share = share->next != first ? share->next : NULL;
     }
 }
 
@@ -497,6 +531,7 @@ void shared_leases_change(struct shared_leases *shared_leases,
                           uint64_t ino,
                           bool waits)
 {
+    shared_leases_disclose(shared_leases, session, ino);
     (void)pthread_mutex_lock(&shared_leases->lock);
     if (shared_leases->changed != NULL) {
         change_locked(shared_leases, session, ino, waits && session != 0);
@@ -504,12 +539,25 @@ void shared_leases_change(struct shared_leases *shared_leases,
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
+void shared_leases_change_all(struct shared_leases *shared_leases,
+                              uint64_t session)
+{
+    (void)pthread_mutex_lock(&shared_leases->lock);
+    shared_leases->first_moment = shared_leases->debts.commit_seq + 1;
+    HASH_TABLE_FOR_EACH (link, &shared_leases->holders) {
+        struct holder *holder = HASH_ENTRY(link, struct holder, link);
+
+        recall_all_locked(shared_leases, holder);
+        lease_debts_add(&shared_leases->debts, session, holder->session,
+                        holder->all, holder->until_ms);
+    }
+    (void)pthread_mutex_unlock(&shared_leases->lock);
+}
+
 void shared_leases_commit(struct shared_leases *shared_leases)
 {
     (void)pthread_mutex_lock(&shared_leases->lock);
-    shared_leases->commit_seq++;
-    drop_resolved_locked(shared_leases);
-    forget_changes_locked(shared_leases);
+    lease_debts_commit(&shared_leases->debts);
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
@@ -518,65 +566,60 @@ uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases)
     uint64_t commit_seq;
 
     (void)pthread_mutex_lock(&shared_leases->lock);
-    commit_seq = shared_leases->commit_seq;
+    commit_seq = shared_leases->debts.commit_seq;
     (void)pthread_mutex_unlock(&shared_leases->lock);
     return commit_seq;
 }
 
 /* ---------------------------------------------------------------- granting */
 
+/* The holder with the most shares. The previous choice stands for as long as
+ * it has not released them, which saves a search for each refused lease. */
+static struct holder *choose_victim_locked(struct shared_leases *shared_leases,
+                                           struct holder *requester)
+{
+    struct holder *largest =
+        find_holder_locked(shared_leases, shared_leases->evicted);
+
+    if (requester->n_shares >= SHARED_LEASES_PER_SESSION_MAX) {
+        return requester;
+    }
+    if (largest != NULL && largest->all > largest->ended) {
+        return largest;
+    }
+    largest = requester;
+    HASH_TABLE_FOR_EACH (link, &shared_leases->holders) {
+        struct holder *holder = HASH_ENTRY(link, struct holder, link);
+
+        largest = holder->n_shares > largest->n_shares ? holder : largest;
+    }
+    shared_leases->evicted = largest->session;
+    return largest;
+}
+
 /* Recall all shares of the largest holder. If its term has expired they are
  * freed at once, because it learns of the recall before its next term. */
 static void make_room_locked(struct shared_leases *shared_leases,
                              struct holder *requester)
 {
-    struct holder *largest = requester;
+    struct holder *largest = choose_victim_locked(shared_leases, requester);
 
-    for (struct holder *h = shared_leases->holders; h != NULL; h = h->next) {
-        largest = h->n_shares > largest->n_shares ? h : largest;
-    }
     if (shared_leases->mono_ms() >= largest->until_ms) {
-        recall_all(largest);
+        recall_all_locked(shared_leases, largest);
         end_all_locked(shared_leases, largest);
     } else if (largest->all <= largest->acked) {
-        recall_all(largest);
+        recall_all_locked(shared_leases, largest);
     }
 }
 
-/* Returns NULL if a limit is reached or memory is exhausted. */
-static struct share *add_share_locked(struct shared_leases *shared_leases,
-                                      struct holder *holder,
-                                      uint64_t ino)
+static bool has_room_locked(const struct shared_leases *shared_leases,
+                            const struct holder *holder)
 {
-    struct share *share;
+    size_t n =
+        shared_leases->by_ino.n_entries + shared_leases->by_holder.n_entries;
 
-    if (holder->n_shares >= SHARED_LEASES_PER_SESSION_MAX ||
-        shared_leases->by_ino.n_entries >= SHARED_LEASES_MAX) {
-        make_room_locked(shared_leases, holder);
-        return NULL;
-    }
-    share = malloc(sizeof *share);
-    if (share != NULL) {
-        *share = (struct share){ .holder = holder, .ino = ino };
-        hash_table_insert(&shared_leases->by_ino, &share->link, hash_u64(ino));
-        holder->n_shares++;
-    }
-    return share;
-}
-
-static struct share *find_share_locked(
-    const struct shared_leases *shared_leases,
-    const struct holder *holder,
-    uint64_t ino)
-{
-    HASH_TABLE_FOR_EACH_MATCH (link, &shared_leases->by_ino, hash_u64(ino)) {
-        struct share *share = HASH_ENTRY(link, struct share, link);
-
-        if (share->holder == holder) {
-            return share;
-        }
-    }
-    return NULL;
+    return holder->n_shares < SHARED_LEASES_PER_SESSION_MAX &&
+           n < SHARED_LEASES_MAX;
 }
 
 static bool grant_locked(struct shared_leases *shared_leases,
@@ -584,18 +627,20 @@ static bool grant_locked(struct shared_leases *shared_leases,
                          uint64_t ino,
                          uint64_t commit_seq)
 {
-    struct holder *holder = *link_of_locked(shared_leases, session);
+    struct holder *holder = find_holder_locked(shared_leases, session);
     struct share *share;
 
-    see_locked(shared_leases, session, ino);
+    lease_debts_observe(&shared_leases->debts, session, ino);
     if (holder == NULL || shared_leases->mono_ms() >= holder->until_ms ||
         commit_seq < shared_leases->first_moment ||
         commit_seq < *changed_of(shared_leases, ino)) {
         return false;
     }
     share = find_share_locked(shared_leases, holder, ino);
-    if (share == NULL) {
+    if (share == NULL && has_room_locked(shared_leases, holder)) {
         share = add_share_locked(shared_leases, holder, ino);
+    } else if (share == NULL) {
+        make_room_locked(shared_leases, holder);
     }
     if (share != NULL) {
         share->granted = holder->last;
@@ -610,6 +655,7 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
 {
     bool is_granted;
 
+    shared_leases_disclose(shared_leases, session, ino);
     (void)pthread_mutex_lock(&shared_leases->lock);
     is_granted = shared_leases->changed != NULL &&
                  grant_locked(shared_leases, session, ino, commit_seq);
@@ -621,12 +667,17 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
 
 static void resign_locked(struct shared_leases *shared_leases)
 {
-    while (shared_leases->holders != NULL) {
-        remove_holder_locked(shared_leases, &shared_leases->holders);
+    HASH_TABLE_FOR_EACH (link, &shared_leases->holders) {
+        remove_holder_locked(shared_leases,
+                             HASH_ENTRY(link, struct holder, link));
     }
-    forget_changes_locked(shared_leases);
+    lease_debts_clear(&shared_leases->debts);
+    hash_table_close(&shared_leases->holders);
     hash_table_close(&shared_leases->by_ino);
-    hash_table_close(&shared_leases->changes_by_ino);
+    hash_table_close(&shared_leases->by_holder);
+    free(shared_leases->news);
+    shared_leases->news = NULL;
+    shared_leases->n_news = 0;
     free(shared_leases->changed);
     shared_leases->changed = NULL;
 }
@@ -646,12 +697,9 @@ static int inherit_locked(struct shared_leases *shared_leases, uint64_t session)
     if (holder == NULL) {
         return -ENOMEM;
     }
-    recall_all(holder);
-    add_debt_locked(shared_leases,
-                    (struct debt){ .session = ALL_SESSIONS,
-                                   .holder = holder,
-                                   .number = holder->all,
-                                   .until_ms = holder->until_ms });
+    recall_all_locked(shared_leases, holder);
+    lease_debts_add(&shared_leases->debts, ALL_SESSIONS, session, holder->all,
+                    holder->until_ms);
     return 0;
 }
 
@@ -665,8 +713,8 @@ int shared_leases_lead(struct shared_leases *shared_leases,
     (void)pthread_mutex_lock(&shared_leases->lock);
     resign_locked(shared_leases);
     shared_leases->first_number = raft_term << NUMBER_SHIFT;
-    shared_leases->first_moment = ++shared_leases->commit_seq;
-    shared_leases->first_ticket = ++shared_leases->ticket;
+    shared_leases->first_moment = ++shared_leases->debts.commit_seq;
+    shared_leases->first_ticket = ++shared_leases->debts.ticket;
     shared_leases->changed =
         calloc(CHANGED_SLOTS, sizeof *shared_leases->changed);
     rc = shared_leases->changed != NULL ? 0 : -ENOMEM;
@@ -684,15 +732,25 @@ int shared_leases_new(int64_t (*mono_ms)(void),
                       struct shared_leases **ret_shares)
 {
     struct shared_leases *shared_leases = calloc(1, sizeof *shared_leases);
+    const struct lease_debts_config debts = { mono_ms, is_released_locked,
+                                              shared_leases };
 
     if (shared_leases == NULL) {
         return -ENOMEM;
     }
     shared_leases->mono_ms = mono_ms;
-    STAILQ_INIT(&shared_leases->changes);
+    lease_debts_init(&shared_leases->debts, &debts);
     (void)pthread_mutex_init(&shared_leases->lock, NULL);
     *ret_shares = shared_leases;
     return 0;
+}
+
+void shared_leases_on_disclosure(struct shared_leases *shared_leases,
+                                 shared_leases_disclosed *disclosed,
+                                 void *context)
+{
+    shared_leases->disclosed = disclosed;
+    shared_leases->context = context;
 }
 
 void shared_leases_free(struct shared_leases *shared_leases)

@@ -15,8 +15,11 @@
  *    recall or their terms have expired.
  * 4. A new leader does not know what its predecessor has granted. It recalls
  *    everything, and all sessions are in debt to each other.
+ * 5. A session that is *idle* has no term, so no session is in debt to it. Its
+ *    leases are still recalled, and it can use the others in its next term.
+ *    The database lists the idle sessions, so that this holds for a new leader.
  *
- * The state is only in the leader's memory. The RPC layer is in
+ * All other state is only in the leader's memory. The RPC layer is in
  * lease_service.h. Thread-safe; nothing blocks. */
 #pragma once
 
@@ -40,6 +43,16 @@ MUST_CHECK int shared_leases_new(int64_t (*mono_ms)(void),
 void shared_leases_free(
     struct shared_leases *shared_leases); /* NULL is allowed */
 
+/* Set a callback for each inode that a reply to a session may name, before the
+ * first use. It is called without a lock, from shared_leases_disclose(),
+ * _observe(), _change() and _grant(). `context` is borrowed. */
+typedef void shared_leases_disclosed(void *context,
+                                     uint64_t session,
+                                     uint64_t ino);
+void shared_leases_on_disclosure(struct shared_leases *shared_leases,
+                                 shared_leases_disclosed *disclosed,
+                                 void *context);
+
 /* The replica becomes the leader in this Raft term, with these sessions.
  * Errors: -ENOMEM; the replica must then not serve requests */
 MUST_CHECK int shared_leases_lead(struct shared_leases *shared_leases,
@@ -55,6 +68,11 @@ void shared_leases_resign(struct shared_leases *shared_leases);
 void shared_leases_open(struct shared_leases *shared_leases, uint64_t session);
 void shared_leases_close(struct shared_leases *shared_leases, uint64_t session);
 
+/* Report that the session has become idle, or that it no longer is. */
+void shared_leases_set_idle(struct shared_leases *shared_leases,
+                            uint64_t session,
+                            bool is_idle);
+
 /* Report that the inode is being changed on behalf of `session`, which keeps
  * its own lease; 0 stands for the shard itself. The session incurs debt only if
  * `waits` is true. */
@@ -63,6 +81,11 @@ void shared_leases_change(struct shared_leases *shared_leases,
                           uint64_t ino,
                           bool waits);
 
+/* As shared_leases_change() for all inodes at once. The session, which is no
+ * holder, incurs the debts. */
+void shared_leases_change_all(struct shared_leases *shared_leases,
+                              uint64_t session);
+
 /* Report that the changes have been committed and are visible to reads. */
 void shared_leases_commit(struct shared_leases *shared_leases);
 
@@ -70,6 +93,11 @@ void shared_leases_commit(struct shared_leases *shared_leases);
  * before a read, or pass SHARED_LEASES_NOW while applying ops. */
 #define SHARED_LEASES_NOW UINT64_MAX
 uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases);
+
+/* Record that the reply to the session names the inode, but not its state. */
+void shared_leases_disclose(struct shared_leases *shared_leases,
+                            uint64_t session,
+                            uint64_t ino);
 
 /* Record that the reply to the session depends on the inode. */
 void shared_leases_observe(struct shared_leases *shared_leases,
@@ -101,8 +129,14 @@ void shared_leases_acknowledge(struct shared_leases *shared_leases,
 
 /* Begin a new lease term, for a request that arrived before the replica last
  * confirmed its leadership. Returns false if the renewal is denied until the
- * session acknowledges its overdue recalls. */
+ * session acknowledges its overdue recalls, or because it is idle. */
 bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session);
+
+/* Take the next session that has got a recall, or has been closed, since it was
+ * last taken.
+ * Errors: -ENOENT there is none; -EREMCHG this replica is not the leader */
+MUST_CHECK int shared_leases_take_news(struct shared_leases *shared_leases,
+                                       uint64_t *ret_session);
 
 /* The recalls that a session has yet to acknowledge. */
 struct shared_leases_recalled {

@@ -111,13 +111,10 @@ END_TEST
 
 static bool allows(uint64_t number, uint64_t ino)
 {
-    struct sessions_survey survey;
-    bool allowed;
+    struct sessions_orphan orphan = { .number = number, .ino = ino };
 
-    ck_assert_int_eq(sessions_survey_get(sessions, &survey), 0);
-    allowed = sessions_survey_allows(&survey, number, ino);
-    sessions_survey_clear(&survey);
-    return allowed;
+    sessions_find_needed(sessions, &orphan, 1);
+    return !orphan.is_needed;
 }
 
 START_TEST(an_orphan_is_free_when_all_have_seen_and_none_holds_it)
@@ -198,6 +195,51 @@ START_TEST(only_its_own_client_ends_a_grace_period_early)
 }
 END_TEST
 
+START_TEST(a_quiet_session_keeps_only_the_orphans_that_it_knows)
+{
+    uint64_t id;
+
+    ck_assert_int_eq(sessions_add_new(sessions, 1), 0);
+    sessions_disclose(sessions, 1, 10);
+    ck_assert_msg(!allows(1, 11), "a reply may be in flight");
+    now_ms += EXPIRY_MS / 2;
+    ck_assert(allows(1, 11) && !sessions_must_see_orphans(sessions, 1));
+    ck_assert(!allows(2, 10) && sessions_must_see_orphans(sessions, 1));
+    sessions_note_read(sessions, 1);
+    ck_assert(!allows(1, 11));
+    now_ms += EXPIRY_MS / 2;
+    ck_assert_uint_eq(sessions_expired(sessions, &id, 1), 1);
+    ck_assert_int_eq(sessions_begin_grace(sessions, 1, 3), 0);
+    sessions_remove(sessions, 1);
+    ck_assert(allows(1, 11) && !allows(2, 10) && allows(3, 12));
+    sessions_disclose(sessions, 1, 12); /* its mount can still read */
+    ck_assert(!allows(3, 12));
+    sessions_forget_known(sessions);
+    ck_assert(!allows(1, 11));
+}
+END_TEST
+
+/* `_i`: the session is inherited from a leader, or replaces a lost one. */
+START_TEST(a_session_with_a_past_keeps_all_orphans_until_it_has_reported)
+{
+    const uint64_t key = 10;
+
+    ck_assert_int_eq((_i == 0 ? sessions_add : sessions_add_new)(sessions, 2),
+                     0);
+    sessions_replace(sessions, 2, (uint64_t)_i);
+    sessions_disclose(sessions, 2, 12);
+    ck_assert_msg(!sessions_request_known(sessions, 2), "old leases are valid");
+    sessions_complete_known(sessions, 2, &key, 1, 0);
+    now_ms += EXPIRY_MS / 2;
+    ck_assert(!allows(1, 11));
+    ck_assert(sessions_request_known(sessions, 2));
+    sessions_complete_known(sessions, 2, &key, 1, 0);
+    sessions_replace(sessions, 2, (uint64_t)_i);
+    ck_assert(!sessions_request_known(sessions, 2));
+    ck_assert(allows(1, 11) && !allows(2, 10) && !allows(3, 12));
+}
+END_TEST
+
 START_TEST(a_session_with_many_recent_ops_is_a_writer)
 {
     ck_assert_int_eq(sessions_add(sessions, 1), 0);
@@ -231,6 +273,10 @@ int main(void)
                    an_expired_session_keeps_its_orphans_for_a_grace_period);
     tcase_add_test(tcase, only_its_own_client_ends_a_grace_period_early);
     tcase_add_test(tcase, a_session_with_many_recent_ops_is_a_writer);
+    tcase_add_test(tcase, a_quiet_session_keeps_only_the_orphans_that_it_knows);
+    tcase_add_loop_test(
+        tcase, a_session_with_a_past_keeps_all_orphans_until_it_has_reported, 0,
+        2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

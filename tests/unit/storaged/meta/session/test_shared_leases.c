@@ -20,9 +20,11 @@ enum {
 static struct shared_leases *shared_leases;
 static struct shared_leases_recalled recalled;
 static int64_t now_ms;
+static uint64_t n_clock_reads;
 
 static int64_t test_clock(void)
 {
+    n_clock_reads++;
     return now_ms;
 }
 
@@ -268,6 +270,83 @@ START_TEST(who_does_not_give_back_keeps_nobody_out)
 }
 END_TEST
 
+START_TEST(an_idle_session_delays_no_change_and_learns_of_it_later)
+{
+    ck_assert(grant(READER, OTHER_INO));
+    change(WRITER, OTHER_INO);
+    shared_leases_set_idle(shared_leases, READER, true);
+    change(WRITER, INO);
+    ck_assert(!waits(WRITER));
+    ck_assert(!shared_leases_renew(shared_leases, READER));
+    ck_assert(!grant(READER, FAR_INO));
+    shared_leases_set_idle(shared_leases, READER, false);
+    ck_assert_msg(!grant(READER, FAR_INO), "it has no term yet");
+    ck_assert(shared_leases_renew(shared_leases, READER));
+    heed(READER);
+    ck_assert(recalled.n_inos == 2 && !recalled.is_all);
+    ck_assert(grant(READER, FAR_INO));
+}
+END_TEST
+
+START_TEST(a_change_of_all_inodes_waits_for_all_holders)
+{
+    const uint64_t mover = UINT64_MAX;
+
+    shared_leases_change_all(shared_leases, mover);
+    ck_assert(!grant(READER, FAR_INO));
+    shared_leases_commit(shared_leases);
+    for (uint64_t session = READER; session <= THIRD; session++) {
+        ck_assert(waits(mover));
+        heed(session);
+        ck_assert(recalled.is_all);
+    }
+    ck_assert(!waits(mover) && grant(READER, FAR_INO));
+}
+END_TEST
+
+START_TEST(a_debt_passes_along_a_chain_of_changes)
+{
+    for (uint64_t i = 0; i < 100; i++) {
+        shared_leases_observe(shared_leases, WRITER + i, INO + i - 1);
+        change(WRITER + i, INO + i);
+    }
+    shared_leases_observe(shared_leases, WRITER, INO + 99);
+    ck_assert(waits(WRITER + 99) && waits(WRITER));
+    heed(READER);
+    ck_assert(!waits(WRITER) && !waits(WRITER + 99));
+}
+END_TEST
+
+/* Each examination of an open debt reads the clock, so that counts the work. */
+START_TEST(recalling_from_many_sessions_takes_linear_work)
+{
+    const uint64_t first = THIRD + 1;
+    const uint64_t n = 10000;
+    uint64_t n_news = 0;
+    uint64_t session;
+
+    heed(READER);
+    for (session = first; session < first + n; session++) {
+        shared_leases_open(shared_leases, session);
+        ck_assert(grant(session, OTHER_INO));
+    }
+    change(WRITER, OTHER_INO);
+    while (shared_leases_take_news(shared_leases, &session) == 0) {
+        n_news++;
+    }
+    ck_assert_uint_eq(n_news, n);
+    n_clock_reads = 0;
+    for (session = first; session < first + n; session++) {
+        shared_leases_observe(shared_leases, session, OTHER_INO);
+        ck_assert(waits(WRITER) && waits(session));
+        heed(session);
+        ck_assert(shared_leases_renew(shared_leases, session));
+    }
+    ck_assert(!waits(WRITER) && !waits(first));
+    ck_assert_uint_le(n_clock_reads, 10 * n);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shares");
@@ -291,6 +370,11 @@ int main(void)
     tcase_add_test(tcase, many_recalls_become_one_of_all);
     tcase_add_test(tcase, who_has_too_many_must_give_all_back);
     tcase_add_test(tcase, who_does_not_give_back_keeps_nobody_out);
+    tcase_add_test(tcase,
+                   an_idle_session_delays_no_change_and_learns_of_it_later);
+    tcase_add_test(tcase, a_change_of_all_inodes_waits_for_all_holders);
+    tcase_add_test(tcase, a_debt_passes_along_a_chain_of_changes);
+    tcase_add_test(tcase, recalling_from_many_sessions_takes_linear_work);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
