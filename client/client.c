@@ -247,13 +247,36 @@ static void apply_limits(struct client *client, const struct cluster_map *map)
     objio_set_throttled(client->objio, limits.ops != 0 || limits.bytes != 0);
 }
 
-/* The shards come first, because they validate the map. The placement comes
- * last, because its nodes must be known by then. */
+/* Drop what is cached of the slots that have moved. */
+static void follow_slots(struct client *client, const struct cluster_map *map)
+{
+    bool has_gained[SHARDS_MAX] = { false };
+
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        if (inode_table_set_shard(client->inodes, slot,
+                                  map->slot_shard[slot])) {
+            has_gained[map->slot_shard[slot]] = true;
+        }
+    }
+    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
+        if (has_gained[shard]) {
+            inode_recall_all(client->inodes, shard);
+        }
+    }
+}
+
+/* The caches learn of a move before any request goes to the new shard. The
+ * shards validate the map for the rest. The placement comes last, because its
+ * nodes must be known by then. */
 static int follow_map(void *context, struct cluster_map *newer)
 {
     struct client *client = context;
-    int rc = meta_client_set_map(client->meta, newer);
+    int rc;
 
+    if (newer->slots_version > meta_client_slots_version(client->meta)) {
+        follow_slots(client, newer);
+    }
+    rc = meta_client_set_map(client->meta, newer);
     if (rc == 0) {
         rc = block_client_set_map(client->blocks, newer);
     }

@@ -19,7 +19,7 @@
 #define STRIPES_MAX        (OBJECT_SIZE_MAX / 4096u)
 #define METADATA_SLOTS     1024u
 #define LOAN_OBJECTS_MAX   1024u /* per LendObjects or Clone op */
-#define SHARDS_MAX         64u
+#define SHARDS_MAX         128u  /* an object id has 7 bits for its shard */
 #define MAP_CLIENTS_MAX    2048u
 #define CLIENT_OPS_MIN     10u
 #define CLIENT_BYTES_MIN   ((uint64_t)1 << 20)

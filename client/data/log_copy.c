@@ -30,15 +30,16 @@ static int copy_stripes(const struct object_info *info, struct log_object *copy)
     return rc;
 }
 
-int log_copy_new(struct log_object *object, struct log_object **ret_copy)
+int log_copy_new(struct log_object *object,
+                 uint32_t pool,
+                 struct log_object **ret_copy)
 {
     struct log_object *copy = NULL;
     struct object_info info;
     int rc;
 
     (void)log_object_info(object, &info);
-    rc = log_object_new(log_object_env(object), object_id_pool(&info.id), NULL,
-                        NULL, &copy);
+    rc = log_object_new(log_object_env(object), pool, NULL, NULL, &copy);
     if (rc == 0) {
         rc = copy_stripes(&info, copy);
     }

@@ -13,7 +13,9 @@
 /* Attempts of one flush: the file may have changed, and the session too. */
 #define ATTEMPTS_MAX 3u
 
-/* Pauses while a shard expires a lost session: twice as long as that takes. */
+/* Pauses while a shard expires a lost session: twice as long as that takes.
+ * They also serve to wait for the map after a file has moved to another shard.
+ */
 #define PAUSE_NS   250000000L
 #define PAUSES_MAX 120u
 

@@ -119,6 +119,20 @@ static const uint8_t *choose_inline_locked(struct file *file)
     return file_may_inline_locked(file) ? data : NULL;
 }
 
+/* The pool of an item's file, which changes if its slot moves. */
+static uint32_t pool_of(const struct flush *flush, size_t index)
+{
+    return flush->store->config.meta->pool(flush->store->config.meta,
+                                           flush->items[index].file->ino);
+}
+
+static bool is_in_pool(const struct flush *flush,
+                       const struct flush_object *object)
+{
+    return object_id_pool(&log_object_source(object->log)->info.id) ==
+           pool_of(flush, object->item);
+}
+
 /* Move the file's pending bytes to `flushing`. */
 static void take(struct flush *flush, size_t index)
 {
@@ -129,6 +143,7 @@ static void take(struct flush *flush, size_t index)
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
+        file->log.pool = pool_of(flush, index);
         file->flushing = file->active;
         memset(&file->active, 0, sizeof file->active);
         file->active_since = OP_POSITION_NONE;
@@ -196,9 +211,8 @@ static int pack_object(struct flush *flush, struct flush_object *object)
         return 0;
     }
     if (flush->pack == NULL) {
-        rc = log_object_new(
-            env, object_id_pool(&log_object_source(object->log)->info.id), NULL,
-            NULL, &flush->pack);
+        rc = log_object_new(env, pool_of(flush, object->item), NULL, NULL,
+                            &flush->pack);
     }
     if (rc != 0) {
         return rc;
@@ -282,21 +296,42 @@ static void wait_objects(struct flush *flush)
     }
 }
 
-/* Sync the object, or send it again if nodes have lost blocks of it. Nodes that
- * were unreachable may never return, so a later flush sends it again too. */
-static int make_durable(struct flush_object *object)
+/* Commit a durable copy in place of the object. */
+static int replace_object(const struct flush *flush,
+                          struct flush_object *object)
 {
-    int rc = log_object_has_sync_failed(object->log)
-                 ? -EIO
-                 : log_object_sync(object->log);
+    int rc =
+        log_copy_new(object->log, pool_of(flush, object->item), &object->copy);
 
-    if (rc == -EIO) {
-        rc = log_copy_new(object->log, &object->copy);
-    }
-    if (object->copy != NULL) {
+    if (rc == 0) {
         object->log = object->copy;
     }
     return rc;
+}
+
+/* Only the shard in an object's id can record it. Objects that were begun
+ * before their file moved to another shard are therefore copied. */
+static void move_objects(struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+
+        if (object->is_live && !object->is_packed &&
+            flush->items[object->item].rc == 0 && !is_in_pool(flush, object)) {
+            flush->items[object->item].rc = replace_object(flush, object);
+        }
+    }
+}
+
+/* Sync the object, or send it again if nodes have lost blocks of it. Nodes that
+ * were unreachable may never return, so a later flush sends it again too. */
+static int make_durable(const struct flush *flush, struct flush_object *object)
+{
+    struct log_object *log = object->log;
+    int rc = log_object_has_sync_failed(log) ? -EIO : log_object_sync(log);
+
+    return rc == -EIO && object->copy == NULL ? replace_object(flush, object)
+                                              : rc;
 }
 
 /* Sync the objects of the items that need it; an item whose sync fails is not
@@ -316,7 +351,7 @@ static void sync_objects(struct flush *flush)
         }
         if (rc == 0) {
             rc = object->is_packed ? log_object_sync(flush->pack)
-                                   : make_durable(object);
+                                   : make_durable(flush, object);
         }
         transient_rc = file_error_is_transient(rc) ? rc : 0;
         if (rc != 0 && object->is_packed) {
@@ -457,7 +492,7 @@ static void name_dropped_objects(struct flush *flush,
         struct flush_object *object = &flush->objects[i];
 
         if (&flush->items[object->item] == item &&
-            log_object_size(object->log) > 0) {
+            log_object_size(object->log) > 0 && is_in_pool(flush, object)) {
             flush->infos[name_object(flush, object)].missing = 0;
         }
     }
@@ -600,7 +635,8 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
                           ? flush->n_items == 1 && item->basis.must_match
                           : meta->session(meta) != flush->session;
 
-    if (rc == -EINVAL && has_object_of_lost_session(flush)) {
+    if (rc == -EBADSLT ||
+        (rc == -EINVAL && has_object_of_lost_session(flush))) {
         rc = -EBUSY;
     }
     is_restart = is_restart || (rc == -EAGAIN && flush->how == FLUSH_DEFER);
@@ -754,6 +790,7 @@ void flush_batch_run(struct file_store *store,
     }
     push_objects(flush);
     wait_objects(flush);
+    move_objects(flush);
     sync_objects(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {

@@ -15,10 +15,21 @@
 #define FRESH_MS 10000
 #define QUERY_MS 250
 
+/* Parents whose latest subdirectory is remembered. */
+#define PARENTS 4096u
+
+struct parent {
+    uint64_t ino;
+    uint64_t n_created; /* by the mount, up to that subdirectory */
+};
+
 struct dir_placement {
     struct meta_client *meta; /* borrowed */
     struct session *session;  /* borrowed */
-    uint64_t n_created; /* atomic: inodes since a directory last left a shard */
+    uint64_t n_created;       /* atomic: inodes that the mount has created */
+    pthread_mutex_t history_lock; /* guards the next two members */
+    uint64_t left_at; /* n_created when a directory last left a shard */
+    struct parent parents[PARENTS]; /* by hash */
     pthread_mutex_t lock; /* guards what follows; held during queries */
     uint64_t n_inodes[SHARDS_MAX];
     int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
@@ -108,10 +119,11 @@ static uint32_t choose_shard_locked(struct dir_placement *placement,
                                 session_number(placement->session));
 }
 
-/* A slot of the shard. Different parents lead to different ones. */
+/* The slot of the shard that `seed` selects, or `fallback` if it has none. */
 static unsigned find_slot(const struct meta_client *meta,
                           uint32_t shard,
-                          uint64_t parent)
+                          uint64_t seed,
+                          unsigned fallback)
 {
     unsigned slots[METADATA_SLOTS];
     unsigned n = 0;
@@ -121,7 +133,44 @@ static unsigned find_slot(const struct meta_client *meta,
             slots[n++] = slot;
         }
     }
-    return n > 0 ? slots[hash_u64(parent) % n] : ino_slot(parent);
+    return n > 0 ? slots[hash_u64(seed) % n] : fallback;
+}
+
+/* Whether a new directory in `parent` is worth an operation across shards. A
+ * program that copies a tree fills one subdirectory before it creates the next,
+ * so the inodes created since the previous one predict the size of this one. */
+static bool may_leave(struct dir_placement *placement,
+                      uint64_t parent,
+                      uint64_t n_created)
+{
+    struct parent *known = &placement->parents[hash_u64(parent) % PARENTS];
+    bool may;
+
+    (void)pthread_mutex_lock(&placement->history_lock);
+    may = n_created >= placement->left_at + DIR_PLACEMENT_RUN ||
+          (known->ino == parent &&
+           n_created >= known->n_created + DIR_PLACEMENT_SUBTREE &&
+           n_created >= placement->left_at + DIR_PLACEMENT_SUBTREE);
+    *known = (struct parent){ parent, n_created };
+    (void)pthread_mutex_unlock(&placement->history_lock);
+    return may;
+}
+
+static uint32_t choose_shard(struct dir_placement *placement,
+                             uint32_t shard,
+                             uint64_t n_created)
+{
+    uint32_t chosen;
+
+    (void)pthread_mutex_lock(&placement->lock);
+    chosen = choose_shard_locked(placement, shard);
+    (void)pthread_mutex_unlock(&placement->lock);
+    if (chosen != shard) {
+        (void)pthread_mutex_lock(&placement->history_lock);
+        placement->left_at = n_created;
+        (void)pthread_mutex_unlock(&placement->history_lock);
+    }
+    return chosen;
 }
 
 unsigned dir_placement_slot(struct dir_placement *placement,
@@ -131,22 +180,23 @@ unsigned dir_placement_slot(struct dir_placement *placement,
 {
     uint64_t n_created =
         __atomic_add_fetch(&placement->n_created, 1, __ATOMIC_RELAXED);
+    uint64_t run = n_created / DIR_PLACEMENT_SLOT_RUN;
     uint32_t shard = meta_client_shard(placement->meta, parent);
-    uint32_t chosen;
+    uint32_t chosen = shard;
 
-    if (!S_ISDIR(mode) || tree->n_shards <= 1 ||
-        (n_created < DIR_PLACEMENT_RUN &&
-         !dir_slot_is_near_root(tree, parent))) {
+    if (!S_ISDIR(mode)) {
         return ino_slot(parent);
     }
-    (void)pthread_mutex_lock(&placement->lock);
-    chosen = choose_shard_locked(placement, shard);
-    (void)pthread_mutex_unlock(&placement->lock);
-    if (chosen == shard) {
+    if (tree->n_shards > 1 && (may_leave(placement, parent, n_created) ||
+                               dir_slot_is_near_root(tree, parent))) {
+        chosen = choose_shard(placement, shard, n_created);
+    }
+    if (chosen == shard && run == 0) {
         return ino_slot(parent);
     }
-    __atomic_store_n(&placement->n_created, 0, __ATOMIC_RELAXED);
-    return find_slot(placement->meta, chosen, parent);
+    return find_slot(placement->meta, chosen,
+                     hash_u64(session_number(placement->session)) + run,
+                     ino_slot(parent));
 }
 
 /* -------------------------------------------------------------------- life */
@@ -162,6 +212,7 @@ int dir_placement_new(struct meta_client *meta,
     }
     placement->meta = meta;
     placement->session = session;
+    (void)pthread_mutex_init(&placement->history_lock, NULL);
     (void)pthread_mutex_init(&placement->lock, NULL);
     *ret_placement = placement;
     return 0;
@@ -171,6 +222,7 @@ void dir_placement_free(struct dir_placement *placement)
 {
     if (placement != NULL) {
         (void)pthread_mutex_destroy(&placement->lock);
+        (void)pthread_mutex_destroy(&placement->history_lock);
         free(placement);
     }
 }

@@ -1,8 +1,10 @@
 /* Chooses the shard of each new inode, in the form of a slot (proto/ino.h).
  *
- * Work within one shard is cheapest, so an inode stays in its parent's slot. A
+ * Work within one shard is cheapest, so a file stays in its parent's slot. A
  * new directory leaves only an *overloaded* shard: one that is much larger than
- * the others, or that other mounts keep busy. Thread-safe. */
+ * the others, or that other mounts keep busy. Within a shard, directories go to
+ * changing slots, so that moving slots can divide any large tree. Thread-safe.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -21,6 +23,13 @@
 /* Far from the root, a mount leaves a shard at most once per this many new
  * inodes, so that operations across shards stay rare. */
 #define DIR_PLACEMENT_RUN 4096u
+
+/* It may leave once per this many if the new directory is likely to get as many
+ * inodes, because its previous sibling did. */
+#define DIR_PLACEMENT_SUBTREE 512u
+
+/* After this many new inodes, a mount puts its directories in another slot. */
+#define DIR_PLACEMENT_SLOT_RUN 1024u
 
 struct dir_placement;
 

@@ -293,6 +293,23 @@ int file_meta_encode_commit(const struct file_meta_rpc *meta,
     return rc;
 }
 
+/* Whether all files and objects of the commit belong to the shard. That can
+ * only be false if a slot has moved since the commit was put together. */
+static bool is_for_shard(const struct file_meta_rpc *meta,
+                         const struct file_commit *what,
+                         uint32_t shard)
+{
+    bool is = true;
+
+    for (size_t i = 0; is && i < what->n_writes; i++) {
+        is = meta_client_shard(meta->meta, what->writes[i].ino) == shard;
+    }
+    for (size_t i = 0; is && i < what->n_objects; i++) {
+        is = object_id_shard(&what->objects[i].id) == shard;
+    }
+    return is || meta_client_slots_version(meta->meta) == 0;
+}
+
 /* Submit the op of a commit, and hand out a ticket if it ends in doubt. */
 static int submit_with_ticket(struct file_meta_rpc *meta,
                               const struct file_commit *what,
@@ -303,17 +320,21 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
     struct commit_ticket *ticket = NULL;
     int rc = 0;
 
+    if (!is_for_shard(meta, what, shard)) {
+        return -EBADSLT;
+    }
     op->session = what->session;
     if (what->ret_ticket != NULL) {
         rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
     }
     if (rc == 0) {
-        rc = session_submit_writes(meta->session, op, what->op_position,
+        rc = session_submit_writes(meta->session, shard, op, what->op_position,
                                    ret_result);
     }
-    /* -ESTALE is the result of the op itself. Other errors may only be those of
-     * the last attempt to send it. */
-    if (ticket != NULL && rc != 0 && rc != -ESTALE && op->sequence != 0) {
+    /* -ESTALE and -EBADSLT are results of the op itself. Other errors may only
+     * be those of the last attempt to send it. */
+    if (ticket != NULL && rc != 0 && rc != -ESTALE && rc != -EBADSLT &&
+        op->sequence != 0) {
         commit_ticket_set_in_doubt(ticket, op->sequence);
         *what->ret_ticket = ticket;
     } else {

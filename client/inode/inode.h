@@ -149,9 +149,10 @@ bool inode_has_pages(struct inode *inode);
 
 /* ----------------------------------------------------------- shared leases */
 
-/* Set the shard that serves the slot; the default is 0. Call before the table
- * is used. */
-void inode_table_set_shard(struct inode_table *table,
+/* Set the shard that serves the slot; the default is 0. Returns whether that is
+ * a change. Nothing that was cached from the shard is valid then, because the
+ * slot's inodes were not covered by its term. */
+bool inode_table_set_shard(struct inode_table *table,
                            unsigned slot,
                            uint32_t shard);
 

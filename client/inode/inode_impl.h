@@ -95,6 +95,7 @@ struct inode {
     uint64_t listed_epoch;  /* own_epoch when the kernel cached the listing */
     bool is_leased;         /* if owned: see inode_own_leased() */
     bool is_draining;       /* disowned while n_owned_uses > 0 */
+    uint8_t draining_shard; /* whose n_draining counts it */
     bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
     bool is_idle;           /* in the list of idle files */
     bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */

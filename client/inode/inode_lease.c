@@ -30,11 +30,20 @@ static const struct inode_term *term_of(const struct inode_table *table,
     return &table->terms[table->shards[ino_slot(ino)]];
 }
 
-void inode_table_set_shard(struct inode_table *table,
+bool inode_table_set_shard(struct inode_table *table,
                            unsigned slot,
                            uint32_t shard)
 {
-    table->shards[slot] = (uint8_t)shard;
+    bool is_change;
+
+    (void)pthread_mutex_lock(&table->lock);
+    is_change = table->shards[slot] != shard;
+    if (is_change) {
+        table->shards[slot] = (uint8_t)shard;
+        table->terms[shard].recalled = ++table->clock;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_change;
 }
 
 void inode_table_renew(struct inode_table *table,

@@ -52,9 +52,7 @@ bool inode_has_file_lease(struct inode_table *table, uint64_t ino)
 
 static size_t *n_draining_of(const struct inode *inode)
 {
-    struct inode_table *table = inode->table;
-
-    return &table->terms[table->shards[ino_slot(inode->ino)]].n_draining;
+    return &inode->table->terms[inode->draining_shard].n_draining;
 }
 
 bool inode_begin_owned(struct inode *inode)
@@ -105,6 +103,7 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     }
     if (was_own && inode->n_owned_uses > 0 && !inode->is_draining) {
         inode->is_draining = true;
+        inode->draining_shard = table->shards[ino_slot(ino)];
         ++*n_draining_of(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);

@@ -150,12 +150,12 @@ static int take(struct leases *leases, uint64_t ino)
 {
     int rc;
 
-    if (!clock_mutex_lock(lease_exchange(leases, ino),
-                          clock_mono_ms() + LEASE_EXCHANGE_MS)) {
+    if (!lease_exchange_lock(leases, ino,
+                             clock_mono_ms() + LEASE_EXCHANGE_MS)) {
         return -EAGAIN;
     }
     rc = is_ready(leases, ino) ? 0 : take_locked(leases, ino);
-    (void)pthread_mutex_unlock(lease_exchange(leases, ino));
+    lease_exchange_unlock();
     return rc;
 }
 
@@ -244,8 +244,7 @@ void leases_acquire_locks(struct leases *leases,
 {
     struct lease_grant grant = { .attr.ino = ino };
 
-    if (!should_lease(leases, ino) ||
-        pthread_mutex_trylock(lease_exchange(leases, ino)) != 0) {
+    if (!should_lease(leases, ino) || !lease_exchange_lock(leases, ino, 0)) {
         return;
     }
     if (lease_request(leases, &grant, 1, false) == 0) {
@@ -253,15 +252,15 @@ void leases_acquire_locks(struct leases *leases,
     } else {
         lease_back_off(leases, ino);
     }
-    (void)pthread_mutex_unlock(lease_exchange(leases, ino));
+    lease_exchange_unlock();
 }
 
 void leases_release_locks(struct leases *leases, uint64_t ino)
 {
     int rc;
 
-    (void)pthread_mutex_lock(lease_exchange(leases, ino));
+    (void)lease_exchange_lock(leases, ino, INT64_MAX);
     rc = lease_give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS);
     (void)rc;
-    (void)pthread_mutex_unlock(lease_exchange(leases, ino));
+    lease_exchange_unlock();
 }

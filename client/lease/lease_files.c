@@ -237,12 +237,12 @@ static int take(struct leases *leases, uint64_t ino)
     if (rc != 0) {
         return rc;
     }
-    if (!clock_mutex_lock(lease_exchange(leases, ino),
-                          clock_mono_ms() + LEASE_EXCHANGE_MS)) {
+    if (!lease_exchange_lock(leases, ino,
+                             clock_mono_ms() + LEASE_EXCHANGE_MS)) {
         return -EAGAIN;
     }
     rc = is_owned(leases, ino) ? 0 : take_locked(leases, ino);
-    (void)pthread_mutex_unlock(lease_exchange(leases, ino));
+    lease_exchange_unlock();
     return rc;
 }
 

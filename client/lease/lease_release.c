@@ -70,9 +70,9 @@ static int release(struct leases *leases, uint64_t *inos, size_t n)
 {
     int rc;
 
-    (void)pthread_mutex_lock(lease_exchange(leases, inos[0]));
+    (void)lease_exchange_lock(leases, inos[0], INT64_MAX);
     rc = lease_release_locked(leases, inos, n, GABION__LEASE_KINDS__LEASES_ALL);
-    (void)pthread_mutex_unlock(lease_exchange(leases, inos[0]));
+    lease_exchange_unlock();
     return rc;
 }
 

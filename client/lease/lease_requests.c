@@ -1,13 +1,43 @@
 /* The ops that take and give leases of any kind. The caller holds the shard's
  * exchange mutex. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
+
 #include "client/lease/leases_internal.h"
 
-pthread_mutex_t *lease_exchange(struct leases *leases, uint64_t ino)
+/* The exchange mutex that this thread holds, and the routing that chose it. */
+static _Thread_local struct {
+    pthread_mutex_t *mutex; /* borrowed */
+    uint64_t slots_version;
+} held;
+
+bool lease_exchange_lock(struct leases *leases,
+                         uint64_t ino,
+                         int64_t deadline_ms)
 {
-    return &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+    uint64_t version = meta_client_slots_version(leases->config.meta);
+    pthread_mutex_t *mutex =
+        &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+    bool is_locked = deadline_ms == 0 ? pthread_mutex_trylock(mutex) == 0
+                     : deadline_ms == INT64_MAX
+                         ? pthread_mutex_lock(mutex) == 0
+                         : clock_mutex_lock(mutex, deadline_ms);
+
+    if (is_locked) {
+        assert(held.mutex == NULL);
+        held.mutex = mutex;
+        held.slots_version = version;
+    }
+    return is_locked;
+}
+
+void lease_exchange_unlock(void)
+{
+    (void)pthread_mutex_unlock(held.mutex);
+    held.mutex = NULL;
 }
 
 /* One message of TakeLease ops. */
@@ -27,6 +57,7 @@ static void fill_request(struct request *request,
         request->bodies[i].is_file_lease = is_file_lease;
         gabion__op__init(&request->ops[i]);
         request->ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        request->ops[i].slots_version = held.slots_version + 1;
         request->ops[i].take_lease = &request->bodies[i];
     }
 }

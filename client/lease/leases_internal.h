@@ -189,8 +189,14 @@ bool lease_should_acquire_early(struct leases *leases, uint64_t directory);
 /* lease_requests.c -----------------------------------------------------------
  */
 
-/* The exchange mutex of the inode's shard. */
-pthread_mutex_t *lease_exchange(struct leases *leases, uint64_t ino);
+/* Lock the exchange mutex of the inode's shard. Returns false if it is still
+ * locked at `deadline_ms`, which may be 0 or INT64_MAX. If the inode moves to
+ * another shard meanwhile, no lease is granted until the thread has unlocked.
+ */
+bool lease_exchange_lock(struct leases *leases,
+                         uint64_t ino,
+                         int64_t deadline_ms);
+void lease_exchange_unlock(void);
 
 /* Request leases on `n` inodes of one shard, at most LEASE_REQUEST_MAX. The
  * caller sets `attr.ino` of each grant. On success the first is granted, and

@@ -168,6 +168,9 @@ int inspect_queue_run(struct inspect_queue *queue,
     clock_cond_init(&waiter.wake);
     await_result(queue, &queue->shards[shard], &waiter);
     (void)pthread_cond_destroy(&waiter.wake);
+    if (waiter.rc == -EBADSLT) { /* the batch is no longer of one shard */
+        return meta_client_inspect(queue->meta, &query, 1, ret_reply);
+    }
     if (waiter.rc != 0) {
         return waiter.rc;
     }

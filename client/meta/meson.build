@@ -13,5 +13,6 @@ client_sources += files(
   'session_marker.c',
   'session_numbers.c',
   'session_queue.c',
+  'session_slots.c',
   'shard_routes.c',
 )

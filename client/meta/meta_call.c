@@ -182,7 +182,7 @@ static bool is_interrupted(const struct meta_caller *caller)
     return caller->is_interrupted != NULL && caller->is_interrupted();
 }
 
-static bool is_stopping(struct meta_caller *caller)
+static bool is_stopping(const struct meta_caller *caller)
 {
     return __atomic_load_n(&caller->stopping, __ATOMIC_RELAXED);
 }
@@ -293,6 +293,27 @@ int meta_call_run(struct meta_caller *caller,
         }
     }
     return -EIO;
+}
+
+int meta_call_await_slots(const struct meta_caller *caller,
+                          uint64_t version,
+                          int64_t deadline_ms)
+{
+    int64_t end_ms = clock_mono_ms() + PAUSE_MAX_MS;
+    int rc = 0;
+
+    while (rc == 0 && shard_routes_slots_version(caller->routes) == version) {
+        int64_t now_ms = clock_mono_ms();
+
+        if (now_ms >= deadline_ms || is_stopping(caller)) {
+            return -ETIMEDOUT;
+        }
+        if (now_ms >= end_ms) {
+            break;
+        }
+        rc = pause_for(caller, PAUSE_MIN_MS);
+    }
+    return rc;
 }
 
 /* ------------------------------------------------------------ many at once */

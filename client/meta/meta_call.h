@@ -51,6 +51,11 @@ MUST_CHECK int meta_call_run(struct meta_caller *caller,
                              struct meta_call *call,
                              ProtobufCMessage **ret_reply);
 
+/* See meta_client_await_slots(). */
+MUST_CHECK int meta_call_await_slots(const struct meta_caller *caller,
+                                     uint64_t version,
+                                     int64_t deadline_ms);
+
 /* One of the concurrent calls of meta_call_scatter(). */
 struct meta_scatter_call {
     struct meta_call call;      /* its deadline is unused */

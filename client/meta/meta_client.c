@@ -111,6 +111,18 @@ uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino)
     return meta_client_slot_shard(client, ino_slot(ino));
 }
 
+uint64_t meta_client_slots_version(const struct meta_client *client)
+{
+    return shard_routes_slots_version(client->caller.routes);
+}
+
+int meta_client_await_slots(const struct meta_client *client,
+                            uint64_t version,
+                            int64_t deadline_ms)
+{
+    return meta_call_await_slots(&client->caller, version, deadline_ms);
+}
+
 /* The address of a field that a request has by this name, or `unused`. */
 static void *field_of(ProtobufCMessage *request,
                       const char *name,
@@ -125,12 +137,12 @@ static void *field_of(ProtobufCMessage *request,
 
 /* Send a read request to the inode's shard, after attaching the session. Sets
  * the request's cluster, shard and, if it has one, session. */
-static int read_shard(struct meta_client *client,
-                      uint64_t ino,
-                      const char *method,
-                      ProtobufCMessage *request,
-                      const ProtobufCMessageDescriptor *reply_type,
-                      void **ret_reply)
+static int read_once(struct meta_client *client,
+                     uint64_t ino,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     const ProtobufCMessageDescriptor *reply_type,
+                     void **ret_reply)
 {
     struct meta_call call = { .shard = meta_client_shard(client, ino),
                               .method = method,
@@ -148,6 +160,29 @@ static int read_shard(struct meta_client *client,
     }
     rc = rc != 0 ? rc : meta_call_run(&client->caller, &call, &reply);
     *ret_reply = reply;
+    return rc;
+}
+
+/* As read_once(), following the inode if its slot has moved. */
+static int read_shard(struct meta_client *client,
+                      uint64_t ino,
+                      const char *method,
+                      ProtobufCMessage *request,
+                      const ProtobufCMessageDescriptor *reply_type,
+                      void **ret_reply)
+{
+    int64_t deadline_ms = meta_client_deadline_ms(client);
+    int rc;
+
+    do {
+        uint64_t version = meta_client_slots_version(client);
+
+        rc = read_once(client, ino, method, request, reply_type, ret_reply);
+        if (rc != -EBADSLT) {
+            return rc;
+        }
+        rc = meta_client_await_slots(client, version, deadline_ms);
+    } while (rc == 0);
     return rc;
 }
 
@@ -504,8 +539,9 @@ int meta_client_inspect(struct meta_client *client,
 
     request.query = queries;
     request.n_query = n;
-    rc = read_shard(client, queries[0]->ino, "/gabion.Meta/Inspect",
-                    &request.base, &gabion__inspect_reply__descriptor, &reply);
+    rc = (n > 1 ? read_once : read_shard)(
+        client, queries[0]->ino, "/gabion.Meta/Inspect", &request.base,
+        &gabion__inspect_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }

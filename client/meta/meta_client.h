@@ -71,12 +71,22 @@ void meta_client_refuse_calls(struct meta_client *client);
 int64_t meta_client_deadline_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
-/* Shards are numbered from 0. The shard of a slot or an inode never changes.
- * `slot` must be less than METADATA_SLOTS. */
+/* Shards are numbered from 0. A newer map may add shards, and may assign a slot
+ * and its inodes to another one. `slot` must be less than METADATA_SLOTS. */
 size_t meta_client_n_shards(const struct meta_client *client);
 uint32_t meta_client_slot_shard(const struct meta_client *client,
                                 unsigned slot);
 uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino);
+
+/* Rises whenever slots change shards; see shard_routes_slots_version(). */
+uint64_t meta_client_slots_version(const struct meta_client *client);
+
+/* Wait after a shard has replied EBADSLT to a request that was routed under
+ * `version`: until that has risen, but only briefly, because it may be a node's
+ * map that is out of date. Errors: -ETIMEDOUT at `deadline_ms`; -EINTR */
+MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
+                                       uint64_t version,
+                                       int64_t deadline_ms);
 
 /* The functions below return attributes by value. All other replies are
  * messages that the caller frees with
@@ -134,7 +144,8 @@ MUST_CHECK int meta_client_get_layout(struct meta_client *client,
                                       Gabion__GetLayoutReply **ret_reply);
 
 /* Run `n` queries, 1..INSPECT_QUERIES_MAX, whose inodes are all in one shard.
- * The caller must check each result for an error. */
+ * The caller must check each result for an error. Several queries fail with
+ * -EBADSLT if a slot has moved meanwhile. */
 MUST_CHECK int meta_client_inspect(struct meta_client *client,
                                    Gabion__InodeQuery **queries,
                                    size_t n,
@@ -201,6 +212,7 @@ struct meta_submission {
     Gabion__Op **ops; /* borrowed: applied in their order */
     size_t n_ops;
     int64_t deadline_ms; /* clock_mono_ms(); 0: use the configured timeout */
+    uint64_t first_ino;  /* result: OpResult.ino of the first op */
     unsigned attempts;   /* result, also on failure: number of times sent; after
                             the first, the ops may have been applied even if the
                             reply does not indicate it */

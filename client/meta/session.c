@@ -194,6 +194,7 @@ static int submit_once(struct session *session,
         return rc;
     }
     ret_result->op = ret_result->reply->result[0];
+    submission->first_ino = ret_result->op->ino;
     rc = -ret_result->op->error;
     if (rc != 0) {
         session_result_clear(ret_result);
@@ -251,6 +252,16 @@ int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms)
     return sent_ms + shard->expiry_ms - shard->expiry_ms / 5;
 }
 
+/* Make the state of the first `n` shards ready for use. */
+static void add_shards(struct session *session, size_t n)
+{
+    for (size_t i = session->n_shards; i < n; i++) {
+        session->shards[i].expiry_ms = EXPIRY_DEFAULT_MS;
+        TAILQ_INIT(&session->shards[i].queue);
+        session->n_shards = i + 1;
+    }
+}
+
 /* Record that the session is attached to the shard, by an op of sequence 1 that
  * was sent after `since_ms`. */
 static void attached_locked(struct session *session,
@@ -264,9 +275,10 @@ static void attached_locked(struct session *session,
         session->config.attached(session->config.context, index, number,
                                  since_ms);
     }
+    add_shards(session, index + 1);
     shard->number = number;
-    shard->numbers = (struct ino_range){ 0, 0 };
-    shard->spare = (struct ino_range){ 0, 0 };
+    shard->numbers = (struct ino_range){ 0 };
+    shard->spare = (struct ino_range){ 0 };
     shard->next_beat_ms = clock_mono_ms();
     shard->alive_until_ms = session_valid_until(shard, since_ms);
     sequence_window_init(&shard->window);
@@ -445,9 +457,9 @@ static int replace_if_lost(struct session *session,
 /* Retries under a new session if the shard has expired this one. A commit is
  * not retried, because its caller must decide whether the data is still
  * valid. */
-static int submit(struct session *session,
-                  struct meta_submission *submission,
-                  struct session_result *ret_result)
+int session_submit_ops(struct session *session,
+                       struct meta_submission *submission,
+                       struct session_result *ret_result)
 {
     const Gabion__Op *op = submission->ops[0];
     int rc = submit_once(session, submission, ret_result);
@@ -476,7 +488,7 @@ int session_submit_to(struct session *session,
         .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
     };
 
-    return submit(session, &submission, ret_result);
+    return session_submit_ops(session, &submission, ret_result);
 }
 
 int session_replace_if_lost(struct session *session,
@@ -507,7 +519,6 @@ int session_submit_batch(struct session *session,
 {
     Gabion__Op *list[SESSION_MESSAGE_OPS] = { ops };
     struct meta_submission submission = {
-        .shard = meta_client_shard(session->config.meta, ino),
         .ops = list,
         .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
         .deadline_ms = meta_client_deadline_ms(session->config.meta),
@@ -519,7 +530,9 @@ int session_submit_batch(struct session *session,
         list[i] = &ops[i];
     }
     memset(ret_result, 0, sizeof *ret_result);
-    return rc != 0 ? rc : submit(session, &submission, ret_result);
+    return rc != 0
+               ? rc
+               : session_submit_routed(session, ino, &submission, ret_result);
 }
 
 int session_submit(struct session *session,
@@ -531,12 +544,11 @@ int session_submit(struct session *session,
 }
 
 int session_submit_writes(struct session *session,
+                          uint32_t index,
                           Gabion__Op *op,
                           uint64_t last,
                           struct session_result *ret_result)
 {
-    uint32_t index = meta_client_shard(session->config.meta,
-                                       op->commit_writes->file[0]->ino);
     struct session_shard *shard = &session->shards[index];
     bool must_queue;
 
@@ -606,16 +618,15 @@ static int new_session(const struct session_config *config,
     session->config = *config;
     session->host = strdup(config->host);
     session->config.host = session->host;
-    session->shards = calloc(meta_client_n_shards(config->meta),
-                             sizeof(struct session_shard));
+    session->shards = calloc(SHARDS_MAX, sizeof(struct session_shard));
     if (session->host == NULL || session->shards == NULL) {
         free_session(session);
         return -ENOMEM;
     }
-    session->n_shards = meta_client_n_shards(config->meta);
-    for (size_t i = 0; i < session->n_shards; i++) {
-        session->shards[i].expiry_ms = EXPIRY_DEFAULT_MS;
-        TAILQ_INIT(&session->shards[i].queue);
+    add_shards(session, meta_client_n_shards(config->meta));
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        session->followed[slot] =
+            (uint16_t)meta_client_slot_shard(config->meta, slot);
     }
     *ret_session = session;
     return 0;

@@ -145,14 +145,16 @@ MUST_CHECK int session_submit_batch(struct session *session,
                                     size_t n,
                                     struct session_result *ret_result);
 
-/* As session_submit(), for a CommitWrites op on files of one shard. That
- * shard's deferred ops up to `last` (session_last_deferred()) are sent first,
- * the last of them in the same message: see session_message_limit().
+/* As session_submit(), for a CommitWrites op on files of the shard `index`.
+ * That shard's deferred ops up to `last` (session_last_deferred()) are sent
+ * first, the last of them in the same message: see session_message_limit().
  *
  * The op is sent under one session only, which is `op->session` unless that is
  * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
- * 0 if it was never sent. */
+ * 0 if it was never sent. After -EBADSLT a file has moved to another shard, and
+ * the op has had no effect. */
 MUST_CHECK int session_submit_writes(struct session *session,
+                                     uint32_t index,
                                      Gabion__Op *op,
                                      uint64_t last,
                                      struct session_result *ret_result);

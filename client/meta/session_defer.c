@@ -365,11 +365,20 @@ static void take_reply(struct session *session,
                        size_t n)
 {
     bool is_taken = false;
+    bool has_moved = false;
 
     for (size_t i = 0; i < n; i++) {
         const struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *answer = reply->result[i];
+        Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
 
+        /* An op may also have failed for lack of one that was not applied. */
+        has_moved = has_moved || answer->error == EBADSLT;
+        if (has_moved && answer->error != 0 && first->result == NULL &&
+            !is_no_loss(session, first, answer)) {
+            session_resubmit(session, first, &repeated);
+            answer = &repeated;
+        }
         if (first->result != NULL) {
             first->result->reply = reply;
             first->result->op = answer;

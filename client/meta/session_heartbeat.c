@@ -198,8 +198,8 @@ struct work {
     uint64_t number;            /* of the session */
     uint32_t beats[SHARDS_MAX]; /* shards that are due a heartbeat */
     size_t n_beats;
-    uint32_t attach; /* a shard to attach to again; n_shards: none */
-    uint32_t refill; /* a shard to fetch numbers from; n_shards: none */
+    uint32_t attach; /* a shard to attach to again; SHARDS_MAX: none */
+    uint32_t refill; /* a shard to fetch numbers from; SHARDS_MAX: none */
 };
 
 static void find_work_locked(struct session *session, struct work *work)
@@ -209,8 +209,8 @@ static void find_work_locked(struct session *session, struct work *work)
 
     work->number = session->number;
     work->n_beats = 0;
-    work->attach = n;
-    work->refill = n;
+    work->attach = SHARDS_MAX;
+    work->refill = SHARDS_MAX;
     for (uint32_t i = 0; i < n; i++) {
         const struct session_shard *shard = &session->shards[i];
 
@@ -272,10 +272,10 @@ static void attach_again(struct session *session, uint32_t index)
     }
 }
 
-static bool has_work(const struct session *session, const struct work *work)
+static bool has_work(const struct work *work)
 {
-    return work->n_beats > 0 || work->attach < session->n_shards ||
-           work->refill < session->n_shards;
+    return work->n_beats > 0 || work->attach < SHARDS_MAX ||
+           work->refill < SHARDS_MAX;
 }
 
 /* The time until the next heartbeat is due, at most BEAT_MS. */
@@ -303,17 +303,18 @@ int64_t session_heartbeat_step(void *context)
     if (session_end_if_evicted(session)) {
         return -1;
     }
+    session_follow_slots(session);
     (void)pthread_mutex_lock(&session->lock);
     find_work_locked(session, &work);
-    delay_ms = has_work(session, &work) ? 0 : idle_ms_locked(session);
+    delay_ms = has_work(&work) ? 0 : idle_ms_locked(session);
     (void)pthread_mutex_unlock(&session->lock);
     if (work.n_beats > 0) {
         beat(session, &work);
     }
-    if (work.attach < session->n_shards) {
+    if (work.attach < SHARDS_MAX) {
         attach_again(session, work.attach);
     }
-    if (work.refill < session->n_shards) {
+    if (work.refill < SHARDS_MAX) {
         refill(session, work.refill);
     }
     return delay_ms;

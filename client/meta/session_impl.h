@@ -10,12 +10,16 @@
 
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
+#include "client/meta/shard_set.h"
 
 /* A range of the sequence part of inode numbers, valid for any slot of the
  * shard. */
 struct ino_range {
     uint64_t next; /* next to assign */
     uint64_t end;  /* exclusive */
+    /* Under which it was reserved. A slot that arrives later may have inodes
+     * with these numbers. */
+    uint64_t slots_version;
 };
 
 TAILQ_HEAD(deferred_queue, deferred);
@@ -87,13 +91,14 @@ struct given_up {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;    /* see session_last_deferred() */
-    Gabion__Op *op;    /* owned, unless synchronous */
-    size_t size;       /* of the packed op */
-    uint64_t borrowed; /* bit i set: it borrows shard i */
-    uint64_t number;   /* of the session */
-    bool was_sent;     /* in a lost session, which may have applied it */
-    bool is_replay;    /* resubmitted after a lost session */
+    uint64_t order;            /* see session_last_deferred() */
+    Gabion__Op *op;            /* owned, unless synchronous */
+    size_t size;               /* of the packed op */
+    struct shard_set borrowed; /* the shards that it borrows */
+    bool borrows;              /* any */
+    uint64_t number;           /* of the session */
+    bool was_sent;  /* in a lost session, which may have applied it */
+    bool is_replay; /* resubmitted after a lost session */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
     struct session_result *result;        /* the waiter's, borrowed; or NULL */
     int rc;                               /* for the waiter */
@@ -104,8 +109,11 @@ struct session {
     struct session_config config; /* its host is the copy below */
     char *host;                   /* owned */
     struct worker heartbeat;
-    struct session_shard *shards; /* owned, by shard */
-    size_t n_shards;
+    struct session_shard *shards; /* owned: SHARDS_MAX, by shard */
+    /* Includes every shard that was ever attached. Rises under `lock`. */
+    _Atomic size_t n_shards;
+    /* For the worker: the shard of each slot, as far as it has followed. */
+    uint16_t followed[METADATA_SLOTS];
 
     /* Mutexes, in lock order. beat_lock serializes heartbeat rounds. */
     pthread_mutex_t beat_lock;
@@ -159,6 +167,11 @@ MUST_CHECK int session_submit_to(struct session *session,
                                  int64_t deadline_ms,
                                  struct session_result *ret_result);
 
+/* As session_submit_to(), for the first of several ops. */
+MUST_CHECK int session_submit_ops(struct session *session,
+                                  struct meta_submission *submission,
+                                  struct session_result *ret_result);
+
 /* Call session_config.abandoned if `rc`, a result of meta_client_submit(),
  * means that the shard did not reply. */
 void session_notify_abandoned(struct session *session, uint32_t index, int rc);
@@ -184,6 +197,26 @@ MUST_CHECK int session_close_at_shards(struct session *session);
 /* End the session if an administrator has evicted it. Returns whether it has
  * been evicted, now or earlier. For the worker. */
 bool session_end_if_evicted(struct session *session);
+
+/* session_slots.c -----------------------------------------------------------
+ */
+
+/* As session_submit_ops(), to whichever shard serves `ino`. */
+MUST_CHECK int session_submit_routed(struct session *session,
+                                     uint64_t ino,
+                                     struct meta_submission *submission,
+                                     struct session_result *ret_result);
+
+/* Submit a copy of a deferred op that has had no effect to the shard that now
+ * serves its first inode. Sets `error` and `ino` of the result. */
+void session_resubmit(struct session *session,
+                      const struct deferred *deferred,
+                      Gabion__OpResult *ret_result);
+
+/* Attach to the shards that have taken over slots from attached ones. They have
+ * the session's locks and orphans, and expire it without heartbeats. For the
+ * worker. */
+void session_follow_slots(struct session *session);
 
 /* session_numbers.c ---------------------------------------------------------
  */
@@ -233,18 +266,18 @@ void session_drop_deferred(struct session *session);
  * only for such an op. */
 bool session_loan_excludes_locked(struct session_shard *shard);
 
-/* Choose the queue of an op that involves the `shards`, a bit mask. `*index` is
+/* Choose the queue of an op that involves the `shards`. `*index` is
  * the preferred one on entry. `dirty_since`: as in session_defer_across().
  * Errors: -EAGAIN no queue may take the op */
 MUST_CHECK int session_loan_choose_locked(const struct session *session,
-                                          uint64_t shards,
+                                          const struct shard_set *shards,
                                           const uint64_t *dirty_since,
                                           uint32_t *index);
 
 /* Record that the op has joined the queue `index`; that it has left it. */
 void session_loan_begin_locked(struct session *session,
                                uint32_t index,
-                               uint64_t shards,
+                               const struct shard_set *shards,
                                struct deferred *deferred);
 void session_loan_end_locked(struct session *session,
                              const struct deferred *deferred);

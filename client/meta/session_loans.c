@@ -23,11 +23,6 @@
 
 #define NO_QUEUE UINT32_MAX
 
-static bool is_in(uint64_t shards, uint32_t index)
-{
-    return (shards >> index & 1) != 0;
-}
-
 bool session_loan_excludes_locked(struct session_shard *shard)
 {
     if (shard->loan.n_ops > 0) {
@@ -54,7 +49,7 @@ static bool require(uint32_t *queue, uint32_t required)
 }
 
 int session_loan_choose_locked(const struct session *session,
-                               uint64_t shards,
+                               const struct shard_set *shards,
                                const uint64_t *dirty_since,
                                uint32_t *index)
 {
@@ -65,7 +60,7 @@ int session_loan_choose_locked(const struct session *session,
     for (uint32_t i = 0; is_possible && i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
-        if (!is_in(shards, i)) {
+        if (!shard_set_has(shards, i)) {
             continue;
         }
         if (session_queue_is_stuck_locked(shard) ||
@@ -87,14 +82,15 @@ int session_loan_choose_locked(const struct session *session,
 
 void session_loan_begin_locked(struct session *session,
                                uint32_t index,
-                               uint64_t shards,
+                               const struct shard_set *shards,
                                struct deferred *deferred)
 {
-    deferred->borrowed = shards & ~(UINT64_C(1) << index);
     for (uint32_t i = 0; i < session->n_shards; i++) {
         struct session_loan *loan = &session->shards[i].loan;
 
-        if (is_in(deferred->borrowed, i)) {
+        if (i != index && shard_set_has(shards, i)) {
+            shard_set_add(&deferred->borrowed, i);
+            deferred->borrows = true;
             loan->first = loan->n_ops == 0 ? deferred->order : loan->first;
             loan->last = deferred->order;
             loan->borrower = index;
@@ -106,9 +102,8 @@ void session_loan_begin_locked(struct session *session,
 void session_loan_end_locked(struct session *session,
                              const struct deferred *deferred)
 {
-    for (uint32_t i = 0; deferred->borrowed != 0 && i < session->n_shards;
-         i++) {
-        session->shards[i].loan.n_ops -= is_in(deferred->borrowed, i);
+    for (uint32_t i = 0; deferred->borrows && i < session->n_shards; i++) {
+        session->shards[i].loan.n_ops -= shard_set_has(&deferred->borrowed, i);
     }
 }
 

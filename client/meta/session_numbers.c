@@ -19,7 +19,9 @@ static int reserve_range(struct session *session,
     struct session_result result;
     int rc;
 
+    ret_range->slots_version = meta_client_slots_version(session->config.meta);
     body.count = INO_RANGE;
+    op.slots_version = ret_range->slots_version + 1;
     op.body_case = GABION__OP__BODY_RESERVE_INODES;
     op.reserve_inodes = &body;
     rc = session_submit_to(session, index, &op, deadline_ms, &result);
@@ -36,7 +38,7 @@ int session_refill_locked(struct session *session,
                           int64_t deadline_ms)
 {
     struct session_shard *shard = &session->shards[index];
-    struct ino_range range = { 0, 0 };
+    struct ino_range range = { 0 };
     uint64_t number = shard->number;
     int rc;
 
@@ -64,9 +66,18 @@ static void want_refill_locked(struct session *session,
     }
 }
 
-int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
+static bool is_usable(const struct ino_range *range, uint64_t slots_version)
 {
-    uint32_t index = meta_client_slot_shard(session->config.meta, slot);
+    return range->next != range->end && range->slots_version >= slots_version;
+}
+
+/* Take a sequence from a range that was reserved under `slots_version` or
+ * later. */
+static int take_sequence(struct session *session,
+                         uint32_t index,
+                         uint64_t slots_version,
+                         uint64_t *ret_sequence)
+{
     struct session_shard *shard = &session->shards[index];
     struct ino_range *numbers = &shard->numbers;
     int rc = session_attach(session, index, 0);
@@ -75,10 +86,10 @@ int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
         return rc;
     }
     (void)pthread_mutex_lock(&session->lock);
-    while (rc == 0 && numbers->next == numbers->end) {
+    while (rc == 0 && !is_usable(numbers, slots_version)) {
         if (shard->spare.next != shard->spare.end) {
             *numbers = shard->spare;
-            shard->spare = (struct ino_range){ 0, 0 };
+            shard->spare = (struct ino_range){ 0 };
         } else if (shard->is_refilling) {
             (void)pthread_cond_wait(&session->changed, &session->lock);
         } else {
@@ -86,11 +97,43 @@ int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
         }
     }
     if (rc == 0) {
-        *ret_ino = ino_make(slot, numbers->next++);
+        /* Under a later version the slot may be in another shard. */
+        rc = numbers->slots_version == slots_version ? 0 : -EBADSLT;
+        *ret_sequence = numbers->next++;
         want_refill_locked(session, shard);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return rc;
+}
+
+/* A number is unique if its range was reserved while the shard served the slot.
+ * It stays so after a move, because the new shard continues the old one's
+ * count.
+ */
+int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
+{
+    const struct meta_client *meta = session->config.meta;
+    int64_t deadline_ms = meta_client_deadline_ms(meta);
+
+    for (;;) {
+        uint64_t version = meta_client_slots_version(meta);
+        uint32_t index = meta_client_slot_shard(meta, slot);
+        uint64_t sequence = 0;
+        int rc = version == meta_client_slots_version(meta)
+                     ? take_sequence(session, index, version, &sequence)
+                     : -EBADSLT;
+
+        if (rc == 0) {
+            *ret_ino = ino_make(slot, sequence);
+        }
+        if (rc != -EBADSLT) {
+            return rc;
+        }
+        rc = meta_client_await_slots(meta, version, deadline_ms);
+        if (rc != 0) {
+            return rc;
+        }
+    }
 }
 
 /* The value from which a session counts its objects. After a restore, session

@@ -283,24 +283,24 @@ int session_defer_across(struct session *session,
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct deferred *deferred = copy_op(op, inos, n_inos);
-    uint64_t shards = 0;
+    struct shard_set shards = { { 0 } };
     int rc;
 
     if (deferred == NULL) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < n_inos; i++) {
-        shards |= UINT64_C(1)
-                  << meta_client_shard(session->config.meta, inos[i]);
+        shard_set_add(&shards,
+                      meta_client_shard(session->config.meta, inos[i]));
     }
     (void)pthread_mutex_lock(&session->lock);
-    rc = session_loan_choose_locked(session, shards, dirty_since, &index);
+    rc = session_loan_choose_locked(session, &shards, dirty_since, &index);
     if (rc == 0) {
         rc = enqueue_locked(session, &session->shards[index], deferred,
                             UINT64_MAX);
     }
     if (rc == 0) {
-        session_loan_begin_locked(session, index, shards, deferred);
+        session_loan_begin_locked(session, index, &shards, deferred);
     }
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {

@@ -46,10 +46,12 @@ struct table {
 
 struct shard_routes {
     struct rpc_client *rpc; /* borrowed */
+    pthread_mutex_t lock;
+    /* Written under lock, and read atomically without it. */
     size_t n_shards;
     uint16_t slot_shard[METADATA_SLOTS];
-    pthread_mutex_t lock;
     /* Guarded by lock. */
+    uint64_t slots_version;
     struct table table;
     uint64_t clock; /* ticks on each request and each reply */
 };
@@ -137,6 +139,7 @@ int shard_routes_new(struct rpc_client *rpc,
     }
     routes->rpc = rpc;
     routes->n_shards = map->n_shards;
+    routes->slots_version = map->slots_version;
     _Static_assert(sizeof routes->slot_shard == sizeof map->slot_shard,
                    "a shard for each slot");
     memcpy(routes->slot_shard, map->slot_shard, sizeof routes->slot_shard);
@@ -184,6 +187,30 @@ static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
     }
 }
 
+/* Shards are only added, and slots only change with their version. */
+static bool may_follow(struct shard_routes *routes,
+                       const struct cluster_map *map)
+{
+    uint64_t version = shard_routes_slots_version(routes);
+
+    return map->n_shards >= routes->n_shards &&
+           (map->slots_version > version ||
+            (map->slots_version == version &&
+             memcmp(map->slot_shard, routes->slot_shard,
+                    sizeof routes->slot_shard) == 0));
+}
+
+static void set_slots_locked(struct shard_routes *routes,
+                             const struct cluster_map *map)
+{
+    __atomic_store_n(&routes->n_shards, map->n_shards, __ATOMIC_RELEASE);
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        __atomic_store_n(&routes->slot_shard[slot], map->slot_shard[slot],
+                         __ATOMIC_RELEASE);
+    }
+    routes->slots_version = map->slots_version;
+}
+
 int shard_routes_set_map(struct shard_routes *routes,
                          const struct cluster_map *map)
 {
@@ -191,9 +218,7 @@ int shard_routes_set_map(struct shard_routes *routes,
     struct table old;
     int rc;
 
-    if (map->n_shards != routes->n_shards ||
-        memcmp(map->slot_shard, routes->slot_shard,
-               sizeof routes->slot_shard) != 0) {
+    if (!may_follow(routes, map)) {
         return -EINVAL;
     }
     rc = make_table(routes->rpc, map, &table);
@@ -204,6 +229,7 @@ int shard_routes_set_map(struct shard_routes *routes,
     old = routes->table;
     keep_leaders(&old, &table, routes->n_shards);
     routes->table = table;
+    set_slots_locked(routes, map);
     (void)pthread_mutex_unlock(&routes->lock);
     clear_table(&old);
     return 0;
@@ -211,12 +237,22 @@ int shard_routes_set_map(struct shard_routes *routes,
 
 size_t shard_routes_count(const struct shard_routes *routes)
 {
-    return routes->n_shards;
+    return __atomic_load_n(&routes->n_shards, __ATOMIC_ACQUIRE);
 }
 
 uint32_t shard_routes_of_slot(const struct shard_routes *routes, unsigned slot)
 {
-    return routes->slot_shard[slot];
+    return __atomic_load_n(&routes->slot_shard[slot], __ATOMIC_ACQUIRE);
+}
+
+uint64_t shard_routes_slots_version(struct shard_routes *routes)
+{
+    uint64_t version;
+
+    (void)pthread_mutex_lock(&routes->lock);
+    version = routes->slots_version;
+    (void)pthread_mutex_unlock(&routes->lock);
+    return version;
 }
 
 /* ------------------------------------------------------------------ beliefs */
@@ -295,7 +331,7 @@ void shard_routes_pick(struct shard_routes *routes,
     struct route *route;
     struct node *node;
 
-    assert(shard < routes->n_shards);
+    assert(shard < shard_routes_count(routes));
     (void)pthread_mutex_lock(&routes->lock);
     route = &table->routes[shard];
     skip_failed(table, route, now_ms);

@@ -23,15 +23,20 @@ MUST_CHECK int shard_routes_new(struct rpc_client *rpc,
                                 struct shard_routes **ret_routes);
 void shard_routes_free(struct shard_routes *routes); /* NULL is allowed */
 
-/* Switch to a newer map. Replicas and addresses may change; the state of the
- * remaining replicas is kept. Errors, which change nothing: -EINVAL the shards
- * or their slots differ, or an address is invalid; -ENOMEM */
+/* Switch to a newer map; one thread at a time. The state of the remaining
+ * replicas is kept. Errors, which change nothing: -EINVAL shards are missing,
+ * the slots differ without a higher version, or an address is invalid; -ENOMEM
+ */
 MUST_CHECK int shard_routes_set_map(struct shard_routes *routes,
                                     const struct cluster_map *map);
 
 /* The number of shards, and the shard that serves a slot. */
 size_t shard_routes_count(const struct shard_routes *routes);
 uint32_t shard_routes_of_slot(const struct shard_routes *routes, unsigned slot);
+
+/* The map's slots_version. If it is equal before and after a call of
+ * shard_routes_of_slot(), that call's result belongs to this version. */
+uint64_t shard_routes_slots_version(struct shard_routes *routes);
 
 /* The replica to which a request is sent. */
 struct shard_target {

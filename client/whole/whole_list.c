@@ -65,7 +65,7 @@ static int query_group(struct client *client,
     }
     rc = meta_client_inspect(client->meta, group.list, group.n, &reply);
     if (rc != 0) {
-        return rc;
+        return rc == -EBADSLT ? 0 : rc;
     }
     for (size_t i = 0; rc == 0 && i < group.n; i++) {
         rc = take_result(group.entries[i], reply->info[i]);

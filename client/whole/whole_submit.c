@@ -157,6 +157,27 @@ Gabion__Op *whole_batch_add(struct whole_batch *batch)
     return op;
 }
 
+/* Submit an op of the batch again, alone, because its slot has moved. Its new
+ * result replaces the old one. */
+static void resubmit(struct client *client,
+                     uint64_t ino,
+                     Gabion__Op *op,
+                     Gabion__OpResult **result)
+{
+    struct session_result again;
+    int rc = session_submit(client->session, ino, op, &again);
+
+    if (rc == 0) {
+        Gabion__OpResult *old = *result;
+
+        *result = again.reply->result[0];
+        again.reply->result[0] = old;
+    } else {
+        (*result)->error = -rc;
+    }
+    session_result_clear(&again);
+}
+
 /* session_submit_batch() returns no results if the first op fails, so the
  * message starts with one that does nothing. */
 int whole_batch_submit(struct client *client,
@@ -174,6 +195,12 @@ int whole_batch_submit(struct client *client,
                               &batch->result);
     first->give_leases = NULL;
     batch->n_ops = rc == 0 ? batch->result.reply->n_result - 1 : 0;
+    for (size_t i = 1; i <= batch->n_ops; i++) {
+        if (batch->result.reply->result[i]->error == EBADSLT) {
+            resubmit(client, ino, &batch->ops[i],
+                     &batch->result.reply->result[i]);
+        }
+    }
     return rc;
 }
 

@@ -144,7 +144,8 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
     body.n_file = n;
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     op.commit_writes = &body;
-    rc = session_submit_writes(session, &op, last, &result);
+    rc = session_submit_writes(session, meta_client_shard(meta, first), &op,
+                               last, &result);
     session_result_clear(&result);
     return rc;
 }

@@ -217,6 +217,18 @@ START_TEST(a_new_map_keeps_what_was_learnt)
 }
 END_TEST
 
+START_TEST(slots_follow_a_map_with_a_higher_version_of_them)
+{
+    map.slot_shard[3] = 1;
+    map.slots_version = 1;
+    ck_assert_int_eq(shard_routes_set_map(routes, &map), 0);
+    ck_assert_uint_eq(shard_routes_of_slot(routes, 3), 1);
+    ck_assert_uint_eq(shard_routes_slots_version(routes), 1);
+    map.slots_version = 0;
+    ck_assert_int_eq(shard_routes_set_map(routes, &map), -EINVAL);
+}
+END_TEST
+
 START_TEST(a_map_of_other_shards_is_refused)
 {
     map.n_shards = 1;
@@ -248,6 +260,7 @@ int main(void)
     tcase_add_test(tcase, one_is_stuck_at_a_node_that_answers_nobody);
     tcase_add_test(tcase, one_is_stuck_when_others_have_found_another_leader);
     tcase_add_test(tcase, a_new_map_keeps_what_was_learnt);
+    tcase_add_test(tcase, slots_follow_a_map_with_a_higher_version_of_them);
     tcase_add_test(tcase, a_map_of_other_shards_is_refused);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

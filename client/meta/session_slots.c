@@ -1,0 +1,113 @@
+/* Following slots to other shards.
+ *
+ * A shard refuses an op with EBADSLT if it no longer serves one of the op's
+ * inodes. That result is final and the op has had no effect, so it is submitted
+ * as a new op once the map names the new shard. An op without a result is only
+ * ever retried at the shard to which it was first sent.
+ *
+ * A shard recalls all exclusive leases before it hands slots over, and grants
+ * none to a mount that has not seen the move. Deferred ops therefore meet a
+ * move only when they are replayed after a lost session. */
+#include <errno.h>
+
+#include "common/clock.h"
+
+#include "client/meta/session_impl.h"
+
+#define ATTACH_MS 1000
+
+/* The result of an op that EBADSLT has ended, or -EBADSLT if it is to be sent
+ * to the new shard. Some ops were made for the old one. */
+static int result_after_move(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_TAKE_LEASE:
+        return -EBUSY;
+    case GABION__OP__BODY_CLONE:
+        return -EOPNOTSUPP; /* the caller copies the data */
+    case GABION__OP__BODY_GIVE_LEASES:
+    case GABION__OP__BODY_NOTE_READS:
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return -EREMOTEIO;
+    default:
+        return -EBADSLT;
+    }
+}
+
+int session_submit_routed(struct session *session,
+                          uint64_t ino,
+                          struct meta_submission *submission,
+                          struct session_result *ret_result)
+{
+    struct meta_client *meta = session->config.meta;
+
+    for (;;) {
+        uint64_t version = meta_client_slots_version(meta);
+        int rc;
+
+        submission->shard = meta_client_shard(meta, ino);
+        rc = session_submit_ops(session, submission, ret_result);
+        rc = rc == -EBADSLT ? result_after_move(submission->ops[0]) : rc;
+        if (rc != -EBADSLT) {
+            return rc;
+        }
+        rc = meta_client_await_slots(meta, version, submission->deadline_ms);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+void session_resubmit(struct session *session,
+                      const struct deferred *deferred,
+                      Gabion__OpResult *ret_result)
+{
+    Gabion__Op op = *deferred->op;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = {
+        .ops = &first,
+        .n_ops = 1,
+        .deadline_ms = meta_client_deadline_ms(session->config.meta),
+    };
+    struct session_result result;
+    int rc;
+
+    op.session = 0;
+    rc =
+        session_submit_routed(session, deferred->inos[0], &submission, &result);
+    ret_result->error = -rc;
+    ret_result->ino = submission.first_ino;
+    session_result_clear(&result);
+}
+
+static bool was_attached(struct session *session, uint32_t index)
+{
+    bool was;
+
+    (void)pthread_mutex_lock(&session->lock);
+    was = session->shards[index].number != 0;
+    (void)pthread_mutex_unlock(&session->lock);
+    return was;
+}
+
+void session_follow_slots(struct session *session)
+{
+    const struct meta_client *meta = session->config.meta;
+
+    if (meta_client_slots_version(meta) == 0) {
+        return;
+    }
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        uint32_t from = session->followed[slot];
+        uint32_t to = meta_client_slot_shard(meta, slot);
+
+        if (from == to || !was_attached(session, from)) {
+            continue;
+        }
+        if (!was_attached(session, to) &&
+            session_attach(session, to, clock_mono_ms() + ATTACH_MS) != 0) {
+            return; /* until the next call */
+        }
+        session->followed[slot] = (uint16_t)to;
+    }
+}
