@@ -269,6 +269,8 @@ static const char policy_page[] =
     "  copies:N  replication on N nodes; survives N-1 failures\n"
     "  default   the cluster's policy: see gabion config\n"
     "\n"
+    "Append \",zstd\" to compress file contents. Data that does not compress is\n"
+    "stored as it is. Mounts of release 92a8e1c cannot read compressed files.\n"
     "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
     "\n"
@@ -279,6 +281,7 @@ static const char policy_page[] =
     "\n"
     "Examples:\n"
     "  gabion policy /mnt/gabion/db copies:3\n"
+    "  gabion policy /mnt/gabion/src default,zstd\n"
     "  gabion policy /mnt/gabion/letters default,encrypted -R\n";
 
 static const char scrub_page[] =

@@ -7,7 +7,9 @@
                                         rows of "SELECT * FROM FROM" in all shards
     inventory.py noise SEGMENT          overwrite a quarter of a segment file
     inventory.py coding CLUSTER-FOLDER INODE...
-                                        how the objects of files are stored: K+M"""
+                                        how the objects of files are stored: K+M[,zstd]
+    inventory.py stored CLUSTER-FOLDER INODE
+                                        bytes in the blocks of a file's objects"""
 import glob
 import os
 import sqlite3
@@ -95,12 +97,20 @@ def coding(cluster, *inodes):
     """What the newest replicas of all shards say together, a line for each file."""
     found = {int(ino): set() for ino in inodes}
     for path in newest_shards(cluster):
-        for ino, k, m in rows(path, "SELECT DISTINCT ino, k, m FROM extent JOIN object USING (session, serial) "
-                                    f"WHERE ino IN ({','.join(map(str, found))})"):
-            found[ino].add(f"{k}+{m}")
+        for ino, k, m, unit in rows(path, "SELECT DISTINCT ino, k, m, unit FROM extent JOIN object "
+                                          f"USING (session, serial) WHERE ino IN ({','.join(map(str, found))})"):
+            found[ino].add(f"{k}+{m}{',zstd' if unit & 1 else ''}")
     for codings in found.values():
         print(*sorted(codings))
 
 
+def stored(cluster, ino):
+    objects = {row for path in newest_shards(cluster)
+               for row in rows(path, f"SELECT session, serial FROM extent WHERE ino = {int(ino)}")}
+    lengths = {key: length for path in glob.glob(f"{cluster}/node*/data/blocks/index.db")
+               for key, length in rows(path, "SELECT key, length FROM block")}
+    print(sum(length for key, length in lengths.items() if INDEX_KEY.unpack(key)[:2] in objects))
+
+
 if __name__ == "__main__":
-    {"check": check, "count": count, "noise": noise, "coding": coding}[sys.argv[1]](*sys.argv[2:])
+    {"check": check, "count": count, "noise": noise, "coding": coding, "stored": stored}[sys.argv[1]](*sys.argv[2:])

@@ -115,6 +115,18 @@ class Multipart(s3test.TestCase):
         self.assertIn("copies:2", s3test.gabion("policy", self.directory / "a/key"))
         self.assertEqual(self.get("a/key"), FULL_PART[:100000])
 
+    def test_objects_in_a_compressed_bucket_read_back_in_any_range(self):
+        text = b"".join(b"line %d\n" % i for i in range(len(FULL_PART) // 10))
+        s3test.gabion("policy", self.directory, "default,zstd")
+        self.start().send(self.s3, 1, text).send(self.second, 2, b"end").complete(self.s3)
+        self.put("whole", text + b"end")
+        self.s3.copy_object(Bucket=self.bucket, Key="copy", CopySource=f"{self.bucket}/key")
+        for key in "key", "whole", "copy":
+            self.assertIn(",zstd", s3test.gabion("policy", self.directory / key))
+            self.assertEqual(self.get(key, Range="bytes=1048000-1200000"), text[1048000:1200001])
+            self.assertEqual(self.get(key), text + b"end")
+            self.assertEqual((self.directory / key).read_bytes(), text + b"end")
+
     def test_a_refused_completion_keeps_the_upload(self):
         upload = self.start().send(self.s3, 1, b"old").send(self.s3, 2, b"")
         old = upload.etags[1]
