@@ -72,7 +72,13 @@ static int take_backup(struct rpc_client *rpc,
                      " inconsistencies: run gabion fsck --metadata\n",
                      result.n_inconsistencies);
     }
-    return result.n_inconsistencies == 0 ? EXIT_DONE : EXIT_PART;
+    if (result.n_missed > 0) {
+        (void)printf("the backup lacks %" PRIu64 " parts of small files that "
+                     "could not be read: run gabion status and gabion fsck\n",
+                     result.n_missed);
+    }
+    return result.n_inconsistencies == 0 && result.n_missed == 0 ? EXIT_DONE
+                                                                 : EXIT_PART;
 }
 
 int backup_main(int argc, char *const *argv)

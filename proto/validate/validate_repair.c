@@ -78,6 +78,27 @@ static int validate_piece(const Gabion__MovedPiece *piece,
                      msg, "moved range exceeds its source object");
 }
 
+static int validate_packed(const Gabion__MoveExtents *op, struct errmsg *msg)
+{
+    uint64_t size = 0;
+    int rc = REQUIRE(op->n_piece == 0, msg, "a pack has moved ranges");
+
+    for (size_t i = 0; i < op->n_packed && rc == 0; i++) {
+        const Gabion__PackedExtent *packed = op->packed[i];
+
+        rc = validate_inode(packed->ino, msg);
+        if (rc == 0) {
+            rc = validate_range(packed->offset, packed->length, msg);
+        }
+        if (rc == 0) {
+            rc = REQUIRE(packed->length <= op->object->size - size, msg,
+                         "packed extents exceed the object size");
+        }
+        size += packed->length;
+    }
+    return rc;
+}
+
 int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
 {
     uint64_t ino = 0;
@@ -91,6 +112,9 @@ int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
     rc = validate_object_info(op->object, msg);
     if (rc == 0) {
         rc = validate_object_ids(op->old, op->n_old, msg);
+    }
+    if (rc == 0 && op->n_packed > 0) {
+        return validate_packed(op, msg);
     }
     for (size_t i = 0; i < op->n_piece && rc == 0; i++) {
         const Gabion__MovedPiece *piece = op->piece[i];

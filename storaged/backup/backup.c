@@ -10,10 +10,13 @@
 
 #include "common/container.h"
 #include "common/fd_io.h"
+#include "common/feature.h"
 #include "common/progress.h"
 #include "common/thread/thread_pool.h"
 #include "storaged/backup/backup_manifest.h"
+#include "storaged/backup/backup_packs.h"
 #include "storaged/backup/backup_point.h"
+#include "storaged/backup/garbage_hold.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "storaged/meta/query/meta_check.h"
@@ -22,7 +25,8 @@
 /* Generous, because a node creates its copies one at a time. */
 #define COPY_TIMEOUT_MS 600000
 
-#define ATTEMPTS 3 /* a node may lose a copy that it has begun */
+#define ATTEMPTS      3 /* a node may lose a copy that it has begun */
+#define PACK_ATTEMPTS 2
 
 /* The download of one shard's database. */
 struct shard_job {
@@ -46,6 +50,7 @@ struct backup_run {
     size_t n_shards;
     pthread_mutex_t lock; /* guards the progress of all jobs */
     struct progress progress;
+    struct backup_packs_missed missed;
     struct backup_result *result;
     struct errmsg *msg;
 };
@@ -201,8 +206,27 @@ static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
     return rc;
 }
 
+static int copy_packs(struct backup_run *run, struct shard_copies *copies)
+{
+    struct backup_packs *packs = NULL;
+    int rc = backup_packs_new(run->backup->rpc, run->backup->map, &packs);
+
+    for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
+        const struct shard_copy *copy = &copies->shards[i];
+
+        progress_show(&run->progress, i, run->n_shards, "copying small files");
+        rc = copy->db != NULL ? backup_packs_copy(packs, copy->db, copy->reader,
+                                                  &run->missed)
+                              : -EBADMSG;
+    }
+    progress_clear(&run->progress);
+    backup_packs_free(packs);
+    run->result->n_missed = run->missed.n_lost + run->missed.n_unavailable;
+    return rc;
+}
+
 /* Resolve the transactions and sessions that were open when the databases were
- * copied. */
+ * copied, and add the packed files. */
 static int finish(struct backup_run *run)
 {
     struct shard_copies *copies = calloc(1, sizeof *copies);
@@ -210,6 +234,9 @@ static int finish(struct backup_run *run)
 
     if (rc == 0) {
         rc = shard_copies_finish(copies);
+    }
+    if (rc == 0) {
+        rc = copy_packs(run, copies);
     }
     for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
         rc = check_and_checkpoint(run, &copies->shards[i]);
@@ -327,6 +354,32 @@ static int publish(struct backup_run *run)
 
 /* --------------------------------------------------------------------- all */
 
+/* Copy the databases and the packed files. Packs that are lost may have been
+ * deleted in spite of the hold, and a later snapshot then does not need them.
+ */
+static int copy_all(struct backup_run *run)
+{
+    struct garbage_hold *hold = NULL;
+    int rc = run->backup->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES
+                 ? garbage_hold_new(run->backup->rpc, run->backup->map, &hold)
+                 : 0;
+
+    for (unsigned i = 1; rc == 0; i++) {
+        rc = fetch_snapshot(run);
+        if (rc == 0) {
+            rc = finish(run);
+        }
+        if (rc != 0 || run->missed.n_lost == 0 || i == PACK_ATTEMPTS) {
+            break;
+        }
+        *run->result = (struct backup_result){ 0 };
+        run->missed = (struct backup_packs_missed){ 0 };
+        rc = make_partial(run);
+    }
+    garbage_hold_free(hold);
+    return rc;
+}
+
 static int begin(struct backup_run *run)
 {
     size_t length = strlen(run->backup->dir);
@@ -388,10 +441,7 @@ int backup_take(const struct backup *backup,
     rc = begin(run);
     is_begun = rc == 0;
     if (rc == 0) {
-        rc = fetch_snapshot(run);
-    }
-    if (rc == 0) {
-        rc = finish(run);
+        rc = copy_all(run);
     }
     if (rc == 0) {
         rc = write_list(run);

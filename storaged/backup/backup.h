@@ -20,6 +20,7 @@ struct backup_result {
     int64_t taken_ns;           /* its point in time, since the epoch */
     uint64_t size;              /* bytes */
     uint64_t n_inconsistencies; /* metadata inconsistencies: see gabion fsck */
+    uint64_t n_missed; /* extents of small files that could not be read */
 };
 
 /* Take a backup atomically. The directory is named `dir`.partial until the

@@ -1,6 +1,8 @@
 storaged_sources += files(
   'backup.c',
   'backup_manifest.c',
+  'backup_packs.c',
   'backup_point.c',
+  'garbage_hold.c',
   'restore.c',
 )

@@ -257,10 +257,30 @@ static bool can_change_members(const Gabion__SettleObjects *op)
     return op->layout != 0;
 }
 
+static bool is_pack(const Gabion__MoveExtents *op)
+{
+    uint64_t size = 0;
+
+    for (size_t i = 0; i < op->n_packed; i++) {
+        const Gabion__PackedExtent *packed = op->packed[i];
+
+        if (!is_ino(packed->ino) || !is_range(packed->offset, packed->length) ||
+            packed->length > 64 * 1024 * KIB) {
+            return false;
+        }
+        size += packed->length;
+    }
+    return op->n_piece == 0 && op->object != NULL && is_object(op->object) &&
+           size <= op->object->size && are_ids(op->old, op->n_old);
+}
+
 static bool is_move(const Gabion__MoveExtents *op)
 {
     uint64_t size = 0;
 
+    if (op->n_packed > 0) {
+        return is_pack(op);
+    }
     for (size_t i = 0; i < op->n_piece; i++) {
         const Gabion__MovedPiece *piece = op->piece[i];
         const Gabion__MovedPiece *before = i > 0 ? op->piece[i - 1] : NULL;

@@ -13,7 +13,12 @@
  * with ESTALE and changes nothing.
  *
  * Mounts that cache the old layout fetch the new one when data_version differs
- * at open, or when blocks are missing. */
+ * at open, or when blocks are missing.
+ *
+ * Inline data is not immutable, so it is packed only if the file still has the
+ * data_version that it had before the bytes were read. Packing keeps that
+ * version: a cached layout with the inline bytes does not become wrong, and a
+ * late write or a compaction that depends on the version must not fail. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"
@@ -172,6 +177,46 @@ static int move_pieces(struct move *move, const Gabion__MoveExtents *op)
     return rc != 0 ? rc : end_file(move);
 }
 
+/* Point an inline extent at its copy, unless the file has changed. */
+static int pack_extent(struct move *move,
+                       const Gabion__PackedExtent *packed,
+                       uint32_t policy,
+                       uint64_t object_offset)
+{
+    const struct meta_extent extent = { .offset = packed->offset,
+                                        .length = packed->length,
+                                        .object = move->object,
+                                        .object_offset = object_offset };
+    struct meta_inode inode;
+    int rc;
+
+    if (meta_lock_on_inode(move->db, packed->ino, NULL)) {
+        return 0;
+    }
+    rc = meta_inode_get(move->db, packed->ino, &inode);
+    if (rc != 0 || inode.data_version != packed->data_version ||
+        inode.policy != policy) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = meta_extent_pack(move->db, packed->ino, &extent);
+    return rc != 0 || inode.allocated == packed->length
+               ? rc
+               : meta_rewrite_enqueue(move->db, packed->ino,
+                                      META_REWRITE_FRAGMENTS);
+}
+
+static int pack_extents(struct move *move, const Gabion__MoveExtents *op)
+{
+    uint64_t object_offset = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < op->n_packed && rc == 0; i++) {
+        rc = pack_extent(move, op->packed[i], op->policy, object_offset);
+        object_offset += op->packed[i]->length;
+    }
+    return rc;
+}
+
 int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
 {
     struct move move = { .db = apply->db };
@@ -188,5 +233,8 @@ int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
     if (rc == 0 && meta_object_is_garbage(apply->db, &move.object)) {
         return -ESTALE;
     }
-    return rc != 0 ? rc : move_pieces(&move, op);
+    if (rc != 0) {
+        return rc;
+    }
+    return op->n_packed > 0 ? pack_extents(&move, op) : move_pieces(&move, op);
 }

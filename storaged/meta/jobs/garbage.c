@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -76,7 +77,8 @@ struct garbage {
     uint32_t answered[GARBAGE_BATCH];           /* as in struct waiting */
     size_t n_objects;
     struct verdict_claim claims[GARBAGE_BATCH]; /* of confirm_portion() */
-    bool has_unconfirmed; /* the last pass has left objects out */
+    bool has_unconfirmed;               /* the last pass has left objects out */
+    atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
 };
 
 /* The target at a place of the object's list, or NULL if the node is removed or
@@ -493,6 +495,27 @@ static void collect_loans(struct garbage *garbage)
         loans_collect(&garbage->loans, garbage->config.shard, &query);
 }
 
+/* Leave the objects that a backup may need out of the portion. */
+static void drop_held(struct garbage *garbage)
+{
+    size_t n_left = 0;
+
+    if (clock_mono_ms() >= atomic_load(&garbage->held_until_ms)) {
+        return;
+    }
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        struct object_id id;
+
+        object_id_decode(garbage->objects[i].object, &id);
+        if (object_id_session(&id) == OBJECT_SESSION_SHARD) {
+            garbage->has_unconfirmed = true;
+        } else {
+            garbage->objects[n_left++] = garbage->objects[i];
+        }
+    }
+    garbage->n_objects = n_left;
+}
+
 /* Go through all garbage once. */
 static int pass(struct garbage *garbage)
 {
@@ -516,6 +539,10 @@ static int pass(struct garbage *garbage)
         }
         last = garbage->objects[garbage->n_objects - 1];
         after = &last;
+        drop_held(garbage);
+        if (garbage->n_objects == 0) {
+            continue;
+        }
         for (size_t i = 0; i < garbage->n_objects; i++) {
             garbage->answered[i] =
                 waiting_answers(garbage, &garbage->objects[i]);
@@ -612,6 +639,13 @@ int garbage_start(struct garbage *garbage)
 void garbage_stop(struct garbage *garbage)
 {
     worker_stop(&garbage->worker);
+}
+
+void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
+{
+    atomic_store(&garbage->held_until_ms,
+                 clock_mono_ms() +
+                     (ms < GARBAGE_HOLD_MAX_MS ? ms : GARBAGE_HOLD_MAX_MS));
 }
 
 void garbage_wake(struct garbage *garbage)

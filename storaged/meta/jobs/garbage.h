@@ -31,6 +31,7 @@
 #define GARBAGE_PERIOD_MS       1000  /* minimum time between passes */
 #define GARBAGE_BACK_OFF_MIN_MS 1000
 #define GARBAGE_BACK_OFF_MAX_MS 60000
+#define GARBAGE_HOLD_MAX_MS     60000u
 
 struct garbage;
 
@@ -58,6 +59,10 @@ MUST_CHECK int garbage_start(struct garbage *garbage);
  * nothing if the collector was not started. */
 void garbage_stop(struct garbage *garbage);
 void garbage_free(struct garbage *garbage); /* NULL is allowed */
+
+/* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that a shard
+ * has created and that becomes garbage from now on. Any thread. */
+void garbage_hold_packs(struct garbage *garbage, uint32_t ms);
 
 /* Signal that there may be new garbage. Cheap; any thread. */
 void garbage_wake(struct garbage *garbage);

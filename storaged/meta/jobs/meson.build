@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'extent_mover.c',
   'garbage.c',
   'heal_nodes.c',
   'heal_verify.c',
@@ -8,6 +9,7 @@ storaged_sources += files(
   'instance_poll.c',
   'loans.c',
   'object_copier.c',
+  'packer.c',
   'backoff_set.c',
   'busy_files.c',
   'reaper.c',

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <time.h>
 
@@ -93,6 +94,23 @@ static size_t take_contiguous(const struct rewrite_plan *plan,
     return taken;
 }
 
+/* Copy up to `length` bytes of an inline piece, and return their number. */
+static size_t take_inline(const struct rewrite_plan *plan,
+                          struct source *source,
+                          uint8_t *target,
+                          size_t length)
+{
+    const struct meta_piece *piece = &plan->pieces[source->piece];
+    size_t n = MIN(length, piece->length - source->done);
+
+    memcpy(target, piece->data + source->done, n);
+    source->done += n;
+    if (source->done == piece->length) {
+        *source = (struct source){ .piece = source->piece + 1 };
+    }
+    return n;
+}
+
 /* Read the next `length` bytes of the pieces. */
 static int read_pieces(struct object_copier *copier,
                        const struct object_copy *copy,
@@ -105,11 +123,17 @@ static int read_pieces(struct object_copier *copier,
     while (length > 0 && rc == 0) {
         const struct meta_piece *piece = &copy->plan->pieces[source->piece];
         uint64_t offset = piece->object_offset + source->done;
-        size_t n = take_contiguous(copy->plan, source, length);
+        size_t n;
 
-        rc = is_stopping(copier, copy)
-                 ? -ECANCELED
-                 : read_object(copier, &piece->object, offset, n, target);
+        if (is_stopping(copier, copy)) {
+            return -ECANCELED;
+        }
+        if (piece->data != NULL) {
+            n = take_inline(copy->plan, source, target, length);
+        } else {
+            n = take_contiguous(copy->plan, source, length);
+            rc = read_object(copier, &piece->object, offset, n, target);
+        }
         target += n;
         length -= n;
     }

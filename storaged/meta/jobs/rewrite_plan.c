@@ -1,9 +1,11 @@
 #include "storaged/meta/jobs/rewrite_plan.h"
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
 
 #include "proto/ino.h"
+#include "storaged/meta/db/meta_extent.h"
 
 /* Pieces of a file that are read at a time. */
 #define PORTION 128u
@@ -231,4 +233,59 @@ int rewrite_plan_file(struct meta_reader *reader,
     }
     end_run(ret_plan, &run);
     return rc;
+}
+
+/* -------------------------------------------------------------- small files */
+
+bool rewrite_plan_is_small(const struct meta_rewrite_item *note)
+{
+    return (note->why & META_REWRITE_CODING) != 0 &&
+           note->size <= META_INLINE_MAX;
+}
+
+/* Add those of the file's first pieces that are in objects of another code. */
+static int add_small_file(struct meta_reader *reader,
+                          const struct meta_rewrite_item *note,
+                          struct rewrite_plan *plan)
+{
+    struct meta_piece pieces[PORTION];
+    size_t n = 0;
+    int rc = meta_read_pieces(reader, note->ino, 0, PORTION, pieces, &n);
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        if (pieces[i].object.id.session != 0 && has_room(plan, &pieces[i]) &&
+            has_other_code(note, &plan->policy, &pieces[i])) {
+            plan->pieces[plan->n++] = pieces[i];
+            plan->bytes += pieces[i].length;
+        }
+    }
+    return rc;
+}
+
+int rewrite_plan_small_files(struct meta_reader *reader,
+                             const struct objio_policy *policy,
+                             const struct meta_rewrite_item *note,
+                             struct rewrite_plan *ret_plan,
+                             uint64_t *ret_last)
+{
+    struct meta_rewrite_item next = *note;
+    int rc = 0;
+
+    ret_plan->policy = *policy;
+    ret_plan->n = 0;
+    ret_plan->bytes = 0;
+    for (unsigned i = 0; i < REWRITE_PIECES_MAX && rc == 0; i++) {
+        if (rewrite_plan_is_small(&next) && next.size > 0) {
+            if (next.policy != note->policy ||
+                ino_realm(next.ino) != ino_realm(note->ino)) {
+                break;
+            }
+            rc = add_small_file(reader, &next, ret_plan);
+        }
+        *ret_last = next.ino;
+        if (rc == 0) {
+            rc = meta_read_rewrite_item(reader, next.ino, &next);
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
 }

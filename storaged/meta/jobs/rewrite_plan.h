@@ -2,6 +2,7 @@
  * (mostly dead) objects, or the fragments of a file. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,8 +20,10 @@
 struct rewrite_plan {
     struct objio_policy policy; /* of the new object */
     uint64_t bytes;             /* in all pieces, at most OBJECT_SIZE_MAX */
+    uint32_t file_policy;       /* inline pieces: the policy of their files */
     size_t n;
-    struct meta_piece pieces[REWRITE_PIECES_MAX]; /* sorted by ino and offset */
+    /* All in objects and sorted by ino and offset, or all inline. */
+    struct meta_piece pieces[REWRITE_PIECES_MAX];
 };
 
 /* Plan to empty `n` objects, at least one. `*ret_n` is the number of objects
@@ -35,6 +38,20 @@ MUST_CHECK int rewrite_plan_objects(struct meta_reader *reader,
                                     size_t n,
                                     struct rewrite_plan *ret_plan,
                                     size_t *ret_n);
+
+/* Whether the note is of a small file whose policy has changed. */
+bool rewrite_plan_is_small(const struct meta_rewrite_item *note);
+
+/* Plan to re-encode the small file in `note` together with the following ones
+ * in the queue that have its realm and policy, so that packed files stay
+ * packed. `*ret_last` is the inode of the last note that has been considered.
+ * The plan may be empty, or cover a file in part. Errors: those of
+ * meta_read_pieces() */
+MUST_CHECK int rewrite_plan_small_files(struct meta_reader *reader,
+                                        const struct objio_policy *policy,
+                                        const struct meta_rewrite_item *note,
+                                        struct rewrite_plan *ret_plan,
+                                        uint64_t *ret_last);
 
 /* Plan the rewrite of the file in `note`, starting at `*offset`, and set
  * `*offset` to the position at which to resume. Data shared with other files is

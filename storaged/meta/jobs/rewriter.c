@@ -1,18 +1,17 @@
 #include "storaged/meta/jobs/rewriter.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/worker.h"
-#include "proto/ino.h"
 #include "storaged/meta/jobs/backoff_set.h"
 #include "storaged/meta/jobs/busy_files.h"
+#include "storaged/meta/jobs/extent_mover.h"
 #include "storaged/meta/jobs/inline_copy.h"
+#include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/state/data_keys.h"
@@ -31,6 +30,9 @@
 /* How long unreadable data is skipped. */
 #define UNREADABLE_MS ((int64_t)600 * 1000)
 
+/* Scans that skip the files for which no pack could be stored. */
+#define UNPACKABLE_SCANS 3
+
 /* Objects that are emptied together. */
 #define OBJECTS_MAX 64u
 
@@ -39,11 +41,14 @@ struct rewriter {
     struct worker worker;
     struct cluster_map *map;   /* counted: of the current step */
     struct rewrite_plan *plan; /* owned: while a step runs */
-    int64_t next_notes_ms;     /* next scan of the rewrite queue */
+    int64_t scanned_ms;        /* end of the last scan for files */
+    uint64_t last_small;       /* of this scan: rewrite_plan_small_files() */
     struct sparse_objects sparse;
     struct busy_files busy;
     struct backoff_set unreadable; /* objects, and notes by ino and mark */
+    struct backoff_set unpackable; /* packer_scan.failed */
     struct rate_meter rate_meter;
+    struct extent_mover mover;
 };
 
 static bool is_stopping(void *context)
@@ -64,31 +69,6 @@ static int run_op(struct rewriter *rewriter,
                         which, body);
 }
 
-/* Allocate an object id for files of the realm. Errors: -ESTALE another leader
- * was faster */
-static int claim_object(struct rewriter *rewriter,
-                        uint32_t realm,
-                        struct object_id *ret_id)
-{
-    struct shard *shard = rewriter->config.shard;
-    Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_next_object(reader, &body.number);
-        shard_reader_release(shard, reader);
-    }
-    if (rc == 0) {
-        rc = run_op(rewriter, GABION__OP__BODY_CLAIM_OBJECT, &body);
-    }
-    *ret_id =
-        (struct object_id){ OBJECT_SESSION_SHARD,
-                            object_serial(shard_number(shard), body.number) };
-    object_id_set_realm(ret_id, realm);
-    return rc;
-}
-
 static int settle_note(struct rewriter *rewriter,
                        const struct meta_rewrite_item *note)
 {
@@ -101,126 +81,6 @@ static int settle_note(struct rewriter *rewriter,
     body.n_file = 1;
     body.file = &files;
     return run_op(rewriter, GABION__OP__BODY_SETTLE_FILES, &body);
-}
-
-/* A MoveExtents op being built. */
-struct moves {
-    Gabion__MovedPiece pieces[REWRITE_PIECES_MAX];
-    Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX];
-    ProtobufCBinaryData old[REWRITE_PIECES_MAX];
-    uint8_t ids[REWRITE_PIECES_MAX][OBJECT_ID_SIZE];
-    uint32_t n_old;
-};
-
-/* Index of the piece's object; consecutive pieces often share one. */
-static uint32_t add_old(struct moves *moves, const struct object_id *id)
-{
-    uint8_t *bytes = moves->ids[moves->n_old];
-
-    object_id_encode(id, bytes);
-    if (moves->n_old == 0 ||
-        memcmp(bytes - OBJECT_ID_SIZE, bytes, OBJECT_ID_SIZE) != 0) {
-        moves->old[moves->n_old++] =
-            (ProtobufCBinaryData){ OBJECT_ID_SIZE, bytes };
-    }
-    return moves->n_old - 1;
-}
-
-static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
-{
-    for (size_t i = 0; i < plan->n; i++) {
-        const struct meta_piece *piece = &plan->pieces[i];
-        Gabion__MovedPiece *moved = &moves->pieces[i];
-
-        gabion__moved_piece__init(moved);
-        moved->ino = piece->ino;
-        moved->offset = piece->offset;
-        moved->length = piece->length;
-        moved->old = add_old(moves, &piece->object.id);
-        moved->old_offset = piece->object_offset;
-        moves->pointers[i] = moved;
-    }
-}
-
-/* Point the plan's extents to the copy. With a NULL plan the object becomes
- * garbage. */
-static int commit(struct rewriter *rewriter,
-                  const struct object_info *info,
-                  const struct rewrite_plan *plan)
-{
-    Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
-    Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
-    struct moves *moves = calloc(1, sizeof *moves);
-    uint8_t id[OBJECT_ID_SIZE];
-    int rc;
-
-    if (moves == NULL) {
-        return -ENOMEM;
-    }
-    if (plan != NULL) {
-        add_pieces(moves, plan);
-        body.n_piece = plan->n;
-    }
-    object_id_encode(&info->id, id);
-    object.id = (ProtobufCBinaryData){ sizeof id, id };
-    object.size = info->size;
-    object.k = info->k;
-    object.m = info->m;
-    object.unit = info->unit;
-    object.missing = info->missing;
-    object.layout = info->layout;
-    body.object = &object;
-    body.n_old = moves->n_old;
-    body.old = moves->old;
-    body.piece = moves->pointers;
-    rc = run_op(rewriter, GABION__OP__BODY_MOVE_EXTENTS, &body);
-    free(moves);
-    return rc;
-}
-
-/* Delete the blocks of an aborted copy. If that fails, they are collected like
- * those of a dead mount. */
-static void discard(struct rewriter *rewriter, const struct object_id *id)
-{
-    const struct rewrite_plan *plan = rewriter->plan;
-    struct object_info info = { .id = *id,
-                                .size = plan->bytes,
-                                .k = plan->policy.k,
-                                .m = plan->policy.m,
-                                .unit = plan->policy.unit };
-    int rc = is_stopping(rewriter) ? 0 : commit(rewriter, &info, NULL);
-
-    (void)rc;
-}
-
-/* Carry out the plan. */
-static int move(struct rewriter *rewriter, bool makes_room)
-{
-    struct object_copy copy = { .plan = rewriter->plan,
-                                .makes_room = makes_room,
-                                .is_stopping = is_stopping,
-                                .context = rewriter };
-    struct object_info info;
-    int rc = claim_object(rewriter, ino_realm(rewriter->plan->pieces[0].ino),
-                          &copy.id);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = object_copier_run(rewriter->config.copier, &copy, &info);
-    if (rc != 0) {
-        discard(rewriter, &copy.id);
-        return rc;
-    }
-    rc = commit(rewriter, &info, rewriter->plan);
-    if (rc == 0) {
-        rate_meter_count(&rewriter->rate_meter, info.size, 1);
-        log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
-                  " bytes=%" PRIu64,
-                  shard_number(rewriter->config.shard), rewriter->plan->n,
-                  info.size);
-    }
-    return rc;
 }
 
 /* ----------------------------------------------------------- sparse objects */
@@ -274,7 +134,9 @@ static int empty_these(struct rewriter *rewriter,
         if (rc != 0) {
             return rc;
         }
-        rc = rewriter->plan->n > 0 ? move(rewriter, true) : 0;
+        rc = rewriter->plan->n > 0
+                 ? extent_mover_run(&rewriter->mover, rewriter->plan, true)
+                 : 0;
         if ((rc == -EIO || rc == -ENOSPC) && n_planned > 1) {
             n_together = 1;
             rc = 0;
@@ -407,10 +269,32 @@ static int rewrite_range(struct rewriter *rewriter,
     do {
         rc = plan_file(rewriter, note, &offset);
         if (rc == 0 && rewriter->plan->n > 0) {
-            rc = move(rewriter, false);
+            rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
         }
     } while (rc == 0 && rewriter->plan->n > 0 && offset < end);
     return rc;
+}
+
+/* Re-encode the small file together with the next ones. If that fails, each is
+ * tried alone at its turn. */
+static int rewrite_small_files(struct rewriter *rewriter,
+                               const struct meta_rewrite_item *note)
+{
+    struct objio_policy policy =
+        policy_to_objio(note->policy, &rewriter->map->policy);
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = rewrite_plan_small_files(reader, &policy, note, rewriter->plan,
+                                      &rewriter->last_small);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0 && rewriter->plan->n > 0) {
+        rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
+    }
+    return rc == -EIO ? 0 : rc;
 }
 
 static int rewrite_file(struct rewriter *rewriter,
@@ -420,6 +304,10 @@ static int rewrite_file(struct rewriter *rewriter,
                  ? rewrite_inline(rewriter, note)
                  : 0;
 
+    if (rc == 0 && rewrite_plan_is_small(note) &&
+        note->ino > rewriter->last_small) {
+        rc = rewrite_small_files(rewriter, note);
+    }
     if (rc == 0) {
         rc = rewrite_range(rewriter, note, 0, UINT64_MAX);
     }
@@ -479,6 +367,7 @@ static int rewrite_files(struct rewriter *rewriter)
     struct meta_rewrite_item note = { .ino = 0 };
     int rc = 0;
 
+    rewriter->last_small = 0;
     while (rc == 0 && !is_stopping(rewriter)) {
         rc = read_note(rewriter, note.ino, &note);
         if (rc == -ENOENT) {
@@ -500,19 +389,41 @@ static int rewrite_files(struct rewriter *rewriter)
 
 /* -------------------------------------------------------------------- steps */
 
+static int pack_files(struct rewriter *rewriter, int64_t scan_period_ms)
+{
+    int64_t after_ns = (int64_t)rewriter->map->rewrite_after_s * 1000000000;
+    int64_t now_ns = rewriter->config.real_ns();
+    struct data_keys *keys = rewriter->config.keys;
+    const struct packer_scan scan = {
+        .mover = &rewriter->mover,
+        .plan = rewriter->plan,
+        .keys = keys != NULL ? data_keys_ring(keys) : NULL,
+        .defaults = &rewriter->map->policy,
+        .busy_from_ns = now_ns - after_ns,
+        .busy_to_ns = now_ns + after_ns, /* as in is_quiet() */
+        .failed = &rewriter->unpackable,
+        .retry_ms = UNPACKABLE_SCANS * scan_period_ms,
+    };
+    int rc = packer_upgrade(&rewriter->mover);
+
+    return rc != 0 || after_ns == 0 ? rc : packer_run(&scan);
+}
+
 static int work(struct rewriter *rewriter)
 {
     int64_t after_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
     int64_t quiet_ms =
         after_ms > 0 && after_ms < QUIET_MS_MAX ? after_ms : QUIET_MS_MAX;
     int rc = after_ms > 0 ? empty_objects(rewriter, quiet_ms) : 0;
+    int pack_rc;
 
-    if (rc != 0 || clock_mono_ms() < rewriter->next_notes_ms) {
+    if (rc != 0 || clock_mono_ms() < rewriter->scanned_ms + quiet_ms) {
         return rc;
     }
     rc = rewrite_files(rewriter);
-    rewriter->next_notes_ms = clock_mono_ms() + quiet_ms;
-    return rc;
+    pack_rc = pack_files(rewriter, quiet_ms);
+    rewriter->scanned_ms = clock_mono_ms();
+    return rc != 0 ? rc : pack_rc;
 }
 
 static void take_map(struct rewriter *rewriter)
@@ -559,8 +470,16 @@ int rewriter_new(const struct rewriter_config *config,
         return -ENOMEM;
     }
     rate_meter_init(&rewriter->rate_meter);
+    rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->config = *config;
     rewriter->config.map = cluster_map_ref(config->map);
+    rewriter->mover =
+        (struct extent_mover){ .shard = config->shard,
+                               .copier = config->copier,
+                               .rate_meter = &rewriter->rate_meter,
+                               .real_ns = config->real_ns,
+                               .is_stopping = is_stopping,
+                               .context = rewriter };
     *ret_rewriter = rewriter;
     return 0;
 }

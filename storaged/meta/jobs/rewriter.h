@@ -10,14 +10,13 @@
  *                    extents, or their policy has a different erasure code
  *                    than their objects. Small extents are merged once the
  *                    file has been unmodified for a while.
+ *   inline data      Small files that have been unmodified for a while are
+ *                    packed into shared objects (packer.h).
  *
  * With rewrite_after = 0, only files whose policy has changed are rewritten.
  *
- * One thread, which works only while this replica is the leader. It claims an
- * object number, copies the data (object_copier.h), syncs it, and commits on
- * condition that the extents still refer to the source (apply_move.c). A crash
- * at any point leaves only uncommitted blocks, which nodes delete like the
- * uncommitted blocks of mounts. The next leader finds the same work. */
+ * One thread, which works only while this replica is the leader. After a crash,
+ * the next leader finds the same work (extent_mover.h). */
 #pragma once
 
 #include <stdbool.h>

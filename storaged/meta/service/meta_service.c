@@ -289,7 +289,13 @@ static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
 
 static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
 {
-    if (serves(service)) {
+    const Gabion__PauseRequest *request =
+        (const Gabion__PauseRequest *)rpc_request_message(rpc);
+
+    if (request->hold_garbage_ms > 0) {
+        garbage_hold_packs(service->garbage, request->hold_garbage_ms);
+        meta_reply_error(rpc, &gabion__pause_reply__descriptor, 0, NULL);
+    } else if (serves(service)) {
         meta_pause_serve(service->pause, rpc);
     } else {
         reply_not_leader(service, rpc, &gabion__pause_reply__descriptor);

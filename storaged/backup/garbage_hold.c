@@ -1,0 +1,115 @@
+#include "storaged/backup/garbage_hold.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/thread/worker.h"
+#include "proto/metadata.pb-c.h"
+
+#define HOLD_MS  15000
+#define RENEW_MS 3000
+#define CALL_MS  2000
+
+struct garbage_hold {
+    struct rpc_client *rpc;        /* borrowed */
+    const struct cluster_map *map; /* borrowed */
+    struct worker worker;
+    size_t n_in_flight;
+    struct rpc_call calls[]; /* one per replica */
+};
+
+/* rpc_call.done */
+static void end_call(struct rpc_call *call)
+{
+    struct garbage_hold *hold = call->context;
+
+    hold->n_in_flight--;
+}
+
+static void start_calls(struct garbage_hold *hold,
+                        struct rpc_queue *queue,
+                        const struct cluster_shard *shard)
+{
+    Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
+
+    request.cluster = hold->map->id;
+    request.shard = shard->id;
+    request.hold_garbage_ms = HOLD_MS;
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(hold->map, shard->replicas[i]);
+        struct rpc_call *call = &hold->calls[hold->n_in_flight];
+        struct rpc_peer *peer;
+
+        if (node == NULL ||
+            rpc_client_peer(hold->rpc, node->address, &peer) != 0) {
+            continue;
+        }
+        *call =
+            (struct rpc_call){ .method = "/gabion.Meta/Pause",
+                               .lane = RPC_CONTROL,
+                               .request = &request.base,
+                               .reply_type = &gabion__pause_reply__descriptor,
+                               .deadline_ms = clock_mono_ms() + CALL_MS,
+                               .done = end_call,
+                               .context = hold };
+        hold->n_in_flight++;
+        rpc_call_start(queue, peer, call);
+    }
+}
+
+/* worker_step */
+static int64_t renew(void *context)
+{
+    struct garbage_hold *hold = context;
+    struct rpc_queue *queue = rpc_client_thread_queue(hold->rpc);
+    size_t n_calls;
+
+    for (size_t i = 0; queue != NULL && i < hold->map->n_shards; i++) {
+        start_calls(hold, queue, &hold->map->shards[i]);
+    }
+    n_calls = hold->n_in_flight;
+    while (hold->n_in_flight > 0) {
+        (void)rpc_queue_wait(queue, clock_mono_ms() + CALL_MS);
+    }
+    for (size_t i = 0; i < n_calls; i++) {
+        rpc_call_clear(&hold->calls[i]);
+    }
+    return RENEW_MS;
+}
+
+int garbage_hold_new(struct rpc_client *rpc,
+                     const struct cluster_map *map,
+                     struct garbage_hold **ret_hold)
+{
+    struct garbage_hold *hold;
+    size_t n_replicas = 0;
+    int rc;
+
+    for (size_t i = 0; i < map->n_shards; i++) {
+        n_replicas += map->shards[i].n_replicas;
+    }
+    hold = calloc(1, sizeof *hold + n_replicas * sizeof hold->calls[0]);
+    if (hold == NULL) {
+        return -ENOMEM;
+    }
+    hold->rpc = rpc;
+    hold->map = map;
+    (void)renew(hold);
+    rc = worker_start(&hold->worker, "garbage hold", renew, hold, RENEW_MS);
+    if (rc != 0) {
+        free(hold);
+        return rc;
+    }
+    *ret_hold = hold;
+    return 0;
+}
+
+void garbage_hold_free(struct garbage_hold *hold)
+{
+    if (hold != NULL) {
+        worker_stop(&hold->worker);
+        free(hold);
+    }
+}

@@ -1,0 +1,188 @@
+#include "storaged/meta/jobs/extent_mover.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/log.h"
+#include "proto/ino.h"
+
+/* Allocate an object id for files of the realm. Errors: -ESTALE another leader
+ * was faster */
+static int claim_object(const struct extent_mover *mover,
+                        uint32_t realm,
+                        struct object_id *ret_id)
+{
+    struct shard *shard = mover->shard;
+    Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_next_object(reader, &body.number);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0) {
+        rc = shard_run_op(mover->shard, mover->real_ns(),
+                          GABION__OP__BODY_CLAIM_OBJECT, &body);
+    }
+    *ret_id =
+        (struct object_id){ OBJECT_SESSION_SHARD,
+                            object_serial(shard_number(shard), body.number) };
+    object_id_set_realm(ret_id, realm);
+    return rc;
+}
+
+/* A MoveExtents op being built. */
+struct moves {
+    Gabion__MovedPiece pieces[REWRITE_PIECES_MAX];
+    Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX];
+    ProtobufCBinaryData old[REWRITE_PIECES_MAX];
+    uint8_t ids[REWRITE_PIECES_MAX][OBJECT_ID_SIZE];
+    uint32_t n_old;
+    Gabion__PackedExtent packed[REWRITE_PIECES_MAX];
+    Gabion__PackedExtent *packed_pointers[REWRITE_PIECES_MAX];
+};
+
+/* Index of the piece's object; consecutive pieces often share one. */
+static uint32_t add_old(struct moves *moves, const struct object_id *id)
+{
+    uint8_t *bytes = moves->ids[moves->n_old];
+
+    object_id_encode(id, bytes);
+    if (moves->n_old == 0 ||
+        memcmp(bytes - OBJECT_ID_SIZE, bytes, OBJECT_ID_SIZE) != 0) {
+        moves->old[moves->n_old++] =
+            (ProtobufCBinaryData){ OBJECT_ID_SIZE, bytes };
+    }
+    return moves->n_old - 1;
+}
+
+static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
+{
+    for (size_t i = 0; i < plan->n; i++) {
+        const struct meta_piece *piece = &plan->pieces[i];
+        Gabion__MovedPiece *moved = &moves->pieces[i];
+
+        gabion__moved_piece__init(moved);
+        moved->ino = piece->ino;
+        moved->offset = piece->offset;
+        moved->length = piece->length;
+        moved->old = add_old(moves, &piece->object.id);
+        moved->old_offset = piece->object_offset;
+        moves->pointers[i] = moved;
+    }
+}
+
+static bool is_pack(const struct rewrite_plan *plan)
+{
+    return plan->pieces[0].data != NULL;
+}
+
+static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
+{
+    for (size_t i = 0; i < plan->n; i++) {
+        const struct meta_piece *piece = &plan->pieces[i];
+        Gabion__PackedExtent *packed = &moves->packed[i];
+
+        gabion__packed_extent__init(packed);
+        packed->ino = piece->ino;
+        packed->offset = piece->offset;
+        packed->length = piece->length;
+        packed->data_version = piece->data_version;
+        moves->packed_pointers[i] = packed;
+    }
+}
+
+/* Point the plan's extents to the copy. With a NULL plan the object becomes
+ * garbage. */
+static int commit(const struct extent_mover *mover,
+                  const struct object_info *info,
+                  const struct rewrite_plan *plan)
+{
+    Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
+    Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
+    struct moves *moves = calloc(1, sizeof *moves);
+    uint8_t id[OBJECT_ID_SIZE];
+    int rc;
+
+    if (moves == NULL) {
+        return -ENOMEM;
+    }
+    if (plan != NULL && is_pack(plan)) {
+        add_packed(moves, plan);
+        body.n_packed = plan->n;
+        body.packed = moves->packed_pointers;
+        body.policy = plan->file_policy;
+    } else if (plan != NULL) {
+        add_pieces(moves, plan);
+        body.n_piece = plan->n;
+    }
+    object_id_encode(&info->id, id);
+    object.id = (ProtobufCBinaryData){ sizeof id, id };
+    object.size = info->size;
+    object.k = info->k;
+    object.m = info->m;
+    object.unit = info->unit;
+    object.missing = info->missing;
+    object.layout = info->layout;
+    body.object = &object;
+    body.n_old = moves->n_old;
+    body.old = moves->old;
+    body.piece = moves->pointers;
+    rc = shard_run_op(mover->shard, mover->real_ns(),
+                      GABION__OP__BODY_MOVE_EXTENTS, &body);
+    free(moves);
+    return rc;
+}
+
+/* Delete the blocks of an aborted copy. If that fails, they are collected like
+ * those of a dead mount. */
+static void discard(const struct extent_mover *mover,
+                    const struct rewrite_plan *plan,
+                    const struct object_id *id)
+{
+    struct object_info info = { .id = *id,
+                                .size = plan->bytes,
+                                .k = plan->policy.k,
+                                .m = plan->policy.m,
+                                .unit =
+                                    objio_policy_object_unit(&plan->policy) };
+    int rc =
+        mover->is_stopping(mover->context) ? 0 : commit(mover, &info, NULL);
+
+    (void)rc;
+}
+
+int extent_mover_run(const struct extent_mover *mover,
+                     const struct rewrite_plan *plan,
+                     bool makes_room)
+{
+    struct object_copy copy = { .plan = plan,
+                                .makes_room = makes_room,
+                                .is_stopping = mover->is_stopping,
+                                .context = mover->context };
+    struct object_info info;
+    int rc = claim_object(mover, ino_realm(plan->pieces[0].ino), &copy.id);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = object_copier_run(mover->copier, &copy, &info);
+    if (rc == 0 && is_pack(plan) && info.missing != 0) {
+        rc = -EHOSTUNREACH;
+    }
+    if (rc != 0) {
+        discard(mover, plan, &copy.id);
+        return rc;
+    }
+    rc = commit(mover, &info, plan);
+    if (rc == 0) {
+        rate_meter_count(mover->rate_meter, info.size, 1);
+        log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
+                  " bytes=%" PRIu64,
+                  shard_number(mover->shard), plan->n, info.size);
+    }
+    return rc;
+}

@@ -1,0 +1,276 @@
+#include "storaged/meta/jobs/packer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/log.h"
+#include "common/object/policy.h"
+#include "proto/ino.h"
+#include "storaged/meta/db/meta_extent.h"
+#include "storaged/meta/query/meta_read_inline.h"
+
+/* Extents that are read at a time. */
+#define PORTION 256u
+
+/* Extents that are sorted together. Their inode numbers are close, as those of
+ * the files of a directory usually are. */
+#define WINDOW 8192u
+
+/* The idle extents of a part of the scan. */
+struct window {
+    struct meta_inline_item *items; /* owned */
+    size_t n;
+    size_t capacity;
+    uint64_t ino; /* the scan has passed this extent */
+    uint64_t offset;
+    bool is_last;
+};
+
+/* ------------------------------------------------------------------ upgrade */
+
+static int is_upgrading(struct shard *shard, bool *ret_is_upgrading)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_inline_is_upgrading(reader, ret_is_upgrading);
+        shard_reader_release(shard, reader);
+    }
+    return rc;
+}
+
+int packer_upgrade(const struct extent_mover *mover)
+{
+    Gabion__Migrate step = GABION__MIGRATE__INIT;
+    bool has_steps = false;
+    int rc;
+
+    step.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    while ((rc = is_upgrading(mover->shard, &has_steps)) == 0 && has_steps) {
+        rc = mover->is_stopping(mover->context)
+                 ? -ECANCELED
+                 : shard_run_op(mover->shard, mover->real_ns(),
+                                GABION__OP__BODY_MIGRATE, &step);
+        if (rc != 0) {
+            break;
+        }
+    }
+    return rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+/* ---------------------------------------------------------------- selection */
+
+/* Bytes whose encryption does not match the policy are first converted by the
+ * rewriter (inline_copy.h). */
+static bool is_ready(const struct packer_scan *scan,
+                     const struct meta_inline_item *item)
+{
+    return (item->changed_ns < scan->busy_from_ns ||
+            item->changed_ns > scan->busy_to_ns) &&
+           (item->position.stream != 0) == policy_is_encrypted(item->policy);
+}
+
+static int read_portion(const struct packer_scan *scan, struct window *window)
+{
+    struct shard *shard = scan->mover->shard;
+    struct meta_inline_item items[PORTION];
+    struct meta_reader *reader;
+    size_t n = 0;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_inline_items(reader, window->ino, window->offset,
+                                    PORTION, items, &n);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0 && n > 0) {
+        rc = ARRAY_RESERVE(&window->items, &window->capacity, window->n + n);
+    }
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        if (is_ready(scan, &items[i])) {
+            window->items[window->n++] = items[i];
+        }
+        window->ino = items[i].ino;
+        window->offset = items[i].offset;
+    }
+    window->is_last = n < PORTION;
+    return rc;
+}
+
+static int fill_window(const struct packer_scan *scan, struct window *window)
+{
+    int rc = 0;
+
+    window->n = 0;
+    while (rc == 0 && !window->is_last && window->n + PORTION <= WINDOW) {
+        rc = scan->mover->is_stopping(scan->mover->context)
+                 ? -ECANCELED
+                 : read_portion(scan, window);
+    }
+    return rc;
+}
+
+/* Equal for the extents that may share a pack. */
+static uint64_t group_of(const struct meta_inline_item *item)
+{
+    return (uint64_t)ino_realm(item->ino) << 32 | item->policy;
+}
+
+static int compare_items(const void *left, const void *right)
+{
+    const struct meta_inline_item *a = left;
+    const struct meta_inline_item *b = right;
+    const uint64_t keys[][2] = { { group_of(a), group_of(b) },
+                                 { a->directory, b->directory },
+                                 { a->ino, b->ino },
+                                 { a->offset, b->offset } };
+
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        if (keys[i][0] != keys[i][1]) {
+            return keys[i][0] < keys[i][1] ? -1 : 1;
+        }
+    }
+    return 0;
+}
+
+/* -------------------------------------------------------------------- packs */
+
+/* Append the extent to the plan, and its decrypted bytes to `pack`. The bytes
+ * may be newer than the item, in which case the commit ignores them. */
+static int add_item(const struct packer_scan *scan,
+                    const struct meta_inline_item *item,
+                    uint8_t *pack)
+{
+    struct rewrite_plan *plan = scan->plan;
+    struct shard *shard = scan->mover->shard;
+    ProtobufCBinaryData bytes = { 0, NULL };
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_inline_bytes(reader, item->ino, item->offset, &bytes);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0) {
+        rc = bytes.len != item->length
+                 ? -ENOENT
+                 : inline_decrypt(scan->keys, ino_realm(item->ino),
+                                  &item->position, bytes.data, bytes.len,
+                                  pack + plan->bytes);
+    }
+    if (rc == 0) {
+        plan->pieces[plan->n++] =
+            (struct meta_piece){ .ino = item->ino,
+                                 .offset = item->offset,
+                                 .length = item->length,
+                                 .data = pack + plan->bytes,
+                                 .data_version = item->data_version };
+        plan->bytes += item->length;
+    }
+    free(bytes.data);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Store one pack of the first of the `n` items. `*ret_n` is how many it has
+ * dealt with. */
+static int store_pack(const struct packer_scan *scan,
+                      const struct meta_inline_item *items,
+                      size_t n,
+                      size_t *ret_n)
+{
+    struct rewrite_plan *plan = scan->plan;
+    uint8_t *pack = malloc(PACK_SIZE_MAX);
+    int rc = pack != NULL ? 0 : -ENOMEM;
+
+    plan->policy = policy_to_objio(items[0].policy, scan->defaults);
+    plan->file_policy = items[0].policy;
+    plan->n = 0;
+    plan->bytes = 0;
+    *ret_n = 0;
+    while (rc == 0 && *ret_n < n && plan->n < REWRITE_PIECES_MAX &&
+           plan->bytes + META_INLINE_MAX <= PACK_SIZE_MAX) {
+        rc = add_item(scan, &items[(*ret_n)++], pack);
+    }
+    if (rc == 0 && plan->n > 0) {
+        rc = extent_mover_run(scan->mover, plan, false);
+    }
+    free(pack);
+    return rc;
+}
+
+/* Whether packs of other realms or policies may succeed nevertheless. */
+static bool is_failure_of_group(int rc)
+{
+    return rc == -EIO || rc == -ENOKEY || rc == -ENOSPC || rc == -ETIMEDOUT ||
+           rc == -EHOSTUNREACH;
+}
+
+static int pack_group(const struct packer_scan *scan,
+                      const struct meta_inline_item *items,
+                      size_t n)
+{
+    static struct log_limit limit;
+    uint64_t n_dropped;
+    size_t n_packed;
+    int rc = 0;
+
+    if (backoff_set_has(scan->failed, group_of(items), 0, clock_mono_ms())) {
+        return 0;
+    }
+    for (size_t i = 0; i < n && rc == 0; i += n_packed) {
+        rc = store_pack(scan, &items[i], n - i, &n_packed);
+    }
+    if (!is_failure_of_group(rc)) {
+        return rc;
+    }
+    backoff_set_add(scan->failed, group_of(items), 0,
+                    clock_mono_ms() + scan->retry_ms);
+    if (log_limit_allow(&limit, 600000, &n_dropped)) {
+        log_warn("cannot pack small files, they stay in the metadata for now "
+                 "shard=%" PRIu32 " error=\"%s\"",
+                 shard_number(scan->mover->shard), err_text(rc));
+    }
+    return 0;
+}
+
+static int pack_window(const struct packer_scan *scan, struct window *window)
+{
+    const struct meta_inline_item *items = window->items;
+    size_t end = 0;
+    int rc = 0;
+
+    qsort(window->items, window->n, sizeof *items, compare_items);
+    while (end < window->n && rc == 0) {
+        size_t first = end;
+        uint64_t bytes = 0;
+
+        while (end < window->n &&
+               group_of(&items[end]) == group_of(&items[first])) {
+            bytes += items[end++].length;
+        }
+        if (bytes >= PACK_SIZE_MIN) {
+            rc = pack_group(scan, &items[first], end - first);
+        }
+    }
+    return rc;
+}
+
+int packer_run(const struct packer_scan *scan)
+{
+    struct window window = { 0 };
+    int rc = 0;
+
+    while (rc == 0 && !window.is_last) {
+        rc = fill_window(scan, &window);
+        if (rc == 0 && window.n > 0) {
+            rc = pack_window(scan, &window);
+        }
+    }
+    free(window.items);
+    return rc == -EOPNOTSUPP ? 0 : rc;
+}

@@ -1,0 +1,47 @@
+/* The packer moves the inline data of idle files into *packs*: objects that
+ * many small files share. It is a part of the rewriter (rewriter.h).
+ *
+ * A pack has files of one realm and one policy, ordered by the directory in
+ * which they were created, so that a mount that reads a tree fetches each
+ * stripe once. Packing changes neither the inode nor the boundaries of its
+ * extents. A layout that a mount has cached therefore stays correct, and no
+ * lease is recalled. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/crypto/key_ring.h"
+#include "common/err.h"
+#include "storaged/meta/jobs/backoff_set.h"
+#include "storaged/meta/jobs/extent_mover.h"
+
+/* Files wait until those of their realm and policy have this many bytes. The
+ * blocks and rows of a smaller object would cost much of what it saves. */
+#define PACK_SIZE_MIN (64u << 10)
+
+/* A pack is assembled in memory. */
+#define PACK_SIZE_MAX (4u << 20)
+
+/* One scan of a shard's inline data. All pointers are borrowed. */
+struct packer_scan {
+    const struct extent_mover *mover;
+    struct rewrite_plan *plan;           /* overwritten */
+    struct key_ring *keys;               /* may be NULL */
+    const struct objio_policy *defaults; /* as in policy_to_objio() */
+    /* Files with a ctime in this range are in use. */
+    int64_t busy_from_ns;
+    int64_t busy_to_ns;
+    /* Realms and policies to skip. One for which no pack can be stored is added
+     * for `retry_ms`. */
+    struct backoff_set *failed;
+    int64_t retry_ms;
+};
+
+/* Finish the upgrade of older formats (storaged/meta/db/meta_inline.h). Does
+ * nothing below FEATURE_LEVEL_WHOLE_FILES.
+ * Errors: -ECANCELED; those of shard_reader_take() and shard_run_op() */
+MUST_CHECK int packer_upgrade(const struct extent_mover *mover);
+
+/* Pack what is idle. Does nothing below FEATURE_LEVEL_WHOLE_FILES.
+ * Errors: those of packer_upgrade(); -ESTALE another leader was faster */
+MUST_CHECK int packer_run(const struct packer_scan *scan);

@@ -1,0 +1,401 @@
+/* Packing of small files by a shard, with the blocks of nodes in memory. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/object/objio.h"
+#include "common/object/policy.h"
+#include "storaged/meta/db/meta_inline.h"
+#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/jobs/object_copier.h"
+#include "tests/lib/block_fake.h"
+#include "tests/lib/service_fixture.h"
+#include "tests/run_suite.h"
+
+#define SOON_MS      60000
+#define N_FILES      24u
+#define FILE_SIZE    16000u
+#define VALID_POLICY 64u
+
+static struct block_fake *fake;
+static struct objio *objio;
+static struct mount mount;
+static uint64_t files[N_FILES];
+static uint8_t contents[N_FILES][FILE_SIZE];
+static void (*_Atomic while_copying)(void); /* runs once */
+
+/* Where the first extent of a file is. */
+struct place {
+    struct object_info object; /* id.session 0: inline */
+    uint64_t offset;
+    Gabion__Attr attr;
+};
+
+/* object_copier_config.load: on the rewriter's thread, around each stripe. */
+static uint64_t get_load(void *context)
+{
+    void (*run)(void) = atomic_exchange(&while_copying, NULL);
+
+    (void)context;
+    if (run != NULL) {
+        run();
+    }
+    return 0;
+}
+
+/* Restart at feature level 2. */
+static void restart(uint32_t rewrite_after_s)
+{
+    struct errmsg msg = { "" };
+    struct meta_shard_id id;
+    struct meta_db *db;
+    uint64_t cluster;
+
+    fixture_stop();
+    ck_assert_int_eq(meta_db_identify(fixture.path, &cluster, &id, &msg), 0);
+    ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
+    ck_assert_int_eq(meta_db_begin(db), 0);
+    ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_WHOLE_FILES), 0);
+    ck_assert_int_eq(meta_db_commit(db), 0);
+    meta_db_close(db);
+    fixture.map->rewrite_after_s = rewrite_after_s;
+    fixture_start();
+}
+
+static void setup(void)
+{
+    struct objio_config config = { .timeout_ms = 300 };
+    struct object_copier_config copier = { .load = get_load };
+
+    while_copying = NULL;
+    fixture_setup();
+    mount = mount_open();
+    fake = block_fake_new(FIXTURE_NODES, 1);
+    config.io = block_fake_io(fake);
+    config.placement = fixture.map->placement;
+    ck_assert_int_eq(objio_new(&config, &objio), 0);
+    copier.objio = objio;
+    ck_assert_int_eq(object_copier_new(&copier, &fixture.copier), 0);
+}
+
+static void teardown(void)
+{
+    fixture_teardown();
+    object_copier_free(fixture.copier);
+    objio_free(objio);
+    block_fake_free(fake);
+}
+
+/* Write new inline bytes at the start of file `i`. */
+static void write_file(size_t i, size_t size, int64_t ctime_ns)
+{
+    static const struct object_id unused = { 1, 1 };
+    struct op_box box;
+
+    for (size_t at = 0; at < size; at++) {
+        contents[i][at] = (uint8_t)(mount.sequence * 31 + at * 7 + at / 255);
+    }
+    op_commit(&box, mount.session, ++mount.sequence, files[i], &unused);
+    box.body.commit.n_object = 0;
+    box.extent.object = 0;
+    box.extent.length = box.file.end = size;
+    box.extent.data = (ProtobufCBinaryData){ size, contents[i] };
+    box.file.ctime_ns = ctime_ns;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+static uint64_t create(uint64_t parent, size_t number, uint32_t mode)
+{
+    struct op_box box;
+    char name[32];
+
+    (void)snprintf(name, sizeof name, "%o-%zu", mode, number);
+    op_create(&box, mount.session, ++mount.sequence, name, mount.next_ino);
+    box.body.create.parent = parent;
+    box.body.create.mode = mode;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    return mount.next_ino++;
+}
+
+/* Create the files in two directories in turn. */
+static void write_files(void)
+{
+    const uint64_t directories[] = { create(META_ROOT_INO, 0, 040755),
+                                     create(META_ROOT_INO, 1, 040755) };
+
+    for (size_t i = 0; i < N_FILES; i++) {
+        files[i] = create(directories[i % 2], i, 0100644);
+        write_file(i, FILE_SIZE, 0);
+    }
+}
+
+static void set_policy(size_t i, uint32_t policy)
+{
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    struct op_box box;
+
+    op_init(&box, mount.session, ++mount.sequence);
+    box.op.body_case = GABION__OP__BODY_SET_ATTR;
+    set.ino = files[i];
+    set.valid = VALID_POLICY;
+    set.policy = policy;
+    box.op.set_attr = &set;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+static struct place get_place(size_t i)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    Gabion__GetLayoutReply *reply;
+    struct place place = { .offset = 0 };
+
+    request.cluster = FIXTURE_CLUSTER;
+    request.ino = files[i];
+    request.limit = 1;
+    reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
+                         &gabion__get_layout_reply__descriptor);
+    ck_assert_int_eq(reply->error, 0);
+    ck_assert_uint_eq(reply->n_extent, 1);
+    place.attr = *reply->attr;
+    place.offset = reply->extent[0]->object_offset;
+    if (reply->n_object > 0) {
+        const Gabion__ObjectInfo *info = reply->object[0];
+
+        place.object = (struct object_info){
+            .size = info->size, .k = info->k, .m = info->m, .unit = info->unit
+        };
+        object_id_decode(info->id.data, &place.object.id);
+    } else {
+        ck_assert_mem_eq(reply->extent[0]->data.data, contents[i],
+                         reply->extent[0]->length);
+    }
+    free_reply(reply);
+    return place;
+}
+
+static bool is_inline(size_t i)
+{
+    return get_place(i).object.id.session == 0;
+}
+
+/* Wait until file `i` is in an object, with `k` data blocks unless that is 0.
+ */
+static struct place wait_for_pack(size_t i, uint32_t k)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    struct place place = get_place(i);
+
+    while (place.object.id.session == 0 || (k != 0 && place.object.k != k)) {
+        ck_assert(look_again(deadline_ms));
+        place = get_place(i);
+    }
+    return place;
+}
+
+/* Compare all files, each of one extent, with what was written. */
+static void check_packed_contents(void)
+{
+    struct place places[N_FILES];
+    uint8_t bytes[FILE_SIZE];
+
+    for (size_t i = 0; i < N_FILES; i++) {
+        places[i] = wait_for_pack(i, 0);
+    }
+    fixture_stop(); /* the fake nodes serve one thread at a time */
+    for (size_t i = 0; i < N_FILES; i++) {
+        ck_assert_int_eq(objio_read(objio, &places[i].object, places[i].offset,
+                                    FILE_SIZE, bytes),
+                         0);
+        ck_assert_mem_eq(bytes, contents[i], FILE_SIZE);
+    }
+    fixture_start();
+}
+
+START_TEST(files_are_packed_by_directory_and_keep_their_attributes)
+{
+    struct place before;
+    struct place first;
+
+    restart(0);
+    write_files();
+    before = get_place(0);
+    restart(1);
+    first = wait_for_pack(0, 0);
+    ck_assert_uint_eq(first.attr.data_version, before.attr.data_version);
+    ck_assert_int_eq(first.attr.mtime_ns, before.attr.mtime_ns);
+    ck_assert_int_eq(first.attr.ctime_ns, before.attr.ctime_ns);
+    ck_assert_uint_eq(first.attr.allocated, FILE_SIZE);
+    ck_assert_uint_eq(first.object.size, (uint64_t)N_FILES * FILE_SIZE);
+    for (size_t i = 0; i < N_FILES; i++) {
+        ck_assert_uint_eq(get_place(i).offset,
+                          (i % 2 * N_FILES / 2 + i / 2) * FILE_SIZE);
+    }
+    check_packed_contents();
+}
+END_TEST
+
+/* The files lie beyond the step of the upgrade that the migration takes. */
+START_TEST(files_of_the_base_format_are_packed)
+{
+    for (size_t i = 0; i < 520; i++) {
+        files[0] = create(META_ROOT_INO, i, 0100644);
+        write_file(0, 1, 0);
+    }
+    write_files();
+    restart(1);
+    check_packed_contents();
+}
+END_TEST
+
+START_TEST(tiny_busy_and_lone_files_stay_inline)
+{
+    restart(0);
+    write_files();
+    files[0] = create(META_ROOT_INO, 0, 0100644);
+    write_file(0, META_INLINE_IN_ROW_MAX, 0);
+    write_file(1, FILE_SIZE, clock_real_ns());
+    set_policy(2, policy_pack(1, 1));
+    for (size_t i = 3; i < N_FILES / 2; i++) {
+        set_policy(i, policy_pack(3, 0));
+    }
+    restart(3600);
+    (void)wait_for_pack(3, 3); /* the last policy in the packer's order */
+    ck_assert(!is_inline(N_FILES - 1));
+    ck_assert_uint_eq(get_place(N_FILES - 1).object.k, fixture.map->policy.k);
+    ck_assert(is_inline(0));
+    ck_assert(is_inline(1));
+    ck_assert(is_inline(2));
+}
+END_TEST
+
+static void change_some(void)
+{
+    write_file(0, FILE_SIZE, 0);
+    set_policy(1, policy_pack(1, 1));
+}
+
+START_TEST(a_change_during_the_copy_wins)
+{
+    restart(0);
+    write_files();
+    while_copying = change_some;
+    restart(1);
+    (void)wait_for_pack(N_FILES - 1, 0);
+    ck_assert(while_copying == NULL);
+    ck_assert(is_inline(0));
+    ck_assert(is_inline(1));
+}
+END_TEST
+
+START_TEST(a_pack_that_lacks_a_block_is_not_used)
+{
+    const struct object_id first = { OBJECT_SESSION_SHARD, 1 };
+    const uint32_t *nodes = placement_nodes(fixture.map->placement, &first);
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    restart(0);
+    write_files();
+    for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
+        if (node != nodes[0] && node != nodes[1]) {
+            block_fake_set_mode(fake, node, FAKE_DOWN);
+        }
+    }
+    fixture.map->policy.min_write = fixture.map->policy.k;
+    restart(1);
+    while (fake_times_deleted(&fixture.fakes[nodes[0] - 1], &first) == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert(is_inline(0));
+}
+END_TEST
+
+START_TEST(packed_files_share_an_object_under_a_new_policy)
+{
+    struct object_copier *copier = fixture.copier;
+
+    restart(0);
+    write_files();
+    restart(1);
+    (void)wait_for_pack(0, 0);
+    fixture.copier = NULL; /* no rewriting until all policies are set */
+    restart(1);
+    for (size_t i = 0; i < N_FILES; i++) {
+        set_policy(i, policy_pack(1, 1));
+    }
+    fixture.copier = copier;
+    restart(1);
+    ck_assert_uint_eq(wait_for_pack(0, 1).object.size,
+                      (uint64_t)N_FILES * FILE_SIZE);
+    check_packed_contents();
+}
+END_TEST
+
+static void hold_garbage(uint32_t ms)
+{
+    Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
+    Gabion__PauseReply *reply;
+
+    request.cluster = FIXTURE_CLUSTER;
+    request.hold_garbage_ms = ms;
+    reply = fixture_call("/gabion.Meta/Pause", &request.base,
+                         &gabion__pause_reply__descriptor);
+    ck_assert_int_eq(reply->error, 0);
+    free_reply(reply);
+}
+
+static unsigned times_deleted(const struct object_id *id)
+{
+    uint32_t node = placement_nodes(fixture.map->placement, id)[0];
+
+    return fake_times_deleted(&fixture.fakes[node - 1], id);
+}
+
+START_TEST(a_dead_pack_stays_while_a_backup_holds_it)
+{
+    const struct object_id other = { mount.session, 1 };
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    struct object_id pack;
+
+    restart(0);
+    write_files();
+    restart(1);
+    pack = wait_for_pack(0, 0).object.id;
+    restart(0);
+    hold_garbage(60000);
+    for (size_t i = 0; i < N_FILES; i++) {
+        write_file(i, FILE_SIZE, 0);
+    }
+    mount_write(&mount, files[0], &other);
+    mount_write(&mount, files[0], &(struct object_id){ mount.session, 2 });
+    while (times_deleted(&other) == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_uint_eq(times_deleted(&pack), 0);
+    hold_garbage(1);
+    while (times_deleted(&pack) == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("packer");
+    TCase *tcase = tcase_create("packer");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 150);
+    tcase_add_test(tcase,
+                   files_are_packed_by_directory_and_keep_their_attributes);
+    tcase_add_test(tcase, files_of_the_base_format_are_packed);
+    tcase_add_test(tcase, tiny_busy_and_lone_files_stay_inline);
+    tcase_add_test(tcase, a_change_during_the_copy_wins);
+    tcase_add_test(tcase, a_pack_that_lacks_a_block_is_not_used);
+    tcase_add_test(tcase, packed_files_share_an_object_under_a_new_policy);
+    tcase_add_test(tcase, a_dead_pack_stays_while_a_backup_holds_it);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
