@@ -1,7 +1,9 @@
 storaged_sources += files(
+  'free_pages.c',
   'meta_create.c',
   'meta_replace.c',
   'meta_sql.c',
+  'page_cache.c',
   'page_convert.c',
   'page_file.c',
   'page_format.c',

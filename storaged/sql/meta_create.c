@@ -59,10 +59,11 @@ int meta_create_move(const char *path, const char *new_path)
 }
 
 /* Without secure_delete SQLite leaves freed pages unwritten, and so without a
- * checksum. */
+ * checksum. auto_vacuum is for free_pages.h. */
 static int fill(const char *path, const char *sql)
 {
     static const char *const steps[] = { "PRAGMA synchronous=FULL;"
+                                         "PRAGMA auto_vacuum=INCREMENTAL;"
                                          "PRAGMA secure_delete=ON;"
                                          "BEGIN IMMEDIATE",
                                          NULL, "COMMIT" };

@@ -184,6 +184,21 @@ void page_file_seal_pages(struct page_file *file)
     (void)pthread_mutex_unlock(&file->io_lock);
 }
 
+int page_file_forget_locked(struct page_file *file, uint32_t n_pages)
+{
+    if (file->last_page > n_pages) {
+        file->last_page = 0;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    for (size_t i = (size_t)n_pages + 1; i < file->pages.capacity; i++) {
+        file->pages.values[i] = 0;
+    }
+    if (file->seal.page > n_pages) {
+        file->seal.page = 0;
+    }
+    return unlock_and_sync(file);
+}
+
 static bool is_same_seal(const struct page_seal *a, const struct page_seal *b)
 {
     return a->page == b->page && a->generation == b->generation &&
@@ -237,6 +252,16 @@ bool page_file_accepts_page(struct page_file *file,
     }
     (void)pthread_mutex_unlock(&file->lock);
     return known == 0 || known == checksum;
+}
+
+bool page_file_knows_page(struct page_file *file, uint32_t number)
+{
+    uint32_t known;
+
+    (void)pthread_mutex_lock(&file->lock);
+    known = table_get(&file->pages, number);
+    (void)pthread_mutex_unlock(&file->lock);
+    return known != 0;
 }
 
 bool page_file_accepts_frame(struct page_file *file,

@@ -79,6 +79,9 @@ bool page_file_accepts_frame(struct page_file *file,
                              uint32_t number,
                              const uint8_t *page);
 
+/* Whether this process has written or verified the page in the main file. */
+bool page_file_knows_page(struct page_file *file, uint32_t number);
+
 /* Read a page of the main file and check it, with io_lock held. A page that a
  * checkpoint has yet to write is not checked, and `*ret_page` is zeroed.
  * Errors: -EBADMSG, reported by page_file_damage(); -EIO */
@@ -111,6 +114,11 @@ void page_file_seal_wal(struct page_file *file, const struct page_wal *wal);
 
 /* Record in the seal that the main file has been synced. */
 void page_file_seal_pages(struct page_file *file);
+
+/* The main file is about to shrink to `n_pages`: durably forget the pages
+ * behind them. The caller holds io_lock. Errors: -EIO, -ENOSPC */
+MUST_CHECK int page_file_forget_locked(struct page_file *file,
+                                       uint32_t n_pages);
 
 /* Write the seal again if its file is missing or differs from the state in
  * memory. Errors: -EIO, -ENOSPC, those of open(2) */

@@ -96,6 +96,22 @@ static int main_close(sqlite3_file *base)
     return code;
 }
 
+/* Whether the page is behind the end of the database, as the main file has it.
+ * SQLite reads such a page after it has moved the content elsewhere within the
+ * transaction that added it, and ignores the bytes. */
+static bool was_never_written(struct page_file *file, uint32_t number)
+{
+    uint8_t first[PAGE_BYTES];
+    bool is_behind;
+
+    (void)pthread_mutex_lock(&file->io_lock);
+    is_behind = number > 1 && !page_file_knows_page(file, number) &&
+                page_file_read_locked(file, 1, first) == 0 &&
+                page_count(first) > 0 && number > page_count(first);
+    (void)pthread_mutex_unlock(&file->io_lock);
+    return is_behind;
+}
+
 static int read_page(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
 {
     struct page_file *file = handle_of(base)->file;
@@ -112,6 +128,9 @@ static int read_page(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
             ((uint8_t *)to)[PAGE_SIZE_AT] = PAGE_BYTES >> 8;
             ((uint8_t *)to)[PAGE_SIZE_AT + 1] = 0;
         }
+        return code;
+    }
+    if (code == SQLITE_IOERR_SHORT_READ && was_never_written(file, number)) {
         return code;
     }
     if (n != PAGE_BYTES || !page_file_accepts_page(file, number, to)) {
@@ -197,6 +216,32 @@ static int main_sync(sqlite3_file *base, int flags)
     return code;
 }
 
+/* A checkpoint cuts off released pages before it syncs the file. A crash must
+ * not leave the shorter file with a first page or a seal that refers to them,
+ * which would look like damage, so both are synced first. */
+static int main_truncate(sqlite3_file *base, sqlite3_int64 size)
+{
+    struct page_file *file = handle_of(base)->file;
+    sqlite3_int64 old_size = 0;
+    int code = vfs_shim_file_size(base, &old_size);
+
+    if (code != SQLITE_OK || size >= old_size ||
+        !atomic_load(&file->has_trailers)) {
+        return code != SQLITE_OK ? code : pass_truncate(base, size);
+    }
+    code = main_sync(base, SQLITE_SYNC_NORMAL);
+    (void)pthread_mutex_lock(&file->io_lock);
+    if (code == SQLITE_OK) {
+        code = code_of(
+            page_file_forget_locked(file, (uint32_t)(size / PAGE_BYTES)));
+    }
+    if (code == SQLITE_OK) {
+        code = pass_truncate(base, size);
+    }
+    (void)pthread_mutex_unlock(&file->io_lock);
+    return code;
+}
+
 /* A checkpoint into a file that an older copy has overwritten would make that
  * copy look current. If this check finds damage, the checkpoint's writes fail.
  */
@@ -272,7 +317,7 @@ static const sqlite3_io_methods main_methods = {
     .xClose = main_close,
     .xRead = main_read,
     .xWrite = main_write,
-    .xTruncate = pass_truncate,
+    .xTruncate = main_truncate,
     .xSync = main_sync,
     .xFileSize = vfs_shim_file_size,
     .xLock = vfs_shim_lock,

@@ -1,0 +1,149 @@
+#include "storaged/sql/free_pages.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/statvfs.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#define SLACK_MIN (UINT64_C(256) << 10)
+
+/* The limits of a transaction that moves pages, 32 in each round. */
+#define MOVE_MS         10
+#define MOVE_ROUNDS_MAX 32u
+
+#define AUTO_VACUUM_INCREMENTAL 2
+
+struct usage {
+    uint64_t content_size;
+    uint64_t free_size;
+    bool is_incremental;
+};
+
+static int get_usage(struct meta_sql *sql, struct usage *ret_usage)
+{
+    int64_t page_size = 0;
+    int64_t n_pages = 0;
+    int64_t n_free = 0;
+    int64_t mode = 0;
+    int rc = meta_sql_integer(sql, "PRAGMA page_count", &n_pages);
+
+    if (rc == 0) {
+        rc = meta_sql_integer(sql, "PRAGMA page_size", &page_size);
+    }
+    if (rc == 0) {
+        rc = meta_sql_integer(sql, "PRAGMA freelist_count", &n_free);
+    }
+    if (rc == 0) {
+        rc = meta_sql_integer(sql, "PRAGMA auto_vacuum", &mode);
+    }
+    *ret_usage = (struct usage){
+        .content_size = (uint64_t)((n_pages - n_free) * page_size),
+        .free_size = (uint64_t)(n_free * page_size),
+        .is_incremental = mode == AUTO_VACUUM_INCREMENTAL,
+    };
+    return rc;
+}
+
+static int move_pages(struct meta_sql *sql)
+{
+    int64_t end_ms = clock_mono_ms() + MOVE_MS;
+    unsigned n_rounds = 0;
+    int rc = meta_sql_exec(sql, "BEGIN IMMEDIATE");
+
+    if (rc != 0) {
+        return rc;
+    }
+    do {
+        rc = meta_sql_exec(sql, "PRAGMA incremental_vacuum(32)");
+    } while (rc == 0 && ++n_rounds < MOVE_ROUNDS_MAX &&
+             clock_mono_ms() < end_ms);
+    if (rc == 0) {
+        rc = meta_sql_exec(sql, "COMMIT");
+    }
+    if (sqlite3_get_autocommit(sql->handle) == 0) {
+        (void)sqlite3_exec(sql->handle, "ROLLBACK", NULL, NULL, NULL);
+    }
+    return rc;
+}
+
+/* VACUUM writes the content to a temporary file and then to the log. As much
+ * again is left for the node's other work. */
+static bool has_room(const char *path, uint64_t content_size)
+{
+    struct statvfs space;
+
+    return statvfs(path, &space) == 0 &&
+           (uint64_t)space.f_bavail * space.f_frsize / 3 > content_size;
+}
+
+static int rebuild(struct meta_sql *sql, uint64_t content_size)
+{
+    const char *path = sqlite3_db_filename(sql->handle, "main");
+    bool is_small = content_size <= FREE_PAGES_SMALL;
+    int rc;
+
+    if (!has_room(path, content_size)) {
+        return -ENOSPC;
+    }
+    if (!is_small) {
+        log_info("rebuilding a database to return its free pages file=%s "
+                 "content_mib=%" PRIu64,
+                 path, content_size >> 20);
+    }
+    rc = meta_sql_exec(sql, is_small ? "PRAGMA temp_store=MEMORY"
+                                     : "PRAGMA temp_store=FILE");
+    if (rc == 0) {
+        rc = meta_sql_exec(sql, "PRAGMA auto_vacuum=INCREMENTAL; VACUUM");
+    }
+    (void)sqlite3_exec(sql->handle, "PRAGMA temp_store=MEMORY", NULL, NULL,
+                       NULL);
+    return rc;
+}
+
+/* A small rest of a large file is rebuilt, because that is faster than moving
+ * pages, and also fills partly empty ones. */
+static bool prefers_rebuild(const struct usage *usage)
+{
+    return !usage->is_incremental ||
+           (usage->content_size <= FREE_PAGES_SMALL &&
+            usage->free_size > 4 * usage->content_size);
+}
+
+/* The size of free pages that justifies the work. */
+static uint64_t slack_of(const struct usage *usage,
+                         const struct free_pages_policy *policy)
+{
+    uint64_t slack = usage->content_size / 100 * policy->slack_percent;
+
+    if (!usage->is_incremental && slack < usage->content_size / 4) {
+        slack = usage->content_size / 4;
+    }
+    return SLACK_MIN + slack;
+}
+
+int free_pages_release(struct meta_sql *sql,
+                       const struct free_pages_policy *policy,
+                       enum free_pages_result *ret_result)
+{
+    struct usage usage;
+    int rc = get_usage(sql, &usage);
+
+    *ret_result = FREE_PAGES_NONE;
+    if (rc != 0 || usage.free_size <= slack_of(&usage, policy)) {
+        return rc;
+    }
+    *ret_result = FREE_PAGES_DEFERRED;
+    if (!prefers_rebuild(&usage)) {
+        rc = move_pages(sql);
+    } else if (usage.content_size <= policy->rebuild_size_max) {
+        rc = rebuild(sql, usage.content_size);
+    } else {
+        return 0;
+    }
+    if (rc == 0) {
+        *ret_result = FREE_PAGES_RELEASED;
+    }
+    return rc == -ENOSPC ? 0 : rc;
+}
