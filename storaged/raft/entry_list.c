@@ -4,12 +4,19 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 
+/* What a buffer costs besides its bytes: its header, alignment and malloc's. */
+#define BUF_OVERHEAD 160u
+
+/* An array of this many entries is not worth shrinking. */
+#define CAPACITY_MIN 64u
+
 void entry_list_init(struct entry_list *list, uint64_t first)
 {
-    *list = (struct entry_list){ .first = first };
+    *list = (struct entry_list){ .first = first, .released = first - 1 };
 }
 
 void entry_list_close(struct entry_list *list)
@@ -30,7 +37,7 @@ const struct log_entry *entry_list_get(const struct entry_list *list,
     if (index < list->first || index - list->first >= list->n) {
         return NULL;
     }
-    return &list->entries[list->start + (index - list->first)];
+    return &list->entries[index - list->first];
 }
 
 uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
@@ -40,69 +47,94 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
     return entry != NULL ? entry->term : 0;
 }
 
-/* Make room for one more entry: move the entries to the front if at least half
- * of the array is free there, otherwise grow the array. */
-static int make_room(struct entry_list *list)
-{
-    if (list->start + list->n < list->capacity) {
-        return 0;
-    }
-    if (list->start > 0 && list->start >= list->capacity / 2) {
-        memmove(list->entries, list->entries + list->start,
-                list->n * sizeof *list->entries);
-        list->start = 0;
-        return 0;
-    }
-    return ARRAY_RESERVE(&list->entries, &list->capacity, list->capacity + 1);
-}
-
 int entry_list_append(struct entry_list *list, const struct log_entry *entry)
 {
-    int rc = make_room(list);
+    int rc = ARRAY_RESERVE(&list->entries, &list->capacity, list->n + 1);
 
     assert(entry->index == entry_list_last(list) + 1);
     if (rc != 0) {
         return rc;
     }
-    list->entries[list->start + list->n] = *entry;
+    list->entries[list->n] = *entry;
+    list->entries[list->n].size = (uint32_t)entry->data->size;
     list->n++;
     list->bytes += entry->data->size;
+    list->memory += entry->data->size + BUF_OVERHEAD;
     return 0;
 }
 
-static void release(struct entry_list *list, struct log_entry *entry)
+static void free_data(struct entry_list *list, struct log_entry *entry)
 {
-    list->bytes -= entry->data->size;
-    buf_unref(entry->data);
-    entry->data = NULL;
+    if (entry->data != NULL) {
+        list->memory -= entry->size + BUF_OVERHEAD;
+        buf_unref(entry->data);
+        entry->data = NULL;
+    }
+}
+
+static void drop(struct entry_list *list, struct log_entry *entry)
+{
+    list->bytes -= entry->size;
+    free_data(list, entry);
+}
+
+void entry_list_release(struct entry_list *list)
+{
+    struct log_entry *entry;
+
+    assert(list->released < entry_list_last(list));
+    entry = &list->entries[++list->released - list->first];
+    if (entry->kind != ENTRY_CHANGE) {
+        free_data(list, entry);
+    }
 }
 
 void entry_list_truncate(struct entry_list *list, uint64_t index)
 {
     while (list->n > 0 && entry_list_last(list) >= index) {
-        list->n--;
-        release(list, &list->entries[list->start + list->n]);
+        drop(list, &list->entries[--list->n]);
+    }
+    list->released = MIN(list->released, entry_list_last(list));
+}
+
+/* Return the memory of an array that is mostly empty. */
+static void shrink(struct entry_list *list)
+{
+    size_t capacity = MAX(2 * list->n, CAPACITY_MIN);
+    struct log_entry *entries;
+
+    if (list->capacity <= 2 * capacity) {
+        return;
+    }
+    entries = reallocarray(list->entries, capacity, sizeof *entries);
+    if (entries != NULL) {
+        list->entries = entries;
+        list->capacity = capacity;
     }
 }
 
 void entry_list_drop_to(struct entry_list *list, uint64_t index)
 {
-    while (list->n > 0 && list->first <= index) {
-        release(list, &list->entries[list->start]);
-        list->start++;
-        list->first++;
-        list->n--;
+    size_t n = 0;
+
+    while (n < list->n && list->first + n <= index) {
+        drop(list, &list->entries[n++]);
     }
-    if (list->n == 0) {
-        list->start = 0;
+    if (n > 0) {
+        list->n -= n;
+        list->first += n;
+        list->released = MAX(list->released, list->first - 1);
+        memmove(list->entries, list->entries + n,
+                list->n * sizeof *list->entries);
+        shrink(list);
     }
 }
 
 void entry_list_restart(struct entry_list *list, uint64_t first)
 {
     entry_list_truncate(list, 0);
-    list->start = 0;
     list->first = first;
+    list->released = first - 1;
 }
 
 const struct log_entry *entry_list_change(const struct entry_list *list,

@@ -5,13 +5,13 @@
 #include "storaged/raft/raft_types.h"
 
 struct entry_list {
-    struct log_entry
-        *entries; /* owned, capacity; entry `first` is at `start` */
+    struct log_entry *entries; /* owned, capacity */
     size_t capacity;
-    size_t start;
     size_t n;
-    uint64_t first; /* index of the first entry; if empty, of the next one */
-    uint64_t bytes; /* total size of the entries' data */
+    uint64_t first;    /* index of the first entry; if empty, of the next one */
+    uint64_t bytes;    /* total size of the entries' data */
+    uint64_t memory;   /* that the data occupies which has not been released */
+    uint64_t released; /* no entry above this has been released */
 };
 
 /* An empty list whose first entry will be `first`. */
@@ -33,6 +33,10 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index);
  * the list takes over the reference to its data. Errors: -ENOMEM */
 MUST_CHECK int entry_list_append(struct entry_list *list,
                                  const struct log_entry *entry);
+
+/* Free the data of the entry after `released`, which must be in the list.
+ * Membership changes keep theirs. */
+void entry_list_release(struct entry_list *list);
 
 /* Drop entries >= index. */
 void entry_list_truncate(struct entry_list *list, uint64_t index);

@@ -8,6 +8,7 @@ storaged_sources += files(
   'raft_log.c',
   'raft_log_load.c',
   'raft_members.c',
+  'raft_memory.c',
   'raft_message.c',
   'raft_message_check.c',
   'raft_node.c',

@@ -434,15 +434,17 @@ int raft_group_persisted(struct raft_group *group,
  */
 
 /* How many entries up to `index` to keep in the log. */
-static uint64_t trailing_of(const struct raft_group *group, uint64_t index)
+static uint64_t trailing_of(const struct raft_group *group,
+                            uint64_t index,
+                            uint64_t n_max)
 {
     const struct raft_group_config *config = &group->config;
     uint64_t retained = group_retained_index(group);
     uint64_t bytes = 0;
     uint64_t n = 0;
 
-    while (n < config->trailing && index - n >= group->log.first) {
-        bytes += entry_list_get(&group->log, index - n)->data->size;
+    while (n < n_max && index - n >= group->log.first) {
+        bytes += entry_list_get(&group->log, index - n)->size;
         if (config->trailing_bytes > 0 && bytes > config->trailing_bytes) {
             break;
         }
@@ -471,9 +473,11 @@ static int make_pointer(const struct raft_group *group,
                                &ret_pointer->members);
 }
 
-static int take_snapshot(struct raft_group *group, uint64_t index)
+static int take_snapshot(struct raft_group *group,
+                         uint64_t index,
+                         uint64_t trailing_max)
 {
-    uint64_t trailing = trailing_of(group, index);
+    uint64_t trailing = trailing_of(group, index, trailing_max);
     struct raft_event event = { .type = RAFT_SNAPSHOT };
     struct raft_snapshot_metadata *metadata = &event.snapshot.metadata;
     struct raft_write write = { .serial = group->serial + 1 };
@@ -505,9 +509,10 @@ static int take_snapshot(struct raft_group *group, uint64_t index)
     return group_step(group, &event, false);
 }
 
-int raft_group_snapshot(struct raft_group *group,
-                        uint64_t now_ms,
-                        uint64_t index)
+static int snapshot_if_allowed(struct raft_group *group,
+                               uint64_t now_ms,
+                               uint64_t index,
+                               uint64_t trailing_max)
 {
     int rc = group_enter(group, now_ms);
 
@@ -516,15 +521,46 @@ int raft_group_snapshot(struct raft_group *group,
     }
     if (group->installing || group_retained_index(group) < group->log.first) {
         rc = -EBUSY;
-    } else if (index <= group->snapshot.index || index > group->delivered ||
+    } else if (index < group->snapshot.index || index > group->delivered ||
                index > raft_commit_index(&group->raft) ||
                index > group->raft.last_stored ||
                entry_list_get(&group->log, index) == NULL) {
         rc = -EINVAL;
     } else {
-        rc = take_snapshot(group, index);
+        rc = take_snapshot(group, index, trailing_max);
     }
     return group_leave(group, rc);
+}
+
+int raft_group_snapshot(struct raft_group *group,
+                        uint64_t now_ms,
+                        uint64_t index)
+{
+    /* Index 0 is in no log, so it is refused. */
+    return snapshot_if_allowed(group, now_ms,
+                               index != group->snapshot.index ? index : 0,
+                               group->config.trailing);
+}
+
+int raft_group_trim(struct raft_group *group, uint64_t now_ms, uint64_t index)
+{
+    return snapshot_if_allowed(group, now_ms, index, 0);
+}
+
+uint64_t raft_group_release(struct raft_group *group, uint64_t bytes)
+{
+    struct entry_list *log = &group->log;
+
+    while (log->memory > bytes) {
+        const struct log_entry *entry = entry_list_get(log, log->released + 1);
+
+        if (entry == NULL || entry->index > group->delivered ||
+            entry->serial > group->persisted) {
+            break;
+        }
+        entry_list_release(log);
+    }
+    return log->memory;
 }
 
 int raft_group_installed(struct raft_group *group,

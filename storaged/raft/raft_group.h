@@ -72,6 +72,11 @@ struct raft_group_ops {
      * lost, the outcome of entries that were submitted but not applied is
      * unknown. */
     void (*role)(void *context, enum group_role role, uint64_t term);
+
+    /* Read the data of a durable entry that raft_group_release() has freed. The
+     * caller owns the reference. With NULL the entry is sent
+     * later. Needed only with raft_group_release(). */
+    struct buf *(*load)(void *context, const struct log_entry *entry);
 };
 
 struct raft_group_config {
@@ -162,6 +167,16 @@ uint64_t raft_group_batch_due_ms(const struct raft_group *group);
 MUST_CHECK int raft_group_snapshot(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t index);
+
+/* As raft_group_snapshot(), but keep no entry up to `index` for slow followers.
+ * `index` may be that of the last snapshot. */
+MUST_CHECK int raft_group_trim(struct raft_group *group,
+                               uint64_t now_ms,
+                               uint64_t index);
+
+/* Free the data of the oldest entries that are applied and durable, until the
+ * log occupies at most `bytes` of memory. Returns what it then occupies. */
+uint64_t raft_group_release(struct raft_group *group, uint64_t bytes);
 
 /* Report that the installation requested by `install` is complete and durable,
  * and that the state machine has applied up to `applied`.

@@ -47,6 +47,11 @@ void raft_idle_wake(struct raft_idle *idle, uint64_t now_ms)
     pause_for(idle, now_ms, 0);
 }
 
+bool raft_idle_has_paused(const struct raft_idle *idle)
+{
+    return idle->end_ms > idle->begin_ms;
+}
+
 static bool is_heartbeat(const Gabion__RaftMessage *message)
 {
     return message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES &&

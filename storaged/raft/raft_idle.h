@@ -15,6 +15,7 @@
  * All times are real time unless they are called group time. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -46,6 +47,10 @@ uint64_t raft_idle_real_ms(const struct raft_idle *idle, uint64_t group_ms);
 
 /* The group has work: end its pause, and let none begin for a while. */
 void raft_idle_wake(struct raft_idle *idle, uint64_t now_ms);
+
+/* Whether the group has paused since its last work. All its members then have
+ * all entries. */
+bool raft_idle_has_paused(const struct raft_idle *idle);
 
 /* Call for each message of a group with `n_members`, which this may change. */
 void raft_idle_send(struct raft_idle *idle,

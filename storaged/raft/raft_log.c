@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "storaged/raft/raft_log_internal.h"
 #include "storaged/raft/raft_members.h"
+#include "storaged/sql/free_pages.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/wal_vfs.h"
@@ -25,6 +26,9 @@
 /* The checkpoint threshold, in frames (a page and a 24-byte header). It leaves
  * room for the last transaction within the file's preallocated size. */
 #define WAL_PAGES_MAX ((int)(WAL_VFS_SIZE / 4120u) * 9 / 10)
+
+_Static_assert(WAL_VFS_SIZE == 16777216,
+               "raft_log_open() limits the WAL to it");
 
 /* Term and vote share a row, so that they change atomically. Entries have
  * rowids, because in a WITHOUT ROWID table SQLite reads a whole row, which may
@@ -55,6 +59,8 @@ static const char *const statements[LOG_STATEMENTS_N] = {
     [LOG_ENTRY_LAST] = "SELECT max(idx) FROM entry WHERE grp = ?1",
     [LOG_ENTRY_ALL] = "SELECT idx, term, kind, checksum, data FROM entry"
                       " WHERE grp = ?1 ORDER BY idx",
+    [LOG_ENTRY_GET] = "SELECT idx, term, kind, checksum, data FROM entry"
+                      " WHERE grp = ?1 AND idx = ?2 AND term = ?3",
     [LOG_ENTRY_DELETE_FROM] = "DELETE FROM entry WHERE grp = ?1 AND idx >= ?2",
     [LOG_ENTRY_DELETE_TO] = "DELETE FROM entry WHERE grp = ?1 AND idx <= ?2",
     [LOG_SNAPSHOT_PUT] =
@@ -204,6 +210,7 @@ int raft_log_open(const char *path,
     rc = meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg);
     if (rc == 0) {
         rc = meta_sql_exec(&log->sql, "PRAGMA synchronous=FULL;"
+                                      "PRAGMA journal_size_limit=16777216;"
                                       "PRAGMA locking_mode=EXCLUSIVE");
     }
     if (rc == 0) {
@@ -221,6 +228,7 @@ int raft_log_open(const char *path,
         return rc;
     }
     (void)sqlite3_wal_hook(log->sql.handle, on_commit, log);
+    log->may_shrink = true;
     *ret_log = log;
     return 0;
 }
@@ -266,19 +274,52 @@ int raft_log_commit(struct raft_log *log)
     return fail(log, meta_sql_run(log_statement(log, LOG_COMMIT)));
 }
 
-int raft_log_checkpoint(struct raft_log *log)
+static int checkpoint(struct raft_log *log)
 {
-    int code;
+    int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
+                                         SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
 
-    assert(!log->in_transaction || log->failed);
-    if (log->failed || log->wal_pages < WAL_PAGES_MAX) {
-        return log->failed ? -EIO : 0;
-    }
     log->wal_pages = 0;
-    code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
-                                     SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
+    log->has_released = false;
     return code == SQLITE_OK ? 0
                              : fail(log, meta_sql_fail(log->sql.handle, code));
+}
+
+int raft_log_checkpoint(struct raft_log *log)
+{
+    assert(!log->in_transaction || log->failed);
+    if (log->failed) {
+        return -EIO;
+    }
+    return log->wal_pages < WAL_PAGES_MAX ? 0 : checkpoint(log);
+}
+
+bool raft_log_can_shrink(const struct raft_log *log)
+{
+    return log->may_shrink && !log->failed;
+}
+
+/* A busy group's log halves at each snapshot and then grows again, so as many
+ * free pages as used ones are kept. */
+int raft_log_shrink(struct raft_log *log)
+{
+    static const struct free_pages_policy policy = { 100, FREE_PAGES_SMALL };
+    enum free_pages_result result;
+    int rc;
+
+    assert(!log->in_transaction || log->failed);
+    rc = log->failed
+             ? -EIO
+             : fail(log, free_pages_release(&log->sql, &policy, &result));
+    if (rc != 0) {
+        return rc;
+    }
+    if (result == FREE_PAGES_RELEASED) {
+        log->has_released = true;
+        return raft_log_checkpoint(log);
+    }
+    log->may_shrink = false;
+    return log->has_released ? checkpoint(log) : 0;
 }
 
 static int run_with(struct raft_log *log,
@@ -410,6 +451,7 @@ static int write_parts(struct raft_log *log,
         uint64_t drop_to =
             write->drop_to < INT64_MAX ? write->drop_to : INT64_MAX;
 
+        log->may_shrink = true;
         rc = put_snapshot(log, group, write->snapshot);
         if (rc == 0) {
             rc = run_with(log, LOG_ENTRY_DELETE_TO, group, drop_to);
@@ -458,6 +500,7 @@ int raft_log_remove(struct raft_log *log, uint32_t group)
     if (log->failed) {
         return -EIO;
     }
+    log->may_shrink = true;
     rc = run_with(log, LOG_ENTRY_DELETE_FROM, group, 0);
     if (rc == 0) {
         rc = run_with(log, LOG_SNAPSHOT_DELETE, group, 0);

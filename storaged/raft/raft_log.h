@@ -56,6 +56,14 @@ MUST_CHECK int raft_log_load(struct raft_log *log,
                              struct raft_saved *ret_saved,
                              struct errmsg *msg);
 
+/* Read the data of a stored entry, which must have the index and the term of
+ * `entry`. Must not be called during a turn. Errors, which are not fatal:
+ * -EBADMSG it is missing or damaged; -EIO, -ENOMEM */
+MUST_CHECK int raft_log_read(struct raft_log *log,
+                             uint32_t group,
+                             const struct log_entry *entry,
+                             struct buf **ret_data);
+
 /* Begin a turn. Errors of this function and those below, all fatal: -EIO,
  * -ENOSPC, -EBADMSG, -ENOMEM. */
 MUST_CHECK int raft_log_begin(struct raft_log *log);
@@ -92,3 +100,10 @@ MUST_CHECK int raft_log_commit(struct raft_log *log);
 /* Checkpoint SQLite's write-ahead log when it has grown, so that commits need
  * not. Call after the result of a commit has been reported. */
 MUST_CHECK int raft_log_checkpoint(struct raft_log *log);
+
+/* Whether raft_log_shrink() may have work. */
+bool raft_log_can_shrink(const struct raft_log *log);
+
+/* Take one short step of returning the space of dropped entries to the
+ * filesystem. Must not be called during a turn. */
+MUST_CHECK int raft_log_shrink(struct raft_log *log);

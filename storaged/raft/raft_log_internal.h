@@ -17,6 +17,7 @@ enum log_statement {
     LOG_ENTRY_INSERT,
     LOG_ENTRY_LAST,
     LOG_ENTRY_ALL,
+    LOG_ENTRY_GET,
     LOG_ENTRY_DELETE_FROM,
     LOG_ENTRY_DELETE_TO,
     LOG_SNAPSHOT_PUT,
@@ -29,7 +30,9 @@ struct raft_log {
     struct meta_sql sql; /* owned */
     bool failed;         /* never reset */
     bool in_transaction;
-    int wal_pages; /* in SQLite's log, after the last commit */
+    int wal_pages;     /* in SQLite's log, after the last commit */
+    bool may_shrink;   /* entries have been dropped since it last tried */
+    bool has_released; /* pages, since the last checkpoint */
 };
 
 static inline sqlite3_stmt *log_statement(const struct raft_log *log,

@@ -107,7 +107,7 @@ static int load_snapshot(struct raft_log *log,
     return rc;
 }
 
-/* Load the current row of LOG_ENTRY_ALL. */
+/* Load the current row of LOG_ENTRY_ALL or LOG_ENTRY_GET. */
 static int load_entry(sqlite3_stmt *statement,
                       uint32_t group,
                       struct log_entry *ret_entry,
@@ -158,6 +158,30 @@ static int load_entries(struct raft_log *log,
     }
     (void)sqlite3_reset(statement);
     return rc == -ENOENT ? 0 : rc;
+}
+
+int raft_log_read(struct raft_log *log,
+                  uint32_t group,
+                  const struct log_entry *entry,
+                  struct buf **ret_data)
+{
+    sqlite3_stmt *statement = log_statement(log, LOG_ENTRY_GET);
+    struct log_entry stored = { 0 };
+    int rc;
+
+    if (log->failed || log->in_transaction) {
+        return -EIO;
+    }
+    meta_sql_bind(
+        statement,
+        (int64_t[]){ group, (int64_t)entry->index, (int64_t)entry->term }, 3);
+    rc = meta_sql_row(statement);
+    if (rc == 0) {
+        rc = load_entry(statement, group, &stored, NULL);
+        (void)sqlite3_reset(statement);
+    }
+    *ret_data = stored.data;
+    return rc == -ENOENT ? -EBADMSG : rc;
 }
 
 int raft_log_load(struct raft_log *log,

@@ -298,6 +298,12 @@ static void set_defaults(struct raft_node *node)
     if (config->trailing == 0) {
         config->trailing = RAFT_NODE_TRAILING;
     }
+    if (config->memory == 0) {
+        config->memory = RAFT_NODE_MEMORY;
+    }
+    if (config->quiet_ms == 0) {
+        config->quiet_ms = RAFT_NODE_QUIET_MS;
+    }
     if (config->restart_ms == 0) {
         config->restart_ms = RAFT_NODE_RESTART_MS;
     }

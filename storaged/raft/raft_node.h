@@ -34,6 +34,8 @@
 #define RAFT_NODE_RESTART_MS   5000
 #define RAFT_NODE_FRAME_BYTES  (4u << 20)
 #define RAFT_NODE_TRAILING     8192
+#define RAFT_NODE_MEMORY       (16u << 20)
+#define RAFT_NODE_QUIET_MS     10000
 
 struct raft_node;
 
@@ -70,6 +72,14 @@ struct raft_machine {
     /* Before each start(), on its thread: the log has a snapshot at `index`, so
      * an intact state machine has applied at least that. May be NULL. */
     void (*expect)(void *context, uint64_t index);
+
+    /* Return the bytes of entries that wait to be applied. May be NULL. */
+    uint64_t (*backlog)(void *context);
+
+    /* The group has committed little or nothing for config.quiet_ms. If
+     * `trim_index` is not 0, all members have the entries up to it, and they
+     * are worth a raft_group_trim(). May be NULL. */
+    void (*quiet)(void *context, uint64_t trim_index);
 };
 
 struct raft_node_config {
@@ -84,6 +94,10 @@ struct raft_node_config {
     unsigned restart_ms;   /* 0: RAFT_NODE_RESTART_MS */
     uint64_t trailing;     /* entries that a snapshot leaves in the log for slow
                               followers; 0: RAFT_NODE_TRAILING */
+    /* Bytes for the applied entries of all groups, and as many for those that
+     * wait to be applied; 0: RAFT_NODE_MEMORY */
+    uint64_t memory;
+    unsigned quiet_ms; /* see raft_machine.quiet; 0: RAFT_NODE_QUIET_MS */
 
     /* Send messages to another node in order; they may be dropped. The messages
      * are borrowed and fit one frame: at most RAFT_FRAME_MESSAGES_MAX, with at

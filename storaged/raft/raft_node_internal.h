@@ -75,6 +75,7 @@ struct log_writer {
     pthread_cond_t idle;
     bool has_batch; /* the log thread owns `turn` */
     struct log_batch batch;
+    int64_t shrink_ms; /* log thread only: earliest time to shrink the log */
     struct metric_calls syncs; /* atomic: turns that have written */
 };
 
@@ -119,9 +120,11 @@ struct node_replica {
     uint64_t due_ms;
     /* failed: the turn that must complete before the restart */
     uint64_t barrier;
-    uint64_t stored;    /* all writes up to this serial are durable */
-    uint64_t persisted; /* last serial reported to the group as durable */
-    /* negative errno if a callback ran out of memory */
+    uint64_t stored;          /* all writes up to this serial are durable */
+    uint64_t persisted;       /* last serial reported to the group as durable */
+    uint64_t period_begin_ms; /* of the period that may turn out quiet */
+    uint64_t period_bytes;    /* committed since then */
+    /* negative errno if a callback has failed */
     int broken;
     bool is_touched; /* was stepped in this turn */
     /* removal job that waits for the restart to end */
@@ -231,8 +234,10 @@ struct raft_node {
     uint64_t now_ms;
     uint64_t next_due_ms; /* lower bound of all replicas' due_ms */
     uint64_t next_start_id;
-    uint64_t n_batches; /* handed to the log thread */
-    bool is_writing;    /* the last of them is not done yet */
+    uint64_t n_batches;    /* handed to the log thread */
+    bool is_writing;       /* the last of them is not done yet */
+    bool is_withholding;   /* an overloaded replica has unreported writes */
+    uint64_t loaded_bytes; /* of entries read from the log in this turn */
     /* all replicas are stopped until the log is reopened */
     bool log_failed;
     uint64_t log_due_ms;      /* when to reopen the log; 0: not scheduled */
@@ -312,6 +317,19 @@ void replica_wait(struct node_replica *replica, const char *why);
  * machine. */
 void replica_halt(struct node_replica *replica);
 void replica_free(struct node_replica *replica);
+
+/* raft_memory.c: called on the raft thread, or before it starts. */
+
+/* Keep the groups' applied entries within config.memory. */
+void node_release_entries(struct raft_node *node);
+/* raft_group_ops.load; the context is the replica. */
+struct buf *replica_load(void *context, const struct log_entry *entry);
+/* Whether a running replica must not acknowledge entries for now. */
+bool replica_is_overloaded(const struct node_replica *replica);
+/* Count a committed entry, and call machine->quiet() after a quiet period. */
+void replica_count_commit(struct node_replica *replica,
+                          const struct log_entry *entry);
+void replica_report_quiet(struct node_replica *replica);
 
 /* raft_writer.c */
 MUST_CHECK int writer_start(struct raft_node *node);

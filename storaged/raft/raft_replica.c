@@ -7,14 +7,14 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
 #include "storaged/sql/page_scrub.h"
 
 #define TRAILING_BYTES      (16u << 20)
-#define RETAINED_BYTES_MAX  ((uint64_t)2 << 30)
+#define RETAINED_BYTES      ((uint64_t)2 << 30)
 #define BATCH_MS            20u
 #define COMPLAINT_PERIOD_MS 60000
 
@@ -98,6 +98,7 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
         *entry = entries[i];
         entry->data = buf_ref(entry->data);
         last->n_entries++;
+        replica_count_commit(replica, entry);
     }
 }
 
@@ -138,6 +139,7 @@ static const struct raft_group_ops group_ops = {
     .apply = on_apply,
     .install = on_install,
     .role = on_role,
+    .load = replica_load,
 };
 
 /* ---------------------------------------------------------- published view */
@@ -233,6 +235,7 @@ void replica_deliver(struct node_replica *replica)
         }
     }
     drop_handovers(replica);
+    replica_report_quiet(replica);
 }
 
 /* -------------------------------------------------------------- life cycle */
@@ -246,15 +249,6 @@ static unsigned make_seed(const struct node_replica *replica)
                replica->node->config.node << 16;
     }
     return seed;
-}
-
-/* The log is held in memory too, so the bound depends on the machine. */
-static uint64_t retained_bytes(void)
-{
-    uint64_t bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) *
-                     (uint64_t)sysconf(_SC_PAGESIZE) / 16;
-
-    return bytes < RETAINED_BYTES_MAX ? bytes : RETAINED_BYTES_MAX;
 }
 
 int replica_begin(struct node_replica *replica,
@@ -272,7 +266,7 @@ int replica_begin(struct node_replica *replica,
         .heartbeat_ms = (unsigned)(node->leader_grid_ms - node->grid_ms),
         .trailing = node->config.trailing,
         .trailing_bytes = TRAILING_BYTES,
-        .retained_bytes = retained_bytes(),
+        .retained_bytes = RETAINED_BYTES,
         .batch_ms = BATCH_MS,
         .ops = &group_ops,
         .context = replica,
@@ -282,6 +276,7 @@ int replica_begin(struct node_replica *replica,
     replica->start_id = ++node->next_start_id;
     replica->stored = replica->persisted = 0;
     replica->broken = 0;
+    replica->period_begin_ms = (uint64_t)clock_mono_ms();
     raft_idle_init(&replica->idle, node->leader_grid_ms, node->now_ms);
     rc = raft_group_new(&config, saved, applied, node->now_ms, &replica->raft);
     if (rc == 0 && replica->broken != 0) {
@@ -298,6 +293,7 @@ int replica_begin(struct node_replica *replica,
     }
     replica->state = REPLICA_RUNNING;
     replica_after(replica, 0);
+    node_release_entries(node);
     return 0;
 }
 

@@ -91,14 +91,16 @@ static void show_term(const struct raft_group *group,
     }
 }
 
+/* Send a message, whose entries are in `log`. */
 static int send_whole(struct raft_group *group,
+                      const struct entry_list *log,
                       const struct raft_message *message)
 {
     const struct raft_sender sender = {
         .group = group->config.group,
         .replica = group->replica,
         .node = group->config.node,
-        .log = &group->log,
+        .log = log,
         .snapshot = &group->snapshot,
     };
     Gabion__RaftMessage *out;
@@ -137,7 +139,7 @@ static unsigned that_fit(const struct raft_group *group,
     unsigned fit = 0;
 
     while (fit < n && entry_list_get(&group->log, index + fit) != NULL) {
-        bytes += entry[fit].data->size;
+        bytes += entry[fit].size;
         if (fit > 0 && bytes > group->config.message_bytes) {
             break;
         }
@@ -146,8 +148,53 @@ static unsigned that_fit(const struct raft_group *group,
     return fit > 0 ? fit : n; /* missing entries are detected when encoding */
 }
 
+/* Add the entry `index` of the group's log to `list`, with its data. */
+static bool load_entry(struct raft_group *group,
+                       uint64_t index,
+                       struct entry_list *list)
+{
+    const struct log_entry *known = entry_list_get(&group->log, index);
+    struct log_entry entry;
+
+    if (known == NULL) {
+        return false;
+    }
+    entry = *known;
+    entry.data = known->data != NULL
+                     ? buf_ref(known->data)
+                     : group->config.ops->load(group->config.context, known);
+    if (entry.data == NULL || entry_list_append(list, &entry) != 0) {
+        buf_unref(entry.data);
+        return false;
+    }
+    return true;
+}
+
+/* Send entries that fit one message. If released ones cannot be loaded now,
+ * `part` is cut short before them. */
+static int send_part(struct raft_group *group, struct raft_message *part)
+{
+    struct raft_append_entries *head = &part->append_entries;
+    uint64_t first = head->prev_log_index + 1;
+    struct entry_list loaded;
+    int rc;
+
+    if (first > group->log.released || first < group->log.first) {
+        return send_whole(group, &group->log, part);
+    }
+    entry_list_init(&loaded, first);
+    while (loaded.n < head->n_entries &&
+           load_entry(group, first + loaded.n, &loaded)) {
+    }
+    head->n_entries = (unsigned)loaded.n;
+    rc = send_whole(group, &loaded, part);
+    entry_list_close(&loaded);
+    return rc;
+}
+
 /* Split entries that exceed the size of one message into several messages, each
- * of which libraft might have sent. */
+ * of which libraft might have sent. Entries that cannot be loaded count as
+ * lost. */
 static int send_entries(struct raft_group *group,
                         const struct raft_message *message)
 {
@@ -157,9 +204,11 @@ static int send_entries(struct raft_group *group,
     int rc;
 
     do {
-        head->n_entries = that_fit(group, head->prev_log_index + 1, left);
-        rc = send_whole(group, &part);
-        if (rc != 0) {
+        unsigned n = that_fit(group, head->prev_log_index + 1, left);
+
+        head->n_entries = n;
+        rc = send_part(group, &part);
+        if (rc != 0 || head->n_entries < n) {
             return rc;
         }
         left -= head->n_entries;
@@ -184,7 +233,7 @@ int group_send(struct raft_group *group, struct raft_message *message)
         group_note_offer(group, message->server_id);
     }
     show_term(group, message);
-    return send_whole(group, message);
+    return send_whole(group, &group->log, message);
 }
 
 /* ----------------------------------------------------------------- updates */

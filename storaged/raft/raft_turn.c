@@ -239,8 +239,7 @@ static void node_log_failed(struct raft_node *node)
     log_batch_clear(&node->gathering);
 }
 
-/* Process the turn that the log thread has finished, and notify its replicas
- * and jobs. */
+/* Process the turn that the log thread has finished, and notify its jobs. */
 static void node_finish_batch(struct raft_node *node)
 {
     struct log_batch *batch = &node->writer.batch;
@@ -251,11 +250,22 @@ static void node_finish_batch(struct raft_node *node)
         node_log_failed(node);
     }
     log_batch_clear(batch);
+}
+
+/* Notify the groups of their writes that have become durable. */
+static void report_stored(struct raft_node *node)
+{
+    node->is_withholding = false;
     for (size_t i = 0; i < node->n_replicas; i++) {
         struct node_replica *replica = node->replicas[i];
 
-        if (replica->state == REPLICA_RUNNING &&
-            replica->stored > replica->persisted) {
+        if (replica->state != REPLICA_RUNNING ||
+            replica->stored <= replica->persisted) {
+            continue;
+        }
+        if (replica_is_overloaded(replica)) {
+            node->is_withholding = true;
+        } else {
             replica->persisted = replica->stored;
             replica_after(replica, raft_group_persisted(replica->raft,
                                                         replica_now_ms(replica),
@@ -404,8 +414,13 @@ static void finish_turn(struct raft_node *node)
 static void do_turn(struct raft_node *node, const struct node_input *input)
 {
     node->now_ms = (uint64_t)clock_mono_ms();
+    node->loaded_bytes = 0;
     if (input->has_batch) {
         node_finish_batch(node);
+    }
+    if (input->has_batch || node->is_withholding) {
+        report_stored(node);
+        node_release_entries(node);
     }
     if (input->log_failed) {
         node_log_failed(node);

@@ -27,7 +27,9 @@ struct log_entry {
     uint64_t index; /* from 1 */
     uint64_t term;  /* from 1; never decreases as the index grows */
     enum entry_kind kind;
-    struct buf *data; /* counted reference; immutable */
+    uint32_t size; /* of the data; set by entry_list_append() */
+    /* counted reference; immutable; NULL only after entry_list_release() */
+    struct buf *data;
     /* private to raft_group: serial of the write that stores the entry */
     uint64_t serial;
 };

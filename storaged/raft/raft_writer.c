@@ -8,6 +8,9 @@
 #include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
 
+/* Between two steps of shrinking the log, which delay commits. */
+#define SHRINK_PAUSE_MS 100
+
 /* ------------------------------------------------------------------ gathering
  */
 
@@ -231,6 +234,24 @@ static void do_turn(struct raft_node *node)
     (void)pthread_mutex_unlock(&node->log_lock);
 }
 
+/* Returns the delay until the next step, as a worker_step does. */
+static int64_t shrink_log(struct raft_node *node)
+{
+    struct log_writer *writer = &node->writer;
+    bool can_shrink;
+
+    (void)pthread_mutex_lock(&node->log_lock);
+    can_shrink = node->log != NULL && raft_log_can_shrink(node->log);
+    if (can_shrink && clock_mono_ms() >= writer->shrink_ms) {
+        if (raft_log_shrink(node->log) != 0) {
+            node_notify_log_failed(node);
+        }
+        writer->shrink_ms = clock_mono_ms() + SHRINK_PAUSE_MS;
+    }
+    (void)pthread_mutex_unlock(&node->log_lock);
+    return can_shrink ? SHRINK_PAUSE_MS : WORKER_NO_TIMER;
+}
+
 /* worker_step */
 static int64_t write_pending_turn(void *context)
 {
@@ -243,7 +264,7 @@ static int64_t write_pending_turn(void *context)
     if (has_batch) {
         do_turn(node);
     }
-    return WORKER_NO_TIMER;
+    return shrink_log(node);
 }
 
 void writer_submit(struct raft_node *node)

@@ -131,12 +131,31 @@ static void on_failed(void *context, const char *why)
     (void)pthread_mutex_unlock(&machine->lock);
 }
 
+static uint64_t get_backlog(void *context)
+{
+    const struct fake_machine *machine = context;
+
+    return machine->backlog;
+}
+
+static void on_quiet(void *context, uint64_t trim_index)
+{
+    struct fake_machine *machine = context;
+
+    if (trim_index != 0) {
+        machine->trim_index = trim_index;
+    }
+    machine->n_quiet++;
+}
+
 const struct raft_machine fake_machine_functions = {
     .start = on_start,
     .apply = on_apply,
     .install = on_install,
     .role = on_role,
     .failed = on_failed,
+    .backlog = get_backlog,
+    .quiet = on_quiet,
 };
 
 uint64_t fake_find(struct fake_machine *machine, uint64_t value)
@@ -309,6 +328,8 @@ void fake_start(struct fake_world *world, uint32_t number)
         .election_ms = ELECTION_MS,
         .heartbeat_ms = HEARTBEAT_MS,
         .restart_ms = RESTART_MS,
+        .memory = FAKE_MEMORY,
+        .quiet_ms = QUIET_MS,
         .send = on_send,
         .context = node,
     };

@@ -14,6 +14,8 @@
 #define ELECTION_MS   300u
 #define HEARTBEAT_MS  60u
 #define RESTART_MS    200u
+#define QUIET_MS      100u
+#define FAKE_MEMORY   (UINT64_C(1) << 20)
 
 struct fake_entry {
     uint64_t term;
@@ -21,10 +23,13 @@ struct fake_entry {
 };
 
 struct fake_machine {
-    struct fake_node *node; /* borrowed */
-    uint32_t group;         /* 1.. */
-    uint64_t replica;       /* id */
-    pthread_mutex_t lock;   /* guards what follows */
+    struct fake_node *node;      /* borrowed */
+    uint32_t group;              /* 1.. */
+    uint64_t replica;            /* id */
+    _Atomic uint64_t backlog;    /* that it reports */
+    _Atomic uint64_t n_quiet;    /* calls of quiet() */
+    _Atomic uint64_t trim_index; /* the last one that was not 0 */
+    pthread_mutex_t lock;        /* guards what follows */
     uint64_t applied;
     struct fake_entry *entries; /* owned, by index */
     size_t capacity;
