@@ -577,11 +577,12 @@ static int checkpoint(struct meta_db *db, int mode, bool *ret_complete)
  * checkpoint starts (https://sqlite.org/wal.html#walresetbug). A writer resets
  * only a WAL that has been copied completely. So a checkpoint runs concurrently
  * only if a transaction has begun and committed since the last one. */
-int meta_db_checkpoint(struct meta_db *db)
+static int reset_wal(struct meta_db *db, int mode, bool *ret_is_reset)
 {
     bool complete;
     int rc = 0;
 
+    *ret_is_reset = false;
     if (atomic_load(&db->last_written) > db->last_checkpointed) {
         rc = checkpoint(db, SQLITE_CHECKPOINT_PASSIVE, &complete);
     }
@@ -589,10 +590,47 @@ int meta_db_checkpoint(struct meta_db *db)
         return rc;
     }
     (void)pthread_mutex_lock(&db->writer_lock);
-    rc = checkpoint(db, SQLITE_CHECKPOINT_RESTART, &complete);
-    if (rc == 0 && complete) {
+    rc = checkpoint(db, mode, ret_is_reset);
+    if (rc == 0 && *ret_is_reset) {
         atomic_store(&db->wal_pages, 0);
     }
+    (void)pthread_mutex_unlock(&db->writer_lock);
+    return rc;
+}
+
+int meta_db_checkpoint(struct meta_db *db)
+{
+    bool is_reset;
+
+    return reset_wal(db, SQLITE_CHECKPOINT_RESTART, &is_reset);
+}
+
+int meta_db_truncate_wal(struct meta_db *db,
+                         int64_t size_kept,
+                         bool *ret_is_done)
+{
+    sqlite3_int64 size = 0;
+    int code;
+
+    (void)pthread_mutex_lock(&db->sync_lock);
+    code = db->wal->pMethods->xFileSize(db->wal, &size);
+    (void)pthread_mutex_unlock(&db->sync_lock);
+    *ret_is_done = true;
+    if (code != SQLITE_OK || size <= size_kept) {
+        return meta_sql_errno(code);
+    }
+    return reset_wal(db, SQLITE_CHECKPOINT_TRUNCATE, ret_is_done);
+}
+
+int meta_db_release_pages(struct meta_db *db,
+                          const struct free_pages_policy *policy,
+                          enum free_pages_result *ret_result)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&db->writer_lock);
+    (void)atomic_fetch_add(&db->n_begun, 1);
+    rc = free_pages_release(&db->writer, policy, ret_result);
     (void)pthread_mutex_unlock(&db->writer_lock);
     return rc;
 }

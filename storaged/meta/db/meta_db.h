@@ -16,6 +16,7 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/sql/free_pages.h"
 
 struct meta_db;
 struct meta_reader;
@@ -121,6 +122,18 @@ MUST_CHECK int meta_db_sync(struct meta_db *db);
  * meta_db_begin() during the final phase, which copies the pages added
  * meanwhile. The calling thread must not be inside a transaction. */
 MUST_CHECK int meta_db_checkpoint(struct meta_db *db);
+
+/* As meta_db_checkpoint(), and then truncate the WAL, if its file is larger
+ * than `size_kept`. `*ret_is_done` is false if a reader has prevented that. */
+MUST_CHECK int meta_db_truncate_wal(struct meta_db *db,
+                                    int64_t size_kept,
+                                    bool *ret_is_done);
+
+/* Run free_pages_release() on the thread that checkpoints. The writer blocks in
+ * meta_db_begin() meanwhile. */
+MUST_CHECK int meta_db_release_pages(struct meta_db *db,
+                                     const struct free_pages_policy *policy,
+                                     enum free_pages_result *ret_result);
 
 /* Report the start and the end of a read transaction that lasts seconds or
  * longer. The WAL cannot be reset while it is pinned, so checkpoints do not

@@ -6,5 +6,6 @@ storaged_sources += files(
   'shard_apply.c',
   'shard_repair.c',
   'shard_request.c',
+  'shard_shrink.c',
   'shard_store.c',
 )

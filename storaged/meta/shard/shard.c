@@ -130,6 +130,13 @@ static void machine_failed(void *context, const char *why)
     shard_drop_queues(shard);
 }
 
+static uint64_t machine_backlog(void *context)
+{
+    struct shard *shard = context;
+
+    return atomic_load(&shard->committed_bytes);
+}
+
 static const struct raft_machine machine = {
     .start = machine_start,
     .apply = machine_apply,
@@ -137,6 +144,8 @@ static const struct raft_machine machine = {
     .role = machine_role,
     .failed = machine_failed,
     .expect = machine_expect,
+    .backlog = machine_backlog,
+    .quiet = shard_note_quiet,
 };
 
 /* --------------------------------------------------------------- lifecycle */

@@ -11,12 +11,14 @@
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/shard/shard_internal.h"
 
-/* Entries in one transaction. */
-#define PORTION 64u
+/* Entries in one transaction, and their size. */
+#define PORTION       64u
+#define PORTION_BYTES (2u << 20)
 
 /* No request waits for a follower, so it batches entries for this long: a
  * transaction and a thread wakeup cost more than a small entry. */
-#define GATHER_MS 100
+#define GATHER_MS    100
+#define GATHER_BYTES (1u << 20)
 
 /* An entry that is being applied. */
 struct applied {
@@ -39,6 +41,7 @@ static int push_committed_locked(struct shard *shard,
         shard->committed[shard->n_committed].data =
             entry->kind == ENTRY_OPS ? buf_ref(entry->data) : NULL;
         shard->n_committed++;
+        shard->committed_bytes += entry->size;
     }
     return rc;
 }
@@ -47,16 +50,16 @@ int shard_queue_committed(struct shard *shard,
                           const struct log_entry *entries,
                           size_t n)
 {
-    bool leads;
+    bool is_urgent;
     int rc = 0;
 
     (void)pthread_mutex_lock(&shard->lock);
-    leads = shard->leads;
     for (size_t i = 0; rc == 0 && i < n && !shard->has_failed; i++) {
         rc = push_committed_locked(shard, &entries[i]);
     }
+    is_urgent = shard->leads || shard->committed_bytes >= GATHER_BYTES;
     (void)pthread_mutex_unlock(&shard->lock);
-    pool_task_post_later(&shard->apply_task, leads ? 0 : GATHER_MS);
+    pool_task_post_later(&shard->apply_task, is_urgent ? 0 : GATHER_MS);
     return rc;
 }
 
@@ -107,6 +110,7 @@ void shard_drop_queues(struct shard *shard)
         buf_unref(shard->committed[i].data);
     }
     shard->n_committed = 0;
+    shard->committed_bytes = 0;
     reads = shard->reads;
     shard->reads = NULL;
     (void)pthread_mutex_unlock(&shard->lock);
@@ -191,6 +195,7 @@ static int apply_some(struct meta_db *db,
 static void count(struct shard *shard, const struct applied *applied, size_t n)
 {
     (void)pthread_mutex_lock(&shard->lock);
+    shard->shrink.is_done = false;
     for (size_t i = 0; i < n; i++) {
         shard->stats.entries++;
         shard->stats.ops += applied[i].batch->n_op;
@@ -255,13 +260,15 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
 /* Take up to PORTION committed entries; their number. */
 static size_t take_committed(struct shard *shard, struct applied *applied)
 {
-    size_t n;
+    uint64_t bytes = 0;
+    size_t n = 0;
 
     (void)pthread_mutex_lock(&shard->lock);
-    n = shard->n_committed < PORTION ? shard->n_committed : PORTION;
-    for (size_t i = 0; i < n; i++) {
-        applied[i].entry = shard->committed[i];
+    while (n < shard->n_committed && n < PORTION && bytes < PORTION_BYTES) {
+        applied[n].entry = shard->committed[n];
+        bytes += applied[n++].entry.size;
     }
+    shard->committed_bytes -= bytes;
     shard->n_committed -= n;
     if (shard->n_committed > 0) {
         memmove(shard->committed, shard->committed + n,
@@ -371,7 +378,7 @@ void shard_apply(struct pool_task *task)
     tell_roles(shard);
     if (db != NULL) {
         meta_db_observe(db, &shard->config.observer);
-        while (apply_portion(shard, db)) {
+        while (!atomic_load(&shard->is_suspended) && apply_portion(shard, db)) {
             shard_end_reads(take_reads(shard), 0);
             shard_propose(shard);
             if (shard_must_release(shard)) {

@@ -1,7 +1,8 @@
 /* Declarations shared by shard.c (lifecycle and the Raft group's callbacks),
  * shard_request.c (requests in flight), shard_apply.c (entries and reads),
- * shard_store.c (the database: holders, checkpoints, snapshots, copies) and
- * shard_repair.c (replacing a damaged database). */
+ * shard_store.c (the database: holders, checkpoints, snapshots, copies),
+ * shard_shrink.c (returning disk space) and shard_repair.c (replacing a damaged
+ * database). */
 #pragma once
 
 #include <pthread.h>
@@ -29,6 +30,13 @@ struct shard_role {
     uint64_t term;
 };
 
+/* The state of shard_shrink.c. */
+struct shard_shrink {
+    bool is_due;         /* checkpoint_task is to take a step */
+    bool is_done;        /* the files are as small as they get */
+    uint64_t trim_index; /* as in raft_machine.quiet */
+};
+
 struct shard {
     struct shard_config config; /* its path is `path` */
     char *path;                 /* owned */
@@ -51,7 +59,8 @@ struct shard {
     struct log_entry *committed;
     size_t n_committed;
     size_t committed_capacity;
-    struct shard_role *roles; /* owned array: to report to config.led */
+    _Atomic uint64_t committed_bytes; /* of their data; read without the lock */
+    struct shard_role *roles;         /* owned array: to report to config.led */
     size_t n_roles;
     size_t roles_capacity;
     struct shard_read *reads; /* borrowed list: waiting for apply */
@@ -60,6 +69,7 @@ struct shard {
     struct shard_stats stats;
     uint64_t since_entries; /* applied since the last snapshot request */
     uint64_t since_bytes;   /* size of those entries */
+    struct shard_shrink shrink;
 
     pthread_mutex_t store_lock;  /* guards what follows; taken after `lock` */
     pthread_cond_t store_idle;   /* n_holders has fallen to 0 */
@@ -75,6 +85,10 @@ struct shard {
     bool reported_leads; /* apply thread only: role last passed to config.led */
     /* atomic; set under store_lock: no new hold on the database is allowed */
     bool is_wanted;
+    atomic_bool is_suspended; /* apply_task leaves the database alone */
+    /* checkpoint_task only: pages have been released since the last checkpoint
+     */
+    bool has_released;
     atomic_bool cancels; /* aborts the install */
     struct {
         uint64_t index; /* minimum applied index; 0: no copy is needed */
@@ -148,6 +162,18 @@ bool shard_is_snapshot_due_locked(const struct shard *shard);
 /* The bodies of checkpoint_task and install_task. */
 void shard_checkpoint(struct pool_task *task);
 void shard_install(struct pool_task *task);
+
+/* ---- shard_shrink.c ---- */
+
+/* raft_machine.quiet; the context is the shard. */
+void shard_note_quiet(void *context, uint64_t trim_index);
+
+/* In checkpoint_task: take a step of returning disk space, if one is due. The
+ * database is then durable up to `*ret_trim_index`, which all members have
+ * stored, or that is 0. Errors: those of meta_db_checkpoint() */
+MUST_CHECK int shard_shrink(struct shard *shard,
+                            struct meta_db *db,
+                            uint64_t *ret_trim_index);
 
 /* ---- shard_repair.c ---- */
 

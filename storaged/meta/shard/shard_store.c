@@ -41,6 +41,9 @@ int shard_store_open(struct shard *shard, struct errmsg *msg)
         return rc;
     }
     __atomic_store_n(&shard->applied, meta_db_applied(db), __ATOMIC_RELEASE);
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->shrink.is_done = false;
+    (void)pthread_mutex_unlock(&shard->lock);
     (void)pthread_mutex_lock(&shard->store_lock);
     assert(shard->db == NULL);
     shard->db = db;
@@ -139,12 +142,21 @@ static int take_snapshot(struct raft_group *group,
     return raft_group_snapshot(group, now_ms, *index);
 }
 
+static int trim_log(struct raft_group *group, uint64_t now_ms, void *context)
+{
+    const uint64_t *index = context;
+
+    return raft_group_trim(group, now_ms, *index);
+}
+
 /* The database is durable up to `index`, so the log may be compacted. The
  * database must not be held, because the Raft node may be waiting for it. */
-static void offer_snapshot(struct shard *shard, uint64_t index)
+static void offer_snapshot(struct shard *shard,
+                           raft_node_function *take,
+                           uint64_t index)
 {
     int rc = raft_node_call(shard->config.host->raft, shard->config.id.shard,
-                            take_snapshot, &index);
+                            take, &index);
 
     if (rc == 0) { /* otherwise a later snapshot covers it */
         (void)pthread_mutex_lock(&shard->lock);
@@ -200,6 +212,7 @@ void shard_checkpoint(struct pool_task *task)
     struct shard *shard = CONTAINER_OF(task, struct shard, checkpoint_task);
     struct meta_db *db = shard_hold(shard);
     struct errmsg why;
+    uint64_t trim_index = 0;
     uint64_t durable;
     int rc;
 
@@ -207,13 +220,18 @@ void shard_checkpoint(struct pool_task *task)
         return;
     }
     rc = checkpoint_and_sync(shard, db, &durable);
+    if (rc == 0) {
+        rc = shard_shrink(shard, db, &trim_index);
+    }
     shard_release(shard);
     if (rc != 0) {
         errmsg_set(&why, "cannot sync the database: %s", err_text(rc));
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
                        why.text);
     } else if (durable > 0) {
-        offer_snapshot(shard, durable);
+        offer_snapshot(shard, take_snapshot, durable);
+    } else if (trim_index > 0) {
+        offer_snapshot(shard, trim_log, trim_index);
     }
 }
 

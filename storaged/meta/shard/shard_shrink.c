@@ -1,0 +1,106 @@
+/* Returns the disk space that a quiet shard does not need: the free pages of
+ * its database, its write-ahead log, and its entries in the Raft log. Each
+ * replica does so on its own, because no row changes. */
+#include <inttypes.h>
+
+#include "common/log.h"
+#include "storaged/meta/shard/shard_internal.h"
+
+/* Between two transactions that release pages, for the shard's other work. */
+#define PAUSE_MS 10
+
+#define SLACK_PERCENT 5u
+#define WAL_SIZE_KEPT (256 << 10)
+
+void shard_note_quiet(void *context, uint64_t trim_index)
+{
+    struct shard *shard = context;
+    bool is_due;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    is_due = trim_index > 0 || !shard->shrink.is_done;
+    shard->shrink.is_due = is_due;
+    shard->shrink.trim_index = trim_index;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (is_due) {
+        pool_task_post(&shard->checkpoint_task);
+    }
+}
+
+/* Applying is suspended meanwhile. It would otherwise wait for the database on
+ * a thread that also serves other shards. Clients wait for a leader, so a long
+ * rebuild is left until this replica is a follower. */
+static enum free_pages_result release_pages(struct shard *shard,
+                                            struct meta_db *db,
+                                            bool leads)
+{
+    const struct free_pages_policy policy = { SLACK_PERCENT,
+                                              leads ? 4 * FREE_PAGES_SMALL
+                                                    : UINT64_MAX };
+    enum free_pages_result result;
+    int rc;
+
+    atomic_store(&shard->is_suspended, true);
+    pool_task_cancel(&shard->apply_task);
+    rc = meta_db_release_pages(db, &policy, &result);
+    atomic_store(&shard->is_suspended, false);
+    pool_task_post(&shard->apply_task);
+    if (rc != 0) { /* nothing has changed; retry after the next entry */
+        log_warn("cannot return free pages to the disk shard=%" PRIu32
+                 " error=\"%s\"",
+                 shard_number(shard), err_text(rc));
+        return FREE_PAGES_NONE;
+    }
+    return result;
+}
+
+/* Take one step, and schedule the next. */
+static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
+{
+    enum free_pages_result result = release_pages(shard, db, leads);
+    bool is_truncated = false;
+    int rc = 0;
+
+    shard->has_released |= result == FREE_PAGES_RELEASED;
+    if (result != FREE_PAGES_RELEASED) { /* the file shrinks at a checkpoint */
+        rc = meta_db_truncate_wal(db, shard->has_released ? 0 : WAL_SIZE_KEPT,
+                                  &is_truncated);
+        shard->has_released &= !is_truncated;
+    }
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->shrink.is_due |= result == FREE_PAGES_RELEASED;
+    shard->shrink.is_done &= result == FREE_PAGES_NONE && is_truncated;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (result == FREE_PAGES_RELEASED) {
+        pool_task_post_later(&shard->checkpoint_task, PAUSE_MS);
+    }
+    return rc;
+}
+
+int shard_shrink(struct shard *shard,
+                 struct meta_db *db,
+                 uint64_t *ret_trim_index)
+{
+    struct shard_shrink shrink;
+    bool leads;
+    int rc;
+
+    *ret_trim_index = 0;
+    (void)pthread_mutex_lock(&shard->lock);
+    shrink = shard->shrink;
+    leads = shard->leads;
+    if (shrink.is_due) {
+        shard->shrink = (struct shard_shrink){ .is_done = true };
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (!shrink.is_due) {
+        return 0;
+    }
+    rc = shrink_database(shard, db, leads);
+    if (rc == 0 && shrink.trim_index > 0 &&
+        shard_applied(shard) >= shrink.trim_index) {
+        *ret_trim_index = shrink.trim_index;
+        rc = meta_db_sync(db);
+    }
+    return rc;
+}
