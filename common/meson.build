@@ -17,6 +17,7 @@ common_sources = files(
   'object_id.c',
   'path_print.c',
   'progress.c',
+  'resident.c',
   'rpc_address.c',
   'suggestion.c',
   'token_bucket.c',

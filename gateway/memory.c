@@ -1,14 +1,10 @@
 #include "gateway/memory.h"
 
 #include <assert.h>
-#include <fcntl.h>
-#include <malloc.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "common/clock.h"
+#include "common/resident.h"
 
 #include "gateway/http/server.h"
 #include "gateway/protocol/xml_reader.h"
@@ -149,33 +145,12 @@ enum s3_error memory_reserve(struct memory_pool *pool,
     return S3_OK;
 }
 
-/* The resident size of the process, or 0 if it is unknown. */
-static uint64_t resident_size(void)
-{
-    char text[128] = "";
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    ssize_t size;
-
-    if (fd < 0) {
-        return 0;
-    }
-    size = read(fd, text, sizeof text - 1);
-    (void)close(fd);
-    /* The second field, in pages: see proc(5). */
-    return size > 0 ? strtoull(text + strcspn(text, " "), NULL, 10) *
-                          (uint64_t)sysconf(_SC_PAGESIZE)
-                    : 0;
-}
-
-/* A worker_step. Below the threshold, freed pages stay for reuse, which is much
- * cheaper than fresh ones. The last third covers the growth in one period. */
+/* A worker_step. The last third covers the growth in one period. */
 static int64_t trim(void *context)
 {
     const struct memory_trimmer *trimmer = context;
 
-    if (resident_size() > trimmer->total / 3 * 2) {
-        (void)malloc_trim(0);
-    }
+    (void)resident_trim(trimmer->total / 3 * 2);
     return TRIM_PERIOD_MS;
 }
 

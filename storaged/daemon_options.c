@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "common/metrics_http.h"
 #include "storaged/health/disk_monitor.h"
+#include "storaged/memory_budget.h"
 #include "storaged/node.h"
 
 #define METRICS_PORT_STEP 10000
@@ -98,6 +99,7 @@ const char *daemon_usage(void)
 "                   keys = /etc/gabion/data.key   (data encryption keys)\n"
 "                   listen = HOST:PORT   (default: address in cluster.conf)\n"
 "                   reserve = SIZE | N%  (default: 1G or 1 %, if smaller)\n"
+"                   memory = SIZE        (default: 256M; at least 128M)\n"
 "                   disk_timeout = TIME  (default: 20s; 0: no limit)\n"
 "                   metrics = HOST:PORT | no\n"
 "                                        (default: 127.0.0.1, port + 10000)\n"
@@ -290,6 +292,24 @@ static int set_reserve(void *target,
     return 0;
 }
 
+static int set_memory(void *target,
+                      const char *suffix,
+                      const char *value,
+                      struct errmsg *msg)
+{
+    struct daemon_options *options = target;
+
+    (void)suffix;
+    if (config_parse_size(value, &options->memory) != 0 ||
+        options->memory < MEMORY_BUDGET_MIN ||
+        options->memory > MEMORY_BUDGET_MAX) {
+        errmsg_set(msg, "'%s' is not a size from 128M to 1T, such as 512M",
+                   value);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 static int set_disk_timeout(void *target,
                             const char *suffix,
                             const char *value,
@@ -361,6 +381,7 @@ int daemon_options_read(const char *path,
         { "node", "keys", set_keys },
         { "node", "listen", set_listen },
         { "node", "reserve", set_reserve },
+        { "node", "memory", set_memory },
         { "node", "disk_timeout", set_disk_timeout },
         { "node", "metrics", set_metrics },
         { "node", "log_level", set_log_level },
@@ -370,6 +391,7 @@ int daemon_options_read(const char *path,
 
     *ret_options =
         (struct daemon_options){ .reserve = NODE_RESERVE_DEFAULT,
+                                 .memory = MEMORY_BUDGET_DEFAULT,
                                  .disk_timeout_ms = DISK_MONITOR_TIMEOUT_MS,
                                  .log_level = LOG_INFO };
     rc = config_read(path, keys, sizeof keys / sizeof *keys, ret_options, msg);

@@ -52,6 +52,7 @@ const char *daemon_recover_usage(void);
  *   keys = /etc/gabion/data.key     data encryption keys; default: none
  *   listen = 0.0.0.0:7703           default: the node's address in cluster.conf
  *   reserve = 1G                    disk space to keep free, also as 5%
+ *   memory = 256M                   limit of the resident size
  *   disk_timeout = 20s              I/O that takes longer fails the node;
  *                                   0: no limit
  *   metrics = 127.0.0.1:17703       for Prometheus; no: disabled; default: see
@@ -69,6 +70,7 @@ struct daemon_options {
     char *listen;     /* owned; NULL: the node's address */
     uint64_t reserve; /* bytes, or NODE_RESERVE_DEFAULT of node.h */
     uint32_t reserve_ppm; /* as in struct node_config */
+    uint64_t memory;      /* bytes: see memory_budget.h */
     int64_t disk_timeout_ms;
     char *mount_record;    /* owned: the file of health/mount_record.h, which is
                               $GABION_MOUNT_RECORD, or else beside storaged.conf */

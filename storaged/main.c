@@ -25,6 +25,7 @@
 #include "storaged/health/mount_record.h"
 #include "storaged/health/restart.h"
 #include "storaged/journal.h"
+#include "storaged/memory_budget.h"
 #include "storaged/node.h"
 #include "storaged/notify.h"
 #include "storaged/offline.h"
@@ -325,6 +326,8 @@ static int run_node(const struct process *process,
                                   .listen = options->listen,
                                   .reserve = options->reserve,
                                   .reserve_ppm = options->reserve_ppm,
+                                  .raft_memory =
+                                      memory_budget_for_raft(options->memory),
                                   .map = map,
                                   .identity_path = options->identity,
                                   .authority = options->authority,
@@ -355,6 +358,19 @@ static int run_node(const struct process *process,
         restart(process, DATA_FAULT_SPORADIC, msg.text);
     }
     return rc == 0 ? EXIT_STOPPED : fail(EXIT_NODE, msg.text);
+}
+
+static int run_within_budget(const struct process *process,
+                             const struct daemon_options *options,
+                             struct cluster_map *map)
+{
+    struct memory_budget budget;
+    int rc = memory_budget_start(&budget, options->memory);
+    int status = rc == 0 ? run_node(process, options, map)
+                         : fail(EXIT_NODE, err_text(rc));
+
+    memory_budget_stop(&budget);
+    return status;
 }
 
 static int recover_node(const struct daemon_options *options,
@@ -389,7 +405,7 @@ static int run(const struct process *process,
         log_set_level(options.log_level);
         status = command->action == DAEMON_RECOVER
                      ? recover_node(&options, map, command->shards)
-                     : run_node(process, &options, map);
+                     : run_within_budget(process, &options, map);
     }
     cluster_map_unref(map);
     daemon_options_clear(&options);

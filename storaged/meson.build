@@ -5,6 +5,7 @@ storaged_sources = files(
   'extract_main.c',
   'feature_service.c',
   'journal.c',
+  'memory_budget.c',
   'node.c',
   'node_metrics.c',
   'notify.c',

@@ -292,6 +292,7 @@ static int make_meta(struct node *node,
             reserve / 4 / META_PAGE_SIZE / config->map->n_shards;
 
         metadata.dir = dir;
+        metadata.raft_memory = config->raft_memory;
         metadata.reserve = reserve / 2;
         metadata.wal_pages_max = log_pages < LOG_PAGES_MIN   ? LOG_PAGES_MIN
                                  : log_pages > LOG_PAGES_MAX ? LOG_PAGES_MAX

@@ -27,6 +27,7 @@ struct node_config {
     uint32_t
         reserve_ppm;  /* if not 0, `reserve` in millionths of the filesystem */
     uint64_t reserve; /* bytes that puts leave free on the filesystem */
+    uint64_t raft_memory;    /* as raft_node_config.memory */
     struct cluster_map *map; /* counted reference */
     /* counted reference: this node's identity; NULL: plain text, on loopback
      * only */

@@ -317,6 +317,7 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
     struct raft_node_config config = { .cluster = metadata->config.map->id,
                                        .node = metadata->config.node,
                                        .trailing = metadata->config.trailing,
+                                       .memory = metadata->config.raft_memory,
                                        .send = send_messages,
                                        .context = metadata };
     struct raft_node *raft = NULL;

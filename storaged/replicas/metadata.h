@@ -41,6 +41,7 @@ struct metadata_config {
     /* bytes of the filesystem that operations which add data leave free */
     uint64_t reserve;
     uint64_t wal_pages_max; /* of one database, before it is checkpointed */
+    uint64_t raft_memory;   /* as raft_node_config.memory */
     /* timeout of unresponsive sessions; 0: META_EXPIRY_MS */
     int64_t expiry_ms;
 
