@@ -170,7 +170,7 @@ static const char *const rules[] = {
     "SELECT printf('inode %d: policy %x is invalid', ino, policy)"
     " FROM inode"
     " WHERE policy <> 0 AND ((policy >> 8 & 255) NOT BETWEEN 1 AND 16 OR policy"
-    " & 255 > 8 OR policy >> 17 <> 0)",
+    " & 255 > 8 OR policy >> 18 <> 0)",
     "SELECT printf('inode %d: mode %o nlink %d, leased to session %x', ino,"
     " mode, nlink, lease)"
     " FROM inode"
