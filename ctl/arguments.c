@@ -42,6 +42,9 @@ enum operand {
     ARG_MOUNTS, /* ids or hosts */
     ARG_SETTING,
     ARG_OLD_DISK,
+    ARG_N_SHARDS,
+    ARG_SLOTS,
+    ARG_SHARD,
     ARG_WORDS, /* any number */
 };
 
@@ -63,6 +66,9 @@ static const char *const operand_names[] = {
     [ARG_JOIN] = "a join token and the address of a node",
     [ARG_NODES] = "a node id or a host",
     [ARG_MOUNTS] = "the id or host of a mount, as gabion mounts lists it",
+    [ARG_N_SHARDS] = "the number of shards",
+    [ARG_SLOTS] = "the slots, such as 7,32-47",
+    [ARG_SHARD] = "the shard to which the slots are to move",
     [ARG_SETTING] = "a setting and its value",
 };
 
@@ -85,6 +91,7 @@ static const struct syntax commands[] = {
     { "", "top", COMMAND_TOP, { ARG_NONE } },
     { "", "dashboard", COMMAND_DASHBOARD, { ARG_NONE } },
     { "", "mounts", COMMAND_MOUNTS_LIST, { ARG_NONE } },
+    { "", "shards", COMMAND_SHARDS_LIST, { ARG_NONE } },
     { "", "df", COMMAND_DF, { ARG_NONE } },
     { "", "fsck", COMMAND_FSCK, { ARG_NONE } },
     { "", "scrub", COMMAND_SCRUB, { ARG_NONE } },
@@ -102,6 +109,12 @@ static const struct syntax commands[] = {
     { "config", "set", COMMAND_CONFIG_SET, { ARG_SETTING, ARG_WORDS } },
     { "mounts", "list", COMMAND_MOUNTS_LIST, { ARG_NONE } },
     { "mounts", "evict", COMMAND_MOUNTS_EVICT, { ARG_MOUNTS, ARG_WORDS } },
+    { "shards", "list", COMMAND_SHARDS_LIST, { ARG_NONE } },
+    { "shards", "grow", COMMAND_SHARDS_GROW, { ARG_N_SHARDS } },
+    { "shards", "rebalance", COMMAND_SHARDS_REBALANCE, { ARG_NONE } },
+    { "shards", "move", COMMAND_SHARDS_MOVE, { ARG_SLOTS, ARG_SHARD } },
+    { "shards", "wait", COMMAND_SHARDS_WAIT, { ARG_NONE } },
+    { "shards", "cancel", COMMAND_SHARDS_CANCEL, { ARG_NONE } },
     { "client", "list", COMMAND_CLIENT_LIST, { ARG_NONE } },
     { "client", "add", COMMAND_CLIENT_ADD, { ARG_CLIENT, ARG_FILE } },
     { "client", "renew", COMMAND_CLIENT_RENEW, { ARG_CLIENT, ARG_FILE } },
@@ -255,6 +268,7 @@ static int parse_help(int argc,
 #define ADD_CLIENTS (IN(CLIENT_ADD) | IN(S3_USER_ADD))
 #define ON_DISKS    (IN(DISK_ADD) | IN(DISK_REPLACE))
 #define SET_UP_HOST (IN(CLUSTER_CREATE) | IN(NODE_JOIN))
+#define MOVE_SLOTS  (IN(SHARDS_GROW) | IN(SHARDS_REBALANCE) | IN(SHARDS_MOVE))
 #define NEED_AUTHORITY \
     (IN(IDENTITY) | IN(NODE_TOKEN) | IN(CLIENT_ADD) | IN(CLIENT_RENEW))
 #define NEED_NO_CLUSTER                                                       \
@@ -291,6 +305,8 @@ static const struct {
     { "data", 'A', true, SET_UP_HOST },
     { "metadata", 'E', true, SET_UP_HOST | IN(DISK_ADD) },
     { "no-start", 'S', false, SET_UP_HOST | ON_DISKS },
+    { "dry-run", 'y', false, MOVE_SLOTS },
+    { "no-wait", 'W', false, MOVE_SLOTS | IN(SHARDS_CANCEL) },
     { "weight", 'w', true, IN(NODE_ADD) },
     { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
     { "for", 'f', true, IN(NODE_MAINTENANCE) },
@@ -342,6 +358,8 @@ static void take_plain(struct arguments *arguments, int key, const char *value)
     arguments->allow_deletion |= key == 'D';
     arguments->cancel |= key == 'C';
     arguments->no_start |= key == 'S';
+    arguments->dry_run |= key == 'y';
+    arguments->no_wait |= key == 'W';
     arguments->recursive |= key == 'R';
 }
 
@@ -487,6 +505,9 @@ static int take_operand(struct arguments *arguments,
     case ARG_MOUNTS:
     case ARG_SETTING:
     case ARG_OLD_DISK:
+    case ARG_N_SHARDS:
+    case ARG_SLOTS:
+    case ARG_SHARD:
     case ARG_WORDS:
         return add_word(arguments, word);
     default:

@@ -20,6 +20,12 @@ enum command {
     COMMAND_DASHBOARD,
     COMMAND_MOUNTS_LIST,
     COMMAND_MOUNTS_EVICT,
+    COMMAND_SHARDS_LIST,
+    COMMAND_SHARDS_GROW,
+    COMMAND_SHARDS_REBALANCE,
+    COMMAND_SHARDS_MOVE,
+    COMMAND_SHARDS_WAIT,
+    COMMAND_SHARDS_CANCEL,
     COMMAND_CONFIG_GET,
     COMMAND_CONFIG_SET,
     COMMAND_DF,
@@ -83,8 +89,8 @@ struct arguments {
     char *subtree;         /* owned: --path; like "/home/ann" */
     struct role role;      /* identity */
 
-    /* config, mounts evict, node maintenance, node zone, disk replace: the
-     * operands. The array is owned.
+    /* config, mounts evict, node maintenance, node zone, disk replace, shards:
+     * the operands. The array is owned.
      */
     const char **words;
     size_t n_words;
@@ -118,6 +124,8 @@ struct arguments {
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain, node maintenance: end it */
     bool no_start;             /* cluster create, node join, disk */
+    bool dry_run;              /* shards: only print the plan */
+    bool no_wait;              /* shards: do not wait for the moves */
     bool recursive;            /* policy: apply recursively */
     bool read_only;            /* client add, s3 user add */
     bool has_owner;            /* uid and gid were given */

@@ -45,6 +45,7 @@ static const char overview[] =
     "  config     show or change the cluster's settings\n"
     "  cluster    create a cluster, or spread its data over hosts\n"
     "  node       list, add, drain and remove storage nodes\n"
+    "  shards     list the metadata shards, add some, or rebalance them\n"
     "  disk       add or replace a disk of this machine\n"
     "  client     list, add, limit and remove the clients that may mount\n"
     "  s3         list, add, rotate and remove the users of the S3 gateway\n"
@@ -156,6 +157,37 @@ static const char mounts_page[] =
     "Examples:\n"
     "  gabion mounts --cluster host1\n"
     "  gabion mounts evict 42 --cluster host1\n";
+
+static const char shards_page[] =
+    "gabion shards --cluster HOST [--json]\n"
+    "gabion shards grow N --cluster HOST [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards rebalance --cluster HOST [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards move SLOTS SHARD --cluster HOST [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards wait --cluster HOST [--json]\n"
+    "gabion shards cancel --cluster HOST [--no-wait] [--json]\n"
+    "\n"
+    "Metadata is divided into 1024 slots, each served by one shard. Slots move while\n"
+    "the cluster is in use, and the moves go on if this command or a node is stopped.\n"
+    "Mounts of release 92a8e1c must be upgraded first, and cannot mount afterwards.\n"
+    "\n"
+    "Commands:\n"
+    "  list       list the shards with their inodes and slots, which is the default\n"
+    "  grow       add shards until there are N, at most 128, and rebalance. Shards\n"
+    "             cannot be removed\n"
+    "  rebalance  move slots until all shards have about equally many inodes\n"
+    "  move       move the SLOTS, such as 7,32-47, to SHARD. Slot 0 cannot move\n"
+    "  wait       show the progress until all slots have moved\n"
+    "  cancel     begin no further moves. The one in progress is completed\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "  --dry-run        only print what would move\n"
+    "  --no-wait        return at once; the slots move in the background\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion shards grow 32 --cluster host1\n"
+    "  gabion shards rebalance --dry-run --cluster host1\n";
 
 static const char config_page[] =
     "gabion config get [NAME...] --cluster HOST [--json]\n"
@@ -590,6 +622,13 @@ const char *help_text(enum command help_topic)
     case COMMAND_MOUNTS_LIST:
     case COMMAND_MOUNTS_EVICT:
         return mounts_page;
+    case COMMAND_SHARDS_LIST:
+    case COMMAND_SHARDS_GROW:
+    case COMMAND_SHARDS_REBALANCE:
+    case COMMAND_SHARDS_MOVE:
+    case COMMAND_SHARDS_WAIT:
+    case COMMAND_SHARDS_CANCEL:
+        return shards_page;
     case COMMAND_CONFIG_GET:
     case COMMAND_CONFIG_SET:
         return config_page;

@@ -23,6 +23,7 @@
 #include "ctl/s3_user.h"
 #include "ctl/scrub.h"
 #include "ctl/settings.h"
+#include "ctl/shards.h"
 #include "ctl/status/df.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/repair_wait.h"
@@ -293,6 +294,12 @@ static int run_with_operands(struct rpc_client *rpc,
     static int (*const runs[])(const struct invocation *, struct errmsg *) = {
         [COMMAND_MOUNTS_LIST] = mounts_list,
         [COMMAND_MOUNTS_EVICT] = mounts_evict,
+        [COMMAND_SHARDS_LIST] = shards_list,
+        [COMMAND_SHARDS_GROW] = shards_change,
+        [COMMAND_SHARDS_REBALANCE] = shards_change,
+        [COMMAND_SHARDS_MOVE] = shards_change,
+        [COMMAND_SHARDS_WAIT] = shards_wait,
+        [COMMAND_SHARDS_CANCEL] = shards_change,
         [COMMAND_CONFIG_GET] = settings_get,
         [COMMAND_CONFIG_SET] = settings_set,
         [COMMAND_NODE_MAINTENANCE] = maintenance_set,
@@ -370,6 +377,12 @@ static int run_command(struct rpc_client *rpc,
         return run_top(rpc, map, arguments->once);
     case COMMAND_MOUNTS_LIST:
     case COMMAND_MOUNTS_EVICT:
+    case COMMAND_SHARDS_LIST:
+    case COMMAND_SHARDS_GROW:
+    case COMMAND_SHARDS_REBALANCE:
+    case COMMAND_SHARDS_MOVE:
+    case COMMAND_SHARDS_WAIT:
+    case COMMAND_SHARDS_CANCEL:
     case COMMAND_CONFIG_GET:
     case COMMAND_CONFIG_SET:
     case COMMAND_NODE_MAINTENANCE:

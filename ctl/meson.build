@@ -18,6 +18,7 @@ ctl_sources = files(
   'scrub.c',
   'scrub_replicas.c',
   'settings.c',
+  'shards.c',
 )
 subdir('util')
 subdir('host')

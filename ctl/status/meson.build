@@ -8,6 +8,7 @@ ctl_sources += files(
   'maintenance_status.c',
   'mount_list.c',
   'node_list.c',
+  'slot_balance.c',
   'status.c',
   'status_print.c',
   'status_repair.c',

@@ -6,9 +6,11 @@
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/maintenance_status.h"
 #include "ctl/status/node_list.h"
+#include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
+#include "proto/cluster_slots.h"
 
 /* Followers are always a few log entries behind. More than this is reported. */
 #define LAG_MAX 1000u
@@ -129,6 +131,7 @@ static void print_summary(const struct cluster_status *status, FILE *file)
                   map->id, policy, n_up, map->n_nodes);
     (void)fprintf(file, "metadata: %zu of %zu shards healthy\n", n_healthy,
                   status->n_shards);
+    slot_balance_print_moves(map, file);
     status_print_repair(status, file);
     host_tolerance_print(status, file);
     maintenance_status_print(map, file);
@@ -374,5 +377,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
+    json_put(&object, "slots_to_move",
+             json_uint(cluster_slots_count_pending(map)));
     json_print(object, file);
 }

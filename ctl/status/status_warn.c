@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/host_tolerance.h"
+#include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 
 /* Nodes renew a certificate at half of its lifetime, so one that is this close
@@ -162,6 +163,7 @@ void status_find_warnings(const struct cluster_status *status,
         report(HOST_TOLERANCE_WARNING, context);
     }
     check_capacity(status, report, context);
+    slot_balance_warn(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
         check_conf(status, i, report, context);

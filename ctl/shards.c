@@ -1,0 +1,430 @@
+#include "ctl/shards.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/config.h"
+#include "ctl/status/slot_balance.h"
+#include "ctl/util/map_change.h"
+#include "ctl/util/newest_map.h"
+#include "ctl/util/shard_call.h"
+#include "proto/cluster_slots.h"
+
+#define POLL_NS 200000000
+
+/* Without progress for this long, a waiting command says where to look. */
+#define HINT_MS 60000
+
+/* What the administrator wants. */
+struct target {
+    size_t n_shards;
+    uint8_t shards[METADATA_SLOTS];  /* by slot */
+    uint64_t inodes[METADATA_SLOTS]; /* by slot */
+};
+
+static int count_shard(const struct invocation *invocation,
+                       uint32_t shard,
+                       uint64_t inodes[METADATA_SLOTS],
+                       struct errmsg *msg)
+{
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    const struct call_spec spec = { shard, "/gabion.Meta/ShardStats",
+                                    &request.base,
+                                    &gabion__shard_stats_reply__descriptor };
+    const Gabion__ShardStatsReply *stats;
+    ProtobufCMessage *reply;
+    int rc;
+
+    request.cluster = invocation->map->id;
+    request.shard = shard;
+    request.by_slot = true;
+    rc = shard_call(invocation->rpc, invocation->map, &spec, &reply, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    stats = (const Gabion__ShardStatsReply *)reply;
+    for (size_t i = 0; i < stats->n_slot_inodes && i < METADATA_SLOTS; i++) {
+        if (invocation->map->slot_shard[i] == shard) {
+            inodes[i] = stats->slot_inodes[i];
+        }
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return 0;
+}
+
+static size_t count_slots(const struct cluster_map *map, size_t shard)
+{
+    size_t n = 0;
+
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        n += map->slot_shard[slot] == shard;
+    }
+    return n;
+}
+
+/* Add the inodes of each slot to the zeroed `inodes`. */
+static int count_inodes(const struct invocation *invocation,
+                        uint64_t inodes[METADATA_SLOTS],
+                        struct errmsg *msg)
+{
+    int rc = map_change_check_level(invocation->map, msg);
+
+    for (uint32_t i = 0; i < invocation->map->n_shards && rc == 0; i++) {
+        if (count_slots(invocation->map, i) > 0) {
+            rc = count_shard(invocation, i, inodes, msg);
+        }
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- list */
+
+/* Print the shard's slots as in "0-31,40". */
+static void print_ranges(const struct cluster_map *map,
+                         size_t shard,
+                         FILE *file)
+{
+    const char *separator = "";
+
+    for (unsigned first = 0, end; first < METADATA_SLOTS; first = end) {
+        for (end = first + 1; end < METADATA_SLOTS &&
+                              map->slot_shard[end] == map->slot_shard[first];
+             end++) {
+        }
+        if (map->slot_shard[first] != shard) {
+            continue;
+        }
+        (void)fprintf(file, "%s%u", separator, first);
+        if (end > first + 1) {
+            (void)fprintf(file, "-%u", end - 1);
+        }
+        separator = ",";
+    }
+    (void)fputs(*separator != '\0' ? "\n" : "none\n", file);
+}
+
+static void print_list(const struct cluster_map *map,
+                       const uint64_t *inodes,
+                       FILE *file)
+{
+    (void)fprintf(file, "%-5s %12s %12s  %s\n", "shard", "inodes",
+                  "largest slot", "slots");
+    for (size_t shard = 0; shard < map->n_shards; shard++) {
+        uint64_t sum = 0;
+        uint64_t largest = 0;
+
+        for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+            uint64_t n = map->slot_shard[slot] == shard ? inodes[slot] : 0;
+
+            sum += n;
+            largest = n > largest ? n : largest;
+        }
+        (void)fprintf(file, "%-5zu %12" PRIu64 " %12" PRIu64 "  ", shard, sum,
+                      largest);
+        print_ranges(map, shard, file);
+    }
+    slot_balance_print_moves(map, file);
+}
+
+static json_t *list_json(const struct cluster_map *map, const uint64_t *inodes)
+{
+    json_t *slots = json_array();
+
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        json_append(&slots,
+                    json_pack("{s:o, s:o, s:o}", "shard",
+                              json_uint(map->slot_shard[slot]), "target",
+                              json_uint(map->slot_target[slot]), "inodes",
+                              json_uint(inodes[slot])));
+    }
+    return json_pack(
+        "{s:o, s:o, s:o}", "shards", json_uint(map->n_shards), "slots_to_move",
+        json_uint(cluster_slots_count_pending(map)), "slots", slots);
+}
+
+int shards_list(const struct invocation *invocation, struct errmsg *msg)
+{
+    uint64_t inodes[METADATA_SLOTS] = { 0 };
+    int rc = count_inodes(invocation, inodes, msg);
+
+    if (rc == 0 && invocation->arguments->json) {
+        json_print(list_json(invocation->map, inodes), invocation->file);
+    } else if (rc == 0) {
+        print_list(invocation->map, inodes, invocation->file);
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- wait */
+
+/* Follow the map, to `version` at least, until no slot is to move. `file` gets
+ * the progress; may be NULL. Errors: -ENOMEM */
+static int await_moves(const struct invocation *invocation,
+                       uint64_t version,
+                       FILE *file)
+{
+    struct cluster_map *map = cluster_map_ref(invocation->map);
+    int64_t hint_ms = INT64_MAX;
+    size_t n_printed = 0;
+    size_t n;
+    int rc;
+
+    while ((rc = newest_map(invocation->rpc, &map)) == 0 &&
+           ((n = cluster_slots_count_pending(map)) > 0 ||
+            map->version < version)) {
+        if (file != NULL && n != n_printed) {
+            slot_balance_print_moves(map, file);
+            n_printed = n;
+            hint_ms = clock_mono_ms() + HINT_MS;
+        } else if (file != NULL && clock_mono_ms() >= hint_ms) {
+            (void)fputs("still moving: a move needs a leader in both shards, "
+                        "see gabion status\n",
+                        file);
+            hint_ms = INT64_MAX;
+        }
+        (void)fflush(file);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
+    }
+    if (rc == 0 && file != NULL) {
+        (void)fprintf(file, "all slots are in place, in %zu shards.\n",
+                      map->n_shards);
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
+int shards_wait(const struct invocation *invocation, struct errmsg *msg)
+{
+    bool json = invocation->arguments->json;
+    int rc = await_moves(invocation, 0, json ? NULL : invocation->file);
+
+    (void)msg;
+    if (rc == 0 && json) {
+        json_print(json_pack("{s:i}", "slots_to_move", 0), invocation->file);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ change */
+
+static int plan_growth(const char *word,
+                       struct target *target,
+                       struct errmsg *msg)
+{
+    uint64_t n;
+
+    if (config_parse_uint(word, 0, UINT64_MAX, &n) != 0) {
+        errmsg_set(msg, "'%s' is not a number of shards", word);
+        return -EINVAL;
+    }
+    if (n > SHARDS_MAX) {
+        errmsg_set(msg,
+                   "cannot grow to %" PRIu64
+                   " shards: the limit is %u, because "
+                   "object ids name their shard",
+                   n, SHARDS_MAX);
+        return -EINVAL;
+    }
+    if (n < target->n_shards) {
+        errmsg_set(msg,
+                   "cannot grow to %" PRIu64
+                   " shards: the cluster has %zu, and "
+                   "shards cannot be removed",
+                   n, target->n_shards);
+        return -EINVAL;
+    }
+    target->n_shards = n;
+    return 0;
+}
+
+/* Assign slots such as "7" or "32-47" to the shard. */
+static bool assign_range(char *range, uint8_t shard, struct target *target)
+{
+    const char *from = strsep(&range, "-");
+    const char *to = range != NULL ? range : from;
+    uint64_t first;
+    uint64_t last;
+
+    if (config_parse_uint(from, 1, METADATA_SLOTS - 1, &first) != 0 ||
+        config_parse_uint(to, first, METADATA_SLOTS - 1, &last) != 0) {
+        return false;
+    }
+    memset(&target->shards[first], shard, last - first + 1);
+    return true;
+}
+
+static int plan_move(const char *slots,
+                     const char *word,
+                     struct target *target,
+                     struct errmsg *msg)
+{
+    bool is_valid = true;
+    uint64_t shard;
+    char *copy;
+
+    if (config_parse_uint(word, 0, target->n_shards - 1, &shard) != 0) {
+        errmsg_set(msg, "'%s' is not a shard: the cluster has shards 0 to %zu",
+                   word, target->n_shards - 1);
+        return -EINVAL;
+    }
+    copy = strdup(slots);
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    for (char *rest = copy; is_valid && rest != NULL;) {
+        is_valid = assign_range(strsep(&rest, ","), (uint8_t)shard, target);
+    }
+    free(copy);
+    if (!is_valid) {
+        errmsg_set(msg,
+                   "'%s' is not a list of slots such as 7,32-47: slots 1 to %u "
+                   "can move",
+                   slots, METADATA_SLOTS - 1);
+    }
+    return is_valid ? 0 : -EINVAL;
+}
+
+/* `move` adds to the current target. The other commands replace it, and start
+ * from the assignment that the move in progress leads to. */
+static int plan(const struct invocation *invocation,
+                struct target *target,
+                struct errmsg *msg)
+{
+    const struct cluster_map *map = invocation->map;
+    const char *const *words = invocation->arguments->words;
+    enum command command = invocation->arguments->command;
+    int rc = 0;
+
+    target->n_shards = map->n_shards;
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        bool is_moving =
+            map->n_moves > 0 && slot_set_has(&map->moves[0].slots, slot);
+
+        target->shards[slot] =
+            (uint8_t)(command == COMMAND_SHARDS_MOVE ? map->slot_target[slot]
+                      : is_moving                    ? map->moves[0].to
+                                                     : map->slot_shard[slot]);
+    }
+    if (command == COMMAND_SHARDS_GROW) {
+        rc = plan_growth(words[0], target, msg);
+    } else if (command == COMMAND_SHARDS_MOVE) {
+        rc = plan_move(words[0], words[1], target, msg);
+    }
+    if (rc == 0 && command != COMMAND_SHARDS_CANCEL) {
+        rc = count_inodes(invocation, target->inodes, msg);
+    }
+    if (rc == 0 && (command == COMMAND_SHARDS_GROW ||
+                    command == COMMAND_SHARDS_REBALANCE)) {
+        slot_balance_plan(target->inodes, target->n_shards, target->shards);
+    }
+    return rc;
+}
+
+static int submit(const struct invocation *invocation,
+                  struct target *target,
+                  struct errmsg *msg)
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__SetShards body = GABION__SET_SHARDS__INIT;
+
+    body.n_shards = (uint32_t)target->n_shards;
+    body.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target->shards };
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SHARDS;
+    request.shards = &body;
+    return map_change_administer(invocation->rpc, invocation->map, &request,
+                                 msg);
+}
+
+/* The effect of a target. */
+struct summary {
+    size_t n_slots;    /* that move */
+    uint64_t n_inodes; /* in those */
+    uint64_t largest;  /* inodes of the largest shard afterwards */
+    unsigned largest_slot;
+    bool is_change; /* of the map */
+};
+
+static struct summary summarize(const struct cluster_map *map,
+                                const struct target *target)
+{
+    uint64_t sums[SHARDS_MAX] = { 0 };
+    struct summary summary = { .is_change = target->n_shards != map->n_shards };
+
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        uint64_t *sum = &sums[target->shards[slot]];
+
+        summary.is_change |= target->shards[slot] != map->slot_target[slot];
+        *sum += target->inodes[slot];
+        summary.largest = *sum > summary.largest ? *sum : summary.largest;
+        if (target->inodes[slot] > target->inodes[summary.largest_slot]) {
+            summary.largest_slot = slot;
+        }
+        if (target->shards[slot] != map->slot_shard[slot]) {
+            summary.n_slots++;
+            summary.n_inodes += target->inodes[slot];
+        }
+    }
+    return summary;
+}
+
+static void print_summary(const struct invocation *invocation,
+                          const struct target *target,
+                          const struct summary *summary)
+{
+    uint64_t n_largest = target->inodes[summary->largest_slot];
+    FILE *file = invocation->file;
+
+    if (invocation->arguments->command == COMMAND_SHARDS_CANCEL) {
+        (void)fputs("no further move will begin.\n", file);
+        return;
+    }
+    (void)fprintf(file,
+                  "%zu shards: %zu slots with %" PRIu64 " inodes %s. The "
+                  "largest shard then has %" PRIu64 " inodes.\n",
+                  target->n_shards, summary->n_slots, summary->n_inodes,
+                  invocation->arguments->dry_run ? "would move" : "move",
+                  summary->largest);
+    if (target->n_shards > 1 && n_largest > SLOT_BALANCE_EXCESS &&
+        n_largest > summary->largest / 10 * 9) {
+        (void)fprintf(file,
+                      "Slot %u alone has %" PRIu64 ", and cannot be divided. "
+                      "Copying its directories spreads them.\n",
+                      summary->largest_slot, n_largest);
+    }
+}
+
+int shards_change(const struct invocation *invocation, struct errmsg *msg)
+{
+    const struct arguments *arguments = invocation->arguments;
+    struct target target = { .n_shards = 0 };
+    struct summary summary;
+    int rc = plan(invocation, &target, msg);
+
+    if (rc == 0 && !arguments->dry_run) {
+        rc = submit(invocation, &target, msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    summary = summarize(invocation->map, &target);
+    if (!arguments->json) {
+        print_summary(invocation, &target, &summary);
+    }
+    if (!arguments->dry_run && !arguments->no_wait) {
+        rc = await_moves(invocation,
+                         invocation->map->version + summary.is_change,
+                         arguments->json ? NULL : invocation->file);
+    }
+    if (rc == 0 && arguments->json) {
+        json_print(json_pack("{s:o, s:o, s:o}", "shards",
+                             json_uint(target.n_shards), "moved_slots",
+                             json_uint(summary.n_slots), "moved_inodes",
+                             json_uint(summary.n_inodes)),
+                   invocation->file);
+    }
+    return rc;
+}

@@ -1,0 +1,30 @@
+/* The balance of the metadata shards: detecting an imbalance, and choosing the
+ * slots that have to move to remove it. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "ctl/status/status.h"
+#include "proto/validate.h"
+
+/* A shard is reported if it has this many inodes more than twice the mean. That
+ * is well above the size at which mounts place new directories elsewhere. */
+#define SLOT_BALANCE_EXCESS 131072u
+
+/* Change `shards`, the shard of each slot, so that `n_shards` shards have about
+ * equal numbers of inodes. `inodes` are those of each slot. Empty slots count a
+ * little, so that they are spread too. Few slots move, each at most once, and
+ * none if all shards are within a tenth of their share. Slot 0 stays. */
+void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
+                       size_t n_shards,
+                       uint8_t shards[METADATA_SLOTS]);
+
+/* Report a shard that has far more inodes than the others. */
+void slot_balance_warn(const struct cluster_status *status,
+                       status_warning_cb *report,
+                       void *context);
+
+/* Print a line on the slots that are yet to move, if there are any. */
+void slot_balance_print_moves(const struct cluster_map *map, FILE *file);
