@@ -1,8 +1,9 @@
 /* File data and attributes: setattr, commits of written objects, fallocate(2)
  * and clones.
  *
- * Extents end at or before the file's size. Every op that shortens a file trims
- * them, so that extending it again shows zeros. */
+ * Extents end at or before the file's size. Every op that shortens a file
+ * deletes them or covers them with a cut (meta_cut.h), so that extending it
+ * again shows zeros. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -10,8 +11,8 @@
 
 #include "common/crypto/inline_cipher.h"
 #include "common/late_write.h"
-#include "common/object/policy.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
@@ -44,22 +45,14 @@ static void touch_data(const struct apply *apply, struct meta_inode *inode)
     inode->ctime_ns = apply->op->now_ns;
 }
 
-static int trim(struct apply *apply,
-                struct meta_inode *inode,
-                uint64_t from,
-                uint64_t to)
+static int punch(struct apply *apply,
+                 struct meta_inode *inode,
+                 uint64_t from,
+                 uint64_t to)
 {
-    uint64_t bytes = 0;
-    int rc = 0;
+    uint64_t budget = META_CUT_ROWS_MAX;
 
-    if (inode->allocated > 0 && from < to) {
-        rc = meta_extent_trim(apply->db, inode->ino, from, to, &bytes);
-    }
-    if (bytes > inode->allocated) {
-        return -EBADMSG;
-    }
-    inode->allocated -= bytes;
-    return rc;
+    return meta_cut_punch(apply->db, inode, from, to, &budget);
 }
 
 static int insert(struct apply *apply,
@@ -113,7 +106,7 @@ static int set_size(struct apply *apply,
     int rc = 0;
 
     if (size < inode->size) {
-        rc = trim(apply, inode, size, inode->size);
+        rc = punch(apply, inode, size, inode->size);
     }
     if (size != inode->size) {
         inode->data_version++;
@@ -401,7 +394,7 @@ static int write_extents(struct apply *apply,
             continue;
         }
         end = run_end(apply, op, file, i, &next);
-        rc = trim(apply, inode, from, end < inode->size ? end : inode->size);
+        rc = meta_cut_clear(apply->db, inode, from, end);
         for (size_t j = i; rc == 0 && j < next; j++) {
             struct meta_extent extent = to_meta_extent(op, file->extent[j]);
 
@@ -420,79 +413,13 @@ static int write_extents(struct apply *apply,
     return 0;
 }
 
-/* Whether the write adds a short object extent to a file that also has other
- * data. */
-static bool leaves_fragments(const Gabion__FileWrite *file,
-                             const struct meta_inode *inode)
-{
-    uint64_t bytes = 0;
-    bool any = false;
-
-    for (size_t i = 0; i < file->n_extent; i++) {
-        bytes += file->extent[i]->length;
-        any = any || (file->extent[i]->object != 0 &&
-                      file->extent[i]->length < META_FRAGMENT_MAX);
-    }
-    return any && inode->allocated > bytes;
-}
-
-static bool is_of_policy(const Gabion__CommitWrites *op,
-                         const Gabion__Extent *extent,
-                         uint32_t policy)
-{
-    const Gabion__ObjectInfo *object;
-    struct object_id id;
-    uint32_t written;
-
-    if (extent->object == 0) {
-        return (extent->stream != 0) == policy_is_encrypted(policy);
-    }
-    object = op->object[extent->object - 1];
-    object_id_decode(object->id.data, &id);
-    written = policy_of_object(&id, object->k, object->m, object->unit);
-    return written ==
-           (policy != 0 ? policy : policy_pack(object->k, object->m));
-}
-
-/* Whether the written data does not match the file's policy, because the mount
- * stored it before it learned of the policy. For the default policy, 0, the
- * shard knows only that it neither encrypts nor compresses. */
-static bool has_other_code(const Gabion__CommitWrites *op,
-                           const Gabion__FileWrite *file,
-                           const struct meta_inode *inode)
-{
-    bool has = false;
-
-    for (size_t i = 0; i < file->n_extent && !has; i++) {
-        has = !is_of_policy(op, file->extent[i], inode->policy);
-    }
-    return has;
-}
-
-/* Queue the file for the rewriter if the write has stored its data badly. */
-static int note_rewrite(struct apply *apply,
-                        const Gabion__CommitWrites *op,
-                        const Gabion__FileWrite *file,
-                        const struct meta_inode *inode)
-{
-    int rc = 0;
-
-    if (leaves_fragments(file, inode)) {
-        rc =
-            meta_rewrite_enqueue(apply->db, inode->ino, META_REWRITE_FRAGMENTS);
-    }
-    if (rc == 0 && has_other_code(op, file, inode)) {
-        rc = meta_rewrite_enqueue(apply->db, inode->ino, META_REWRITE_CODING);
-    }
-    return rc;
-}
-
 /* Punch the holes and set the size, unless that was done before: is_past(). */
 static int cut(struct apply *apply,
                const Gabion__CommitWrites *op,
                const Gabion__FileWrite *file,
                struct meta_inode *inode)
 {
+    uint64_t budget = META_CUT_ROWS_MAX;
     int rc = 0;
 
     if (file->n_hole == 0 && !file->sets_size) {
@@ -506,10 +433,11 @@ static int cut(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < file->n_hole; i++) {
         const Gabion__ByteRange *hole = file->hole[i];
 
-        rc = trim(apply, inode, hole->offset, hole->offset + hole->length);
+        rc = meta_cut_punch(apply->db, inode, hole->offset,
+                            hole->offset + hole->length, &budget);
     }
     if (rc == 0 && file->sets_size) {
-        rc = trim(apply, inode, file->end, inode->size);
+        rc = meta_cut_punch(apply->db, inode, file->end, inode->size, &budget);
         inode->size = file->end;
     }
     return rc;
@@ -550,7 +478,7 @@ static int commit_file(struct apply *apply,
         rc = write_data(apply, op, file, &inode);
     }
     if (rc == 0) {
-        rc = note_rewrite(apply, op, file, &inode);
+        rc = apply_note_rewrite(apply->db, op, file, &inode);
     }
     if (rc == 0 && file->set != NULL) {
         rc = apply_set_plain(apply, file->set, &inode);
@@ -604,7 +532,7 @@ int apply_write_content(struct apply *apply,
         rc = write_extents(apply, content, content->file[0], inode);
     }
     if (rc == 0) {
-        rc = note_rewrite(apply, content, content->file[0], inode);
+        rc = apply_note_rewrite(apply->db, content, content->file[0], inode);
     }
     return rc != 0 ? rc : meta_object_flush(apply->db);
 }
@@ -633,7 +561,7 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
         rc = check_allocate(op, &inode);
     }
     if (rc == 0 && op->how != HOW_EXTEND) {
-        rc = trim(apply, &inode, op->offset, end);
+        rc = punch(apply, &inode, op->offset, end);
     } else if (rc == 0 && end <= inode.size) {
         rc = meta_extra_keep_version(apply->db, inode.ino, 1);
     }
@@ -659,7 +587,7 @@ static int put_clone(struct apply *apply,
                      struct meta_inode *inode)
 {
     uint64_t end = op->offset + length;
-    int rc = trim(apply, inode, op->offset, end);
+    int rc = meta_cut_clear(apply->db, inode, op->offset, end);
 
     for (size_t i = 0; rc == 0 && i < list->n; i++) {
         struct meta_extent extent = list->extents[i];
@@ -678,10 +606,15 @@ static int clone_range(struct apply *apply,
                        struct meta_inode *inode)
 {
     struct meta_extent_list list = { 0 };
+    uint64_t end = op->offset + *length;
     uint64_t to;
-    int rc = meta_extent_collect(apply->db, op->source, op->source_offset,
-                                 op->source_offset + *length, &list, &to);
+    int rc = meta_cut_limit(apply->db, op->ino, op->offset, &end);
 
+    if (rc == 0) {
+        rc = meta_cut_collect(apply->db, op->source, op->source_offset,
+                              op->source_offset + (end - op->offset), &list,
+                              &to);
+    }
     if (rc == 0) {
         *length = to - op->source_offset;
         rc = put_clone(apply, op, &list, *length, inode);
@@ -699,13 +632,19 @@ int apply_replace_range(struct apply *apply,
                         struct meta_inode *inode)
 {
     const Gabion__FileWrite *file = content->file[0];
-    int rc = trim(apply, inode, offset, file->end);
+    uint64_t end = file->end;
+    int rc = meta_cut_limit(apply->db, inode->ino, offset, &end);
 
+    if (rc == 0) {
+        /* The client copies the bytes instead, a part at a time. */
+        rc = end < file->end ? -ETIME
+                             : meta_cut_clear(apply->db, inode, offset, end);
+    }
     if (rc == 0) {
         rc = write_extents(apply, content, file, inode);
     }
     if (rc == 0) {
-        rc = note_rewrite(apply, content, file, inode);
+        rc = apply_note_rewrite(apply->db, content, file, inode);
     }
     touch_data(apply, inode);
     return rc != 0 ? rc : finish(apply, inode);

@@ -211,11 +211,18 @@ MUST_CHECK int apply_clone(struct apply *apply, const Gabion__Clone *op);
 
 /* Make the extents of the one file of `content` the only ones from `offset` to
  * its `end`, write the inode and add it to the result. The objects must be in
- * the tally. */
+ * the tally. Errors: -ETIME the range has too many extents to delete */
 MUST_CHECK int apply_replace_range(struct apply *apply,
                                    const Gabion__CommitWrites *content,
                                    uint64_t offset,
                                    struct meta_inode *inode);
+
+/* Queue the file for the rewriter if the write has stored its data badly
+ * (apply_rewrite_note.c). */
+MUST_CHECK int apply_note_rewrite(struct meta_db *db,
+                                  const Gabion__CommitWrites *op,
+                                  const Gabion__FileWrite *file,
+                                  const struct meta_inode *inode);
 
 /* apply_loan.c */
 MUST_CHECK int apply_lend_objects(struct apply *apply,

@@ -22,6 +22,7 @@
 
 #include "proto/session_number.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_restore.h"
@@ -339,6 +340,22 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     return apply_make_orphan(apply, inode);
 }
 
+/* Delete a part of the file's cuts, unless a transaction has locked it. */
+static int reap_cuts(struct apply *apply, uint64_t ino)
+{
+    struct meta_inode inode;
+    int rc = apply_get_unlocked(apply, ino, &inode);
+
+    if (rc == -ENOENT) {
+        return meta_cut_reap(apply->db, &(struct meta_inode){ .ino = ino });
+    }
+    if (rc != 0) {
+        return rc == -EINPROGRESS ? 0 : rc;
+    }
+    rc = meta_cut_reap(apply->db, &inode);
+    return rc != 0 ? rc : meta_inode_put(apply->db, &inode);
+}
+
 /* Inodes that are not orphans are skipped, and so is a draft that a transaction
  * is about to publish. */
 int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
@@ -372,7 +389,7 @@ int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
             return rc;
         }
     }
-    return 0;
+    return op->cut_file != 0 ? reap_cuts(apply, op->cut_file) : 0;
 }
 
 int apply_forget_objects(struct apply *apply, const Gabion__ForgetObjects *op)

@@ -11,6 +11,7 @@ storaged_sources += files(
   'apply_publish.c',
   'apply_refuse.c',
   'apply_repair.c',
+  'apply_rewrite_note.c',
   'apply_session.c',
   'apply_txn.c',
   'apply_whole.c',

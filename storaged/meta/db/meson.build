@@ -1,5 +1,6 @@
 storaged_sources += files(
   'meta_copy.c',
+  'meta_cut.c',
   'meta_db.c',
   'meta_dentry.c',
   'meta_digest.c',

@@ -16,12 +16,16 @@
  *                          object, for the rewriter
  *   inline_data(ino, offset), inline_upgrade   the bytes of longer inline
  *                          extents, from feature level 2: see meta_inline.h
+ *   cut(ino, end)          ranges whose extents are dead but not yet deleted,
+ *                          from feature level 2: see meta_cut.h
  *   object(session, serial)   live = sum of the lengths of its extents; one
  *                          partial index of objects with live = 0, for the
  *                          garbage collector, and one of sparse objects, for
  *                          the rewriter
  *   rewrite(ino)           files that may have to be rewritten, and why:
  *                          meta_rewrite.h
+ *   rewrite_region(ino, number)   the parts of large files that such a note
+ *                          covers, from feature level 2
  *   repair(session, serial)   objects that may have missing or misplaced
  *                          blocks; an index by margin (how many more blocks may
  *                          be lost), for the healer
@@ -52,8 +56,8 @@
  *   I1 a file's nlink is the number of its dentries; a directory's is 2 + its
  *      subdirectories, 0 when removed; its size is the number of its entries
  *   I2 a directory's parent contains its dentry; parents form a tree
- *   I3 extents of a file do not overlap and end at or before its size;
- *      allocated is the sum of their lengths
+ *   I3 extents of a file do not overlap and end at or before its size, except
+ *      within cuts; allocated is the sum of their lengths
  *   I4 an object's live is the sum of the lengths of the extents on it
  *   I5 an inode has nlink 0 if and only if it has an orphan row
  *   I6 a lock belongs to an intent and an intent has locks; an intent of this
@@ -207,6 +211,12 @@ enum meta_statement {
     META_EXTRA_KEEP_VERSION,
     META_EXTRA_CHANGE_DRAFT,
     META_EXTRA_DELETE,
+    META_CUT_NEXT,
+    META_CUT_INSERT,
+    META_CUT_DELETE,
+    META_CUT_COUNT,
+    META_REGION_INSERT,
+    META_REGION_DELETE,
     META_LOAN_INSERT,
     META_LOAN_RENEW,
     META_LOAN_DELETE,

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
 
@@ -170,7 +171,8 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->gid = inode->gid;
     attr->rdev = inode->rdev;
     attr->size = inode->size;
-    attr->allocated = inode->allocated;
+    /* Extents in cuts still count, also beyond the size (meta_cut.h). */
+    attr->allocated = MIN(inode->allocated, inode->size);
     attr->atime_ns = inode->atime_ns;
     attr->mtime_ns = inode->mtime_ns;
     attr->ctime_ns = inode->ctime_ns;

@@ -24,6 +24,10 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE inline_upgrade(id INTEGER PRIMARY KEY CHECK (id = 1),"
         " ino, offset);"
         "INSERT INTO inline_upgrade VALUES (1, 0, 0);"
+        "CREATE TABLE cut(ino INTEGER, end INTEGER, start INTEGER,"
+        " PRIMARY KEY (ino, end)) WITHOUT ROWID;"
+        "CREATE TABLE rewrite_region(ino INTEGER, number INTEGER,"
+        " PRIMARY KEY (ino, number)) WITHOUT ROWID;"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 

@@ -29,6 +29,19 @@ int meta_rewrite_enqueue_copy(struct meta_db *db, uint64_t source, uint64_t ino)
 
 int meta_rewrite_dequeue(struct meta_db *db, uint64_t ino, uint64_t mark)
 {
-    return meta_db_run(db, META_REWRITE_DEQUEUE,
-                       (int64_t[]){ (int64_t)ino, (int64_t)mark }, 2);
+    const int64_t values[] = { (int64_t)ino, (int64_t)mark };
+    int rc = meta_db_run(db, META_REWRITE_DEQUEUE, values, 2);
+
+    if (rc != 0 || sqlite3_changes(db->writer.handle) == 0 ||
+        meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES) {
+        return rc;
+    }
+    return meta_db_run(db, META_REGION_DELETE, values, 1);
+}
+
+int meta_rewrite_note_region(struct meta_db *db, uint64_t ino, uint64_t offset)
+{
+    return meta_db_run(
+        db, META_REGION_INSERT,
+        (int64_t[]){ (int64_t)ino, (int64_t)(offset / META_REGION_SIZE) }, 2);
 }

@@ -12,11 +12,23 @@ enum meta_rewrite_reason {
     META_REWRITE_FRAGMENTS = 1, /* the file has gained short extents */
     /* the erasure code of its objects may differ from that of its policy */
     META_REWRITE_CODING = 2,
+    /* as META_REWRITE_FRAGMENTS, but only in the noted regions */
+    META_REWRITE_REGIONS = 4,
 };
 
 /* An extent in an object that is shorter than this counts as a fragment of a
  * larger file. */
 #define META_FRAGMENT_MAX (256u << 10)
+
+/* A file that is larger than one region has its fragments noted by region, so
+ * that the rewriter does not read all its extents. */
+#define META_REGION_SIZE ((uint64_t)1 << 30)
+
+/* Note the region that contains `offset`. The caller also queues the file for
+ * META_REWRITE_REGIONS. Needs FEATURE_LEVEL_WHOLE_FILES. */
+MUST_CHECK int meta_rewrite_note_region(struct meta_db *db,
+                                        uint64_t ino,
+                                        uint64_t offset);
 
 /* Queue the file for the rewriter. */
 MUST_CHECK int meta_rewrite_enqueue(struct meta_db *db,
@@ -29,7 +41,8 @@ MUST_CHECK int meta_rewrite_enqueue_copy(struct meta_db *db,
                                          uint64_t source,
                                          uint64_t ino);
 
-/* Remove the note, unless the file has been noted again since `mark`. */
+/* Remove the note and its regions, unless the file has been noted again since
+ * `mark`. */
 MUST_CHECK int meta_rewrite_dequeue(struct meta_db *db,
                                     uint64_t ino,
                                     uint64_t mark);

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/sql/meta_create.h"
@@ -305,6 +306,15 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXTRA_CHANGE_DRAFT] =
         "UPDATE inode_extra SET draft = ?3 WHERE ino = ?1 AND draft = ?2",
     [META_EXTRA_DELETE] = "DELETE FROM inode_extra WHERE ino = ?1",
+    [META_CUT_NEXT] = META_CUT_QUERY,
+    [META_CUT_INSERT] = "INSERT INTO cut(ino, end, start) VALUES (?1, ?2, ?3)",
+    [META_CUT_DELETE] = "DELETE FROM cut WHERE ino = ?1 AND end = ?2",
+    [META_CUT_COUNT] = "SELECT count(*), max(offset) FROM (SELECT offset"
+                       " FROM extent WHERE ino = ?1 AND offset >= ?2"
+                       " AND offset < ?3 ORDER BY offset LIMIT ?4)",
+    [META_REGION_INSERT] =
+        "INSERT OR IGNORE INTO rewrite_region(ino, number) VALUES (?1, ?2)",
+    [META_REGION_DELETE] = "DELETE FROM rewrite_region WHERE ino = ?1",
     [META_LOAN_INSERT] = "INSERT INTO loan VALUES (?1, ?2, ?3, ?4)",
     [META_LOAN_RENEW] = "UPDATE loan SET number = ?4"
                         " WHERE session = ?1 AND serial = ?2 AND borrower = ?3",

@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_cut.h"
 
 /* Maximum orphans per log entry, because other ops wait for it. */
 #define PORTION 64u
@@ -18,6 +19,9 @@
 
 /* Time limit for the orphans in one step, so that sessions expire on time. */
 #define REAP_MS 2000
+
+/* Time limit for the cuts in one step. */
+#define CUTS_MS 500
 
 /* Time limit for expiring sessions in one step. */
 #define EXPIRE_MS 500
@@ -219,6 +223,48 @@ static int reap(struct reaper *reaper, bool *ret_more)
     return rc;
 }
 
+static int read_cut_file(struct reaper *reaper,
+                         uint64_t after,
+                         uint64_t *ret_ino,
+                         uint64_t *ret_start)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reaper->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_cut_file(reader, after, ret_ino, ret_start);
+        shard_reader_release(reaper->config.shard, reader);
+    }
+    return rc;
+}
+
+/* Delete the extents in cuts, an entry at a time. A file is passed over if an
+ * entry has changed nothing, because it is then locked. */
+static int reap_cuts(struct reaper *reaper)
+{
+    Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
+    int64_t end_ms = clock_mono_ms() + CUTS_MS;
+    uint64_t last_start = 0;
+    uint64_t after = 0;
+    int rc = 0;
+
+    while (rc == 0 && clock_mono_ms() < end_ms &&
+           !worker_is_stopping(&reaper->worker)) {
+        uint64_t ino;
+        uint64_t start;
+
+        rc = read_cut_file(reaper, after, &ino, &start);
+        if (rc == 0 && ino == body.cut_file && start == last_start) {
+            after = ino;
+        } else if (rc == 0) {
+            body.cut_file = ino;
+            last_start = start;
+            rc = run_reap(reaper, &body);
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int64_t reaper_step(void *context)
 {
     static struct log_limit limit;
@@ -238,6 +284,9 @@ static int64_t reaper_step(void *context)
     }
     if (rc == 0) {
         rc = reap(reaper, &more);
+    }
+    if (rc == 0) {
+        rc = reap_cuts(reaper);
     }
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_allow(&limit, 60000, &dropped)) {

@@ -225,14 +225,23 @@ int rewrite_plan_file(struct meta_reader *reader,
     ret_plan->n = 0;
     ret_plan->bytes = 0;
     while (rc == 0 && n == PORTION && !is_full) {
-        rc = meta_read_pieces(reader, note->ino, *offset, PORTION, pieces, &n);
+        uint64_t before = *offset;
+
+        rc = meta_read_skip_unnoted(reader, note, offset);
+        if (*offset != before) {
+            end_run(ret_plan, &run);
+        }
+        if (rc == 0) {
+            rc = meta_read_pieces(reader, note->ino, *offset, PORTION, pieces,
+                                  &n);
+        }
         for (size_t i = 0; i < n && rc == 0 && !is_full; i++) {
             is_full = !add_piece(ret_plan, &run, note, &pieces[i]);
             *offset = pieces[i].offset + (is_full ? 0 : pieces[i].length);
         }
     }
     end_run(ret_plan, &run);
-    return rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 /* -------------------------------------------------------------- small files */

@@ -36,6 +36,14 @@
     " AND e.serial = o.serial"                                                 \
     " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
 
+/* The rule that extents end within their file, apart from `cut_bytes` of an
+ * extent `e` of the inode `i`. */
+#define SIZE_RULE(cut_bytes)                                            \
+    "SELECT printf('inode %d: size %d, extents up to %d', ino, i.size," \
+    " max(e.offset + e.length)) FROM extent e JOIN inode i USING (ino)" \
+    " WHERE e.offset + e.length > i.size AND e.offset + e.length"       \
+    " - max(e.offset, i.size) > " cut_bytes " GROUP BY ino"
+
 /* Whether the object with this serial is another shard's. */
 #define IS_BORROWED(serial) "(" serial " >> 56 <> " KEY("shard") ")"
 
@@ -110,8 +118,8 @@ static const char *const rules[] = {
     " FROM (SELECT ino, sum(length) AS bytes, max(offset + length) AS end FROM"
     " extent GROUP BY ino) e"
     " LEFT JOIN inode i ON i.ino = e.ino"
-    " WHERE i.ino IS NULL OR NOT " META_IS_REGULAR("i.mode") " OR e.end >"
-    " i.size OR e.bytes <> i.allocated",
+    " WHERE i.ino IS NULL OR NOT " META_IS_REGULAR("i.mode")
+    " OR e.bytes <> i.allocated",
     "SELECT printf('inode %d: allocated %d, no extents', ino, allocated)"
     " FROM inode"
     " WHERE allocated <> 0 AND NOT EXISTS (SELECT 1 FROM extent e WHERE e.ino"
@@ -235,6 +243,7 @@ static const char *const rules[] = {
 /* The additional rules below FEATURE_LEVEL_WHOLE_FILES. */
 static const char *const older_rules[] = {
     LIVE_RULE("0"),
+    SIZE_RULE("0"),
     "SELECT printf('inode %d: the extent at %d has no inline bytes', ino, offset)"
     " FROM extent"
     " WHERE session = 0 AND data IS NULL",
@@ -244,6 +253,14 @@ static const char *const older_rules[] = {
 static const char *const whole_rules[] = {
     LIVE_RULE("(SELECT count(*) FROM loan l"
     " WHERE l.session = o.session AND l.serial = o.serial)"),
+    SIZE_RULE("(SELECT coalesce(sum(min(c.end, e.offset + e.length)"
+    " - max(c.start, e.offset, i.size)), 0) FROM cut c WHERE c.ino = e.ino"
+    " AND c.end > max(e.offset, i.size) AND c.start < e.offset + e.length)"),
+    "SELECT printf('inode %d: the cut from %d to %d is empty or overlaps"
+    " another', ino, start, end)"
+    " FROM (SELECT ino, start, end, lag(end) OVER (PARTITION BY ino"
+    " ORDER BY end) AS before FROM cut)"
+    " WHERE start >= end OR start < before",
     "SELECT printf('inode %d: the extent at %d has %d inline bytes, not %d',"
     " ino, offset, length(d.data), e.length)"
     " FROM extent e LEFT JOIN inline_data d USING (ino, offset)"

@@ -4,10 +4,12 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_inline.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
@@ -528,37 +530,106 @@ static int add_objects(struct meta_reader *reader,
     return rc;
 }
 
+/* A page of a layout being read. */
+struct page {
+    const Gabion__GetLayoutRequest *request; /* borrowed */
+    Gabion__GetLayoutReply *reply;           /* borrowed */
+    struct meta_object_tally *objects;       /* borrowed: of the extents */
+    size_t inline_bytes;
+};
+
+/* Reduce the extent to its part in [from, to). */
+static void clip(Gabion__Extent *extent, uint64_t from, uint64_t to)
+{
+    uint64_t skip = from - MIN(from, extent->offset);
+
+    extent->length = MIN(extent->length, to - extent->offset) - skip;
+    extent->offset += skip;
+    if (extent->object != 0 || extent->stream != 0) {
+        extent->object_offset += skip;
+    }
+    if (skip + extent->length < extent->data.len) {
+        extent->data.len = skip + extent->length;
+    }
+    if (skip > 0 && skip < extent->data.len) {
+        extent->data.len -= skip;
+        memmove(extent->data.data, extent->data.data + skip, extent->data.len);
+    }
+}
+
+/* Add the parts in [from, to) of the extents that end after the requested
+ * offset. Clears the reply's `end` if one does not fit. */
+static int add_range(struct meta_reader *reader,
+                     struct page *page,
+                     uint64_t from,
+                     uint64_t to)
+{
+    const Gabion__GetLayoutRequest *request = page->request;
+    Gabion__GetLayoutReply *reply = page->reply;
+    /* One extra row shows whether this is the end. */
+    sqlite3_stmt *rows = meta_reader_statement(
+        reader, READ_EXTENTS,
+        (int64_t[]){ (int64_t)request->ino, (int64_t)MAX(from, request->offset),
+                     (int64_t)request->limit + 1 },
+        3);
+    int rc;
+
+    while ((rc = meta_sql_row(rows)) == 0 &&
+           (uint64_t)sqlite3_column_int64(rows, 0) < to) {
+        if (reply->n_extent == request->limit ||
+            page->inline_bytes >= LAYOUT_INLINE_MAX) {
+            reply->end = false;
+            break;
+        }
+        rc = add_extent(reader, rows, page->objects, reply);
+        if (rc != 0) {
+            break;
+        }
+        clip(reply->extent[reply->n_extent - 1], from, to);
+        page->inline_bytes += reply->extent[reply->n_extent - 1]->data.len;
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Add the extents between the file's cuts, from the requested offset on. */
+static int add_between_cuts(struct meta_reader *reader, struct page *page)
+{
+    uint64_t from = page->request->offset;
+    int rc = 0;
+
+    while (rc == 0 && page->reply->end && from < INT64_MAX) {
+        struct meta_cut cut = { INT64_MAX, INT64_MAX };
+
+        rc = meta_read_cut(reader, page->request->ino, from, &cut);
+        if (rc == 0 || rc == -ENOENT) {
+            rc =
+                from < cut.start ? add_range(reader, page, from, cut.start) : 0;
+        }
+        from = cut.end;
+    }
+    return rc;
+}
+
 /* Add the extents, up to the limits; their objects are left in `objects`. */
 static int add_extents(struct meta_reader *reader,
                        const Gabion__GetLayoutRequest *request,
                        struct meta_object_tally *objects,
                        Gabion__GetLayoutReply *reply)
 {
-    size_t inline_bytes = 0;
-    sqlite3_stmt *rows;
-    int rc;
+    struct page page = { request, reply, objects, 0 };
+    struct meta_cut cut;
+    int rc = meta_read_cut(reader, request->ino, 0, &cut);
 
     reply->extent = calloc(request->limit, sizeof(Gabion__Extent *));
     if (reply->extent == NULL) {
         return -ENOMEM;
     }
-    /* One extra row shows whether this is the end. */
-    rows = meta_reader_statement(reader, READ_EXTENTS,
-                                 (int64_t[]){ (int64_t)request->ino,
-                                              (int64_t)request->offset,
-                                              (int64_t)request->limit + 1 },
-                                 3);
-    while ((rc = meta_sql_row(rows)) == 0 && reply->n_extent < request->limit &&
-           inline_bytes < LAYOUT_INLINE_MAX) {
-        rc = add_extent(reader, rows, objects, reply);
-        if (rc != 0) {
-            break;
-        }
-        inline_bytes += reply->extent[reply->n_extent - 1]->data.len;
+    reply->end = true;
+    if (rc == -ENOENT) {
+        return add_range(reader, &page, 0, INT64_MAX);
     }
-    reply->end = rc == -ENOENT;
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc != 0 ? rc : add_between_cuts(reader, &page);
 }
 
 int meta_reader_layout(struct meta_reader *reader,

@@ -157,6 +157,28 @@ int meta_read_rewrite_item(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+int meta_read_skip_unnoted(struct meta_reader *reader,
+                           const struct meta_rewrite_item *note,
+                           uint64_t *offset)
+{
+    uint64_t number = *offset / META_REGION_SIZE;
+    int rc;
+
+    if (note->why != META_REWRITE_REGIONS) {
+        return 0;
+    }
+    rc = meta_reader_prepare_whole(reader);
+    if (rc == 0) {
+        rc = meta_reader_integer(
+            reader, READ_REGION,
+            (int64_t[]){ (int64_t)note->ino, (int64_t)number }, 2, &number);
+    }
+    if (rc == 0 && *offset < number * META_REGION_SIZE) {
+        *offset = number * META_REGION_SIZE;
+    }
+    return rc;
+}
+
 int meta_read_next_object(struct meta_reader *reader, uint64_t *ret_number)
 {
     int rc = meta_reader_integer(reader, READ_NEXT_OBJECT, NULL, 0, ret_number);

@@ -87,3 +87,9 @@ MUST_CHECK int meta_read_rewrite_item(struct meta_reader *reader,
 /* The number that ClaimObject would assign next. */
 MUST_CHECK int meta_read_next_object(struct meta_reader *reader,
                                      uint64_t *ret_number);
+
+/* Advance `*offset` to the next byte of the file that the note covers.
+ * Errors: -ENOENT there is none; those of SQLite */
+MUST_CHECK int meta_read_skip_unnoted(struct meta_reader *reader,
+                                      const struct meta_rewrite_item *note,
+                                      uint64_t *offset);

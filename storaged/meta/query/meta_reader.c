@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/sql/page_scrub.h"
 
@@ -146,6 +147,11 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " WHERE session = l.session AND serial = l.serial))"
         " ORDER BY l.session, l.serial, l.borrower LIMIT ?4",
     [READ_LOAN_REFUSAL] = META_LOAN_REFUSAL,
+    [READ_CUT] = META_CUT_QUERY,
+    [READ_CUT_FILE] =
+        "SELECT ino, start FROM cut WHERE ino > ?1 ORDER BY ino, end LIMIT 1",
+    [READ_REGION] = "SELECT number FROM rewrite_region WHERE ino = ?1"
+                    " AND number >= ?2 ORDER BY number LIMIT 1",
     [READ_INLINE] = META_INLINE_BYTES,
     [READ_INLINE_QUEUE] =
         "SELECT e.ino, e.offset, e.length, e.serial, e.object_offset,"

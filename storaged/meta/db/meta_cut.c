@@ -1,0 +1,209 @@
+#include "storaged/meta/db/meta_cut.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+static bool has_cuts(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* The first cut that overlaps [from, to). Errors: -ENOENT */
+static int find(struct meta_db *db,
+                uint64_t ino,
+                uint64_t from,
+                uint64_t to,
+                struct meta_cut *ret_cut)
+{
+    sqlite3_stmt *row;
+    int rc;
+
+    if (!has_cuts(db) || from >= to) {
+        return -ENOENT;
+    }
+    row = meta_db_statement(db, META_CUT_NEXT);
+    meta_sql_bind(row, (int64_t[]){ (int64_t)ino, (int64_t)from }, 2);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc;
+    }
+    ret_cut->start = (uint64_t)sqlite3_column_int64(row, 0);
+    ret_cut->end = (uint64_t)sqlite3_column_int64(row, 1);
+    (void)sqlite3_reset(row);
+    return ret_cut->start < to ? 0 : -ENOENT;
+}
+
+/* Insert a cut, unless it would be empty. */
+static int add(struct meta_db *db, uint64_t ino, uint64_t start, uint64_t end)
+{
+    const int64_t values[] = { (int64_t)ino, (int64_t)end, (int64_t)start };
+
+    return start < end ? meta_db_run(db, META_CUT_INSERT, values, 3) : 0;
+}
+
+/* Remove [from, to) from the cuts. `*ret_end` is the end of the last part that
+ * was removed, or 0. */
+static int subtract(struct meta_db *db,
+                    uint64_t ino,
+                    uint64_t from,
+                    uint64_t to,
+                    uint64_t *ret_end)
+{
+    struct meta_cut cut;
+    int rc;
+
+    *ret_end = 0;
+    while ((rc = find(db, ino, from, to, &cut)) == 0) {
+        *ret_end = MIN(cut.end, to);
+        rc = meta_db_run(db, META_CUT_DELETE,
+                         (int64_t[]){ (int64_t)ino, (int64_t)cut.end }, 2);
+        if (rc == 0) {
+            rc = add(db, ino, cut.start, from);
+        }
+        if (rc == 0) {
+            rc = add(db, ino, to, cut.end);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Lower `*to` until at most `*budget` extents start in [from, *to), and
+ * subtract their number from `*budget`. */
+static int spend(struct meta_db *db,
+                 uint64_t ino,
+                 uint64_t from,
+                 uint64_t *to,
+                 uint64_t *budget)
+{
+    sqlite3_stmt *row;
+    uint64_t n;
+    int rc;
+
+    if (!has_cuts(db)) {
+        return 0;
+    }
+    row = meta_db_statement(db, META_CUT_COUNT);
+    meta_sql_bind(row,
+                  (int64_t[]){ (int64_t)ino, (int64_t)from, (int64_t)*to,
+                               (int64_t)*budget + 1 },
+                  4);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc;
+    }
+    n = (uint64_t)sqlite3_column_int64(row, 0);
+    if (n > *budget) {
+        *to = (uint64_t)sqlite3_column_int64(row, 1);
+    }
+    *budget -= MIN(n, *budget);
+    (void)sqlite3_reset(row);
+    return 0;
+}
+
+int meta_cut_limit(struct meta_db *db,
+                   uint64_t ino,
+                   uint64_t from,
+                   uint64_t *to)
+{
+    uint64_t budget = META_CUT_ROWS_MAX;
+
+    return spend(db, ino, from, to, &budget);
+}
+
+int meta_cut_clear(struct meta_db *db,
+                   struct meta_inode *inode,
+                   uint64_t from,
+                   uint64_t to)
+{
+    uint64_t bytes = 0;
+    uint64_t cut_end;
+    int rc = subtract(db, inode->ino, from, to, &cut_end);
+
+    to = MIN(to, MAX(inode->size, cut_end)); /* C2 */
+    if (rc == 0 && inode->allocated > 0 && from < to) {
+        rc = meta_extent_trim(db, inode->ino, from, to, &bytes);
+    }
+    if (bytes > inode->allocated) {
+        return -EBADMSG;
+    }
+    inode->allocated -= bytes;
+    return rc;
+}
+
+int meta_cut_punch(struct meta_db *db,
+                   struct meta_inode *inode,
+                   uint64_t from,
+                   uint64_t to,
+                   uint64_t *budget)
+{
+    uint64_t rest = to;
+    uint64_t cut_end;
+    int rc;
+
+    if (inode->allocated == 0 || from >= to) {
+        return 0;
+    }
+    rc = spend(db, inode->ino, from, &rest, budget);
+    if (rc == 0) {
+        rc = meta_cut_clear(db, inode, from, rest);
+    }
+    if (rc == 0) {
+        rc = subtract(db, inode->ino, rest, to, &cut_end);
+    }
+    return rc != 0 ? rc : add(db, inode->ino, rest, to);
+}
+
+int meta_cut_reap(struct meta_db *db, struct meta_inode *inode)
+{
+    uint64_t budget = META_CUT_ROWS_MAX;
+    int rc = 0;
+
+    while (rc == 0 && budget > 0) {
+        struct meta_cut cut;
+
+        rc = find(db, inode->ino, 0, INT64_MAX, &cut);
+        if (rc == 0) {
+            rc = spend(db, inode->ino, cut.start, &cut.end, &budget);
+        }
+        if (rc == 0) {
+            rc = meta_cut_clear(db, inode, cut.start, cut.end);
+        }
+        budget -= MIN(budget, 1); /* for the cut's own row */
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_cut_collect(struct meta_db *db,
+                     uint64_t ino,
+                     uint64_t from,
+                     uint64_t to,
+                     struct meta_extent_list *ret_list,
+                     uint64_t *ret_to)
+{
+    while (from < to) {
+        struct meta_cut cut;
+        int rc = find(db, ino, from, to, &cut);
+
+        if (rc == -ENOENT) {
+            return meta_extent_collect(db, ino, from, to, ret_list, ret_to);
+        }
+        if (rc == 0 && from < cut.start) {
+            rc =
+                meta_extent_collect(db, ino, from, cut.start, ret_list, ret_to);
+            if (rc == 0 && *ret_to < cut.start) {
+                return 0;
+            }
+        }
+        if (rc != 0) {
+            return rc;
+        }
+        from = cut.end;
+    }
+    *ret_to = to;
+    return 0;
+}

@@ -1,0 +1,48 @@
+#include "storaged/meta/query/meta_read_cut.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* Run a query for one row of two integers. */
+static int read_pair(struct meta_reader *reader,
+                     enum reader_statement which,
+                     const int64_t values[],
+                     size_t n,
+                     uint64_t *ret_first,
+                     uint64_t *ret_second)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_whole(reader);
+
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? -ENOENT : rc;
+    }
+    row = meta_reader_statement(reader, which, values, n);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        *ret_first = (uint64_t)sqlite3_column_int64(row, 0);
+        *ret_second = (uint64_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_read_cut(struct meta_reader *reader,
+                  uint64_t ino,
+                  uint64_t offset,
+                  struct meta_cut *ret_cut)
+{
+    return read_pair(reader, READ_CUT,
+                     (int64_t[]){ (int64_t)ino, (int64_t)offset }, 2,
+                     &ret_cut->start, &ret_cut->end);
+}
+
+int meta_read_cut_file(struct meta_reader *reader,
+                       uint64_t after,
+                       uint64_t *ret_ino,
+                       uint64_t *ret_start)
+{
+    return read_pair(reader, READ_CUT_FILE, (int64_t[]){ (int64_t)after }, 1,
+                     ret_ino, ret_start);
+}
