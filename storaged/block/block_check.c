@@ -87,28 +87,39 @@ int block_store_verify(struct block_store *store, const struct block_key *key)
     return mark_rc != 0 ? mark_rc : rc;
 }
 
-int block_store_set_variable(struct block_store *store,
-                             uint32_t id,
-                             uint64_t value)
+int block_store_set_variables(struct block_store *store,
+                              uint32_t id,
+                              const uint64_t *values,
+                              uint32_t n)
 {
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = block_store_index_result(
-        store, block_index_set_variable(store->index, id, value));
+    rc = block_index_begin(store->index);
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        rc = block_index_set_variable(store->index, id + i, values[i]);
+    }
+    if (rc == 0) {
+        rc = block_index_commit(store->index);
+    }
+    if (rc != 0) {
+        block_index_rollback(store->index);
+    }
     (void)pthread_mutex_unlock(&store->index_lock);
-    return rc;
+    return block_store_index_result(store, rc);
 }
 
-int block_store_get_variable(struct block_store *store,
-                             uint32_t id,
-                             uint64_t *ret_value)
+int block_store_get_variables(struct block_store *store,
+                              uint32_t id,
+                              uint32_t n,
+                              uint64_t *ret_values)
 {
-    int rc;
+    int rc = 0;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = block_store_index_result(
-        store, block_index_get_variable(store->index, id, ret_value));
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        rc = block_index_get_variable(store->index, id + i, &ret_values[i]);
+    }
     (void)pthread_mutex_unlock(&store->index_lock);
-    return rc;
+    return block_store_index_result(store, rc);
 }

@@ -19,6 +19,9 @@
 #define STEP_SIZE (4u << 20)
 #define STEP_ROWS 256u
 
+/* Compaction chooses among this many segments that are worth it. */
+#define CHOICES_MAX 64u
+
 /* A segment is compacted if it occupies twice the size of its live records plus
  * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. */
 #define WASTE_MIN (256u << 10)
@@ -37,8 +40,7 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
     uint64_t live = live_size(segment);
     uint64_t allocated;
 
-    if (!segment->is_sealed || segment->has_only_damaged ||
-        segment->n_live == 0) {
+    if (segment->has_only_damaged) {
         return 0;
     }
     allocated = segment_set_measure(&store->set, segment);
@@ -49,31 +51,28 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
     return allocated > live ? allocated - live : 1;
 }
 
-/* Choose the segment with the greatest gain, or NULL. */
-static int choose_locked(struct block_store *store,
-                         struct segment **ret_segment)
+/* Choose a queued segment with a great gain, or NULL. Segments without a gain
+ * leave the queue until they change again. */
+static struct segment *choose_locked(struct block_store *store)
 {
-    struct segment **segments;
+    struct segment *segment = TAILQ_FIRST(&store->reclaim.to_compact);
+    struct segment *chosen = NULL;
     uint64_t best = 0;
-    size_t n = 0;
-    int rc;
 
-    segment_set_snapshot(&store->set);
-    rc = segment_set_list(&store->set, &segments, &n);
-    if (rc < 0) {
-        return rc;
-    }
-    *ret_segment = NULL;
-    for (size_t i = 0; i < n; i++) {
-        uint64_t gain = gain_of(store, segments[i]);
+    for (unsigned n = 0; segment != NULL && n < CHOICES_MAX;) {
+        struct segment *next = TAILQ_NEXT(segment, reclaim_link);
+        uint64_t gain = gain_of(store, segment);
 
-        if (gain > best) {
+        if (gain == 0) {
+            reclaim_queue_set(&store->reclaim, segment, RECLAIM_NONE);
+        } else if (gain > best) {
             best = gain;
-            *ret_segment = segments[i];
+            chosen = segment;
         }
+        n += gain > 0;
+        segment = next;
     }
-    free(segments);
-    return 0;
+    return chosen;
 }
 
 /* Append a copy of a block whose key is claimed, and update `row` to the new
@@ -193,12 +192,12 @@ static int commit_locked(struct block_store *store)
 
 static int compact_locked(struct block_store *store, uint64_t *ret_bytes)
 {
-    struct segment *segment;
+    struct segment *segment = choose_locked(store);
     bool is_end;
-    int rc = choose_locked(store, &segment);
+    int rc;
 
-    if (rc < 0 || segment == NULL) {
-        return rc;
+    if (segment == NULL) {
+        return 0;
     }
     rc = move_some_locked(store, segment->number, &is_end, ret_bytes);
     if (rc == 0 && is_end && *ret_bytes == 0) {
@@ -220,6 +219,7 @@ int block_store_compact(struct block_store *store, uint64_t *ret_bytes)
     if (block_store_has_failed(store)) {
         return -EIO;
     }
+    (void)index_tx_flush(store); /* queues the segments that were just sealed */
     (void)pthread_mutex_lock(&store->index_lock);
     rc = compact_locked(store, ret_bytes);
     (void)pthread_mutex_unlock(&store->index_lock);

@@ -5,9 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
+
+/* An active segment without live blocks is replaced if its tombstones, and the
+ * pages that they share with erased records, take this much space. */
+#define EMPTY_ACTIVE_MAX (1u << 20)
 
 /* Append a tombstone or a removal record to the log. */
 static int append_record(struct block_store *store,
@@ -151,7 +156,7 @@ static int append_removal(struct index_tx *tx,
     }
     for (size_t i = 0; i < n; i++) {
         const struct segment *segment =
-            index_tx_segment(tx, place_segment(blocks[i].place));
+            segment_set_find(&tx->store->set, place_segment(blocks[i].place));
 
         if (segment != NULL) {
             const struct record_removal removal = { segment->salt,
@@ -247,44 +252,42 @@ void block_store_unlock_placement(struct block_store *store)
 
 /* --------------------------------------------------------- empty segments */
 
-/* Whether any segment is empty as of the last transaction. */
-static bool has_empty_locked(struct block_store *store, int *ret_rc)
+/* Seal the last segment if it is empty and wastes space. Returns whether any
+ * segment may be empty and sealed. */
+static bool has_empty_locked(struct block_store *store)
 {
-    struct segment **segments;
-    size_t n = 0;
-    bool found = false;
+    struct segment *last = segment_set_find(
+        &store->set, place_segment(segment_set_end_place(&store->set)));
 
-    segment_set_snapshot(&store->set);
-    *ret_rc = segment_set_list(&store->set, &segments, &n);
-    if (*ret_rc < 0) {
-        return false;
+    if (last != NULL && last->n_live == 0 &&
+        pending_count(&store->pending) == 0 &&
+        segment_set_measure(&store->set, last) >= EMPTY_ACTIVE_MAX) {
+        segment_set_seal(&store->set, last);
+        return true;
     }
-    for (size_t i = 0; i < n && !found; i++) {
-        found = segments[i]->is_sealed && segments[i]->n_live == 0;
-    }
-    free(segments);
-    return found;
+    return !TAILQ_EMPTY(&store->reclaim.to_unlink);
 }
 
 /* Drop the empty, fully covered segments from the index, then unlink them. */
 static int remove_empty_locked(struct block_store *store)
 {
-    struct index_tx tx;
-    struct segment **empty;
+    struct segment **empty = NULL;
     size_t n_empty = 0;
+    struct index_tx tx;
     int rc = index_tx_begin(store, &tx);
 
     if (rc < 0) {
         return rc;
     }
-    empty = calloc(tx.n_segments + 1, sizeof(struct segment *));
-    rc = empty != NULL ? 0 : -ENOMEM;
-    for (size_t i = 0; i < tx.n_segments && rc == 0; i++) {
-        struct segment *segment = tx.segments[i];
-
-        if (segment->is_sealed && segment->n_live == 0 &&
-            segment->delta_live == 0 &&
-            segment->covered == segment->completed) {
+    for (struct segment *segment = TAILQ_FIRST(&store->reclaim.to_unlink);
+         segment != NULL && rc == 0;
+         segment = TAILQ_NEXT(segment, reclaim_link)) {
+        if (segment->delta_live != 0 ||
+            segment->covered != segment->completed) {
+            continue;
+        }
+        rc = ARRAY_GROW(&empty, n_empty);
+        if (rc == 0) {
             empty[n_empty++] = segment;
             rc = block_store_index_result(
                 store,
@@ -295,7 +298,11 @@ static int remove_empty_locked(struct block_store *store)
     for (size_t i = 0; i < n_empty && rc == 0; i++) {
         log_debug("removing an empty segment segment=%" PRIx64,
                   empty[i]->number);
+        reclaim_queue_set(&store->reclaim, empty[i], RECLAIM_NONE);
         rc = segment_set_remove(&store->set, empty[i]);
+        if (rc < 0) {
+            reclaim_queue_set(&store->reclaim, empty[i], RECLAIM_UNLINK);
+        }
     }
     free(empty);
     return rc;
@@ -307,10 +314,10 @@ int block_delete_empty_segments(struct block_store *store)
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    found = has_empty_locked(store, &rc);
+    found = has_empty_locked(store);
     (void)pthread_mutex_unlock(&store->index_lock);
     if (!found) {
-        return rc;
+        return 0;
     }
     rc = block_store_sync(store);
     if (rc == 0) {

@@ -11,8 +11,13 @@
 /* Delay after a failure, which usually means a full disk. */
 #define RETRY_MS 1000
 
-/* Changes that no client syncs are synced after this time. */
+/* Changes that no client syncs are synced after this time. An index that does
+ * not cover the whole log is written again after the same time. */
 #define SYNC_MS 10000
+
+/* The index is synced when it covers this many more bytes. That limits what
+ * recovery must scan after a power failure. */
+#define INDEX_SYNC_SIZE (256u << 20)
 
 /* Bytes that a stream of puts may write before writeback starts. */
 #define WRITEBACK_SIZE (8u << 20)
@@ -29,15 +34,24 @@ void block_flusher_notify(struct block_store *store,
     }
 }
 
+/* When the index is to be written next, in clock_mono_ms(). */
+static int64_t next_flush_ms(struct block_store *store)
+{
+    if (pending_count(&store->pending) > 0) {
+        return store->flusher.flush_ms;
+    }
+    return __atomic_load_n(&store->is_index_behind, __ATOMIC_RELAXED) &&
+                   !block_store_has_failed(store)
+               ? store->flusher.flush_ms + SYNC_MS
+               : clock_mono_ms() + IDLE_MS;
+}
+
 /* Milliseconds until the next flush or sync is due. */
 static int64_t next_delay_ms(struct block_store *store)
 {
     int64_t dirty_ms = segment_set_dirty_ms(&store->set);
-    int64_t delay_ms = IDLE_MS;
+    int64_t delay_ms = next_flush_ms(store) - clock_mono_ms();
 
-    if (pending_count(&store->pending) > 0) {
-        delay_ms = store->flusher.flush_ms - clock_mono_ms();
-    }
     if (dirty_ms > 0 && !block_store_has_failed(store) &&
         SYNC_MS - dirty_ms < delay_ms) {
         delay_ms = SYNC_MS - dirty_ms;
@@ -45,29 +59,42 @@ static int64_t next_delay_ms(struct block_store *store)
     return delay_ms > 0 ? delay_ms : 0;
 }
 
+static void sync_index(struct block_store *store)
+{
+    (void)pthread_mutex_lock(&store->index_lock);
+    __atomic_store_n(&store->covered_bytes, 0, __ATOMIC_RELAXED);
+    (void)block_store_index_result(store, block_index_sync(store->index));
+    (void)pthread_mutex_unlock(&store->index_lock);
+}
+
 /* worker_step */
 static int64_t step(void *context)
 {
     struct block_store *store = context;
     size_t n_rows = pending_count(&store->pending);
-    bool is_due = clock_mono_ms() >= store->flusher.flush_ms;
+    bool is_due = clock_mono_ms() >= next_flush_ms(store);
 
     segment_set_start_writeback(&store->set, WRITEBACK_SIZE);
     if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
         !block_store_has_failed(store) && block_store_sync(store) == 0) {
         (void)index_tx_flush(store);
     }
-    if (n_rows >= FLUSH_ROWS || (n_rows > 0 && is_due)) {
+    if (n_rows >= FLUSH_ROWS || is_due) {
         int rc = index_tx_flush(store);
 
         store->flusher.flush_ms =
             clock_mono_ms() + (rc == 0 ? FLUSH_MS : RETRY_MS);
+    }
+    if (__atomic_load_n(&store->covered_bytes, __ATOMIC_RELAXED) >=
+        INDEX_SYNC_SIZE) {
+        sync_index(store);
     }
     return next_delay_ms(store);
 }
 
 int block_flusher_start(struct block_store *store)
 {
+    store->flusher.flush_ms = clock_mono_ms();
     return worker_start_shared(&store->flusher.worker, "block-flush", step,
                                store, 0);
 }

@@ -20,7 +20,7 @@
 #define FORMAT 2
 
 /* An index up to this size gets a full integrity check at every start. */
-#define SMALL_SIZE (64 << 20)
+#define SMALL_SIZE (4 << 20)
 
 #define BUSY_MS    5000
 #define PATH_LIMIT 4096
@@ -39,6 +39,16 @@ static const char schema[] =
     "PRAGMA user_version=2";
 
 static_assert(FORMAT == 2, "the schema sets the format too");
+
+/* Releases that do not know this table can use the index too: the triggers
+ * discard the size of any segment whose row they write. */
+static const char final_size_schema[] =
+    "CREATE TABLE IF NOT EXISTS final_size(number INTEGER PRIMARY KEY,"
+    " size INTEGER NOT NULL);"
+    "CREATE TRIGGER IF NOT EXISTS segment_written AFTER INSERT ON segment"
+    " BEGIN DELETE FROM final_size WHERE number=new.number; END;"
+    "CREATE TRIGGER IF NOT EXISTS segment_removed AFTER DELETE ON segment"
+    " BEGIN DELETE FROM final_size WHERE number=old.number; END";
 
 static const char *const statement_text[INDEX_STATEMENTS] = {
     [INDEX_BEGIN] = "BEGIN IMMEDIATE",
@@ -63,12 +73,13 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
                     " ORDER BY place LIMIT 1",
     [INDEX_PUT_SEGMENT] =
         "INSERT OR REPLACE INTO segment VALUES(?1,?2,?3,?4,?5)",
+    [INDEX_PUT_FINAL_SIZE] = "INSERT INTO final_size VALUES(?1,?2)",
     [INDEX_REMOVE_SEGMENT] = "DELETE FROM segment WHERE number=?1",
     [INDEX_SET_VARIABLE] = "INSERT OR REPLACE INTO note VALUES(?1,?2)",
     [INDEX_GET_VARIABLE] = "SELECT value FROM note WHERE id=?1",
     [INDEX_SEGMENTS] =
-        "SELECT number,salt,covered,n_live,live_bytes FROM segment"
-        " ORDER BY number",
+        "SELECT number,salt,covered,n_live,live_bytes,size"
+        " FROM segment LEFT JOIN final_size USING(number) ORDER BY number",
 };
 
 int index_row_compare_places(const void *a, const void *b)
@@ -238,6 +249,15 @@ static int run_check(sqlite3 *db, const char *check)
     return index_error(rc);
 }
 
+static bool has_checksums(sqlite3 *db)
+{
+    int reserved = -1; /* queries the value */
+
+    return sqlite3_file_control(db, "main", SQLITE_FCNTL_RESERVE_BYTES,
+                                &reserved) == SQLITE_OK &&
+           reserved == PAGE_TRAILER_SIZE;
+}
+
 /* Create the tables of a new database, or verify an existing one. */
 static int check_content(struct block_index *index)
 {
@@ -268,7 +288,7 @@ static int check_content(struct block_index *index)
     if (rc == 0 && stat(index->path, &status) == 0) {
         if (status.st_size <= SMALL_SIZE) {
             rc = run_check(index->db, "PRAGMA integrity_check(1)");
-        } else if (clean == 0) {
+        } else if (clean == 0 && !has_checksums(index->db)) {
             rc = run_check(index->db, "PRAGMA quick_check(1)");
         }
     }
@@ -307,6 +327,10 @@ static int open_writer(struct block_index *index)
     }
     if (rc == 0) {
         rc = check_content(index);
+    }
+    if (rc == 0) {
+        rc = error_of(index->db, sqlite3_exec(index->db, final_size_schema,
+                                              NULL, NULL, NULL));
     }
     if (rc == 0) {
         rc = error_of(index->db,
@@ -554,13 +578,21 @@ int block_index_put_segment(struct block_index *index,
                             const struct index_segment *segment)
 {
     sqlite3_stmt *statement = index->statements[INDEX_PUT_SEGMENT];
+    int rc;
 
     index_bind_number(statement, 1, segment->number);
     index_bind_number(statement, 2, segment->salt);
     index_bind_number(statement, 3, segment->covered);
     index_bind_number(statement, 4, segment->n_live);
     index_bind_number(statement, 5, segment->live_bytes);
-    return run(index, INDEX_PUT_SEGMENT);
+    rc = run(index, INDEX_PUT_SEGMENT);
+    if (rc < 0 || segment->final_size == 0) {
+        return rc;
+    }
+    statement = index->statements[INDEX_PUT_FINAL_SIZE];
+    index_bind_number(statement, 1, segment->number);
+    index_bind_number(statement, 2, segment->final_size);
+    return run(index, INDEX_PUT_FINAL_SIZE);
 }
 
 int block_index_remove_segment(struct block_index *index, uint64_t number)
@@ -590,6 +622,7 @@ int block_index_segments(struct block_index *index,
             .covered = (uint32_t)sqlite3_column_int64(statement, 2),
             .n_live = (uint64_t)sqlite3_column_int64(statement, 3),
             .live_bytes = (uint64_t)sqlite3_column_int64(statement, 4),
+            .final_size = (uint32_t)sqlite3_column_int64(statement, 5),
         };
     }
     if (rc == 0) {

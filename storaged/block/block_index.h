@@ -46,10 +46,14 @@ struct index_segment {
     uint32_t covered;    /* bytes */
     uint64_t n_live;     /* rows in the segment */
     uint64_t live_bytes; /* sum of their lengths */
+    /* The size of the file, once it is sealed and completely covered; else 0.
+     * Start-up reads no row of a segment that still has this size. */
+    uint32_t final_size;
 };
 
-/* Open the index `path`, or create an empty one. An index that is small or was
- * not closed cleanly gets a full integrity check.
+/* Open the index `path`, or create an empty one. An index gets a full integrity
+ * check if it is small, or if it lacks page checksums and was not closed
+ * cleanly. Other damage is found when a page is read.
  * Errors: also -EBADMSG it is damaged or has another format. */
 MUST_CHECK int block_index_open(const char *path,
                                 struct block_index **ret_index,

@@ -8,7 +8,8 @@
  *   block_files    detecting files that were removed, replaced or truncated
  *   erasure        the places that the last transaction has erased
  *   index_tx       index transactions, erasing of the records they delete
- *   block_flusher   the thread that writes the index and starts writeback
+ *   reclaim_queue  segments to unlink or to compact
+ *   block_flusher  the thread that writes the index and starts writeback
  *   recovery       start-up recovery */
 #pragma once
 
@@ -24,6 +25,7 @@
 #include "storaged/block/erase_tracker.h"
 #include "storaged/block/group_sync.h"
 #include "storaged/block/pending.h"
+#include "storaged/block/reclaim_queue.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set.h"
 #include "storaged/state/space.h"
@@ -48,8 +50,19 @@ struct block_store {
     pthread_rwlock_t placement_lock;    /* see block_store_lock_placement() */
     pthread_mutex_t index_lock;         /* serializes writers of the index */
     struct block_index *index;          /* owned */
-    uint64_t instance;                  /* random id, new for each open */
+    struct reclaim_queue reclaim;       /* guard: index_lock */
+    uint64_t n_blocks;    /* live, in the index. Guard: index_lock */
+    uint64_t block_bytes; /* of those blocks. Guard: index_lock */
+    /* bytes that `covered` has advanced since the flusher last synced the
+     * index. Atomic */
+    uint64_t covered_bytes;
+    /* the last transaction left records uncovered, or an erasure unsynced.
+     * Atomic */
+    bool is_index_behind;
+    uint64_t instance;          /* random id, new for each open */
     uint64_t previous;          /* see block_store_previous_instance() */
+    uint64_t last_instance;     /* see struct block_history */
+    uint64_t intact_end;        /* see struct block_history */
     bool has_lost_blocks;       /* recovery found blocks missing */
     uint64_t filesystem;        /* see space_identity() */
     uint64_t n_calls;           /* atomic: puts and gets so far */

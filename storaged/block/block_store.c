@@ -18,8 +18,10 @@
 #include "storaged/block/index_tx.h"
 #include "storaged/block/recovery.h"
 
-/* The index variable that holds the instance after a clean close. */
+/* The index variables that hold the instance after a clean close, and from the
+ * time it was opened. */
 #define VAR_CLOSED UINT32_MAX
+#define VAR_OPENED (UINT32_MAX - 1)
 
 /* Failures. */
 
@@ -93,6 +95,7 @@ static void init_parts(struct block_store *store,
 
     store->disk = options->disk != NULL ? options->disk : disk_system();
     segment_set_init(&store->set, segments_fd, size, store->disk);
+    reclaim_queue_init(&store->reclaim);
     pending_init(&store->pending);
     erase_tracker_init(&store->erase_tracker);
     group_sync_init(&store->sync, sync_segments, store);
@@ -160,6 +163,41 @@ static int open_new_index(struct block_store *store, struct errmsg *msg)
     return block_index_open(store->index_path, &store->index, msg);
 }
 
+/* Replace a variable, and return its old value. */
+static int exchange_variable(struct block_store *store,
+                             uint32_t id,
+                             uint64_t value,
+                             uint64_t *ret_old)
+{
+    int rc = block_store_get_variables(store, id, 1, ret_old);
+
+    return rc == 0 && *ret_old != value
+               ? block_store_set_variables(store, id, &value, 1)
+               : rc;
+}
+
+/* The index names this instance before recovery removes the evidence of a loss.
+ * A start that is interrupted thus continues no earlier instance. */
+static int recover(struct block_store *store, bool is_new, struct errmsg *msg)
+{
+    int rc = exchange_variable(store, VAR_CLOSED, 0, &store->previous);
+
+    if (rc == 0) {
+        rc = exchange_variable(store, VAR_OPENED, store->instance,
+                               &store->last_instance);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot update the block index %s: %s",
+                   store->index_path, err_text(rc));
+        return rc;
+    }
+    rc = recovery_run(store, is_new, msg);
+    if (store->has_lost_blocks) {
+        store->previous = 0;
+    }
+    return rc;
+}
+
 /* Open or create the index, and reconcile it with the segments. */
 static int open_index(struct block_store *store, struct errmsg *msg)
 {
@@ -182,7 +220,7 @@ static int open_index(struct block_store *store, struct errmsg *msg)
     if (rc < 0) {
         return rc;
     }
-    rc = recovery_run(store, is_new, msg);
+    rc = recover(store, is_new, msg);
     if (rc < 0 && store->index_broken) {
         block_index_close(store->index, false);
         store->index = NULL;
@@ -190,26 +228,9 @@ static int open_index(struct block_store *store, struct errmsg *msg)
         store->failure = 0;
         rc = open_new_index(store, msg);
         if (rc == 0) {
-            rc = recovery_run(store, true, msg);
+            rc = recover(store, true, msg);
         }
     }
-    return rc;
-}
-
-/* Determine whether this instance continues a cleanly closed one. */
-static int load_previous_instance(struct block_store *store, struct errmsg *msg)
-{
-    uint64_t closed = 0;
-    int rc = block_store_get_variable(store, VAR_CLOSED, &closed);
-
-    if (rc == 0 && closed != 0) {
-        rc = block_store_set_variable(store, VAR_CLOSED, 0);
-    }
-    if (rc != 0) {
-        errmsg_set(msg, "cannot update the block index %s: %s",
-                   store->index_path, err_text(rc));
-    }
-    store->previous = store->has_lost_blocks ? 0 : closed;
     return rc;
 }
 
@@ -277,9 +298,6 @@ int block_store_open(const struct block_store_options *options,
         rc = open_index(store, msg);
     }
     if (rc == 0) {
-        rc = load_previous_instance(store, msg);
-    }
-    if (rc == 0) {
         rc = block_delete_empty_segments(store);
     }
     if (rc == 0) {
@@ -316,7 +334,8 @@ void block_store_close(struct block_store *store)
     }
     worker_stop(&store->flusher.worker);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
-            block_store_set_variable(store, VAR_CLOSED, store->instance) == 0 &&
+            block_store_set_variables(store, VAR_CLOSED, &store->instance, 1) ==
+                0 &&
             block_index_sync(store->index) == 0;
     close_parts(store);
     block_index_close(store->index, clean);
@@ -342,6 +361,16 @@ uint64_t block_store_instance(const struct block_store *store)
 uint64_t block_store_previous_instance(const struct block_store *store)
 {
     return store->previous;
+}
+
+void block_store_get_history(struct block_store *store,
+                             struct block_history *ret_history)
+{
+    *ret_history = (struct block_history){
+        .last_instance = store->last_instance,
+        .intact_end = store->intact_end,
+        .log_end = segment_set_end_place(&store->set),
+    };
 }
 
 uint64_t block_store_next_place(struct block_store *store)
@@ -447,28 +476,6 @@ static void get_counts(const struct block_store *store,
     };
 }
 
-/* Count the live blocks of all segments. */
-static int count_blocks(struct block_store *store,
-                        struct block_store_stats *stats)
-{
-    struct segment **segments;
-    size_t n = 0;
-    int rc;
-
-    (void)index_tx_flush(store);
-    (void)pthread_mutex_lock(&store->index_lock);
-    rc = segment_set_list(&store->set, &segments, &n);
-    if (rc == 0) {
-        for (size_t i = 0; i < n; i++) {
-            stats->n_blocks += segments[i]->n_live;
-            stats->block_bytes += segments[i]->live_bytes;
-        }
-        free(segments);
-    }
-    (void)pthread_mutex_unlock(&store->index_lock);
-    return rc;
-}
-
 int block_store_stats(struct block_store *store,
                       struct block_store_stats *ret_stats)
 {
@@ -487,5 +494,10 @@ int block_store_stats(struct block_store *store,
         .instance = store->instance,
     };
     get_counts(store, &ret_stats->counts);
-    return count_blocks(store, ret_stats);
+    (void)index_tx_flush(store);
+    (void)pthread_mutex_lock(&store->index_lock);
+    ret_stats->n_blocks = store->n_blocks;
+    ret_stats->block_bytes = store->block_bytes;
+    (void)pthread_mutex_unlock(&store->index_lock);
+    return 0;
 }

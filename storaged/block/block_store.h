@@ -224,15 +224,25 @@ MUST_CHECK int block_store_verify(struct block_store *store,
 MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
 
-/* Set and read a variable: a number that, like the marks of damaged blocks, is
- * kept until the index is lost. A variable that was never set reads as 0. The
- * caller chooses `id`, below UINT32_MAX. Errors: -EIO, -ENOSPC, -ENOMEM */
-MUST_CHECK int block_store_set_variable(struct block_store *store,
-                                        uint32_t id,
-                                        uint64_t value);
-MUST_CHECK int block_store_get_variable(struct block_store *store,
-                                        uint32_t id,
-                                        uint64_t *ret_value);
+/* The first id of each user's variables. The index stores these values. */
+enum block_variable {
+    BLOCK_VAR_SCRUBBER = 1,
+    BLOCK_VAR_INVENTORY = 100,
+    BLOCK_VAR_DB_SCRUBBER = 200,
+};
+
+/* Set and read the `n` variables from `id` on: numbers that, like the marks of
+ * damaged blocks, are kept until the index is lost. They change together or not
+ * at all, and a power failure can undo the change. A variable that was never
+ * set reads as 0. Errors: -EIO, -ENOSPC, -ENOMEM */
+MUST_CHECK int block_store_set_variables(struct block_store *store,
+                                         uint32_t id,
+                                         const uint64_t *values,
+                                         uint32_t n);
+MUST_CHECK int block_store_get_variables(struct block_store *store,
+                                         uint32_t id,
+                                         uint32_t n,
+                                         uint64_t *ret_values);
 
 /* Counters since the store was opened. */
 struct block_counts {
@@ -270,6 +280,16 @@ uint64_t block_store_instance(const struct block_store *store);
  * all blocks in its index were found when the store was opened. Otherwise
  * return 0: any block may be missing. */
 uint64_t block_store_previous_instance(const struct block_store *store);
+
+/* What a restart, clean or not, can have lost. A store that was rolled back
+ * reports the values of its older state. */
+struct block_history {
+    uint64_t last_instance; /* the one before this; 0: unknown */
+    uint64_t intact_end;    /* it has lost no block below this place */
+    uint64_t log_end; /* all blocks that have been put are below this place */
+};
+void block_store_get_history(struct block_store *store,
+                             struct block_history *ret_history);
 
 /* Check that some of the segments, in turn, are still the files
  * that the store has written, and return why the store has failed, if it has.

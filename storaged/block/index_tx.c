@@ -12,11 +12,12 @@
 
 static void tx_release(struct index_tx *tx)
 {
-    for (size_t i = 0; i < tx->n_segments; i++) {
-        tx->segments[i]->delta_live = 0;
-        tx->segments[i]->delta_bytes = 0;
+    for (struct segment *segment = STAILQ_FIRST(&tx->segments); segment != NULL;
+         segment = STAILQ_NEXT(segment, tx_link)) {
+        segment->delta_live = 0;
+        segment->delta_bytes = 0;
+        segment->is_in_tx = false;
     }
-    free(tx->segments);
     free(tx->pending);
     free(tx->dead);
 }
@@ -29,19 +30,12 @@ static void tx_abort(struct index_tx *tx)
 
 /* The order matters. A put adds its pending row before it completes its
  * reservation, so the rows read after the snapshot include all completed puts.
- * The segment list is read last, so it includes the segments of all those rows.
  */
 static int tx_load(struct index_tx *tx)
 {
-    struct block_store *store = tx->store;
-    int rc;
-
-    segment_set_snapshot(&store->set);
-    rc = pending_rows(&store->pending, &tx->pending, &tx->n_pending);
-    if (rc == 0) {
-        rc = segment_set_list(&store->set, &tx->segments, &tx->n_segments);
-    }
-    return rc;
+    STAILQ_INIT(&tx->segments);
+    segment_set_snapshot(&tx->store->set, &tx->segments);
+    return pending_rows(&tx->store->pending, &tx->pending, &tx->n_pending);
 }
 
 int index_tx_begin(struct block_store *store, struct index_tx *tx)
@@ -62,21 +56,22 @@ int index_tx_begin(struct block_store *store, struct index_tx *tx)
     return rc;
 }
 
-struct segment *index_tx_segment(const struct index_tx *tx, uint64_t number)
-{
-    return segment_list_find(tx->segments, tx->n_segments, number);
-}
-
-static void count_row(const struct index_tx *tx,
+static void count_row(struct index_tx *tx,
                       const struct index_row *row,
                       int sign)
 {
-    struct segment *segment = index_tx_segment(tx, place_segment(row->place));
+    struct segment *segment =
+        segment_set_find(&tx->store->set, place_segment(row->place));
 
-    if (segment != NULL) {
-        segment->delta_live += sign;
-        segment->delta_bytes += sign * (int64_t)row->length;
+    if (segment == NULL) {
+        return;
     }
+    if (!segment->is_in_tx) {
+        segment->is_in_tx = true;
+        STAILQ_INSERT_TAIL(&tx->segments, segment, tx_link);
+    }
+    segment->delta_live += sign;
+    segment->delta_bytes += sign * (int64_t)row->length;
 }
 
 /* Account for a deleted row, and queue its place for erasing. */
@@ -264,7 +259,9 @@ static int erase_run(struct index_tx *tx,
         rc = block_store_index_result(store, -EBADMSG);
     }
     segment_set_release(&store->set, segment);
-    return rc;
+    return rc == 0 && segment_set_has_excess_files(&store->set)
+               ? block_store_sync(store)
+               : rc;
 }
 
 static bool is_next(const struct index_row *row, const struct index_row *next)
@@ -310,24 +307,78 @@ static uint64_t add_signed(uint64_t value, int64_t delta)
     return value + (uint64_t)delta;
 }
 
+/* The segment's row as of the end of the transaction. */
+static struct index_segment row_of(const struct segment *segment)
+{
+    struct index_segment row = {
+        .number = segment->number,
+        .salt = segment->salt,
+        .covered = segment->stable > segment->covered ? segment->stable
+                                                      : segment->covered,
+        .n_live = add_signed(segment->n_live, segment->delta_live),
+        .live_bytes = add_signed(segment->live_bytes, segment->delta_bytes),
+    };
+
+    if (segment->is_sealed && row.covered == segment->completed) {
+        row.final_size = __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE);
+    }
+    return row;
+}
+
 static int write_segments(struct index_tx *tx)
 {
     int rc = 0;
 
-    for (size_t i = 0; i < tx->n_segments && rc == 0; i++) {
-        const struct segment *s = tx->segments[i];
-        struct index_segment row = {
-            s->number, s->salt, s->stable > s->covered ? s->stable : s->covered,
-            add_signed(s->n_live, s->delta_live),
-            add_signed(s->live_bytes, s->delta_bytes)
-        };
+    for (const struct segment *segment = STAILQ_FIRST(&tx->segments);
+         segment != NULL && rc == 0; segment = STAILQ_NEXT(segment, tx_link)) {
+        struct index_segment row = row_of(segment);
 
-        if (s->delta_live != 0 || s->delta_bytes != 0 ||
-            row.covered != s->covered) {
+        if (segment->delta_live != 0 || segment->delta_bytes != 0 ||
+            row.covered != segment->covered ||
+            row.final_size != segment->final_size) {
             rc = block_index_put_segment(tx->store->index, &row);
         }
     }
     return block_store_index_result(tx->store, rc);
+}
+
+/* Update a segment and the totals of the store after the commit. */
+static void apply_segment(struct block_store *store, struct segment *segment)
+{
+    struct index_segment row = row_of(segment);
+
+    store->n_blocks += row.n_live - segment->n_live;
+    store->block_bytes += row.live_bytes - segment->live_bytes;
+    (void)__atomic_add_fetch(&store->covered_bytes,
+                             row.covered - segment->covered, __ATOMIC_RELAXED);
+    segment->n_live = row.n_live;
+    segment->live_bytes = row.live_bytes;
+    segment->covered = row.covered;
+    segment->final_size = row.final_size;
+    if (segment->is_sealed) {
+        reclaim_queue_set(&store->reclaim, segment,
+                          row.n_live == 0 ? RECLAIM_UNLINK : RECLAIM_COMPACT);
+    }
+    if (segment->is_sealed && segment->covered == segment->completed) {
+        segment_set_mark_covered(&store->set, segment);
+    }
+}
+
+static void apply_segments(struct index_tx *tx)
+{
+    bool is_behind = tx->n_dead > 0;
+
+    for (struct segment *segment = STAILQ_FIRST(&tx->segments); segment != NULL;
+         segment = STAILQ_NEXT(segment, tx_link)) {
+        apply_segment(tx->store, segment);
+        is_behind |=
+            segment->covered < segment->completed && !segment->unreadable;
+    }
+    if (!__atomic_exchange_n(&tx->store->is_index_behind, is_behind,
+                             __ATOMIC_RELAXED) &&
+        is_behind) {
+        worker_wake(&tx->store->flusher.worker);
+    }
 }
 
 int index_tx_end(struct index_tx *tx, int rc)
@@ -347,15 +398,7 @@ int index_tx_end(struct index_tx *tx, int rc)
         tx_abort(tx);
         return rc;
     }
-    for (size_t i = 0; i < tx->n_segments; i++) {
-        struct segment *s = tx->segments[i];
-
-        s->n_live = add_signed(s->n_live, s->delta_live);
-        s->live_bytes = add_signed(s->live_bytes, s->delta_bytes);
-        if (s->stable > s->covered) {
-            s->covered = s->stable;
-        }
-    }
+    apply_segments(tx);
     pending_drop(&store->pending, tx->pending, tx->n_pending);
     tx_release(tx);
     return 0;

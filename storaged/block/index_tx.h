@@ -27,8 +27,9 @@ struct block_store;
 
 struct index_tx {
     struct block_store *store; /* borrowed */
-    struct segment **segments; /* owned list, sorted by number */
-    size_t n_segments;
+    /* borrowed: the changing segments (segment_set.h), and those whose rows the
+     * transaction has changed */
+    struct segment_chain segments;
     struct index_row *pending; /* owned: rows that are inserted */
     size_t n_pending;
     struct index_row *dead; /* owned: places to erase */
@@ -42,9 +43,6 @@ MUST_CHECK int index_tx_begin(struct block_store *store, struct index_tx *tx);
 /* Commit if `rc` is 0 and return the result. Otherwise roll back and return
  * `rc`. */
 MUST_CHECK int index_tx_end(struct index_tx *tx, int rc);
-
-/* Return the segment with this number, borrowed, or NULL if it is unknown. */
-struct segment *index_tx_segment(const struct index_tx *tx, uint64_t number);
 
 /* Insert a row. An existing row with the same key is deleted. */
 MUST_CHECK int index_tx_insert(struct index_tx *tx,

@@ -14,6 +14,7 @@ storaged_sources += files(
   'block_flusher.c',
   'index_tx.c',
   'pending.c',
+  'reclaim_queue.c',
   'recovery.c',
   'row_cache.c',
   'segment_set.c',

@@ -54,8 +54,7 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
         errmsg_set(msg, "cannot read the segment directory: %s", err_text(rc));
     }
     for (size_t i = 0; i < n && rc == 0; i++) {
-        rc = segment_set_add(&store->set, list[i].number, list[i].salt,
-                             list[i].size);
+        rc = segment_set_add(&store->set, &list[i]);
         if (rc == -EEXIST) {
             errmsg_set(msg,
                        "two segments have the number %016" PRIx64
@@ -68,19 +67,42 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
     return rc;
 }
 
+/* Record a loss that is not confined to the unsynced end of the log. */
+static void note_lost_synced(struct block_store *store)
+{
+    store->has_lost_blocks = true;
+    store->intact_end = 0;
+}
+
+/* The place up to which the index has recorded all of the log as synced. */
+static uint64_t covered_end(const struct index_segment *list, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (list[i].final_size == 0) {
+            return (list[i].number << PLACE_BITS) +
+                   list[i].covered / RECORD_ALIGN;
+        }
+    }
+    return n > 0 ? (list[n - 1].number + 1) << PLACE_BITS : 0;
+}
+
 /* Load a segment's state from the index, or drop it from the index if its file
  * is missing or has been replaced. */
 static int match_segment(struct recovery *recovery,
                          const struct index_segment *known)
 {
     struct segment lost = { .number = known->number };
-    struct segment *segment = index_tx_segment(&recovery->tx, known->number);
+    struct segment *segment =
+        segment_set_find(&recovery->store->set, known->number);
     int rc;
 
     if (segment != NULL && segment->salt == known->salt) {
         segment->covered = known->covered;
         segment->n_live = known->n_live;
         segment->live_bytes = known->live_bytes;
+        segment->final_size = known->final_size;
+        recovery->store->n_blocks += known->n_live;
+        recovery->store->block_bytes += known->live_bytes;
         return 0;
     }
     if (known->n_live > 0) {
@@ -88,6 +110,7 @@ static int match_segment(struct recovery *recovery,
     }
     /* A power failure may take a segment that was never synced. */
     if (known->n_live > 0 && known->covered > 0) {
+        note_lost_synced(recovery->store);
         log_error(
             "a segment file is missing, its blocks are lost segment=%" PRIx64
             " blocks=%" PRIu64,
@@ -110,6 +133,7 @@ static int match_segments(struct recovery *recovery)
         recovery->store,
         block_index_segments(recovery->store->index, &list, &n));
 
+    recovery->store->intact_end = covered_end(list, n);
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = match_segment(recovery, &list[i]);
     }
@@ -135,7 +159,8 @@ static int push_removed(struct recovery *recovery, const uint8_t *entry)
     struct record_removal removal;
 
     record_removal_decode(entry, &removal);
-    segment = index_tx_segment(&recovery->tx, place_segment(removal.place));
+    segment =
+        segment_set_find(&recovery->store->set, place_segment(removal.place));
     if (segment == NULL || segment->salt != removal.salt) {
         return 0;
     }
@@ -306,7 +331,7 @@ static void keep_unreadable(struct scan *scan)
     log_error("parts of a segment are unreadable, the next start retries: "
               "check the disk segment=%" PRIx64 " failed_reads=%" PRIu64,
               scan->segment->number, scan->watch.n_failed);
-    scan->recovery->store->has_lost_blocks = true;
+    note_lost_synced(scan->recovery->store);
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
@@ -367,7 +392,8 @@ static int recover_segment(struct recovery *recovery,
             " bytes=%u expected=%u",
             segment->number, segment->tail, segment->covered);
         segment->covered = segment->tail;
-        segment_set_seal(&store->set);
+        store->intact_end = 0;
+        segment_set_seal(&store->set, segment);
         return 0;
     }
     rc = segment_set_use(&store->set, segment->number, &scan.segment);
@@ -408,9 +434,9 @@ static int mark_truncated(struct block_store *store,
                 segment->file_size) {
             break;
         }
-        segment_set_seal(&store->set);
+        segment_set_seal(&store->set, segment);
         if (row.damage == DAMAGE_NONE) {
-            store->has_lost_blocks = true;
+            note_lost_synced(store);
             rc =
                 block_index_mark_damaged(store->index, row.place, DAMAGE_FOUND);
         }
@@ -418,23 +444,47 @@ static int mark_truncated(struct block_store *store,
     return block_store_index_result(store, rc);
 }
 
+/* Nothing is appended to a segment that had its final size, because it may lack
+ * the end of a block whose place must not be reused. */
+static int check_segment(struct recovery *recovery, struct segment *segment)
+{
+    struct block_store *store = recovery->store;
+    int rc;
+
+    if (segment->final_size != 0) {
+        segment_set_seal(&store->set, segment);
+    }
+    if (segment->final_size != 0 && segment->file_size >= segment->final_size &&
+        segment->tail == segment->covered) {
+        segment_set_mark_synced(&store->set, segment);
+        return 0;
+    }
+    rc = recover_segment(recovery, segment,
+                         STAILQ_NEXT(segment, tx_link) == NULL);
+    return rc == 0 ? mark_truncated(store, segment) : rc;
+}
+
+/* At start-up all segments are changing, so the transaction lists them all, in
+ * the order of their numbers. */
 static int recover_all(struct recovery *recovery)
 {
     struct index_tx *tx = &recovery->tx;
+    struct segment *segment;
     int rc;
 
-    for (size_t i = 0; i < tx->n_segments; i++) {
-        tx->segments[i]->covered = 0;
-        tx->segments[i]->n_live = 0;
-        tx->segments[i]->live_bytes = 0;
+    tx->store->n_blocks = 0;
+    tx->store->block_bytes = 0;
+    for (segment = STAILQ_FIRST(&tx->segments); segment != NULL;
+         segment = STAILQ_NEXT(segment, tx_link)) {
+        segment->covered = 0;
+        segment->final_size = 0;
+        segment->n_live = 0;
+        segment->live_bytes = 0;
     }
     rc = match_segments(recovery);
-    for (size_t i = 0; i < tx->n_segments && rc == 0; i++) {
-        rc =
-            recover_segment(recovery, tx->segments[i], i + 1 == tx->n_segments);
-        if (rc == 0) {
-            rc = mark_truncated(recovery->store, tx->segments[i]);
-        }
+    for (segment = STAILQ_FIRST(&tx->segments); segment != NULL && rc == 0;
+         segment = STAILQ_NEXT(segment, tx_link)) {
+        rc = check_segment(recovery, segment);
     }
     for (size_t i = 0; i < recovery->n_deleted && rc == 0; i++) {
         uint64_t n_blocks;
@@ -444,7 +494,7 @@ static int recover_all(struct recovery *recovery)
     for (size_t i = 0; i < recovery->n_removed && rc == 0; i++) {
         rc = index_tx_remove_place(tx, recovery->removed[i], NULL);
     }
-    segment_set_snapshot(&recovery->store->set);
+    segment_set_snapshot(&tx->store->set, &tx->segments);
     return rc;
 }
 

@@ -6,7 +6,8 @@
  * payload must be valid too. Invalid data is skipped up to the next header, and
  * truncated after the last one. Tombstones and removals apply to all records,
  * regardless of position. A segment with unreadable parts is left unchanged and
- * is scanned again at the next start. */
+ * is scanned again at the next start. A segment that has the final size in the
+ * index is not opened, and none of its rows is read. */
 #pragma once
 
 #include <stdbool.h>

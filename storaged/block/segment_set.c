@@ -36,6 +36,8 @@ void segment_set_init(struct segment_set *set,
     memset(set, 0, sizeof *set);
     (void)pthread_mutex_init(&set->lock, NULL);
     TAILQ_INIT(&set->reservations);
+    TAILQ_INIT(&set->changing);
+    TAILQ_INIT(&set->open);
     set->dir_fd = dir_fd;
     set->disk = disk;
     set->size_max = size_max;
@@ -62,6 +64,18 @@ void segment_set_close(struct segment_set *set)
     (void)pthread_mutex_destroy(&set->lock);
 }
 
+static void set_changing_locked(struct segment_set *set,
+                                struct segment *segment,
+                                bool is_changing)
+{
+    if (is_changing && !segment->is_changing) {
+        TAILQ_INSERT_TAIL(&set->changing, segment, changing_link);
+    } else if (!is_changing && segment->is_changing) {
+        TAILQ_REMOVE(&set->changing, segment, changing_link);
+    }
+    segment->is_changing = is_changing;
+}
+
 /* Append a new segment to the list. */
 static int append_locked(struct segment_set *set,
                          uint64_t number,
@@ -86,24 +100,25 @@ static int append_locked(struct segment_set *set,
     return 0;
 }
 
-int segment_set_add(struct segment_set *set,
-                    uint64_t number,
-                    uint64_t salt,
-                    uint32_t size)
+int segment_set_add(struct segment_set *set, const struct segment_file *file)
 {
-    uint32_t tail = record_align(size);
+    uint32_t tail = record_align(file->size);
     struct segment *segment;
     int rc = 0;
 
     (void)pthread_mutex_lock(&set->lock);
     if (set->n_segments > 0 &&
-        set->segments[set->n_segments - 1]->number >= number) {
+        set->segments[set->n_segments - 1]->number >= file->number) {
         rc = -EEXIST;
     } else {
-        rc = append_locked(set, number, salt, &segment);
+        rc = append_locked(set, file->number, file->salt, &segment);
     }
     if (rc == 0) {
-        segment->file_size = size;
+        set_changing_locked(set, segment, true);
+        set->allocated += file->allocated;
+        segment->allocated = file->allocated;
+        segment->measured = true;
+        segment->file_size = file->size;
         segment->tail = tail;
         segment->writeback_end = tail;
         set->dir_dirty = true;
@@ -121,38 +136,64 @@ static int compare_number(const void *key, const void *element)
     return (number > other) - (number < other);
 }
 
-struct segment *segment_list_find(struct segment *const *list,
-                                  size_t n,
-                                  uint64_t number)
+/* Return the segment's element of `set->segments`, or NULL. */
+static struct segment **find_locked(const struct segment_set *set,
+                                    uint64_t number)
 {
-    struct segment *const *found =
-        n > 0 ? bsearch(&number, list, n, sizeof(struct segment *),
-                        compare_number)
-              : NULL;
-
-    return found != NULL ? *found : NULL;
+    return set->n_segments > 0
+               ? bsearch(&number, set->segments, set->n_segments,
+                         sizeof(struct segment *), compare_number)
+               : NULL;
 }
 
-/* Close the least recently used idle file. A file with unsynced changes stays
- * open, because closing it could lose a write error. */
-static void close_idle_locked(struct segment_set *set)
+struct segment *segment_set_find(struct segment_set *set, uint64_t number)
 {
-    struct segment *idle = NULL;
+    struct segment **found;
+    struct segment *segment;
 
-    for (size_t i = 0; i < set->n_segments; i++) {
-        struct segment *segment = set->segments[i];
+    (void)pthread_mutex_lock(&set->lock);
+    found = find_locked(set, number);
+    segment = found != NULL ? *found : NULL;
+    (void)pthread_mutex_unlock(&set->lock);
+    return segment;
+}
 
-        if (segment->fd >= 0 && segment->n_users == 0 && !segment->dirty &&
-            segment != set->active &&
-            (idle == NULL || segment->used_at < idle->used_at)) {
-            idle = segment;
-        }
-    }
-    if (idle != NULL) {
-        (void)close(idle->fd);
-        idle->fd = -1;
+static void close_locked(struct segment_set *set, struct segment *segment)
+{
+    if (segment->fd >= 0) {
+        (void)close(segment->fd);
+        segment->fd = -1;
+        TAILQ_REMOVE(&set->open, segment, open_link);
         set->n_open--;
     }
+}
+
+/* Close the least recently used idle files until one more may be opened. A file
+ * with unsynced changes stays open, because closing it could lose a write
+ * error. */
+static void close_idle_locked(struct segment_set *set)
+{
+    struct segment *segment = TAILQ_FIRST(&set->open);
+
+    while (segment != NULL && set->n_open >= set->n_open_max) {
+        struct segment *next = TAILQ_NEXT(segment, open_link);
+
+        if (segment->n_users == 0 && !segment->dirty &&
+            segment != set->active) {
+            close_locked(set, segment);
+        }
+        segment = next;
+    }
+}
+
+bool segment_set_has_excess_files(struct segment_set *set)
+{
+    bool has_excess;
+
+    (void)pthread_mutex_lock(&set->lock);
+    has_excess = set->n_open > set->n_open_max;
+    (void)pthread_mutex_unlock(&set->lock);
+    return has_excess;
 }
 
 static int open_locked(struct segment_set *set,
@@ -161,14 +202,13 @@ static int open_locked(struct segment_set *set,
 {
     char name[SEGMENT_NAME_SIZE];
 
-    if (set->n_open >= set->n_open_max) {
-        close_idle_locked(set);
-    }
+    close_idle_locked(set);
     segment_name(segment->number, segment->salt, name);
     segment->fd = openat(set->dir_fd, name, O_RDWR | O_CLOEXEC | flags, 0600);
     if (segment->fd < 0) {
         return -errno;
     }
+    TAILQ_INSERT_TAIL(&set->open, segment, open_link);
     set->n_open++;
     return 0;
 }
@@ -179,7 +219,8 @@ static int use_locked(struct segment_set *set, struct segment *segment)
 
     if (rc == 0) {
         segment->n_users++;
-        segment->used_at = ++set->tick;
+        TAILQ_REMOVE(&set->open, segment, open_link);
+        TAILQ_INSERT_TAIL(&set->open, segment, open_link);
     }
     return rc;
 }
@@ -188,16 +229,16 @@ int segment_set_use(struct segment_set *set,
                     uint64_t number,
                     struct segment **ret_segment)
 {
-    struct segment *segment;
+    struct segment **found;
     int rc;
 
     (void)pthread_mutex_lock(&set->lock);
-    segment = segment_list_find(set->segments, set->n_segments, number);
-    rc = segment != NULL ? use_locked(set, segment) : -ENOENT;
-    (void)pthread_mutex_unlock(&set->lock);
+    found = find_locked(set, number);
+    rc = found != NULL ? use_locked(set, *found) : -ENOENT;
     if (rc == 0) {
-        *ret_segment = segment;
+        *ret_segment = *found;
     }
+    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
@@ -206,8 +247,8 @@ static void release_locked(struct segment_set *set, struct segment *segment)
     assert(segment->n_users > 0);
     segment->n_users--;
     if (segment->removed && segment->n_users == 0) {
-        set->n_open -= segment->fd >= 0;
-        segment_free(segment);
+        close_locked(set, segment);
+        free(segment);
     }
 }
 
@@ -220,6 +261,7 @@ void segment_set_release(struct segment_set *set, struct segment *segment)
 
 static void mark_dirty_locked(struct segment_set *set, struct segment *segment)
 {
+    set_changing_locked(set, segment, true);
     segment->dirty = true;
     segment->measured = false;
     if (set->dirty_since_ms == 0) {
@@ -247,6 +289,7 @@ static int roll_locked(struct segment_set *set)
         free(segment);
         return rc;
     }
+    set_changing_locked(set, segment, true);
     set->active = segment;
     set->dir_dirty = true;
     return 0;
@@ -344,12 +387,26 @@ uint64_t segment_set_next_place(struct segment_set *set)
     return place;
 }
 
-void segment_set_snapshot(struct segment_set *set)
+uint64_t segment_set_end_place(struct segment_set *set)
+{
+    uint64_t place;
+
+    (void)pthread_mutex_lock(&set->lock);
+    place = set->active != NULL ? place_make(set->active, set->active->tail)
+                                : (set->last_number + 1) << PLACE_BITS;
+    (void)pthread_mutex_unlock(&set->lock);
+    return place;
+}
+
+void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
 {
     (void)pthread_mutex_lock(&set->lock);
-    for (size_t i = 0; i < set->n_segments; i++) {
-        struct segment *segment = set->segments[i];
-
+    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
+         segment = TAILQ_NEXT(segment, changing_link)) {
+        if (!segment->is_in_tx) {
+            segment->is_in_tx = true;
+            STAILQ_INSERT_TAIL(chain, segment, tx_link);
+        }
         segment->completed = completed_locked(set, segment);
         segment->stable = segment->completed < segment->synced
                               ? segment->completed
@@ -364,27 +421,6 @@ void segment_set_snapshot(struct segment_set *set)
     (void)pthread_mutex_unlock(&set->lock);
 }
 
-int segment_set_list(struct segment_set *set,
-                     struct segment ***ret_list,
-                     size_t *ret_n)
-{
-    struct segment **list;
-    int rc = -ENOMEM;
-
-    (void)pthread_mutex_lock(&set->lock);
-    list = calloc(set->n_segments + 1, sizeof(struct segment *));
-    if (list != NULL) {
-        for (size_t i = 0; i < set->n_segments; i++) {
-            list[i] = set->segments[i];
-        }
-        *ret_list = list;
-        *ret_n = set->n_segments;
-        rc = 0;
-    }
-    (void)pthread_mutex_unlock(&set->lock);
-    return rc;
-}
-
 int segment_set_truncate(struct segment_set *set,
                          struct segment *segment,
                          uint32_t tail)
@@ -395,6 +431,7 @@ int segment_set_truncate(struct segment_set *set,
     if (ftruncate(segment->fd, (off_t)tail) < 0) {
         rc = -errno;
     } else {
+        segment->measured = false;
         segment->file_size = tail;
         segment->tail = tail;
         segment->writeback_end = tail;
@@ -410,10 +447,12 @@ void segment_set_mark_synced(struct segment_set *set, struct segment *segment)
     (void)pthread_mutex_unlock(&set->lock);
 }
 
-void segment_set_seal(struct segment_set *set)
+void segment_set_seal(struct segment_set *set, const struct segment *segment)
 {
     (void)pthread_mutex_lock(&set->lock);
-    set->active = NULL;
+    if (set->active == segment) {
+        set->active = NULL;
+    }
     (void)pthread_mutex_unlock(&set->lock);
 }
 
@@ -452,17 +491,22 @@ static int collect_dirty(struct segment_set *set,
                          size_t *ret_n)
 {
     struct sync_target *targets;
+    struct segment *segment;
+    size_t n_dirty = 0;
     size_t n = 0;
     int rc = 0;
 
     (void)pthread_mutex_lock(&set->lock);
-    targets = calloc(set->n_segments + 1, sizeof *targets);
+    for (segment = TAILQ_FIRST(&set->changing); segment != NULL;
+         segment = TAILQ_NEXT(segment, changing_link)) {
+        n_dirty += segment->dirty;
+    }
+    targets = calloc(n_dirty + 1, sizeof *targets);
     if (targets == NULL) {
         rc = -ENOMEM;
     }
-    for (size_t i = 0; i < set->n_segments && rc == 0; i++) {
-        struct segment *segment = set->segments[i];
-
+    for (segment = TAILQ_FIRST(&set->changing); segment != NULL && rc == 0;
+         segment = TAILQ_NEXT(segment, changing_link)) {
         if (segment->dirty && (rc = use_locked(set, segment)) == 0) {
             segment->dirty = false;
             targets[n].segment = segment;
@@ -558,7 +602,6 @@ void segment_set_start_writeback(struct segment_set *set, uint32_t size)
 int segment_set_remove(struct segment_set *set, struct segment *segment)
 {
     char name[SEGMENT_NAME_SIZE];
-    size_t at = 0;
     int rc = 0;
 
     assert(segment != set->active);
@@ -567,9 +610,10 @@ int segment_set_remove(struct segment_set *set, struct segment *segment)
     if (unlinkat(set->dir_fd, name, 0) < 0 && errno != ENOENT) {
         rc = -errno;
     } else {
-        while (set->segments[at] != segment) {
-            at++;
-        }
+        size_t at = (size_t)(find_locked(set, segment->number) - set->segments);
+
+        set_changing_locked(set, segment, false);
+        set->allocated -= segment->allocated;
         set->n_segments--;
         memmove(set->segments + at, set->segments + at + 1,
                 (set->n_segments - at) * sizeof(struct segment *));
@@ -590,7 +634,9 @@ static uint64_t measure_locked(struct segment_set *set, struct segment *segment)
     if (!segment->measured) {
         segment_name(segment->number, segment->salt, name);
         if (fstatat(set->dir_fd, name, &status, 0) == 0) {
+            set->allocated -= segment->allocated;
             segment->allocated = (uint64_t)status.st_blocks * 512;
+            set->allocated += segment->allocated;
             segment->measured = !segment->dirty;
         }
     }
@@ -607,14 +653,26 @@ uint64_t segment_set_measure(struct segment_set *set, struct segment *segment)
     return bytes;
 }
 
+void segment_set_mark_covered(struct segment_set *set, struct segment *segment)
+{
+    (void)pthread_mutex_lock(&set->lock);
+    if (!segment->dirty) {
+        (void)measure_locked(set, segment);
+        set_changing_locked(set, segment, false);
+    }
+    (void)pthread_mutex_unlock(&set->lock);
+}
+
 uint64_t segment_set_allocated(struct segment_set *set)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes;
 
     (void)pthread_mutex_lock(&set->lock);
-    for (size_t i = 0; i < set->n_segments; i++) {
-        bytes += measure_locked(set, set->segments[i]);
+    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
+         segment = TAILQ_NEXT(segment, changing_link)) {
+        (void)measure_locked(set, segment);
     }
+    bytes = set->allocated;
     (void)pthread_mutex_unlock(&set->lock);
     return bytes;
 }

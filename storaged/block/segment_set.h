@@ -5,7 +5,11 @@
  * place under the lock, writes without the lock, and then completes
  * the reservation. Until then the writer has exclusive use of the place. Below
  * a segment's first incomplete reservation, everything is a complete record or
- * a hole. */
+ * a hole.
+ *
+ * A segment is *changing* from its creation, discovery or an erasure until it
+ * is sealed, synced and covered by the index. Syncs, transactions and space
+ * accounting visit only those, so their cost does not grow with the disk. */
 #pragma once
 
 #include <pthread.h>
@@ -35,14 +39,17 @@ struct segment_set {
     size_t n_segments;
     struct segment *active; /* borrowed; NULL: the next put creates one */
     TAILQ_HEAD(, reservation)
-    reservations;        /* borrowed: those in progress, oldest first */
-    unsigned n_open;     /* segments with an open file */
+    reservations; /* borrowed: those in progress, oldest first */
+    struct segment_queue changing; /* borrowed */
+    /* borrowed: segments with an open file, least recently used first */
+    struct segment_queue open;
+    unsigned n_open;     /* their number */
     unsigned n_open_max; /* above this, idle files are closed */
     /* highest segment number so far; none is reused while the set exists, so
      * places increase */
     uint64_t last_number;
     size_t next_check;      /* see segment_set_check_files() */
-    uint64_t tick;          /* counts uses */
+    uint64_t allocated;     /* sum of the segments' `allocated` */
     int64_t dirty_since_ms; /* clock_mono_ms() of the oldest change that no
                                sync has covered; 0: none */
     /* a segment was created, unlinked or discovered, and the directory may not
@@ -60,14 +67,16 @@ void segment_set_init(struct segment_set *set,
 /* No thread may still be using the set. */
 void segment_set_close(struct segment_set *set);
 
-/* Add a segment of `size` bytes that was found on the disk. Start-up only, in
+/* Add a segment that was found on the disk. Start-up only, in
  * order of segment numbers. The last segment added becomes the active one if it
  * has room.
  * Errors: -ENOMEM; -EEXIST a segment with that number exists. */
 MUST_CHECK int segment_set_add(struct segment_set *set,
-                               uint64_t number,
-                               uint64_t salt,
-                               uint32_t size);
+                               const struct segment_file *file);
+
+/* Return the segment with this number, or NULL. It remains valid while the
+ * index lock is held. */
+struct segment *segment_set_find(struct segment_set *set, uint64_t number);
 
 /* Return the segment with this number. Its file stays open until
  * segment_set_release().
@@ -88,6 +97,9 @@ MUST_CHECK int segment_set_reserve(struct segment_set *set,
 /* Return a lower bound for the places of all future reservations. */
 uint64_t segment_set_next_place(struct segment_set *set);
 
+/* Return a place above those of all reservations so far. */
+uint64_t segment_set_end_place(struct segment_set *set);
+
 /* Complete a reservation after writing. If the record was not `stored`, its
  * place is reclaimed and nothing of the record remains. Returns the number of
  * written bytes for which writeback has not been started: see
@@ -96,21 +108,17 @@ uint32_t segment_set_complete(struct segment_set *set,
                               struct reservation *reservation,
                               bool stored);
 
-/* Record each segment's current progress in its `completed`, `stable` and
- * `is_sealed` fields. The caller holds the index lock. */
-void segment_set_snapshot(struct segment_set *set);
+/* Record the progress of each changing segment in its `completed`, `stable` and
+ * `is_sealed` fields, and append it to `chain` unless it `is_in_tx`. Those
+ * fields are final in all other segments. The caller holds the index lock. */
+void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain);
 
-/* Return all segments, sorted by number. The caller frees the list. The
- * segments remain valid while the index lock is held. Errors: -ENOMEM */
-MUST_CHECK int segment_set_list(struct segment_set *set,
-                                struct segment ***ret_list,
-                                size_t *ret_n);
+/* Record that the index covers all of this sealed segment. Unless it needs a
+ * sync, it is then no longer changing. The caller holds the index lock. */
+void segment_set_mark_covered(struct segment_set *set, struct segment *segment);
 
-/* Return the segment with this number in a list from segment_set_list(), or
- * NULL. */
-struct segment *segment_list_find(struct segment *const *list,
-                                  size_t n,
-                                  uint64_t number);
+/* Whether more files are open than should be, because they need a sync. */
+bool segment_set_has_excess_files(struct segment_set *set);
 
 /* Truncate a segment that was added at start-up to `tail` bytes.
  * Errors: those of ftruncate(2). */
@@ -121,8 +129,8 @@ MUST_CHECK int segment_set_truncate(struct segment_set *set,
 /* Record that the whole segment is on stable storage. Start-up only. */
 void segment_set_mark_synced(struct segment_set *set, struct segment *segment);
 
-/* Stop appending to the active segment. Start-up only. */
-void segment_set_seal(struct segment_set *set);
+/* Stop appending to this segment, if it is the active one. */
+void segment_set_seal(struct segment_set *set, const struct segment *segment);
 
 /* Record that parts of a segment were unreadable and may contain records.
  * Start-up only. */

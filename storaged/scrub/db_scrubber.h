@@ -1,16 +1,23 @@
 /* Checks the open SQLite databases of a node in the background.
  *
  * A thread probes each database once a second (page_scrub_probe()). It reads
- * all pages after each start, once per scrub_period, and on request. A damaged
- * shard database is repaired by its replica. The Raft log and the block index
- * are repaired when the node starts, so their damage calls for a restart. */
+ * all pages once per scrub_period, and on request. The progress of that pass is
+ * saved in the block index. After a start it reads the log and the first
+ * DB_SCRUB_START_PAGES of each database, and then resumes the pass.
+ *
+ * A damaged shard database is repaired by its replica. The Raft log and the
+ * block index are repaired when the node starts, so their damage calls for a
+ * restart. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
+#include "storaged/block/block_store.h"
 #include "storaged/state/cluster_view.h"
+
+#define DB_SCRUB_START_PAGES 4096u
 
 struct db_scrubber;
 
@@ -22,9 +29,11 @@ MUST_CHECK int db_scrubber_new(const char *data,
 /* The scrubber must be stopped or never started. NULL is allowed. */
 void db_scrubber_free(struct db_scrubber *scrubber);
 
-/* `view` is borrowed; only its map is used. Errors: -EAGAIN no more threads */
+/* `view` and `store` are borrowed; only the map of `view` is used.
+ * Errors: -EAGAIN no more threads */
 MUST_CHECK int db_scrubber_start(struct db_scrubber *scrubber,
-                                 const struct cluster_view *view);
+                                 const struct cluster_view *view,
+                                 struct block_store *store);
 
 /* Does nothing when not started. */
 void db_scrubber_stop(struct db_scrubber *scrubber);

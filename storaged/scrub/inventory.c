@@ -32,6 +32,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/scrub/deletion_guard.h"
+#include "storaged/scrub/inventory_progress.h"
 #include "storaged/scrub/object_query.h"
 
 /* Blocks per step, and the pause between steps: at most about ten thousand
@@ -66,8 +67,7 @@ struct inventory {
     struct deletion_guard guard;
 
     /* The worker thread. */
-    uint64_t layout;     /* of the map that the members below refer to */
-    uint64_t final_to;   /* blocks up to this place need no further check */
+    struct inventory_progress progress;
     uint64_t at;         /* the pass has reached this place */
     bool is_running;     /* a pass is in progress */
     bool needs_recheck;  /* the pass has found a block to check again */
@@ -79,9 +79,15 @@ struct inventory {
 
     /* Atomic. */
     struct inventory_stats stats;
+    atomic_bool is_requested; /* see inventory_request_pass() */
 };
 
 /* ---------------------------------------------------------------------- age */
+
+static uint64_t now_s(void)
+{
+    return (uint64_t)(clock_real_ns() / 1000000000);
+}
 
 static int64_t age_limit_ms(const struct cluster_map *map)
 {
@@ -348,7 +354,7 @@ static int check_batch(struct inventory *inventory, struct batch *batch)
     if (rc == 0) {
         inventory->at = batch->blocks[batch->n_blocks - 1].place;
         if (!inventory->needs_recheck && n_final > 0) {
-            inventory->final_to = batch->blocks[n_final - 1].place;
+            inventory->progress.final_to = batch->blocks[n_final - 1].place;
         }
         inventory->needs_recheck |= n_final < batch->n_blocks;
     }
@@ -421,11 +427,12 @@ static void begin_pass(struct inventory *inventory,
 
     record_age(inventory, limit_ms);
     deletion_guard_begin_pass(&inventory->guard);
-    if (inventory->layout != map->layout) {
-        inventory->layout = map->layout;
-        inventory->final_to = 0;
+    inventory_progress_follow(&inventory->progress, map, inventory->config.node,
+                              now_s());
+    if (atomic_exchange(&inventory->is_requested, false)) {
+        inventory_progress_reset(&inventory->progress, now_s());
     }
-    inventory->at = inventory->final_to;
+    inventory->at = inventory->progress.final_to;
     inventory->end = old_place(inventory, limit_ms);
     inventory->needs_recheck = false;
     inventory->is_running = true;
@@ -489,6 +496,18 @@ static int run(struct inventory *inventory,
     return rc == -ENOSPC ? 0 : rc;
 }
 
+/* A state that cannot be saved costs only repeated checks. */
+static void save_progress(struct inventory *inventory, bool is_urgent)
+{
+    int rc = inventory_progress_save(
+        &inventory->progress, inventory->config.store, is_urgent, now_s());
+
+    if (rc != 0) {
+        log_debug("cannot save the progress of the inventory error=%s",
+                  err_text(rc));
+    }
+}
+
 /* worker_step */
 static int64_t inventory_step(void *context)
 {
@@ -505,6 +524,7 @@ static int64_t inventory_step(void *context)
     }
     batch->map = view->map(view->context);
     rc = run(inventory, batch, &wait_ms);
+    save_progress(inventory, false);
     if (rc != 0 && rc != -EAGAIN && rc != -ECANCELED &&
         log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("block inventory interrupted, retrying error=\"%s\"",
@@ -533,6 +553,10 @@ int inventory_new(const struct inventory_config *config,
     }
     inventory->config = *config;
     inventory->guard.node = config->node;
+    if (inventory_progress_load(&inventory->progress, config->store, now_s()) !=
+        0) {
+        inventory_progress_reset(&inventory->progress, now_s());
+    }
     *ret_inventory = inventory;
     return 0;
 }
@@ -551,6 +575,15 @@ int inventory_start(struct inventory *inventory)
 void inventory_stop(struct inventory *inventory)
 {
     worker_stop(&inventory->worker);
+    if (inventory->progress.final_to != inventory->progress.saved_to) {
+        save_progress(inventory, true);
+    }
+}
+
+void inventory_request_pass(struct inventory *inventory)
+{
+    atomic_store(&inventory->is_requested, true);
+    worker_wake(&inventory->worker);
 }
 
 void inventory_wake(struct inventory *inventory)

@@ -12,8 +12,9 @@
  * visited in place order, which is their order of age. Each is checked when it
  * is `orphan_after` old, so that a mount has had enough time to commit it. It
  * is checked again only while its object is not healthy (complete on its
- * assigned nodes), or when the layout changes. Age is measured only since the
- * process started, so clock jumps and downtime make no block older.
+ * assigned nodes), or when the inventory starts over (inventory_progress.h).
+ * Age is measured only since the process started, so clock jumps and downtime
+ * make no block older.
  *
  * Damaged blocks (block_store_mark_damaged()) are reported to their shards for
  * as long as those consider the object healthy. A damaged block that no file
@@ -38,7 +39,7 @@ struct inventory_config {
     const struct cluster_view *view; /* borrowed; only its map is used */
 };
 
-/* Errors: -ENOMEM */
+/* Call it before the first put to the store. Errors: -ENOMEM */
 MUST_CHECK int inventory_new(const struct inventory_config *config,
                              struct inventory **ret_inventory);
 
@@ -53,6 +54,9 @@ void inventory_stop(struct inventory *inventory);
 
 /* Notify the inventory of newly found damage. Callable from any thread. */
 void inventory_wake(struct inventory *inventory);
+
+/* Have the next pass check all blocks again. Callable from any thread. */
+void inventory_request_pass(struct inventory *inventory);
 
 /* End the mass-deletion alarm (deletion_guard.h). Any thread. */
 void inventory_allow_deletion(struct inventory *inventory);

@@ -4,6 +4,7 @@ storaged_sources += files(
   'db_scrubber.c',
   'deletion_guard.c',
   'inventory.c',
+  'inventory_progress.c',
   'object_query.c',
   'scrubber.c',
 )

@@ -6,6 +6,7 @@
 #include "proto/block.pb-c.h"
 
 struct scrub_service {
+    struct block_store *store;     /* borrowed */
     struct map_tracker *maps;      /* borrowed */
     struct db_scrubber *databases; /* borrowed or NULL */
     uint64_t cluster;
@@ -58,6 +59,7 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     }
     if (request->begin) {
         scrubber_request_pass(scrub_service->scrubber);
+        inventory_request_pass(scrub_service->inventory);
     }
     if (request->allow_deletion) {
         inventory_allow_deletion(scrub_service->inventory);
@@ -96,6 +98,7 @@ int scrub_service_new(const struct scrub_service_config *config,
     if (scrub_service == NULL) {
         return -ENOMEM;
     }
+    scrub_service->store = config->store;
     scrub_service->maps = config->maps;
     scrub_service->databases = config->databases;
     scrub_service->cluster = config->cluster;
@@ -136,7 +139,8 @@ int scrub_service_start(struct scrub_service *scrub_service)
     int rc = inventory_start(scrub_service->inventory);
 
     if (rc == 0 && scrub_service->databases != NULL) {
-        rc = db_scrubber_start(scrub_service->databases, &scrub_service->view);
+        rc = db_scrubber_start(scrub_service->databases, &scrub_service->view,
+                               scrub_service->store);
     }
     return rc != 0 ? rc : scrubber_start(scrub_service->scrubber);
 }

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -25,10 +26,10 @@
 #define SAVE_MS     5000
 #define RETRY_MS    10000
 
-/* The state of a pass. Each value is saved in the index under its id. */
+/* The state of a pass. It is saved in the index, in this order. */
 enum variable {
-    VAR_NEXT = 1, /* all blocks up to this place are done */
-    VAR_END,      /* the pass ends below this place; 0: none is running */
+    VAR_NEXT, /* all blocks up to this place are done */
+    VAR_END,  /* the pass ends below this place; 0: none is running */
     VAR_MANUAL,
     VAR_TOTAL, /* the rest as in struct scrub_state */
     VAR_DONE,
@@ -57,41 +58,27 @@ static uint64_t now_s(void)
 
 /* -------------------------------------------------------------- saved state */
 
-static void set_var(struct scrubber *scrubber,
-                    enum variable variable,
-                    uint64_t value)
-{
-    (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->vars[variable] = value;
-    (void)pthread_mutex_unlock(&scrubber->lock);
-}
-
 static int load(struct scrubber *scrubber)
 {
-    for (uint32_t i = 1; i < N_VARS; i++) {
-        uint64_t value;
-        int rc = block_store_get_variable(scrubber->config.store, i, &value);
+    uint64_t vars[N_VARS];
+    int rc = block_store_get_variables(scrubber->config.store,
+                                       BLOCK_VAR_SCRUBBER, N_VARS, vars);
 
-        if (rc != 0) {
-            return rc;
-        }
-        set_var(scrubber, i, value);
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&scrubber->lock);
+        memcpy(scrubber->vars, vars, sizeof vars);
+        (void)pthread_mutex_unlock(&scrubber->lock);
+        scrubber->is_loaded = true;
     }
-    scrubber->is_loaded = true;
-    return 0;
+    return rc;
 }
 
 /* Save the progress. After a crash, unsaved work is repeated. */
 static int save(struct scrubber *scrubber)
 {
-    int rc = 0;
-
-    for (uint32_t i = 1; i < N_VARS && rc == 0; i++) {
-        rc = block_store_set_variable(scrubber->config.store, i,
-                                      scrubber->vars[i]);
-    }
     scrubber->saved_ms = clock_mono_ms();
-    return rc;
+    return block_store_set_variables(scrubber->config.store, BLOCK_VAR_SCRUBBER,
+                                     scrubber->vars, N_VARS);
 }
 
 /* --------------------------------------------------------------------- pass */

@@ -5,3 +5,5 @@ foreach b : ['bench_rpc', 'bench_meta', 'bench_block', 'bench_read_check']
 endforeach
 executable('bench_apply', 'bench_apply.c', '../lib/meta_fixture.c',
   dependencies: [everything, check], build_by_default: false)
+executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
+  dependencies: everything, build_by_default: false)

@@ -74,6 +74,7 @@ static int add_file(DIR *dir,
     found.size = status.st_size < (off_t)SEGMENT_SIZE_MAX
                      ? (uint32_t)status.st_size
                      : SEGMENT_SIZE_MAX;
+    found.allocated = (uint64_t)status.st_blocks * 512;
     if (ARRAY_GROW(list, *n) < 0) {
         return -ENOMEM;
     }

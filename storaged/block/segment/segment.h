@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 #include <sys/uio.h>
 
 #include "common/err.h"
@@ -37,7 +38,6 @@ struct segment {
     int fd;             /* owned; -1 while closed. Guard: the set's lock; stays
                            while `n_users` > 0 */
     unsigned n_users;   /* guard: the set's lock */
-    uint64_t used_at;   /* tick of the last use. Guard: the set's lock */
     uint32_t tail;      /* end of the last reservation. Guard: the set's lock */
     uint32_t file_size; /* lower bound of the file's size. Atomic */
     /* everything below this offset is on stable storage. Guard: the set's
@@ -52,6 +52,7 @@ struct segment {
     /* start-up could not read parts of it, so it is not appended to or
      * unlinked, and `covered` does not advance. Guard: the set's lock */
     bool unreadable;
+    bool is_changing;   /* see segment_set.h. Guard: the set's lock */
     bool measured;      /* `allocated` is current. Guard: the set's lock */
     uint64_t allocated; /* bytes on the disk. Guard: the set's lock */
     /* no put was in progress below this offset when the open transaction began.
@@ -63,12 +64,17 @@ struct segment {
     /* offset up to which the index covers the segment: see block_index.h.
      * Guard: the index lock */
     uint32_t covered;
+    /* see index_segment.final_size. Guard: the index lock */
+    uint32_t final_size;
     /* no put was in progress when the open transaction began, and nothing more
      * will be appended. Guard: the index lock */
     bool is_sealed;
     /* cannot be compacted, because its live blocks are damaged. Guard: the
      * index lock */
     bool has_only_damaged;
+    bool is_in_tx; /* the open transaction lists it. Guard: the index lock */
+    /* its enum reclaim_kind, see reclaim_queue.h. Guard: the index lock */
+    uint8_t reclaim;
     uint64_t n_live; /* live blocks in the index. Guard: the index lock */
     /* payload bytes of the live blocks. Guard: the index lock */
     uint64_t live_bytes;
@@ -76,7 +82,14 @@ struct segment {
                            index lock */
     /* change of live_bytes by the open transaction. Guard: the index lock */
     int64_t delta_bytes;
+    TAILQ_ENTRY(segment) open_link;     /* while `fd` is open */
+    TAILQ_ENTRY(segment) changing_link; /* while `is_changing` */
+    TAILQ_ENTRY(segment) reclaim_link;  /* while `reclaim` is not 0 */
+    STAILQ_ENTRY(segment) tx_link;      /* while `is_in_tx` */
 };
+
+TAILQ_HEAD(segment_queue, segment);
+STAILQ_HEAD(segment_chain, segment);
 
 /* The in-memory data of a block to be stored. */
 struct block_payload {
@@ -86,10 +99,11 @@ struct block_payload {
     const uint32_t *checksums; /* borrowed: checksum_units(length) values */
 };
 
+/* The end of a full segment is the first place of the next one. */
 static inline uint64_t place_make(const struct segment *segment,
                                   uint32_t offset)
 {
-    return segment->number << PLACE_BITS | offset / RECORD_ALIGN;
+    return (segment->number << PLACE_BITS) + offset / RECORD_ALIGN;
 }
 
 static inline uint64_t place_segment(uint64_t place)
@@ -115,7 +129,8 @@ bool segment_parse_name(const char *name,
 struct segment_file {
     uint64_t number;
     uint64_t salt;
-    uint32_t size; /* bytes, at most SEGMENT_SIZE_MAX */
+    uint32_t size;      /* bytes, at most SEGMENT_SIZE_MAX */
+    uint64_t allocated; /* bytes on the disk */
 };
 
 /* Order segment files by number, for qsort(3) and bsearch(3). */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -41,6 +42,7 @@ struct block_service {
     int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
     uint64_t load;              /* atomic: see block_service_load() */
     int64_t certificate_ends_s; /* atomic; 0: there is none */
+    _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
     void (*damaged)(void *context);         /* see block_service_on_damage() */
     void *damaged_context;                  /* borrowed */
@@ -517,6 +519,26 @@ static Gabion__ServedCalls *get_served(const struct rpc_request *request,
     return calls;
 }
 
+static void set_instances(struct block_service *service,
+                          Gabion__NodeStatsReply *reply)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t first_ms = 0;
+    struct block_history history;
+
+    if (!atomic_compare_exchange_strong(&service->first_stats_ms, &first_ms,
+                                        now_ms) &&
+        first_ms < now_ms) {
+        reply->serving_ms = (uint64_t)(now_ms - first_ms);
+    }
+    block_store_get_history(service->store, &history);
+    reply->instance = block_store_instance(service->store);
+    reply->previous_instance = block_store_previous_instance(service->store);
+    reply->last_instance = history.last_instance;
+    reply->intact_end = history.intact_end;
+    reply->log_end = history.log_end;
+}
+
 static void serve_stats(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
@@ -535,8 +557,7 @@ static void serve_stats(struct rpc_request *request, void *context)
     }
     if (outcome.rc == 0) {
         reply.node = service->node;
-        reply.instance = block_store_instance(service->store);
-        reply.previous_instance = block_store_previous_instance(service->store);
+        set_instances(service, &reply);
     }
     if (outcome.rc == 0 && !message->instance_only) {
         reply.total = stats.total;

@@ -208,14 +208,15 @@ START_TEST(damage_is_found_and_remembered_until_the_block_is_put_again)
     harm(&block);
     ck_assert_int_eq(block_store_check(store, &block), -EBADMSG);
     ck_assert_int_eq(block_store_mark_damaged(store, &block), 0);
-    ck_assert_int_eq(block_store_set_variable(store, 3, 77), 0);
+    ck_assert_int_eq(block_store_set_variables(store, 3, &(uint64_t){ 77 }, 1),
+                     0);
     block_store_close(store);
 
     store = fixture_open();
     ck_assert_int_eq(block_store_walk(store, 0, true, 2, list, &n), 0);
     ck_assert_uint_eq(n, 1);
     ck_assert(list[0].damage == DAMAGE_FOUND && list[0].place == block.place);
-    ck_assert_int_eq(block_store_get_variable(store, 3, &value), 0);
+    ck_assert_int_eq(block_store_get_variables(store, 3, 1, &value), 0);
     ck_assert_uint_eq(value, 77);
     ck_assert_int_eq(fixture_check(store, &key, 0, 50000), -EBADMSG);
     ck_assert_int_eq(fixture_put(store, &key, 0, 50000), 0);
@@ -227,7 +228,7 @@ START_TEST(damage_is_found_and_remembered_until_the_block_is_put_again)
 
     fixture_lose_index();
     store = fixture_open();
-    ck_assert_int_eq(block_store_get_variable(store, 3, &value), 0);
+    ck_assert_int_eq(block_store_get_variables(store, 3, 1, &value), 0);
     ck_assert_uint_eq(value, 0);
     block_store_close(store);
 }

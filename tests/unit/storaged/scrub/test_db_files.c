@@ -12,6 +12,7 @@
 #include "storaged/sql/page_format.h"
 #include "tests/lib/file_damage.h"
 #include "tests/lib/host_dirs.h"
+#include "tests/lib/synthetic_store.h"
 #include "tests/run_suite.h"
 
 #define CLUSTER 7u
@@ -19,6 +20,7 @@
 
 static struct superblock *superblock;
 static struct db_scrubber *scrubber;
+static struct block_store *store;
 static struct cluster_map *map;
 static struct raft_log *raft_log;
 static struct errmsg msg;
@@ -65,6 +67,8 @@ static void setup(void)
 static void teardown(void)
 {
     db_scrubber_stop(scrubber);
+    block_store_close(store);
+    store = NULL;
     db_scrubber_free(scrubber);
     close_log();
     superblock_close(superblock);
@@ -122,6 +126,25 @@ static struct cluster_map *get_map(void *context)
     return cluster_map_ref(map);
 }
 
+static void start_scrubber(void)
+{
+    static const struct cluster_view view = { .map = get_map };
+
+    ck_assert_int_eq(db_scrubber_start(scrubber, &view, store), 0);
+}
+
+static void open_store(uint64_t n_rows)
+{
+    char blocks[128];
+    const struct block_store_options options = { .dir = blocks };
+
+    (void)snprintf(blocks, sizeof blocks, "%s/blocks", data_dir(0));
+    file_damage_run("mkdir %s", blocks);
+    ck_assert_int_eq(
+        synthetic_store_create(blocks, n_rows, n_rows / 1000, &msg), 0);
+    ck_assert_int_eq(block_store_open(&options, &store, &msg), 0);
+}
+
 static void scrub_now(void)
 {
     int64_t end_ms = clock_mono_ms() + WAIT_MS;
@@ -135,10 +158,10 @@ static void scrub_now(void)
 
 START_TEST(damage_to_the_open_log_calls_for_a_restart)
 {
-    static const struct cluster_view view = { .map = get_map };
     int64_t end_ms = clock_mono_ms() + WAIT_MS;
 
-    ck_assert_int_eq(db_scrubber_start(scrubber, &view), 0);
+    open_store(1000);
+    start_scrubber();
     scrub_now();
     ck_assert(!db_scrubber_needs_restart(scrubber));
     damage(_i);
@@ -157,6 +180,72 @@ START_TEST(damage_to_the_open_log_calls_for_a_restart)
 }
 END_TEST
 
+/* Rows of an index that has more than DB_SCRUB_START_PAGES pages. */
+#define LARGE_ROWS 300000u
+
+static void damage_index(uint32_t page)
+{
+    char index[128];
+
+    (void)snprintf(index, sizeof index, "%s/" DB_FILES_INDEX, data_dir(0));
+    file_damage(index, DAMAGE_FLIP, page_offset(page));
+}
+
+static void replace_scrubber(void)
+{
+    db_scrubber_stop(scrubber);
+    db_scrubber_free(scrubber);
+    ck_assert_int_eq(db_scrubber_new(data_dir(0), &scrubber), 0);
+}
+
+static bool needs_restart_within(int64_t ms)
+{
+    int64_t end_ms = clock_mono_ms() + ms;
+
+    while (!db_scrubber_needs_restart(scrubber) && clock_mono_ms() < end_ms) {
+        (void)usleep(10000);
+    }
+    return db_scrubber_needs_restart(scrubber);
+}
+
+START_TEST(a_start_repeats_only_the_beginning_of_a_finished_pass)
+{
+    open_store(LARGE_ROWS);
+    start_scrubber();
+    scrub_now();
+    replace_scrubber();
+    damage_index(DB_SCRUB_START_PAGES + 100);
+    start_scrubber();
+    ck_assert(!needs_restart_within(1500));
+    replace_scrubber();
+    damage_index(DB_SCRUB_START_PAGES - 100);
+    start_scrubber();
+    ck_assert(needs_restart_within(WAIT_MS));
+}
+END_TEST
+
+START_TEST(a_start_resumes_an_unfinished_pass)
+{
+    uint64_t saved[3] = { 0 }; /* the pass's start, database and pages */
+
+    open_store(LARGE_ROWS);
+    map->scrub_period_s = 0;
+    for (unsigned i = 0;
+         i < 1000 && (saved[1] == 0 || saved[2] > DB_SCRUB_START_PAGES); i++) {
+        start_scrubber();
+        db_scrubber_request_pass(scrubber);
+        (void)usleep(5000);
+        replace_scrubber();
+        ck_assert_int_eq(
+            block_store_get_variables(store, BLOCK_VAR_DB_SCRUBBER, 3, saved),
+            0);
+    }
+    damage_index(DB_SCRUB_START_PAGES + 100);
+    start_scrubber();
+    ck_assert(needs_restart_within(WAIT_MS));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("db_files");
@@ -170,6 +259,9 @@ int main(void)
     tcase_add_test(tcase, a_damaged_log_stays_if_no_others_can_replace_it);
     tcase_add_loop_test(tcase, damage_to_the_open_log_calls_for_a_restart, 0,
                         N_DAMAGES);
+    tcase_add_test(tcase,
+                   a_start_repeats_only_the_beginning_of_a_finished_pass);
+    tcase_add_test(tcase, a_start_resumes_an_unfinished_pass);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

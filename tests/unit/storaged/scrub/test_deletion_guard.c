@@ -12,6 +12,7 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/inventory.h"
+#include "storaged/scrub/inventory_progress.h"
 #include "storaged/scrub/scrubber.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -245,6 +246,97 @@ START_TEST(the_alarm_keeps_orphans_until_the_administrator_allows)
 }
 END_TEST
 
+/* ----------------------------------------------------------------- restarts */
+
+static void restart_inventory(void)
+{
+    inventory_stop(inventory);
+    inventory_free(inventory);
+    block_store_close(store);
+    store = fixture_open();
+    start_inventory();
+}
+
+/* Store an orphan, and wait until a pass has come as far and deleted it. */
+static void await_pass(uint64_t serial)
+{
+    struct block_key key = fixture_key(serial, 0, 0);
+
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    WAIT_UNTIL(fixture_check(store, &key, 0, SIZE) != 0);
+}
+
+START_TEST(a_restart_does_not_repeat_the_inventory)
+{
+    struct block_key key = fixture_key(1, 0, 0);
+
+    claimed = OBJECT_HEALTHY;
+    start_replicas(unanimous);
+    node = placement_nodes(map->placement, &key.object)[0];
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    start_inventory();
+    await_pass(2);
+    claimed = OBJECT_REFUSED;
+    restart_inventory();
+    await_pass(3);
+    ck_assert_int_eq(fixture_check(store, &key, 0, SIZE), 0);
+    inventory_request_pass(inventory);
+    WAIT_UNTIL(stored_blocks() == 0);
+}
+END_TEST
+
+enum event {
+    EVENT_NONE,
+    EVENT_LATE_MAP, /* long after the start; like the first, it changes nothing
+                     */
+    EVENT_MISSED_MAP,
+    EVENT_LAYOUT,
+    EVENT_DEATH,
+    EVENT_ABSENCE,
+    EVENT_PERIOD,
+    N_EVENTS
+};
+
+START_TEST(the_inventory_starts_over_only_when_it_must)
+{
+    struct block_key key = fixture_key(1, 0, 0);
+    struct inventory_progress progress;
+    uint64_t now_s = 1000000000;
+
+    start_replicas(unanimous);
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    ck_assert_int_eq(inventory_progress_load(&progress, store, now_s), 0);
+    inventory_progress_follow(&progress, map, 1, now_s);
+    progress.final_to = 77;
+    ck_assert_int_eq(inventory_progress_save(&progress, store, true, now_s), 0);
+    now_s += _i == EVENT_ABSENCE ? INVENTORY_ABSENCE_S + 1 : 10;
+    ck_assert_int_eq(inventory_progress_load(&progress, store, now_s), 0);
+    now_s += _i == EVENT_MISSED_MAP ? 1
+             : _i == EVENT_PERIOD   ? INVENTORY_PERIOD_S
+                                    : 1000;
+    map->version += _i == EVENT_LATE_MAP || _i == EVENT_MISSED_MAP;
+    map->layout += _i == EVENT_LAYOUT;
+    map->nodes[0].is_dead = _i == EVENT_DEATH;
+    inventory_progress_follow(&progress, map, 1, now_s);
+    map->nodes[0].is_dead = false;
+    inventory_progress_follow(&progress, map, 1, now_s);
+    ck_assert_uint_eq(progress.final_to, _i <= EVENT_LATE_MAP ? 77 : 0);
+}
+END_TEST
+
+START_TEST(places_that_are_used_again_are_checked_again)
+{
+    struct inventory_progress progress;
+
+    start_replicas(unanimous);
+    ck_assert_int_eq(inventory_progress_load(&progress, store, 1), 0);
+    progress.final_to = block_store_next_place(store) + 100;
+    ck_assert_int_eq(inventory_progress_save(&progress, store, true, 1), 0);
+    ck_assert_int_eq(inventory_progress_load(&progress, store, 2), 0);
+    ck_assert_uint_eq(progress.saved_to, block_store_next_place(store) - 1);
+}
+END_TEST
+
 /* ----------------------------------------------------------- damaged blocks */
 
 static void wake_inventory(void *context)
@@ -452,6 +544,10 @@ int main(void)
     tcase_add_test(tcase,
                    the_alarm_ends_when_the_shards_know_the_objects_again);
     tcase_add_test(tcase, surplus_copies_do_not_raise_the_alarm);
+    tcase_add_test(tcase, a_restart_does_not_repeat_the_inventory);
+    tcase_add_loop_test(tcase, the_inventory_starts_over_only_when_it_must, 0,
+                        N_EVENTS);
+    tcase_add_test(tcase, places_that_are_used_again_are_checked_again);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
