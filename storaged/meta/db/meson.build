@@ -15,4 +15,5 @@ storaged_sources += files(
   'meta_restore.c',
   'meta_rewrite.c',
   'meta_schema.c',
+  'recent_objects.c',
 )

@@ -380,6 +380,7 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     }
     (void)pthread_mutex_init(&db->writer_lock, NULL);
     (void)pthread_mutex_init(&db->sync_lock, NULL);
+    recent_objects_init(&db->recent);
     db->id = *id;
     db->path = strdup(path);
     db->inodes = calloc(META_INODE_CACHE_SIZE, sizeof *db->inodes);
@@ -441,6 +442,7 @@ void meta_db_close(struct meta_db *db)
     meta_sql_close(&db->syncer);
     meta_sql_close(&db->checkpointer);
     meta_object_tally_close(&db->tally);
+    recent_objects_close(&db->recent);
     (void)pthread_mutex_destroy(&db->sync_lock);
     (void)pthread_mutex_destroy(&db->writer_lock);
     meta_locks_close(&db->locks);

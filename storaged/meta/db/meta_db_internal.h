@@ -82,6 +82,7 @@
 #include "storaged/meta/db/meta_lock.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_object.h"
+#include "storaged/meta/db/recent_objects.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
@@ -315,6 +316,8 @@ struct meta_db {
     atomic_uint_least64_t last_written;
     uint64_t last_checkpointed; /* n_begun at the end of the last checkpoint */
     atomic_uint n_pins;         /* long read transactions: see meta_db_pin() */
+
+    struct recent_objects recent; /* has its own lock */
 
     pthread_mutex_t sync_lock; /* guards wal */
     struct meta_sql syncer;    /* idle: keeps the file of `wal` open */

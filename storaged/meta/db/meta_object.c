@@ -121,6 +121,7 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
                                change->live },
                   8);
     db->counters.n_objects++;
+    recent_objects_add(&db->recent, &change->id);
     rc = meta_sql_run(statement);
     if (rc == 0 && is_astray(db, info)) {
         rc = meta_object_mark(db, &change->id,
@@ -322,6 +323,7 @@ int meta_object_unmark(struct meta_db *db,
     if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
         return rc;
     }
+    recent_objects_add(&db->recent, id);
     return run_on(db, META_OBJECT_COMPLETE, id, &changed);
 }
 

@@ -9,16 +9,17 @@
 /* The state of one node of the map. */
 struct tracked {
     uint32_t node;
-    uint64_t instance; /* from its last reply; 0: unreachable */
-    uint64_t previous; /* NodeStatsReply.previous_instance */
-    int64_t since_ms;  /* when `instance` was first seen */
-    uint64_t covered;  /* the instance that the current pass verifies, or 0 */
+    uint64_t instance;             /* from its last reply; 0: unreachable */
+    struct polled_instance polled; /* what it has reported with `instance` */
+    int64_t since_ms;              /* when `instance` was first seen */
+    uint64_t covered; /* the instance that the current pass verifies, or 0 */
     Gabion__NodeInstance published; /* part of `news` */
 };
 
 struct verified {
     uint32_t node;
     uint64_t instance;
+    int64_t since_ms; /* when this replica learned of it */
 };
 
 struct heal_verify {
@@ -31,19 +32,26 @@ struct heal_verify {
     size_t n_verified;
 };
 
-/* The verified instance of a node; 0: none. */
-static uint64_t get_verified(struct heal_verify *verify, uint32_t node)
+static struct verified find_verified_locked(const struct heal_verify *verify,
+                                            uint32_t node)
 {
-    uint64_t instance = 0;
-
-    (void)pthread_mutex_lock(&verify->lock);
-    for (size_t i = 0; i < verify->n_verified && instance == 0; i++) {
+    for (size_t i = 0; i < verify->n_verified; i++) {
         if (verify->verified[i].node == node) {
-            instance = verify->verified[i].instance;
+            return verify->verified[i];
         }
     }
+    return (struct verified){ .node = node };
+}
+
+/* The verified instance of a node; its `instance` is 0 if there is none. */
+static struct verified get_verified(struct heal_verify *verify, uint32_t node)
+{
+    struct verified verified;
+
+    (void)pthread_mutex_lock(&verify->lock);
+    verified = find_verified_locked(verify, node);
     (void)pthread_mutex_unlock(&verify->lock);
-    return instance;
+    return verified;
 }
 
 static struct tracked *find_tracked(struct heal_verify *verify, uint32_t node)
@@ -60,7 +68,7 @@ static bool is_unverified(struct heal_verify *verify,
                           const struct tracked *tracked)
 {
     return tracked->instance != 0 &&
-           tracked->instance != get_verified(verify, tracked->node);
+           tracked->instance != get_verified(verify, tracked->node).instance;
 }
 
 /* ------------------------------------------------------------------ polling */
@@ -77,7 +85,7 @@ bool heal_verify_poll(struct heal_verify *verify)
 
         if (tracked->instance != polled.current) {
             tracked->instance = polled.current;
-            tracked->previous = polled.previous;
+            tracked->polled = polled;
             tracked->since_ms = clock_mono_ms();
             has_appeared |= is_unverified(verify, tracked);
         }
@@ -97,10 +105,60 @@ bool heal_verify_is_due(struct heal_verify *verify)
     return false;
 }
 
-void heal_verify_begin(struct heal_verify *verify)
+/* A block that the verification of the last instance found may be of any age,
+ * so the intact part of the log must reach beyond that verification. */
+static int64_t scan_since_ms(struct heal_verify *verify,
+                             const struct tracked *tracked)
+{
+    struct verified verified = get_verified(verify, tracked->node);
+    const struct polled_instance *polled = &tracked->polled;
+
+    return verified.instance != 0 && verified.instance == polled->last &&
+                   polled->intact_ms > verified.since_ms
+               ? polled->intact_ms
+               : HEAL_VERIFY_ALL;
+}
+
+int64_t heal_verify_since_ms(struct heal_verify *verify)
+{
+    int64_t since_ms = clock_mono_ms();
+
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        const struct tracked *tracked = &verify->tracked[i];
+        int64_t ms = is_unverified(verify, tracked)
+                         ? scan_since_ms(verify, tracked)
+                         : since_ms;
+
+        since_ms = ms < since_ms ? ms : since_ms;
+    }
+    return since_ms;
+}
+
+int64_t heal_verify_started_ms(struct heal_verify *verify, int64_t after_ms)
+{
+    int64_t started_ms = clock_mono_ms();
+
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        const struct polled_instance *polled = &verify->tracked[i].polled;
+
+        if (polled->current != 0 && !polled->has_started_ms) {
+            return HEAL_VERIFY_ALL;
+        }
+        if (polled->current != 0 && polled->started_ms > after_ms &&
+            polled->started_ms < started_ms) {
+            started_ms = polled->started_ms;
+        }
+    }
+    return started_ms;
+}
+
+void heal_verify_begin(struct heal_verify *verify, int64_t since_ms)
 {
     for (size_t i = 0; i < verify->n_tracked; i++) {
-        verify->tracked[i].covered = verify->tracked[i].instance;
+        struct tracked *tracked = &verify->tracked[i];
+
+        tracked->covered =
+            since_ms <= scan_since_ms(verify, tracked) ? tracked->instance : 0;
     }
 }
 
@@ -134,10 +192,10 @@ Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
     verify->news.n_verified = 0;
     for (size_t i = 0; i < verify->n_tracked; i++) {
         struct tracked *tracked = &verify->tracked[i];
-        uint64_t instance = get_verified(verify, tracked->node);
+        uint64_t instance = get_verified(verify, tracked->node).instance;
         bool is_covered = has_ended && tracked->covered == tracked->instance;
         bool is_clean =
-            instance != 0 && tracked->previous == instance &&
+            instance != 0 && tracked->polled.previous == instance &&
             clock_mono_ms() - tracked->since_ms >= HEAL_VERIFY_CLEAN_MS;
 
         if (is_unverified(verify, tracked) && (is_covered || is_clean)) {
@@ -166,11 +224,14 @@ void heal_verify_apply(struct heal_verify *verify,
         return;
     }
     list = calloc(op->n_verified, sizeof *list);
-    for (size_t i = 0; list != NULL && i < op->n_verified; i++) {
-        list[i] = (struct verified){ op->verified[i]->node,
-                                     op->verified[i]->instance };
-    }
     (void)pthread_mutex_lock(&verify->lock);
+    for (size_t i = 0; list != NULL && i < op->n_verified; i++) {
+        list[i] = find_verified_locked(verify, op->verified[i]->node);
+        if (list[i].instance != op->verified[i]->instance) {
+            list[i].instance = op->verified[i]->instance;
+            list[i].since_ms = clock_mono_ms();
+        }
+    }
     free(verify->verified);
     verify->verified = list;
     verify->n_verified = list != NULL ? op->n_verified : 0;

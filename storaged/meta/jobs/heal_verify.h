@@ -14,6 +14,13 @@
  * is accepted even if the pass over the objects has not ended after
  * HEAL_VERIFY_CLEAN_MS. A store that was rolled back names another predecessor.
  *
+ * After any other end of a verified instance, only the end of its log can be
+ * lost, unless the node reports more. instance_poll.h gives a time before which
+ * all blocks are intact. A block is stored before its object is committed or
+ * recorded as repaired, so a pass over the objects since then
+ * (recent_objects.h) verifies the next instance. A rollback only makes that
+ * time earlier. Without such a time, the pass covers all objects.
+ *
  * For the healer's thread, except where stated. */
 #pragma once
 
@@ -27,6 +34,9 @@
 #include "storaged/meta/jobs/instance_poll.h"
 
 #define HEAL_VERIFY_CLEAN_MS 1000
+
+/* As a time since when to scan objects: all objects. */
+#define HEAL_VERIFY_ALL INT64_MIN
 
 struct heal_verify;
 
@@ -46,8 +56,17 @@ bool heal_verify_poll(struct heal_verify *verify);
 /* Whether a reachable node is unverified. */
 bool heal_verify_is_due(struct heal_verify *verify);
 
-/* A pass over all objects begins. It covers the instances known now. */
-void heal_verify_begin(struct heal_verify *verify);
+/* The clock_mono_ms() since when objects must be scanned to verify all
+ * reachable nodes. */
+int64_t heal_verify_since_ms(struct heal_verify *verify);
+
+/* The earliest start of a reachable node after `after_ms`, or else the current
+ * time. HEAL_VERIFY_ALL if a node does not report its start. */
+int64_t heal_verify_started_ms(struct heal_verify *verify, int64_t after_ms);
+
+/* A pass over the objects since `since_ms` begins. It covers the instances
+ * known now for which that is enough. */
+void heal_verify_begin(struct heal_verify *verify, int64_t since_ms);
 
 /* The node has not replied for some object: this pass does not verify it. */
 void heal_verify_skip(struct heal_verify *verify, uint32_t node);

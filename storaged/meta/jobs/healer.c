@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/meta/jobs/heal_verify.h"
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/rate_meter.h"
@@ -20,9 +21,17 @@
 #define POLL_MS 2000
 
 /* With an unchanged layout: the time between passes, and from a node's return
- * to the next pass. */
+ * to the pass over the objects since then. */
 #define PASS_PERIOD_MS       ((int64_t)24 * 3600 * 1000)
 #define PASS_AFTER_RETURN_MS 60000
+
+/* The previous leader has made that pass for nodes that started earlier than
+ * this before. */
+#define RECENT_START_MS ((int64_t)3 * PASS_AFTER_RETURN_MS)
+
+/* That pass reaches this much further back if it can, because the start of a
+ * node is known only approximately. */
+#define RECENT_MARGIN_MS 5000
 
 /* Between attempts to verify a node that does not report its blocks. */
 #define VERIFY_RETRY_MS 2000
@@ -42,6 +51,8 @@ struct healer {
     uint64_t layout;            /* of `map` */
     size_t n_up;                /* nodes that were up at the last check */
     int64_t next_pass_ms;       /* if the layout does not change */
+    int64_t next_recheck_ms;    /* the pass after a return; 0: none is due */
+    int64_t recheck_since_ms;   /* it scans the objects since then */
     int64_t next_round_ms;      /* after an incomplete round */
     int64_t back_off_ms;        /* the delay before that round */
     int64_t begin_ms;        /* of the rounds since there were marked objects;
@@ -111,62 +122,20 @@ static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
     return run_op(healer, GABION__OP__BODY_SET_LAYOUT, &body);
 }
 
-/* A MarkObjects op and the storage for its objects. */
-struct marks {
-    Gabion__MarkObjects body;
-    Gabion__MarkedObject objects[HEAL_BATCH];
-    Gabion__MarkedObject *pointers[HEAL_BATCH];
-    uint8_t ids[HEAL_BATCH][OBJECT_ID_SIZE];
-};
-
-static void add_mark(struct marks *marks, const struct heal_object *object)
-{
-    size_t i = marks->body.n_object++;
-
-    gabion__marked_object__init(&marks->objects[i]);
-    object_id_encode(&object->stored.id, marks->ids[i]);
-    marks->objects[i].id =
-        (ProtobufCBinaryData){ OBJECT_ID_SIZE, marks->ids[i] };
-    marks->objects[i].lacking = heal_object_n_lost(object);
-    marks->pointers[i] = &marks->objects[i];
-}
-
-static int run_marks(struct healer *healer, struct marks *marks)
+static int run_marks(struct healer *healer, struct heal_marks *marks)
 {
     if (marks->body.n_object == 0) {
         return 0;
     }
-    marks->body.object = marks->pointers;
     return run_op(healer, GABION__OP__BODY_MARK_OBJECTS, &marks->body);
 }
 
-struct settlements {
-    Gabion__SettleObjects body;
-    Gabion__SettledObject objects[HEAL_BATCH];
-    Gabion__SettledObject *pointers[HEAL_BATCH];
-    uint8_t ids[HEAL_BATCH][OBJECT_ID_SIZE];
-};
-
-static void add_settled(struct settlements *settled,
-                        const struct meta_stored_object *object)
-{
-    size_t i = settled->body.n_object++;
-
-    gabion__settled_object__init(&settled->objects[i]);
-    object_id_encode(&object->id, settled->ids[i]);
-    settled->objects[i].id =
-        (ProtobufCBinaryData){ OBJECT_ID_SIZE, settled->ids[i] };
-    settled->objects[i].mark = object->mark;
-    settled->pointers[i] = &settled->objects[i];
-}
-
-static int run_settled(struct healer *healer, struct settlements *settled)
+static int run_settled(struct healer *healer, struct heal_settlements *settled)
 {
     if (settled->body.n_object == 0) {
         return 0;
     }
     settled->body.layout = healer->layout;
-    settled->body.object = settled->pointers;
     return run_op(healer, GABION__OP__BODY_SETTLE_OBJECTS, &settled->body);
 }
 
@@ -227,18 +196,30 @@ static bool have_nodes_returned(struct healer *healer)
     return any;
 }
 
+/* Have the objects since `since_ms` scanned in `delay_ms` at the latest. */
+static void schedule_recheck(struct healer *healer,
+                             int64_t since_ms,
+                             int64_t delay_ms)
+{
+    if (healer->next_recheck_ms == 0 || since_ms < healer->recheck_since_ms) {
+        healer->recheck_since_ms = since_ms;
+    }
+    if (healer->next_recheck_ms == 0) {
+        healer->next_recheck_ms = clock_mono_ms() + delay_ms;
+    }
+}
+
 /* Retry a node that has returned. It is scanned once more a little later, for
  * blocks that were stored before it left and committed afterwards. */
 static void note_return(struct healer *healer)
 {
-    int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
+    int64_t after_ms = clock_mono_ms() - RECENT_START_MS;
 
     heal_nodes_reset_backoff(healer->nodes);
     healer->next_round_ms = 0;
     healer->next_verify_ms = 0;
-    if (healer->next_pass_ms > soon_ms) {
-        healer->next_pass_ms = soon_ms;
-    }
+    schedule_recheck(healer, heal_verify_started_ms(healer->verify, after_ms),
+                     PASS_AFTER_RETURN_MS);
 }
 
 /* Returns whether an unverified node has appeared. */
@@ -276,10 +257,14 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 
 /* --------------------------------------------------------------------- pass */
 
-/* A pass over all objects. */
+/* A pass over all objects, or over recent ones. */
 struct pass {
     uint64_t number;    /* 0: the layout is unchanged */
     bool only_verifies; /* it ends when no unverified node needs it */
+    int64_t since_ms; /* of the recent objects; HEAL_VERIFY_ALL: all objects */
+    struct object_id *recent; /* owned: those objects; NULL: all objects */
+    size_t n_recent;
+    size_t recent_index; /* of the next one */
     struct object_id last;
     uint64_t n_objects;
     uint64_t n_marked;
@@ -312,20 +297,37 @@ static void skip_unresponsive(struct healer *healer,
     }
 }
 
+static int read_batch(struct healer *healer,
+                      struct pass *pass,
+                      struct meta_stored_object ret_stored[HEAL_BATCH],
+                      size_t *ret_n)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(healer->config.shard, &reader);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (pass->recent != NULL) {
+        rc = meta_read_objects_among(reader, pass->recent, pass->n_recent,
+                                     &pass->recent_index, HEAL_BATCH,
+                                     ret_stored, ret_n);
+    } else {
+        rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
+                               HEAL_BATCH, ret_stored, ret_n);
+    }
+    shard_reader_release(healer->config.shard, reader);
+    return rc;
+}
+
 /* Scan the next batch. `*ret_done`: no objects were left. */
 static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
 {
     struct heal_work *work = healer->work;
-    struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+    struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
     struct meta_stored_object stored[HEAL_BATCH];
-    struct meta_reader *reader;
-    int rc = shard_reader_take(healer->config.shard, &reader);
+    int rc = read_batch(healer, pass, stored, &work->n);
 
-    if (rc == 0) {
-        rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
-                               HEAL_BATCH, stored, &work->n);
-        shard_reader_release(healer->config.shard, reader);
-    }
     *ret_done = rc == 0 && work->n == 0;
     if (rc != 0 || *ret_done) {
         return rc;
@@ -337,7 +339,7 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
     for (size_t i = 0; i < work->n && rc == 0; i++) {
         skip_unresponsive(healer, &work->objects[i]);
         if (is_to_be_marked(pass, &work->objects[i])) {
-            add_mark(&marks, &work->objects[i]);
+            heal_ops_add_mark(&marks, &work->objects[i]);
         }
     }
     pass->last = stored[work->n - 1].id;
@@ -372,7 +374,29 @@ static void count_pass(struct healer *healer)
     (void)pthread_mutex_unlock(&healer->lock);
 }
 
-/* Scan all objects. Errors: -EAGAIN there is a newer layout */
+/* List the objects since `pass->since_ms`. If that is not possible, the pass
+ * covers all objects. */
+static void list_recent(struct healer *healer, struct pass *pass)
+{
+    int64_t margin_ms = pass->only_verifies ? 0 : RECENT_MARGIN_MS;
+    struct meta_reader *reader;
+
+    if (pass->since_ms != HEAL_VERIFY_ALL &&
+        shard_reader_take(healer->config.shard, &reader) == 0) {
+        if (meta_read_recent_objects(reader, pass->since_ms - margin_ms,
+                                     &pass->recent, &pass->n_recent) != 0 &&
+            meta_read_recent_objects(reader, pass->since_ms, &pass->recent,
+                                     &pass->n_recent) != 0) {
+            pass->recent = NULL;
+        }
+        shard_reader_release(healer->config.shard, reader);
+    }
+    if (pass->recent == NULL) {
+        pass->since_ms = HEAL_VERIFY_ALL;
+    }
+}
+
+/* Scan the objects. Errors: -EAGAIN there is a newer layout */
 static int run_pass(struct healer *healer, struct pass *pass)
 {
     int64_t begin_ms = clock_mono_ms();
@@ -380,7 +404,8 @@ static int run_pass(struct healer *healer, struct pass *pass)
     int rc = 0;
 
     set_passing(healer, true);
-    heal_verify_begin(healer->verify);
+    list_recent(healer, pass);
+    heal_verify_begin(healer->verify, pass->since_ms);
     while (rc == 0 && !is_done &&
            (!pass->only_verifies || heal_verify_is_useful(healer->verify))) {
         rc = is_outdated(healer) ? -EAGAIN : scan_batch(healer, pass, &is_done);
@@ -389,6 +414,7 @@ static int run_pass(struct healer *healer, struct pass *pass)
             rc = publish_verified(healer, is_done);
         }
     }
+    free(pass->recent);
     set_passing(healer, false);
     if (rc == 0 && (pass->number != 0 || pass->n_marked > 0)) {
         log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
@@ -404,7 +430,7 @@ static int run_pass(struct healer *healer, struct pass *pass)
  * move. */
 static int switch_layout(struct healer *healer)
 {
-    struct pass pass = { 0 };
+    struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
     int rc = random_number(&pass.number);
 
     if (rc == 0) {
@@ -416,10 +442,33 @@ static int switch_layout(struct healer *healer)
     return rc != 0 ? rc : set_layout(healer, 0, pass.number);
 }
 
+/* Run a pass for nodes that have restarted or returned, if one is due. */
+static int run_return_pass(struct healer *healer)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct pass pass = { .since_ms = healer->recheck_since_ms };
+    int rc = 0;
+
+    if (healer->next_recheck_ms != 0 && now_ms >= healer->next_recheck_ms) {
+        healer->next_recheck_ms = 0;
+        rc = run_pass(healer, &pass);
+        if (rc != 0) {
+            schedule_recheck(healer, pass.since_ms, 0);
+        }
+    } else if (now_ms >= healer->next_verify_ms &&
+               heal_verify_is_due(healer->verify)) {
+        healer->next_verify_ms = now_ms + VERIFY_RETRY_MS;
+        pass.only_verifies = true;
+        pass.since_ms = heal_verify_since_ms(healer->verify);
+        rc = run_pass(healer, &pass);
+    }
+    return rc;
+}
+
 /* Run a pass if one is due. */
 static int run_due_pass(struct healer *healer)
 {
-    struct pass pass = { 0 };
+    struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
     struct meta_reader *reader;
     uint64_t layout;
     uint64_t number;
@@ -433,13 +482,8 @@ static int run_due_pass(struct healer *healer)
         rc = switch_layout(healer);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
         rc = run_pass(healer, &pass);
-    } else if (rc == 0 && clock_mono_ms() >= healer->next_verify_ms &&
-               heal_verify_is_due(healer->verify)) {
-        healer->next_verify_ms = clock_mono_ms() + VERIFY_RETRY_MS;
-        pass.only_verifies = true;
-        return run_pass(healer, &pass);
     } else {
-        return rc;
+        return rc == 0 ? run_return_pass(healer) : rc;
     }
     if (rc == 0) {
         healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
@@ -455,7 +499,7 @@ static int run_due_pass(struct healer *healer)
  */
 static int read_marked(struct healer *healer,
                        struct meta_stored_object *last,
-                       struct settlements *settled,
+                       struct heal_settlements *settled,
                        size_t *ret_n)
 {
     struct heal_work *work = healer->work;
@@ -478,7 +522,7 @@ static int read_marked(struct healer *healer,
         if (stored[i].is_live) {
             work->objects[work->n++].stored = stored[i];
         } else {
-            add_settled(settled, &stored[i]);
+            heal_ops_add_settled(settled, &stored[i]);
         }
         *last = stored[i];
         ++*ret_n;
@@ -486,30 +530,20 @@ static int read_marked(struct healer *healer,
     return rc;
 }
 
-/* Whether the object's margin differs from the recorded one. An improvement
- * counts only if all assigned nodes have replied. */
-static bool has_other_margin(const struct heal_object *object)
-{
-    int32_t margin = (int32_t)(object->stored.m - heal_object_n_lost(object));
-
-    return margin < object->stored.margin ||
-           (margin > object->stored.margin && object->no_reply == 0);
-}
-
 /* Unmark the batch's complete objects, and update the margins of the others. */
-static int record_batch(struct healer *healer, struct settlements *settled)
+static int record_batch(struct healer *healer, struct heal_settlements *settled)
 {
     const struct heal_work *work = healer->work;
-    struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+    struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
     int rc;
 
     for (size_t i = 0; i < work->n; i++) {
         const struct heal_object *object = &work->objects[i];
 
         if (object->home == heal_object_all(object)) {
-            add_settled(settled, &object->stored);
-        } else if (has_other_margin(object)) {
-            add_mark(&marks, object);
+            heal_ops_add_settled(settled, &object->stored);
+        } else if (heal_ops_has_other_margin(object)) {
+            heal_ops_add_mark(&marks, object);
         }
     }
     rc = run_settled(healer, settled);
@@ -531,7 +565,7 @@ static int heal_batch(struct healer *healer,
                       struct meta_stored_object *last,
                       size_t *ret_n)
 {
-    struct settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
+    struct heal_settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
     int rc = read_marked(healer, last, &settled, ret_n);
 
     if (rc == 0 && healer->work->n > 0 && healer->begin_ms == 0) {
@@ -644,10 +678,10 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     if (rc != 0) {
         return rc;
     }
+    (void)poll_nodes(healer);
     if (have_nodes_returned(healer)) {
         note_return(healer);
     }
-    (void)poll_nodes(healer);
     if (take_pass_request(healer)) {
         heal_nodes_reset_backoff(healer->nodes);
         healer->next_round_ms = 0;

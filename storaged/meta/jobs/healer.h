@@ -9,9 +9,10 @@
  *
  *   pass    Query the nodes for the blocks of all objects, and mark the objects
  *           with missing or misplaced blocks. Runs when the layout of the
- *           cluster map differs from the shard's target layout, once a day, and
- *           after a node has returned, since it may have lost unsynced blocks.
- *           A node that has restarted is scanned at once (heal_verify.h).
+ *           cluster map differs from the shard's target layout, and once a day.
+ *           A node that has restarted may have lost unsynced blocks, so a pass
+ *           over the recent objects runs at once (heal_verify.h), and another
+ *           one a minute later.
  *   round   Process the marked objects, the most endangered first: request that
  *           the homes of missing blocks restore them (heal_work.h), and unmark
  *           ("settle") the objects that are complete. Objects that cannot be

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
@@ -10,28 +11,98 @@
 
 #define TIMEOUT_MS 5000
 
+/* Samples kept for each node, and the least time between the older ones. */
+#define SAMPLES_MAX    64u
+#define SAMPLE_STEP_MS 1500
+
+/* All blocks that the node had stored at `ms` are below `log_end`. */
+struct sample {
+    uint64_t log_end;
+    int64_t ms;
+};
+
+struct polled_node {
+    uint32_t id;
+    bool is_current; /* `result` is not out of date */
+    int64_t sent_ms; /* of the last request */
+    struct polled_instance result;
+    struct sample samples[SAMPLES_MAX]; /* of result.current, oldest first */
+    size_t n_samples;
+};
+
 struct instance_poll {
     /* Guards what follows. It is held while waiting for replies, so that
      * concurrent callers use the results of the same round. */
     pthread_mutex_t lock;
-    struct heal_nodes *nodes;        /* owned */
-    struct polled_instance *results; /* owned: one for each of `nodes` */
+    struct heal_nodes *nodes;    /* owned */
+    struct polled_node *results; /* owned: one for each of `nodes` */
+    size_t n_results;
     uint64_t cluster;
     uint64_t map_version; /* 0: there is no map yet */
     int64_t next_round_ms;
 };
 
+static void add_sample(struct polled_node *polled, uint64_t log_end)
+{
+    struct sample *samples = polled->samples;
+    size_t n = polled->n_samples;
+
+    if ((n > 0 && samples[n - 1].log_end == log_end) ||
+        (n > 1 && samples[n - 1].ms - samples[n - 2].ms < SAMPLE_STEP_MS)) {
+        n--;
+    } else if (n == SAMPLES_MAX) {
+        memmove(samples, samples + 1, --n * sizeof *samples);
+    }
+    samples[n] = (struct sample){ log_end, polled->sent_ms };
+    polled->n_samples = n + 1;
+}
+
+/* The time of the last sample that the restart has left intact, or 0. */
+static int64_t find_intact_ms(const struct polled_node *polled,
+                              const Gabion__NodeStatsReply *reply)
+{
+    if (reply->last_instance != polled->result.current) {
+        return 0;
+    }
+    for (size_t i = polled->n_samples; i-- > 0;) {
+        if (polled->samples[i].log_end <= reply->intact_end) {
+            return polled->samples[i].ms;
+        }
+    }
+    return 0;
+}
+
+static void begin_instance(struct polled_node *polled,
+                           const Gabion__NodeStatsReply *reply)
+{
+    polled->result = (struct polled_instance){
+        .current = reply->instance,
+        .previous = reply->previous_instance,
+        .last = reply->last_instance,
+        .intact_ms = find_intact_ms(polled, reply),
+        .has_started_ms = reply->log_end != 0,
+        .started_ms =
+            clock_mono_ms() - (int64_t)(reply->serving_ms & INT64_MAX),
+    };
+    polled->n_samples = 0;
+}
+
 /* heal_node.answered */
 static int take_reply(struct heal_node *node, const ProtobufCMessage *message)
 {
     const Gabion__NodeStatsReply *reply = (const void *)message;
-    struct polled_instance *result = node->context;
+    struct polled_node *polled = node->context;
 
     if (reply->error != 0 || reply->node != node->id) {
         return -EIO;
     }
-    result->current = reply->instance;
-    result->previous = reply->previous_instance;
+    if (reply->instance != polled->result.current) {
+        begin_instance(polled, reply);
+    }
+    if (reply->log_end != 0) {
+        add_sample(polled, reply->log_end);
+    }
+    polled->is_current = true;
     return 0;
 }
 
@@ -46,13 +117,14 @@ static void run_round_locked(struct instance_poll *poll)
     if (begin_ms - poll->next_round_ms > TIMEOUT_MS) {
         heal_nodes_cancel(poll->nodes);
         for (size_t i = 0; i < n; i++) {
-            poll->results[i].current = 0;
+            poll->results[i].is_current = false;
         }
     }
     request.cluster = poll->cluster;
     request.instance_only = true;
     for (size_t i = 0; i < n; i++) {
         if (!nodes[i].is_calling) {
+            poll->results[i].sent_ms = begin_ms;
             nodes[i].context = &poll->results[i];
             nodes[i].on_reply = take_reply;
             heal_node_call(&nodes[i], "/gabion.Block/NodeStats", &request.base,
@@ -85,16 +157,40 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
     found = heal_nodes_find(poll->nodes, node);
     /* A node in backoff has failed its last query. */
     if (found != NULL && found->context != NULL && found->retry_ms == 0) {
-        result = *(const struct polled_instance *)found->context;
+        const struct polled_node *polled = found->context;
+
+        result = polled->is_current ? polled->result : result;
     }
     (void)pthread_mutex_unlock(&poll->lock);
     return result;
 }
 
+/* Give `results` the nodes of `map`, with what is known of them. Both lists are
+ * in the order of the ids. */
+static void carry_over(const struct instance_poll *poll,
+                       const struct cluster_map *map,
+                       struct polled_node *results)
+{
+    size_t old = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        uint32_t id = map->nodes[i].id;
+
+        while (old < poll->n_results && poll->results[old].id < id) {
+            old++;
+        }
+        if (old < poll->n_results && poll->results[old].id == id) {
+            results[i] = poll->results[old];
+        }
+        results[i].id = id;
+        results[i].is_current = false;
+    }
+}
+
 static int set_map_locked(struct instance_poll *poll,
                           const struct cluster_map *map)
 {
-    struct polled_instance *results = calloc(map->n_nodes, sizeof *results);
+    struct polled_node *results = calloc(map->n_nodes, sizeof *results);
     int rc;
 
     heal_nodes_cancel(poll->nodes);
@@ -103,8 +199,10 @@ static int set_map_locked(struct instance_poll *poll,
         free(results);
         return rc;
     }
+    carry_over(poll, map, results);
     free(poll->results);
     poll->results = results;
+    poll->n_results = map->n_nodes;
     poll->cluster = map->id;
     poll->map_version = map->version;
     poll->next_round_ms = 0;

@@ -1,8 +1,13 @@
 /* Queries all nodes for the instance numbers of their block stores (see
  * heal_verify.h). The healers of a node share one instance_poll, so the number
- * of RPCs does not depend on the number of shards. Thread-safe. */
+ * of RPCs does not depend on the number of shards.
+ *
+ * Each reply also gives the end of the node's log, and the last minutes of
+ * those samples are kept. A node that has restarted reports how much of its log
+ * is intact, and the samples turn that place into a time. Thread-safe. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -18,6 +23,12 @@ struct instance_poll;
 struct polled_instance {
     uint64_t current;  /* 0: the node is unknown or unreachable */
     uint64_t previous; /* NodeStatsReply.previous_instance */
+    uint64_t last;     /* NodeStatsReply.last_instance */
+    /* `current` has all blocks that `last` had stored at this clock_mono_ms();
+     * 0: no such time is known */
+    int64_t intact_ms;
+    bool has_started_ms; /* false for a node of an older release */
+    int64_t started_ms;  /* when `current` began to reply */
 };
 
 /* `rpc` is borrowed. Errors: -ENOMEM */

@@ -55,6 +55,44 @@ int meta_read_objects(struct meta_reader *reader,
                      limit, ret_objects, ret_n);
 }
 
+int meta_read_objects_among(struct meta_reader *reader,
+                            const struct object_id *ids,
+                            size_t n_ids,
+                            size_t *at,
+                            size_t limit,
+                            struct meta_stored_object *ret_objects,
+                            size_t *ret_n)
+{
+    *ret_n = 0;
+    while (*at < n_ids && *ret_n < limit) {
+        struct meta_stored_object *next = &ret_objects[*ret_n];
+        /* SQLite compares signed numbers, so serial -1 precedes serial 0. */
+        struct object_id before = { ids[*at].session, ids[*at].serial - 1 };
+        bool is_listed = false;
+        size_t n;
+        int rc = meta_read_objects(reader, &before, 1, next, &n);
+
+        if (rc != 0) {
+            return rc;
+        }
+        do {
+            is_listed = n > 0 && object_id_compare(&ids[*at], &next->id) == 0;
+            ++*at;
+        } while (*at < n_ids &&
+                 object_id_compare(&ids[*at], &ids[*at - 1]) == 0);
+        *ret_n += is_listed;
+    }
+    return 0;
+}
+
+int meta_read_recent_objects(struct meta_reader *reader,
+                             int64_t since_ms,
+                             struct object_id **ret_ids,
+                             size_t *ret_n)
+{
+    return recent_objects_list(&reader->db->recent, since_ms, ret_ids, ret_n);
+}
+
 int meta_read_repairs(struct meta_reader *reader,
                       const struct meta_stored_object *after,
                       size_t limit,

@@ -33,6 +33,22 @@ MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
+/* Like meta_read_objects(), but list only objects among the `n_ids` ascending
+ * `ids`, from `ids[*at]` on. Advances `*at`. */
+MUST_CHECK int meta_read_objects_among(struct meta_reader *reader,
+                                       const struct object_id *ids,
+                                       size_t n_ids,
+                                       size_t *at,
+                                       size_t limit,
+                                       struct meta_stored_object *ret_objects,
+                                       size_t *ret_n);
+
+/* As recent_objects_list(), for the reader's database. */
+MUST_CHECK int meta_read_recent_objects(struct meta_reader *reader,
+                                        int64_t since_ms,
+                                        struct object_id **ret_ids,
+                                        size_t *ret_n);
+
 /* List the marked objects, the most endangered first, starting with the one
  * that follows `after` in that order (NULL: from the first). */
 MUST_CHECK int meta_read_repairs(struct meta_reader *reader,

@@ -1,10 +1,12 @@
 /* The healer of a shard against nodes that only say which blocks they have. */
 #include <errno.h>
+#include <stdlib.h>
 
 #include <check.h>
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
@@ -25,11 +27,15 @@ static struct healing {
     uint32_t source;   /* that it was told last */
     uint64_t instance; /* 0: it does not report one */
     uint64_t previous;
+    uint64_t last; /* the next three as in NodeStatsReply */
+    uint64_t intact_end;
+    uint64_t log_end;
     unsigned n_polls; /* NodeStats requests */
     bool hides;       /* it fails all checks */
 } healings[FIXTURE_NODES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards healings */
+static uint32_t checked; /* guard: lock. Bit i: serial i was queried */
 static struct mount mount;
 
 static uint64_t serial_of(const Gabion__StoredObject *object)
@@ -63,6 +69,7 @@ static void check_objects(struct rpc_request *rpc, void *context)
     } else {
         for (size_t i = 0; i < request->n_object; i++) {
             held[i] = healing->held[serial_of(request->object[i])];
+            checked |= 1u << serial_of(request->object[i]);
         }
         reply.held = held;
         reply.n_held = request->n_object + healing->lies;
@@ -115,6 +122,9 @@ static void node_stats(struct rpc_request *rpc, void *context)
     healing->n_polls++;
     reply.instance = healing->instance;
     reply.previous_instance = healing->previous;
+    reply.last_instance = healing->last;
+    reply.intact_end = healing->intact_end;
+    reply.log_end = healing->log_end;
     (void)pthread_mutex_unlock(&lock);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
@@ -387,6 +397,87 @@ START_TEST(a_rolled_back_node_stays_unverified_until_it_reports_its_blocks)
 }
 END_TEST
 
+/* Wait for the reply to a poll that begins after this call, and then let the
+ * node's log grow. */
+static void grow_log_after_poll(struct healing *healing, uint64_t log_end)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    bool is_polled = false;
+
+    (void)pthread_mutex_lock(&lock);
+    healing->n_polls = 0;
+    (void)pthread_mutex_unlock(&lock);
+    while (!is_polled) {
+        ck_assert(look_again(deadline_ms));
+        (void)pthread_mutex_lock(&lock);
+        is_polled = healing->n_polls >= 3;
+        healing->log_end = is_polled ? log_end : healing->log_end;
+        (void)pthread_mutex_unlock(&lock);
+    }
+}
+
+/* Object 1 is stored below place 100, and object 2 above it. */
+static const struct {
+    uint64_t last;
+    uint64_t intact_end;
+    uint32_t checked;
+} crashes[] = {
+    { 11, 100, 1u << 2 },
+    { 11, 99, 1u << 1 | 1u << 2 },  /* rolled back */
+    { 10, 100, 1u << 1 | 1u << 2 }, /* to an earlier instance */
+};
+
+START_TEST(a_crash_has_only_the_objects_checked_that_it_can_have_lost)
+{
+    struct healing *healing = healing_of(1, 0);
+
+    (void)pthread_mutex_lock(&lock);
+    healing->instance = 11;
+    healing->log_end = 100;
+    (void)pthread_mutex_unlock(&lock);
+    write_object(1, 7);
+    wait_for(0);
+    (void)await_verified(11);
+    grow_log_after_poll(healing, 200);
+    write_object(2, 7);
+    wait_for(0);
+    (void)pthread_mutex_lock(&lock);
+    checked = 0;
+    healing->instance = 12;
+    healing->last = crashes[_i].last;
+    healing->intact_end = crashes[_i].intact_end;
+    (void)pthread_mutex_unlock(&lock);
+    (void)await_verified(12);
+    (void)pthread_mutex_lock(&lock);
+    ck_assert_uint_eq(checked, crashes[_i].checked);
+    (void)pthread_mutex_unlock(&lock);
+}
+END_TEST
+
+START_TEST(the_recent_objects_are_listed_completely_or_not_at_all)
+{
+    struct recent_objects recent;
+    struct object_id *ids;
+    int64_t begin_ms;
+    size_t n;
+
+    recent_objects_init(&recent);
+    begin_ms = recent.complete_ms;
+    ck_assert_int_eq(recent_objects_list(&recent, begin_ms - 1, &ids, &n),
+                     -ERANGE);
+    for (uint64_t serial = RECENT_OBJECTS_MAX; serial > 0; serial--) {
+        recent_objects_add(&recent, &(struct object_id){ 1, serial });
+    }
+    ck_assert_int_eq(recent_objects_list(&recent, begin_ms, &ids, &n), 0);
+    ck_assert_uint_eq(n, RECENT_OBJECTS_MAX);
+    ck_assert_uint_eq(ids[0].serial, 1);
+    free(ids);
+    recent_objects_add(&recent, &(struct object_id){ 2, 1 });
+    ck_assert_int_eq(recent_objects_list(&recent, begin_ms, &ids, &n), -ERANGE);
+    recent_objects_close(&recent);
+}
+END_TEST
+
 /* Refresh until node 1 is reported with `instance`. */
 static void await_polled(struct instance_poll *poll, uint64_t instance)
 {
@@ -455,6 +546,11 @@ int main(void)
     tcase_add_test(tcase, a_clean_restart_needs_no_complete_pass);
     tcase_add_test(
         tcase, a_rolled_back_node_stays_unverified_until_it_reports_its_blocks);
+    tcase_add_loop_test(
+        tcase, a_crash_has_only_the_objects_checked_that_it_can_have_lost, 0,
+        sizeof crashes / sizeof *crashes);
+    tcase_add_test(tcase,
+                   the_recent_objects_are_listed_completely_or_not_at_all);
     tcase_add_test(tcase, callers_share_one_poll_that_follows_the_node);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
