@@ -26,33 +26,47 @@ struct target {
     uint64_t inodes[METADATA_SLOTS]; /* by slot */
 };
 
-static int count_shard(const struct invocation *invocation,
+/* The caller frees `*ret_stats`. Errors: those of shard_call() */
+static int query_stats(struct rpc_client *rpc,
+                       const struct cluster_map *map,
                        uint32_t shard,
-                       uint64_t inodes[METADATA_SLOTS],
+                       bool by_slot,
+                       Gabion__ShardStatsReply **ret_stats,
                        struct errmsg *msg)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
     const struct call_spec spec = { shard, "/gabion.Meta/ShardStats",
                                     &request.base,
                                     &gabion__shard_stats_reply__descriptor };
-    const Gabion__ShardStatsReply *stats;
-    ProtobufCMessage *reply;
+    ProtobufCMessage *reply = NULL;
     int rc;
 
-    request.cluster = invocation->map->id;
+    request.cluster = map->id;
     request.shard = shard;
-    request.by_slot = true;
-    rc = shard_call(invocation->rpc, invocation->map, &spec, &reply, msg);
+    request.by_slot = by_slot;
+    rc = shard_call(rpc, map, &spec, &reply, msg);
+    *ret_stats = rc == 0 ? (Gabion__ShardStatsReply *)reply : NULL;
+    return rc;
+}
+
+static int count_shard(const struct invocation *invocation,
+                       uint32_t shard,
+                       uint64_t inodes[METADATA_SLOTS],
+                       struct errmsg *msg)
+{
+    Gabion__ShardStatsReply *stats;
+    int rc =
+        query_stats(invocation->rpc, invocation->map, shard, true, &stats, msg);
+
     if (rc != 0) {
         return rc;
     }
-    stats = (const Gabion__ShardStatsReply *)reply;
     for (size_t i = 0; i < stats->n_slot_inodes && i < METADATA_SLOTS; i++) {
         if (invocation->map->slot_shard[i] == shard) {
             inodes[i] = stats->slot_inodes[i];
         }
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    gabion__shard_stats_reply__free_unpacked(stats, NULL);
     return 0;
 }
 
@@ -161,6 +175,23 @@ int shards_list(const struct invocation *invocation, struct errmsg *msg)
 
 /* -------------------------------------------------------------------- wait */
 
+/* Whether a shard is still deleting the rows of slots that it has handed over.
+ */
+static bool is_purging(struct rpc_client *rpc, const struct cluster_map *map)
+{
+    bool is = false;
+
+    for (uint32_t i = 0; i < map->n_shards && !is; i++) {
+        Gabion__ShardStatsReply *stats;
+
+        if (query_stats(rpc, map, i, false, &stats, NULL) == 0) {
+            is = stats->moving != 0;
+            gabion__shard_stats_reply__free_unpacked(stats, NULL);
+        }
+    }
+    return is;
+}
+
 /* Follow the map, to `version` at least, until no slot is to move. `file` gets
  * the progress; may be NULL. Errors: -ENOMEM */
 static int await_moves(const struct invocation *invocation,
@@ -175,7 +206,7 @@ static int await_moves(const struct invocation *invocation,
 
     while ((rc = newest_map(invocation->rpc, &map)) == 0 &&
            ((n = cluster_slots_count_pending(map)) > 0 ||
-            map->version < version)) {
+            map->version < version || is_purging(invocation->rpc, map))) {
         if (file != NULL && n != n_printed) {
             slot_balance_print_moves(map, file);
             n_printed = n;

@@ -8,6 +8,7 @@
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/util/json.h"
+#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 
@@ -234,9 +235,28 @@ static void describe_findings(const struct crossings *crossings,
     }
 }
 
+/* Lists that were taken while slots moved do not fit together.
+ * Errors: -EBUSY; -ENOMEM */
+static int check_slots(struct rpc_client *rpc,
+                       struct cluster_map *map,
+                       struct errmsg *msg)
+{
+    struct cluster_map *newest = cluster_map_ref(map);
+    int rc = newest_map(rpc, &newest);
+
+    if (rc == 0 &&
+        (newest->slots_version != map->slots_version || newest->n_moves > 0)) {
+        errmsg_set(msg,
+                   "slots are moving: run fsck again after gabion shards wait");
+        rc = -EBUSY;
+    }
+    cluster_map_unref(newest);
+    return rc;
+}
+
 /* Print the result to `text` or, if that is NULL, add it to `*json`. */
 static enum fsck_result fsck_between(struct rpc_client *rpc,
-                                     const struct cluster_map *map,
+                                     struct cluster_map *map,
                                      FILE *text,
                                      json_t **json)
 {
@@ -244,8 +264,9 @@ static enum fsck_result fsck_between(struct rpc_client *rpc,
     struct outcome outcome = { .failure = NULL };
     struct errmsg msg = { "" };
     struct words words;
+    int rc = compare_shards(rpc, map, &crossings, &msg);
 
-    if (compare_shards(rpc, map, &crossings, &msg) != 0) {
+    if (check_slots(rpc, map, &msg) != 0 || rc != 0) {
         outcome.failure = msg.text;
     } else {
         describe_findings(crossings, &words, &outcome);

@@ -35,7 +35,10 @@ int shard_call(struct rpc_client *rpc,
     rc = -leader_call_error(*ret_reply, &detail);
     if (rc != 0) {
         errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
-                   *detail != '\0' ? detail : err_text(rc));
+                   rc == -EBADSLT
+                       ? "slots have just moved: run the command again"
+                   : *detail != '\0' ? detail
+                                     : err_text(rc));
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
     }
     return rc;

@@ -20,6 +20,7 @@
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/copy_fetch.h"
 
 /* Generous, because a node creates its copies one at a time. */
@@ -225,6 +226,27 @@ static int copy_packs(struct backup_run *run, struct shard_copies *copies)
     return rc;
 }
 
+/* Errors: -EBUSY the copies lack shards that were added in the meantime */
+static int check_complete(struct backup_run *run,
+                          const struct shard_copy *first)
+{
+    struct meta_reader *reader = NULL;
+    struct cluster_map *map = NULL;
+    int rc = meta_reader_open(first->db, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_map(reader, &map);
+    }
+    if (rc == 0 && map->n_shards != run->n_shards) {
+        errmsg_set(run->msg,
+                   "shards were added during the backup: run it again");
+        rc = -EBUSY;
+    }
+    cluster_map_unref(map);
+    meta_reader_close(reader);
+    return rc;
+}
+
 /* Resolve the transactions and sessions that were open when the databases were
  * copied, and add the packed files. */
 static int finish(struct backup_run *run)
@@ -232,6 +254,9 @@ static int finish(struct backup_run *run)
     struct shard_copies *copies = calloc(1, sizeof *copies);
     int rc = copies != NULL ? open_all(run, copies) : -ENOMEM;
 
+    if (rc == 0) {
+        rc = check_complete(run, &copies->shards[0]);
+    }
     if (rc == 0) {
         rc = shard_copies_finish(copies);
     }

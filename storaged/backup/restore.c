@@ -263,8 +263,22 @@ static int edit_map(struct work *work)
     return rc;
 }
 
+/* Give `map` the slot table of `other`, and drop the shards that `other` lacks.
+ */
+static void take_slots(Gabion__ClusterMap *map, Gabion__ClusterMap *other)
+{
+    Gabion__SlotTable *slots = map->slots;
+
+    map->slots = other->slots;
+    other->slots = slots;
+    while (map->n_shard > other->n_shard) {
+        gabion__shard__free_unpacked(map->shard[--map->n_shard], NULL);
+    }
+}
+
 /* Shard 0 has the map as of the backup. This node's saved map is preferred if
- * it is newer, because it includes later changes of nodes and clients. */
+ * it is newer, because it includes later changes of nodes and clients. Its
+ * shards and slots go back to those that the backup's databases have. */
 static int make_map(struct work *work, struct meta_db *db)
 {
     Gabion__ClusterMap *saved =
@@ -272,9 +286,11 @@ static int make_map(struct work *work, struct meta_db *db)
     int rc = read_map(db, &work->map);
 
     if (rc == 0 && saved != NULL && saved->id == work->map->id &&
-        saved->version > work->map->version) {
+        saved->version > work->map->version &&
+        saved->n_shard >= work->map->n_shard) {
         Gabion__ClusterMap *old = work->map;
 
+        take_slots(saved, old);
         work->map = saved;
         saved = old;
     }

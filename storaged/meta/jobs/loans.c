@@ -59,30 +59,26 @@ static int end_confirmed(struct pass *pass, uint32_t borrower, size_t n)
                                            GABION__OP__BODY_END_LOANS, &body);
 }
 
-/* End those of the `n` queried loans that `borrower` has refused. A client may
- * name a borrower that does not exist, which can use none. */
+/* End those of the `n` queried loans that `borrower` has refused. */
 static int end_refused(struct pass *pass, uint32_t borrower, size_t n)
 {
     const struct object_query *query = pass->query;
     const struct replica_set set = { query->rpc, query->map, borrower,
                                      query->should_abort, query->context };
-    bool exists = borrower < query->map->n_shards;
     size_t n_claims = 0;
     int rc = 0;
 
     for (size_t i = 0; i < n; i++) {
         const struct queried_object *object = &pass->objects[i];
 
-        if (object->borrower == borrower &&
-            (object->verdict == OBJECT_REFUSED || !exists)) {
+        if (object->borrower == borrower && object->verdict == OBJECT_REFUSED) {
             pass->claims[n_claims++] =
                 (struct verdict_claim){ .id = object->id,
                                         .loan = object->loan,
-                                        .verdict = OBJECT_REFUSED,
-                                        .is_confirmed = !exists };
+                                        .verdict = OBJECT_REFUSED };
         }
     }
-    if (exists && n_claims > 0) {
+    if (n_claims > 0) {
         rc = verdict_quorum_confirm(&set, pass->claims, n_claims);
     }
     return rc != 0 ? rc : end_confirmed(pass, borrower, n_claims);
@@ -100,7 +96,10 @@ static int query_batch(struct pass *pass, size_t n)
                                      .loan = pass->loans[i].number };
     }
     rc = object_query_run(pass->query, pass->objects, n);
-    for (uint32_t borrower = 0; rc == 0 && borrower < SHARDS_MAX; borrower++) {
+    /* A borrower that the map lacks may have been added since: its loans stay.
+     */
+    for (uint32_t borrower = 0;
+         rc == 0 && borrower < pass->query->map->n_shards; borrower++) {
         rc = end_refused(pass, borrower, n);
     }
     return rc;
