@@ -137,7 +137,7 @@ static bool are_extents(Gabion__Extent *const *extents,
 static bool is_policy(uint32_t policy)
 {
     return policy == 0 || (in(policy >> 8 & 255, 1, 16) &&
-                           (policy & 255) <= 8 && policy >> 17 == 0);
+                           (policy & 255) <= 8 && policy >> 18 == 0);
 }
 
 bool wire_is_layout(const Gabion__GetLayoutReply *reply)
