@@ -30,7 +30,15 @@ enum place {
     PLACE_UNKNOWN, /* depends on the layout, which must be loaded */
 };
 
-/* The file is small only if all its data is in memory. */
+/* Whether a shard has moved the data into its object, as it does to pack small
+ * files. */
+static bool is_packed(const struct source *source)
+{
+    return source->log == NULL &&
+           object_id_session(&source->info.id) == OBJECT_SESSION_SHARD;
+}
+
+/* The file is small only if all its data is in memory or packed. */
 static enum place place_by_content(const struct file *file, uint64_t size)
 {
     uint64_t offset = 0;
@@ -42,7 +50,7 @@ static enum place place_by_content(const struct file *file, uint64_t size)
         if (piece.is_unknown) {
             return PLACE_UNKNOWN;
         }
-        if (piece.source != NULL) {
+        if (piece.source != NULL && !is_packed(piece.source)) {
             return PLACE_LOG;
         }
         offset += piece.length;

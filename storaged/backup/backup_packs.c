@@ -227,7 +227,7 @@ int backup_packs_copy(struct backup_packs *packs,
 
     packs->db = db;
     packs->missed = missed;
-    while ((rc = meta_read_shard_made(reader, &id, &id)) == 0) {
+    while ((rc = meta_read_next_live(reader, &id, &id)) == 0) {
         rc = copy_object(packs, reader, &id);
         if (rc != 0) {
             return rc;

@@ -1,8 +1,8 @@
 /* Copies packed files into the databases of a backup.
  *
  * A backup contains the data of all files of up to META_INLINE_MAX bytes. Where
- * a shard has moved such data into an object, it is read from the nodes and
- * stored inline again, so that restore and extract need no blocks for it. The
+ * such data is in an object, it is read from the nodes and stored inline, so
+ * that restore and extract need no blocks for it. The
  * files are found by their size, so it does not matter how often their packs
  * have been rewritten. Encrypted data is decrypted only in memory. */
 #pragma once

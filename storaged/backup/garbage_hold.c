@@ -15,6 +15,7 @@ struct garbage_hold {
     struct rpc_client *rpc;        /* borrowed */
     const struct cluster_map *map; /* borrowed */
     struct worker worker;
+    uint32_t hold_ms; /* to request */
     size_t n_in_flight;
     struct rpc_call calls[]; /* one per replica */
 };
@@ -35,7 +36,7 @@ static void start_calls(struct garbage_hold *hold,
 
     request.cluster = hold->map->id;
     request.shard = shard->id;
-    request.hold_garbage_ms = HOLD_MS;
+    request.hold_garbage_ms = hold->hold_ms;
     for (size_t i = 0; i < shard->n_replicas; i++) {
         const struct cluster_node *node =
             cluster_map_node(hold->map, shard->replicas[i]);
@@ -96,6 +97,7 @@ int garbage_hold_new(struct rpc_client *rpc,
     }
     hold->rpc = rpc;
     hold->map = map;
+    hold->hold_ms = HOLD_MS;
     (void)renew(hold);
     rc = worker_start(&hold->worker, "garbage hold", renew, hold, RENEW_MS);
     if (rc != 0) {
@@ -110,6 +112,8 @@ void garbage_hold_free(struct garbage_hold *hold)
 {
     if (hold != NULL) {
         worker_stop(&hold->worker);
+        hold->hold_ms = 1;
+        (void)renew(hold);
         free(hold);
     }
 }

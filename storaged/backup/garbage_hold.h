@@ -18,5 +18,5 @@ MUST_CHECK int garbage_hold_new(struct rpc_client *rpc,
                                 const struct cluster_map *map,
                                 struct garbage_hold **ret_hold);
 
-/* Stop renewing the hold. NULL is allowed. */
+/* End the hold. NULL is allowed. */
 void garbage_hold_free(struct garbage_hold *hold);

@@ -495,28 +495,6 @@ static void collect_loans(struct garbage *garbage)
         loans_collect(&garbage->loans, garbage->config.shard, &query);
 }
 
-/* Leave the objects that a backup may need out of the portion. */
-static void drop_held(struct garbage *garbage)
-{
-    size_t n_left = 0;
-
-    if (clock_mono_ms() >= atomic_load(&garbage->held_until_ms)) {
-        return;
-    }
-    for (size_t i = 0; i < garbage->n_objects; i++) {
-        struct object_id id;
-
-        object_id_decode(garbage->objects[i].object, &id);
-        if (object_id_session(&id) == OBJECT_SESSION_SHARD) {
-            garbage->has_unconfirmed = true;
-        } else {
-            garbage->objects[n_left++] = garbage->objects[i];
-        }
-    }
-    garbage->n_objects = n_left;
-}
-
-/* Go through all garbage once. */
 static int pass(struct garbage *garbage)
 {
     const struct meta_garbage *after = NULL;
@@ -539,9 +517,9 @@ static int pass(struct garbage *garbage)
         }
         last = garbage->objects[garbage->n_objects - 1];
         after = &last;
-        drop_held(garbage);
-        if (garbage->n_objects == 0) {
-            continue;
+        if (clock_mono_ms() < atomic_load(&garbage->held_until_ms)) {
+            garbage->has_unconfirmed = true;
+            break;
         }
         for (size_t i = 0; i < garbage->n_objects; i++) {
             garbage->answered[i] =

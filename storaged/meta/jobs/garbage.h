@@ -60,8 +60,8 @@ MUST_CHECK int garbage_start(struct garbage *garbage);
 void garbage_stop(struct garbage *garbage);
 void garbage_free(struct garbage *garbage); /* NULL is allowed */
 
-/* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that a shard
- * has created and that becomes garbage from now on. Any thread. */
+/* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that becomes
+ * garbage from now on. This replaces an earlier hold. Any thread. */
 void garbage_hold_packs(struct garbage *garbage, uint32_t ms);
 
 /* Signal that there may be new garbage. Cheap; any thread. */

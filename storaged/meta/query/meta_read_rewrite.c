@@ -89,9 +89,9 @@ int meta_read_pieces(struct meta_reader *reader,
         limit, ret_pieces, ret_n);
 }
 
-int meta_read_shard_made(struct meta_reader *reader,
-                         const struct object_id *after,
-                         struct object_id *ret_id)
+int meta_read_next_live(struct meta_reader *reader,
+                        const struct object_id *after,
+                        struct object_id *ret_id)
 {
     sqlite3_stmt *row;
     int rc = meta_reader_prepare_whole(reader);
@@ -99,11 +99,9 @@ int meta_read_shard_made(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    row = meta_reader_statement(reader, READ_SHARD_MADE,
-                                (int64_t[]){ (int64_t)after->session,
-                                             (int64_t)after->serial,
-                                             (int64_t)OBJECT_SESSION_MAX },
-                                3);
+    row = meta_reader_statement(
+        reader, READ_NEXT_LIVE,
+        (int64_t[]){ (int64_t)after->session, (int64_t)after->serial }, 2);
     rc = meta_sql_row(row);
     if (rc == 0) {
         ret_id->session = (uint64_t)sqlite3_column_int64(row, 0);

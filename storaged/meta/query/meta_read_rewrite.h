@@ -52,16 +52,15 @@ MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 struct meta_piece *ret_pieces,
                                 size_t *ret_n);
 
-/* Find the first live object after `after` that a shard has created, and that
- * may therefore hold packed files. Errors: -ENOENT there is none; -EOPNOTSUPP
- * the feature level has no packs */
-MUST_CHECK int meta_read_shard_made(struct meta_reader *reader,
-                                    const struct object_id *after,
-                                    struct object_id *ret_id);
+/* Find the first live object after `after`, which may be borrowed. Errors:
+ * -ENOENT there is none; -EOPNOTSUPP the feature level has no packs */
+MUST_CHECK int meta_read_next_live(struct meta_reader *reader,
+                                   const struct object_id *after,
+                                   struct object_id *ret_id);
 
 /* List the pieces in the object `after->object.id` of files with at most
  * META_INLINE_MAX bytes of data, by inode and offset, beginning after those of
- * `after`. Call it only after meta_read_shard_made() has succeeded. */
+ * `after`. Call it only after meta_read_next_live() has succeeded. */
 MUST_CHECK int meta_read_small_pieces(struct meta_reader *reader,
                                       const struct meta_piece *after,
                                       size_t limit,

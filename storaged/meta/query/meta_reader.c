@@ -161,10 +161,9 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " CROSS JOIN inode i ON i.ino = d.ino"
         " WHERE (d.ino, d.offset) > (?1, ?2) ORDER BY d.ino, d.offset LIMIT ?3",
     [READ_INLINE_UPGRADE] = "SELECT 1 FROM inline_upgrade",
-    /* ?3 is OBJECT_SESSION_MAX. */
-    [READ_SHARD_MADE] =
+    [READ_NEXT_LIVE] =
         "SELECT session, serial FROM object WHERE (session, serial) > (?1, ?2)"
-        " AND session & ?3 = ?3 AND live > 0 ORDER BY session, serial LIMIT 1",
+        " AND live > 0 ORDER BY session, serial LIMIT 1",
     [READ_SMALL_ON_OBJECT] =
         "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"
         " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live"

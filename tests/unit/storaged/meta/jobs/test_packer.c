@@ -2,6 +2,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include <check.h>
 
@@ -10,6 +11,7 @@
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_inline.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
 #include "tests/lib/service_fixture.h"
@@ -355,7 +357,7 @@ static unsigned times_deleted(const struct object_id *id)
 
 START_TEST(a_dead_pack_stays_while_a_backup_holds_it)
 {
-    const struct object_id other = { mount.session, 1 };
+    const struct timespec passes = { .tv_sec = 3 * GARBAGE_PERIOD_MS / 1000 };
     int64_t deadline_ms = clock_mono_ms() + SOON_MS;
     struct object_id pack;
 
@@ -364,15 +366,12 @@ START_TEST(a_dead_pack_stays_while_a_backup_holds_it)
     restart(1);
     pack = wait_for_pack(0, 0).object.id;
     restart(0);
-    hold_garbage(60000);
+    hold_garbage(GARBAGE_HOLD_MAX_MS);
     for (size_t i = 0; i < N_FILES; i++) {
         write_file(i, FILE_SIZE, 0);
     }
-    mount_write(&mount, files[0], &other);
-    mount_write(&mount, files[0], &(struct object_id){ mount.session, 2 });
-    while (times_deleted(&other) == 0) {
-        ck_assert(look_again(deadline_ms));
-    }
+    (void)nanosleep(&passes, NULL);
+    ck_assert_uint_eq(fixture_stats().n_garbage, 1);
     ck_assert_uint_eq(times_deleted(&pack), 0);
     hold_garbage(1);
     while (times_deleted(&pack) == 0) {
