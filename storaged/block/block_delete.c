@@ -60,11 +60,13 @@ static int end_deletion(struct index_tx *tx,
                         uint64_t n_blocks,
                         uint64_t *ret_n_blocks)
 {
-    struct block_counts *counts = &tx->store->counts;
+    struct block_store *store = tx->store;
 
     rc = index_tx_end(tx, rc);
     if (rc == 0) {
-        (void)__atomic_add_fetch(&counts->deletes, n_blocks, __ATOMIC_RELAXED);
+        (void)__atomic_add_fetch(&store->counts.deletes, n_blocks,
+                                 __ATOMIC_RELAXED);
+        worker_wake(&store->flusher.worker);
         *ret_n_blocks = n_blocks;
     }
     return rc;

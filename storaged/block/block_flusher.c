@@ -1,5 +1,7 @@
 #include "storaged/block/block_flusher.h"
 
+#include <errno.h>
+
 #include "common/clock.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
@@ -18,6 +20,11 @@
 /* The index is synced when it covers this many more bytes. That limits what
  * recovery must scan after a power failure. */
 #define INDEX_SYNC_SIZE (256u << 20)
+
+/* The index is shrunk this long after a deletion or the start, with this pause
+ * between the steps. */
+#define SHRINK_MS       5000
+#define SHRINK_PAUSE_MS 50
 
 /* Bytes that a stream of puts may write before writeback starts. */
 #define WRITEBACK_SIZE (8u << 20)
@@ -56,6 +63,10 @@ static int64_t next_delay_ms(struct block_store *store)
         SYNC_MS - dirty_ms < delay_ms) {
         delay_ms = SYNC_MS - dirty_ms;
     }
+    if (store->flusher.shrink_ms != 0 &&
+        store->flusher.shrink_ms - clock_mono_ms() < delay_ms) {
+        delay_ms = store->flusher.shrink_ms - clock_mono_ms();
+    }
     return delay_ms > 0 ? delay_ms : 0;
 }
 
@@ -65,6 +76,36 @@ static void sync_index(struct block_store *store)
     __atomic_store_n(&store->covered_bytes, 0, __ATOMIC_RELAXED);
     (void)block_store_index_result(store, block_index_sync(store->index));
     (void)pthread_mutex_unlock(&store->index_lock);
+}
+
+/* A failure changes no row, so it does not count as damage to the index. */
+static void shrink_index(struct block_store *store)
+{
+    struct block_flusher *flusher = &store->flusher;
+    uint64_t n_deletes =
+        __atomic_load_n(&store->counts.deletes, __ATOMIC_RELAXED);
+    bool has_more = false;
+    int rc;
+
+    if (flusher->shrink_ms == 0 && flusher->n_deletes != n_deletes) {
+        flusher->shrink_ms = clock_mono_ms() + SHRINK_MS;
+    }
+    if (flusher->shrink_ms == 0 || clock_mono_ms() < flusher->shrink_ms) {
+        return;
+    }
+    flusher->n_deletes = n_deletes;
+    (void)pthread_mutex_lock(&store->index_lock);
+    rc = block_store_has_failed(store)
+             ? 0
+             : block_index_shrink(store->index, &has_more);
+    (void)pthread_mutex_unlock(&store->index_lock);
+    if (rc != 0 && rc != -EAGAIN) {
+        log_warn("cannot shrink the block index error=%s", err_text(rc));
+    }
+    flusher->shrink_ms =
+        has_more || rc == -EAGAIN
+            ? clock_mono_ms() + (has_more ? SHRINK_PAUSE_MS : SHRINK_MS)
+            : 0;
 }
 
 /* worker_step */
@@ -89,12 +130,14 @@ static int64_t step(void *context)
         INDEX_SYNC_SIZE) {
         sync_index(store);
     }
+    shrink_index(store);
     return next_delay_ms(store);
 }
 
 int block_flusher_start(struct block_store *store)
 {
     store->flusher.flush_ms = clock_mono_ms();
+    store->flusher.shrink_ms = clock_mono_ms() + SHRINK_MS;
     return worker_start_shared(&store->flusher.worker, "block-flush", step,
                                store, 0);
 }

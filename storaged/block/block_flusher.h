@@ -1,6 +1,7 @@
 /* The background thread of a block store. It moves pending rows to the index in
  * batches, starts kernel writeback during streaming puts, and syncs data that
- * no client has synced, so that a restart has little to scan. */
+ * no client has synced, so that a restart has little to scan. After deletions
+ * it shrinks the index. */
 #pragma once
 
 #include <stddef.h>
@@ -14,7 +15,9 @@ struct block_store;
 /* Zero-initialize it. Stop it with worker_stop(). */
 struct block_flusher {
     struct worker worker;
-    int64_t flush_ms; /* earliest time to index a small batch of rows */
+    int64_t flush_ms;   /* earliest time to index a small batch of rows */
+    uint64_t n_deletes; /* blocks deleted when it last shrank the index */
+    int64_t shrink_ms;  /* when to shrink it next; 0: it needs no shrinking */
 };
 
 /* Errors: -EAGAIN no thread could be created. */

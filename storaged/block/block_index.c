@@ -13,6 +13,7 @@
 #include "common/array.h"
 #include "common/hash_table.h"
 #include "storaged/block/block_index_internal.h"
+#include "storaged/sql/free_pages.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
 
@@ -21,6 +22,13 @@
 
 /* An index up to this size gets a full integrity check at every start. */
 #define SMALL_SIZE (4 << 20)
+
+/* block_index_shrink() keeps free pages of this share of the content and a log
+ * of this size. It rebuilds an index of an earlier release, which cannot shrink
+ * in steps, once its content is this small. */
+#define SLACK_PERCENT    25u
+#define WAL_SIZE_MAX     (4 << 20)
+#define REBUILD_SIZE_MAX (32u << 20)
 
 #define BUSY_MS    5000
 #define PATH_LIMIT 4096
@@ -310,7 +318,8 @@ static int prepare_all(struct block_index *index)
 
 static int open_writer(struct block_index *index)
 {
-    static const char pragmas[] = "PRAGMA journal_mode=WAL;"
+    static const char pragmas[] = "PRAGMA auto_vacuum=INCREMENTAL;"
+                                  "PRAGMA journal_mode=WAL;"
                                   "PRAGMA synchronous=NORMAL;"
                                   "PRAGMA secure_delete=OFF;"
                                   "PRAGMA cache_size=-16384;"
@@ -638,12 +647,42 @@ int block_index_segments(struct block_index *index,
     return 0;
 }
 
-int block_index_sync(struct block_index *index)
+static int checkpoint(struct block_index *index, int mode)
 {
-    /* A passive checkpoint would silently skip the frames that readers block.
-     */
-    int rc = sqlite3_wal_checkpoint_v2(index->db, NULL, SQLITE_CHECKPOINT_FULL,
-                                       NULL, NULL);
+    int rc = sqlite3_wal_checkpoint_v2(index->db, NULL, mode, NULL, NULL);
 
     return (rc & 0xff) == SQLITE_BUSY ? -EAGAIN : index_error(rc);
+}
+
+/* A passive checkpoint would silently skip the frames that readers block. */
+int block_index_sync(struct block_index *index)
+{
+    return checkpoint(index, SQLITE_CHECKPOINT_FULL);
+}
+
+static bool has_large_wal(const struct block_index *index)
+{
+    struct stat status;
+
+    return stat(sqlite3_filename_wal(sqlite3_db_filename(index->db, "main")),
+                &status) == 0 &&
+           status.st_size > WAL_SIZE_MAX;
+}
+
+int block_index_shrink(struct block_index *index, bool *ret_has_more)
+{
+    static const struct free_pages_policy policy = { SLACK_PERCENT,
+                                                     REBUILD_SIZE_MAX };
+    struct meta_sql sql = { .handle = index->db };
+    enum free_pages_result result = FREE_PAGES_NONE;
+    int rc = free_pages_release(&sql, &policy, &result);
+
+    *ret_has_more = rc == 0 && result == FREE_PAGES_RELEASED;
+    index->has_released |= *ret_has_more;
+    if (rc == 0 && !*ret_has_more &&
+        (index->has_released || has_large_wal(index))) {
+        rc = checkpoint(index, SQLITE_CHECKPOINT_TRUNCATE);
+        index->has_released = rc != 0;
+    }
+    return rc;
 }

@@ -137,6 +137,12 @@ MUST_CHECK int block_index_segments(struct block_index *index,
  * earlier. Errors: also -EAGAIN those readers have not finished. */
 MUST_CHECK int block_index_sync(struct block_index *index);
 
+/* Take one short step to return the space of deleted rows, and of a large
+ * write-ahead log, to the filesystem. `*ret_has_more` asks for another call.
+ * Errors: also -EAGAIN as for block_index_sync(). */
+MUST_CHECK int block_index_shrink(struct block_index *index,
+                                  bool *ret_has_more);
+
 /* Find the row of `key`. Callable from any thread. Errors: also -ENOENT. */
 MUST_CHECK int block_index_lookup(struct block_index *index,
                                   const struct block_key *key,

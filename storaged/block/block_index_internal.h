@@ -42,8 +42,9 @@ struct block_index {
     char *path;                                 /* owned */
     sqlite3 *db;                                /* owned: the writer's */
     sqlite3_stmt *statements[INDEX_STATEMENTS]; /* owned */
-    pthread_mutex_t lock;                       /* guards what follows */
-    struct index_reader *idle;                  /* owned: readers not in use */
+    bool has_released;         /* pages that the file still includes */
+    pthread_mutex_t lock;      /* guards what follows */
+    struct index_reader *idle; /* owned: readers not in use */
 };
 
 /* Convert a SQLite result code to a negative errno. */

@@ -10,8 +10,10 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "common/clock.h"
 #include "common/hash_table.h"
 #include "storaged/block/block_state.h"
+#include "storaged/sql/page_scrub.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/lib/synthetic_store.h"
 #include "tests/run_suite.h"
@@ -244,6 +246,34 @@ START_TEST(a_wide_deletion_keeps_few_files_open)
 }
 END_TEST
 
+/* The first run has the index rebuilt, and the second has it shrunk in steps.
+ */
+START_TEST(deleted_blocks_give_back_the_space_of_the_index)
+{
+    const size_t n_objects = N_ROWS / SYNTHETIC_STRIPES;
+    const size_t n_kept = _i == 0 ? 0 : n_objects / 2;
+    int64_t end_ms = clock_mono_ms() + 100000;
+    struct block_store *store = fixture_open();
+    uint64_t used_max = _i == 0 ? 300000 : stats_of(store).used * 3 / 4;
+
+    for (size_t at = n_kept; at < n_objects; at += n_objects / 2) {
+        delete_objects(store, at, 1, n_objects / 2);
+    }
+    while (stats_of(store).used > used_max) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(100000);
+    }
+    put(store, 1);
+    block_store_close(store);
+    ck_assert_int_eq(page_scrub_closed(fixture_index("", (char[128]){ "" })),
+                     0);
+    store = fixture_open();
+    ck_assert_uint_ne(block_store_previous_instance(store), 0);
+    ck_assert_uint_eq(stats_of(store).n_blocks, n_kept * SYNTHETIC_STRIPES + 1);
+    block_store_close(store);
+}
+END_TEST
+
 /* ------------------------------------------------------------ small stores */
 
 static void put_sync_put(struct block_store *store, int fd)
@@ -326,6 +356,8 @@ int main(void)
     tcase_add_test(large, a_damaged_page_is_found_when_it_is_read);
     tcase_add_test(large, only_changed_segments_are_visited);
     tcase_add_test(large, a_wide_deletion_keeps_few_files_open);
+    tcase_add_loop_test(large, deleted_blocks_give_back_the_space_of_the_index,
+                        0, 2);
     suite_add_tcase(suite, large);
     tcase_add_checked_fixture(small, fixture_setup, fixture_teardown);
     tcase_set_timeout(small, 60);
