@@ -50,6 +50,16 @@ uint64_t pending_bytes(const struct pending *pending)
 
 /* ------------------------------------------------------------ small buffer */
 
+bool pending_was_sent(const struct pending *pending)
+{
+    for (size_t i = 0; i < pending->n_objects; i++) {
+        if (log_object_was_sent(pending->objects[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 size_t pending_small_buf_size(size_t room)
 {
     return room + room / 8;

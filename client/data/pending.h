@@ -45,6 +45,9 @@ void pending_discard(struct pending *pending);
 /* Bytes that have yet to be committed. */
 uint64_t pending_bytes(const struct pending *pending);
 
+/* Whether nodes may hold blocks of its objects. */
+bool pending_was_sent(const struct pending *pending);
+
 /* Allocation size of a small buffer with capacity `room`, which must be a
  * multiple of 8. */
 size_t pending_small_buf_size(size_t room);

@@ -496,6 +496,18 @@ void log_object_seal(struct log_object *object)
     (void)pthread_mutex_unlock(&object->lock);
 }
 
+bool log_object_was_sent(struct log_object *object)
+{
+    bool was_sent;
+
+    (void)pthread_mutex_lock(&object->lock);
+    was_sent = object->n_stripes > 0 &&
+               object->stripes[0]->state != STRIPE_FILLING &&
+               object->stripes[0]->state != STRIPE_READY;
+    (void)pthread_mutex_unlock(&object->lock);
+    return was_sent;
+}
+
 bool log_object_is_short(struct log_object *object,
                          const uint8_t **ret_data,
                          size_t *ret_length)

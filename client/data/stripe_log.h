@@ -97,6 +97,9 @@ bool log_object_is_short(struct log_object *object,
                          const uint8_t **ret_data,
                          size_t *ret_length);
 
+/* Whether any stripe of the object has been queued for the nodes. */
+bool log_object_was_sent(struct log_object *object);
+
 /* A value for use by the flushing thread, guarded by the lock that serializes
  * flushes. */
 void log_object_set_tag(struct log_object *object, uint32_t tag);

@@ -512,7 +512,8 @@ void file_store_discard(struct file_store *store, uint64_t ino)
 {
     uint64_t now = store->config.meta->now(store->config.meta);
     struct file *file = file_find(store, ino);
-    bool is_next; /* the removal is the first change after the bytes */
+    bool is_next;  /* the removal is the first change after the bytes */
+    bool was_sent; /* then only a flush can free its blocks */
 
     if (file == NULL) {
         return;
@@ -520,8 +521,9 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     (void)pthread_mutex_lock(&file->lock);
     file->removed_at = now;
     is_next = file->is_dirty && !file->has_failed && file->since + 1 >= now;
+    was_sent = pending_was_sent(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
-    if (is_next) {
+    if (is_next && !was_sent) {
         drop_pending(file);
     }
     file_put(file);

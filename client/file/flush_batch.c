@@ -482,9 +482,9 @@ static int emit_pending(struct flush *flush, const struct flush_item *item)
     return rc;
 }
 
-/* A failed flush may have stored many blocks of a file that is now dropped.
- * Committing their objects without extents makes them garbage, which frees the
- * space of a full cluster long before a scrub would. */
+/* Many blocks of a dropped file may be stored already. Committing their objects
+ * without extents makes them garbage, which frees the space long before a scrub
+ * would. */
 static void name_dropped_objects(struct flush *flush,
                                  const struct flush_item *item)
 {
@@ -492,7 +492,7 @@ static void name_dropped_objects(struct flush *flush,
         struct flush_object *object = &flush->objects[i];
 
         if (&flush->items[object->item] == item &&
-            log_object_size(object->log) > 0 && is_in_pool(flush, object)) {
+            log_object_was_sent(object->log) && is_in_pool(flush, object)) {
             flush->infos[name_object(flush, object)].missing = 0;
         }
     }
@@ -506,9 +506,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
 
     item->first_extent = flush->n_extents;
     if (item->is_dropped) {
-        if (file_has_failed(item->file)) {
-            name_dropped_objects(flush, item);
-        }
+        name_dropped_objects(flush, item);
         return true; /* an empty write, which carries the removal */
     }
     fail_item(item, emit_pending(flush, item));

@@ -452,7 +452,7 @@ START_TEST(a_removed_file_frees_its_blocks_beside_data_that_does_not_fit)
     struct file *removed = create_file(INO);
     struct file *other = create_file(INO + 1);
 
-    ck_assert_int_eq(write_at(removed, 0, 100000), 0);
+    ck_assert_int_eq(write_at(removed, 0, MIB + 1), 0);
     ck_assert_int_eq(write_at(other, 0, 100), 0);
     file_fake_fail_commits(fake, 2, -ENOSPC, false);
     ck_assert_int_eq(file_store_commit(store, UINT32_MAX), -ENOSPC);
@@ -462,6 +462,30 @@ START_TEST(a_removed_file_frees_its_blocks_beside_data_that_does_not_fit)
     ck_assert_int_eq(file_store_commit(store, UINT32_MAX), 0);
     file_put(removed);
     file_put(other);
+}
+END_TEST
+
+/* The blocks of a temporary file must not wait for the search for orphans. */
+START_TEST(a_removed_file_hands_its_stored_stripes_to_the_shard)
+{
+    struct file_store *store = file_fake_store(fake);
+    struct file *small = create_file(INO);
+    struct file *large = create_file(INO + 1);
+
+    ck_assert_int_eq(write_at(small, 0, 20000), 0);
+    file_fake_change_name(fake);
+    file_store_discard(store, INO);
+    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), 0);
+    ck_assert_uint_eq(counts_now().n_commits, 0);
+
+    ck_assert_int_eq(write_at(large, 0, MIB + 1), 0);
+    file_fake_change_name(fake);
+    file_store_discard(store, INO + 1);
+    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), 0);
+    ck_assert_uint_eq(counts_now().n_objects_committed, 1);
+    ck_assert_uint_eq(shard_attr(INO + 1).size, 0);
+    file_put(small);
+    file_put(large);
 }
 END_TEST
 
@@ -716,6 +740,7 @@ static void add_trouble(Suite *suite)
     tcase_add_test(tcase, full_nodes_fail_the_flush_and_keep_the_bytes);
     tcase_add_test(
         tcase, a_removed_file_frees_its_blocks_beside_data_that_does_not_fit);
+    tcase_add_test(tcase, a_removed_file_hands_its_stored_stripes_to_the_shard);
     tcase_add_test(tcase, an_error_of_the_background_is_told_once_by_a_write);
     tcase_add_test(tcase,
                    writes_fail_when_memory_is_full_of_what_cannot_be_stored);
