@@ -121,8 +121,7 @@ static int fetch_page(struct file *file, struct fetch *fetch)
     if (rc != 0) {
         return rc;
     }
-    (void)__atomic_fetch_add(&file->store->n_extents_fetched, page.n_extents,
-                             __ATOMIC_RELAXED);
+    layout_count_page(file->store, &page);
     if (offset == fetch->range.start) {
         fetch->attr = page.attr;
     }

@@ -40,6 +40,12 @@ uint64_t layout_page_end(const struct layout *layout)
                : 0;
 }
 
+void layout_count_page(struct file_store *store, const struct layout *layout)
+{
+    (void)__atomic_fetch_add(&store->n_extents_fetched, layout->n_extents,
+                             __ATOMIC_RELAXED);
+}
+
 /* The first extent that ends after `offset`, or NULL. */
 static const struct extent *find_extent(const struct layout *layout,
                                         uint64_t offset)

@@ -28,6 +28,9 @@ void layout_cursor_close(struct file_store *store,
 /* The offset up to which the page describes the file. */
 uint64_t layout_page_end(const struct layout *layout);
 
+/* Count a fetched page in the store's statistics. */
+void layout_count_page(struct file_store *store, const struct layout *layout);
+
 /* Read a range that the page describes, and read ahead. Holes are zeros.
  * Errors: those of objio_read(), with -EIO also for a deleted object; -EINTR */
 MUST_CHECK int layout_read(struct file_store *store,

@@ -50,9 +50,11 @@ static int take_page(struct fs_reader *reader,
     reader->cursor.is_current = false;
     rc = file_meta_take_layout(&reader->client->file_meta, reader->info.ino,
                                page, &reader->cursor.layout);
-    return rc == 0 && layout_page_end(&reader->cursor.layout) <= offset
-               ? -EPROTO
-               : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    layout_count_page(reader->client->files, &reader->cursor.layout);
+    return layout_page_end(&reader->cursor.layout) > offset ? 0 : -EPROTO;
 }
 
 static int fetch_page(struct fs_reader *reader, uint64_t offset)

@@ -11,6 +11,7 @@
 #include "common/mix64.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_rewrite.h"
+#include "storaged/meta/jobs/rewrite_plan.h"
 #include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 #include "tests/lib/meta_commit.h"
@@ -334,36 +335,46 @@ START_TEST(below_level_2_a_truncation_deletes_all_rows)
 }
 END_TEST
 
-static uint64_t next_noted(const struct meta_rewrite_item *note,
-                           uint64_t offset)
+static void write_fragments(uint64_t region)
 {
-    int rc = meta_read_skip_unnoted(f.reader, note, &offset);
-
-    ck_assert(rc == 0 || rc == -ENOENT);
-    return rc == 0 ? offset : UINT64_MAX;
+    for (uint64_t i = 0; i < REWRITE_FRAGMENTS_MIN; i++) {
+        ck_assert_int_eq(
+            meta_fixture_write(&f, ino, region * META_REGION_SIZE + i * 9, 9),
+            0);
+    }
 }
 
-START_TEST(fragments_of_a_large_file_are_noted_by_region)
+static void settle_note(void)
 {
     Gabion__SettleFiles settle = GABION__SETTLE_FILES__INIT;
     Gabion__NotedFile file = GABION__NOTED_FILE__INIT;
+    Gabion__NotedFile *files = &file;
     struct meta_rewrite_item note;
 
-    open_file(FEATURE_LEVEL_WHOLE_FILES);
-    ck_assert_int_eq(meta_fixture_write(&f, ino, 99 * META_REGION_SIZE, 9), 0);
-    ck_assert_int_eq(meta_fixture_write(&f, ino, 7 * META_REGION_SIZE + 5, 9),
-                     0);
     ck_assert_int_eq(meta_read_rewrite_item(f.reader, 0, &note), 0);
-    ck_assert_uint_eq(next_noted(&note, 0), 7 * META_REGION_SIZE);
-    ck_assert_uint_eq(next_noted(&note, 7 * META_REGION_SIZE + 1),
-                      7 * META_REGION_SIZE + 1);
-    ck_assert_uint_eq(next_noted(&note, 8 * META_REGION_SIZE), UINT64_MAX);
     file.ino = ino;
     file.mark = note.mark;
-    settle.file = (Gabion__NotedFile *[]){ &file };
+    settle.file = &files;
     settle.n_file = 1;
     (void)meta_fixture_apply_own(&f, GABION__OP__BODY_SETTLE_FILES, &settle);
-    ck_assert_uint_eq(next_noted(&note, 0), UINT64_MAX);
+}
+
+START_TEST(the_rewriter_skips_the_regions_that_have_not_changed)
+{
+    const struct objio_policy policy = { .k = 4, .m = 2 };
+    static struct rewrite_plan plan;
+    struct meta_rewrite_item note;
+    uint64_t offset = 0;
+
+    open_file(FEATURE_LEVEL_WHOLE_FILES);
+    write_fragments(3);
+    settle_note();
+    write_fragments(7);
+    ck_assert_int_eq(meta_read_rewrite_item(f.reader, 0, &note), 0);
+    ck_assert_int_eq(
+        rewrite_plan_file(f.reader, &policy, &note, &offset, &plan), 0);
+    ck_assert_uint_eq(plan.n, REWRITE_FRAGMENTS_MIN);
+    ck_assert_uint_eq(plan.pieces[0].offset, 7 * META_REGION_SIZE);
     teardown();
 }
 END_TEST
@@ -388,7 +399,8 @@ int main(void)
     suite_add_tcase(suite, cuts);
     tcase_set_timeout(others, 120);
     tcase_add_test(others, below_level_2_a_truncation_deletes_all_rows);
-    tcase_add_test(others, fragments_of_a_large_file_are_noted_by_region);
+    tcase_add_test(others,
+                   the_rewriter_skips_the_regions_that_have_not_changed);
     suite_add_tcase(suite, others);
     return run_suite(suite);
 }
