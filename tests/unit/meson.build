@@ -89,6 +89,7 @@ unit_tests = {
   'ctl/fsck/test_find_files.c': [],
   'ctl/fsck/test_fsck.c': [],
   'ctl/fsck/test_object_check.c': ['lib/block_fake.c', 'lib/stored_object.c'],
+  'ctl/status/test_slot_balance.c': [],
   'ctl/status/test_status.c': [],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],

@@ -1,4 +1,4 @@
-/* Settings, maintenance and evictions in the cluster map, and edits of
+/* Settings, maintenance, evictions and slots in the cluster map, and edits of
  * cluster.conf that do not reach it. */
 #include <errno.h>
 #include <stdio.h>
@@ -11,7 +11,9 @@
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/cluster_settings.h"
+#include "proto/cluster_slots.h"
 #include "storaged/membership/admin_change.h"
+#include "storaged/membership/slot_change.h"
 #include "storaged/state/conf_watch.h"
 #include "tests/run_suite.h"
 
@@ -266,6 +268,86 @@ START_TEST(an_edit_without_effect_gets_a_warning)
 }
 END_TEST
 
+static int set_shards(uint32_t n_shards, uint8_t target[METADATA_SLOTS])
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__SetShards change = GABION__SET_SHARDS__INIT;
+
+    change.n_shards = n_shards;
+    change.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target };
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SHARDS;
+    request.shards = &change;
+    return apply(&request);
+}
+
+/* Continue as a new planner would: from the decoded map alone. */
+static size_t reload(void)
+{
+    struct cluster_map *decoded = decode();
+    size_t n_pending = cluster_slots_count_pending(decoded);
+
+    gabion__cluster_map__free_unpacked(map, NULL);
+    map = cluster_map_encode(decoded);
+    cluster_map_unref(decoded);
+    return n_pending;
+}
+
+START_TEST(slots_reach_their_target_one_move_at_a_time)
+{
+    uint8_t target[METADATA_SLOTS] = { [5] = 1, [6] = 2, [900] = 1 };
+
+    ck_assert_int_eq(set_shards(3, target), 0);
+    ck_assert_int_eq(set_shards(3, target), -EALREADY);
+    ck_assert_uint_eq(reload(), 3);
+    ck_assert_uint_eq(map->shard[2]->n_initial_replica,
+                      map->shard[0]->n_replica);
+    ck_assert_int_eq(slot_change_begin_move(map), 0);
+    ck_assert_uint_eq(reload(), 3);
+    ck_assert_int_eq(slot_change_begin_move(map), -EALREADY);
+    ck_assert_uint_eq(map->slots->shard.data[5], 0);
+    ck_assert_int_eq(slot_change_finish_move(map, 1), 0);
+    ck_assert_uint_eq(reload(), 1);
+    ck_assert_int_eq(slot_change_begin_move(map), 0);
+    ck_assert_int_eq(slot_change_finish_move(map, 1), -EALREADY);
+    ck_assert_int_eq(slot_change_finish_move(map, 2), 0);
+    ck_assert_uint_eq(reload(), 0);
+    ck_assert_mem_eq(map->slots->shard.data, target, METADATA_SLOTS);
+    ck_assert_int_eq(slot_change_begin_move(map), -EALREADY);
+}
+END_TEST
+
+START_TEST(a_cancelled_move_is_completed)
+{
+    uint8_t target[METADATA_SLOTS] = { [5] = 1 };
+
+    ck_assert_int_eq(set_shards(2, target), 0);
+    ck_assert_int_eq(slot_change_begin_move(map), 0);
+    target[5] = 0;
+    ck_assert_int_eq(set_shards(2, target), 0);
+    ck_assert_uint_eq(reload(), 1);
+    ck_assert_int_eq(slot_change_finish_move(map, 1), 0);
+    ck_assert_int_eq(slot_change_begin_move(map), 0);
+    ck_assert_uint_eq(map->slots->move->to, 0);
+}
+END_TEST
+
+START_TEST(an_impossible_target_gives_no_valid_map)
+{
+    uint8_t target[METADATA_SLOTS] = { [5] = 2 };
+    struct cluster_map *decoded;
+
+    ck_assert_int_eq(set_shards(0, target), -EINVAL);
+    ck_assert_int_eq(set_shards(SHARDS_MAX + 1, target), -EINVAL);
+    ck_assert_int_eq(set_shards(2, target), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, &msg), -EINVAL);
+    target[5] = 0;
+    target[0] = 1;
+    ck_assert_int_eq(set_shards(2, target), 0);
+    ck_assert_int_eq(cluster_map_decode(map, &decoded, &msg), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(msg.text, "slot 0"));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("admin_change");
@@ -280,6 +362,9 @@ int main(void)
     tcase_add_test(tcase, invalid_changes_are_refused);
     tcase_add_test(tcase, maintenance_ends_at_its_limit_or_with_the_node);
     tcase_add_test(tcase, the_latest_evictions_are_kept);
+    tcase_add_test(tcase, slots_reach_their_target_one_move_at_a_time);
+    tcase_add_test(tcase, a_cancelled_move_is_completed);
+    tcase_add_test(tcase, an_impossible_target_gives_no_valid_map);
     tcase_add_loop_test(tcase, an_edit_without_effect_gets_a_warning, 0,
                         N(edits));
     suite_add_tcase(suite, tcase);
