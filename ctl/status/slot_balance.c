@@ -67,6 +67,21 @@ static unsigned find_slot(const struct plan *plan, size_t shard, uint64_t limit)
     return best;
 }
 
+/* A slot that fills most of a shard stays, and the lighter ones leave. Slot 0
+ * cannot leave, so if it is such a slot, all others of its shard may. */
+static void fix_heavy_slots(struct plan *plan)
+{
+    for (size_t shard = 0; shard < plan->n_shards; shard++) {
+        unsigned slot = find_slot(plan, shard, UINT64_MAX);
+        bool has_fixed =
+            shard == plan->shards[0] && plan->weights[0] > plan->share / 2;
+
+        if (slot < METADATA_SLOTS && !has_fixed) {
+            plan->is_fixed[slot] = plan->weights[slot] > plan->share / 2;
+        }
+    }
+}
+
 /* Move slots until one of the two shards has about its share. Returns whether
  * any has moved. */
 static bool transfer(struct plan *plan, size_t from, size_t to)
@@ -127,6 +142,7 @@ void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
     assert(n_shards > 0 && n_shards <= SHARDS_MAX);
     plan.shards = shards;
     weigh(&plan, inodes);
+    fix_heavy_slots(&plan);
     while (find_pair(&plan, &from, &to)) {
         plan.is_exhausted[from] = !transfer(&plan, from, to);
     }
