@@ -25,7 +25,7 @@ struct meta_extent;
 
 /* An extent up to this length is never packed: with five replicas, a reference
  * to an object would take more space than it saves (docs/sizing.md). */
-#define META_INLINE_IN_ROW_MAX 128u
+#define META_INLINE_IN_ROW_MAX 64u
 
 /* Whether the bytes of a new inline extent belong in the table. */
 bool meta_inline_is_needed(const struct meta_db *db, uint64_t length);

@@ -74,7 +74,7 @@ static void check_bytes(uint64_t ino, const uint8_t *model, size_t size)
 static int64_t count_long_rows(void)
 {
     return meta_fixture_query(
-        &f, "SELECT count(*) FROM extent WHERE length(data) > 128");
+        &f, "SELECT count(*) FROM extent WHERE length(data) > 64");
 }
 
 static int64_t count_apart(void)
