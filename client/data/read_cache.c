@@ -17,6 +17,9 @@
 #define NEIGHBOURS_MIN 3u
 #define N_TOUCHED      64u
 
+/* After this many small files of a cached chunk, the next one is read ahead. */
+#define NEIGHBOURS_AHEAD 8u
+
 /* Read-ahead is renewed when half of it has been read, and what is left then
  * must still fill the window. */
 #define AHEAD_WINDOWS 3u
@@ -39,9 +42,10 @@ struct read_chunk {
     size_t size;      /* bytes at data */
     size_t allocated; /* bytes of memory at data */
     enum entry_state state;
-    bool is_used;  /* a reader has used it */
-    unsigned pins; /* readers and the queued job; prevent eviction */
-    int rc;        /* FAILED: why */
+    bool is_used;     /* a reader has used it */
+    unsigned n_small; /* small files read from it */
+    unsigned pins;    /* readers and the queued job; prevent eviction */
+    int rc;           /* FAILED: why */
 };
 
 /* A chunk from which small files have been read without caching it. */
@@ -290,13 +294,21 @@ bool read_cache_should_use(struct read_cache *cache,
                            const struct object_info *object,
                            uint64_t offset)
 {
-    uint64_t index = offset / read_cache_chunk_size(object);
+    uint64_t chunk = read_cache_chunk_size(object);
+    uint64_t index = offset / chunk;
+    struct read_chunk *entry;
     bool is_worth;
+    bool is_scan;
 
     (void)pthread_mutex_lock(&cache->lock);
-    is_worth = find(cache, &object->id, index) != NULL ||
+    entry = find(cache, &object->id, index);
+    is_scan = entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
+    is_worth = entry != NULL ||
                touch(cache, &object->id, index, offset) >= NEIGHBOURS_MIN;
     (void)pthread_mutex_unlock(&cache->lock);
+    if (is_scan && (index + 1) * chunk < object->size) {
+        read_cache_prefetch(cache, object, (index + 1) * chunk);
+    }
     return is_worth;
 }
 

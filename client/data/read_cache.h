@@ -40,7 +40,8 @@ bool read_cache_has(struct read_cache *cache,
 
 /* Whether a small file at `offset` should be read through the cache. True if
  * its chunk is cached, or other files in that chunk were read recently. Files
- * that were written together are often read together. */
+ * that were written together are often read together, so a chunk that
+ * has served many also causes read-ahead of the next. */
 bool read_cache_should_use(struct read_cache *cache,
                            const struct object_info *object,
                            uint64_t offset);

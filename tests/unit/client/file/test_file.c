@@ -193,6 +193,7 @@ END_TEST
 START_TEST(small_files_that_were_written_together_are_read_together)
 {
     struct file_store *second = file_fake_second_store(fake);
+    size_t first_read = _i == 0 ? 20000 : 16384;
     uint64_t n_gets;
 
     for (unsigned i = 0; i < 40; i++) {
@@ -207,12 +208,15 @@ START_TEST(small_files_that_were_written_together_are_read_together)
     for (unsigned i = 0; i < 40; i++) {
         struct file *file = open_in(second, INO + i);
 
-        ck_assert(reads_back(file, 0, 20000));
+        ck_assert(reads_back(file, 0, first_read));
+        ck_assert(first_read == 20000 ||
+                  reads_back(file, first_read, 20000 - first_read));
         file_put(file);
     }
     /* Two by themselves, maybe from two blocks each, then all four blocks;
      * twice if the background came by and they are in two objects. */
-    ck_assert_uint_le(counts_now().n_gets - n_gets, 2 * (2 * 2 + 4));
+    ck_assert_uint_le(counts_now().n_gets - n_gets,
+                      2 * (2 * 2 + 4) + (first_read < 20000 ? 2 * 2 : 0));
 }
 END_TEST
 
@@ -502,8 +506,8 @@ static void add_reading(Suite *suite)
 
     tcase_add_loop_test(tcase, a_sequential_read_gets_each_block_once, 0, 4);
     tcase_add_test(tcase, a_random_small_read_gets_one_range);
-    tcase_add_test(tcase,
-                   small_files_that_were_written_together_are_read_together);
+    tcase_add_loop_test(
+        tcase, small_files_that_were_written_together_are_read_together, 0, 2);
     tcase_add_test(tcase, own_commits_keep_the_layout_of_others_are_seen);
     tcase_add_test(tcase, what_others_have_written_is_seen_during_a_flush);
     tcase_add_test(tcase, a_file_that_keeps_growing_has_no_hole_at_its_end);
