@@ -31,7 +31,7 @@ struct read {
     uint8_t *target;        /* borrowed */
     struct read_view *view; /* borrowed; NULL: everything goes to target */
     bool use_cache;         /* the read is part of something sequential */
-    bool is_small;          /* it is all of the file, or starts a short one */
+    bool is_small;          /* it is all of the file, or the file is short */
     bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
@@ -83,10 +83,11 @@ static bool should_use_cache(const struct read *read,
     if (run->is_long) {
         return read->use_cache;
     }
-    if (read->is_small) {
+    if (read->is_small && read->offset == 0) {
         return read_cache_should_use(cache, object, offset);
     }
-    return read->use_cache && read_cache_has(cache, object, offset);
+    return (read->use_cache || read->is_small) &&
+           read_cache_has(cache, object, offset);
 }
 
 /* Request `length` bytes of an object, in one piece or chunk by chunk. */
@@ -225,8 +226,7 @@ static struct byte_range plan_locked(struct read *read)
     readahead_record(&file->readahead, read->offset, read->length,
                      read_cache_ahead_max(file->store->cache), &advice);
     read->use_cache = advice.is_sequential;
-    read->is_small =
-        read->offset == 0 && (read->length == size || size < RUN_MIN);
+    read->is_small = read->length == size || size < RUN_MIN;
     return (struct byte_range){ advice.ahead_from, MIN(advice.ahead_to, size) };
 }
 
