@@ -254,7 +254,7 @@ static int decode_frame(ZSTD_DCtx *context,
     if (part.length == frame->length) {
         return decompress(context, frame, target);
     }
-    whole = malloc(frame->length);
+    whole = malloc(COMPRESSION_FRAME_SIZE);
     rc = whole != NULL ? decompress(context, frame, whole) : -ENOMEM;
     if (rc == 0) {
         memcpy(target, whole + part.start, part.length);

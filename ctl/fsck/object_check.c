@@ -227,6 +227,42 @@ static int compare(struct object_check *check,
     return rc;
 }
 
+/* ----------------------------------------------------------- decompressing */
+
+/* Whether the stripe is compressed, and its frames are at hand in the clear. */
+static bool can_decompress(const struct stripe *stripe)
+{
+    uint32_t data_blocks = all_of(stripe->object->k);
+
+    return (stripe->good & data_blocks) == data_blocks &&
+           stripe->stored_size < stripe->block_size &&
+           object_id_key(&stripe->object->id) == 0;
+}
+
+/* Decompress the stripe's `length` bytes, which overwrites its blocks.
+ * Errors: -EBADMSG it is malformed; -ENOMEM */
+static int decompress(struct object_check *check,
+                      const struct stripe *stripe,
+                      uint32_t length)
+{
+    struct frame_table table = { length, stripe->stored_size, { 0 } };
+    const struct block_range all = { 0, length };
+    uint8_t *buf = check->buf;
+    int rc;
+
+    for (size_t i = 1; i < stripe->object->k; i++) {
+        memmove(buf + i * stripe->stored_size, buf + i * stripe->block_size,
+                stripe->stored_size);
+    }
+    rc = compression_parse_table(buf, stripe->object->k, &table);
+    if (rc != 0) {
+        return rc;
+    }
+    return compression_decode(&check->decompressors, &table, all,
+                              buf + compression_locate(&table, all).start,
+                              buf + (size_t)stripe->n * stripe->block_size);
+}
+
 /* --------------------------------------------------------------- an object */
 
 /* Record a stripe's damage. Stripes are added in ascending order. */
@@ -282,6 +318,12 @@ static int check_stripe(struct object_check *check,
     check->n_missing = lacking > check->n_missing ? lacking : check->n_missing;
     if (state < DATA_PARITY_MISMATCH) {
         rc = compare(check, &stripe, &fits);
+    }
+    if (rc == 0 && fits && can_decompress(&stripe)) {
+        rc = decompress(check, &stripe, length);
+    }
+    if (rc == -EBADMSG) {
+        return note_damage(check, from, from + length, DATA_LOST);
     }
     if (rc != 0 || (state == DATA_INTACT && fits)) {
         return rc;
@@ -339,6 +381,7 @@ void object_check_close(struct object_check *check)
 {
     ec_free(check->codec);
     free(check->buf);
+    decompressor_pool_close(&check->decompressors);
     free(check->damages);
     free(check->bad);
     *check = (struct object_check){ .io = NULL };

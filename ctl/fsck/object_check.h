@@ -1,5 +1,6 @@
 /* Checks that all blocks of an object exist, match their checksums, and are
- * consistent with each other.
+ * consistent with each other. Compressed data must also decompress, unless it
+ * is encrypted.
  *
  * A block is read from its assigned node or, failing that, from the other nodes
  * of its partition. A struct object_check is used by one thread at a time. It
@@ -11,6 +12,7 @@
 #include <stdint.h>
 
 #include "common/object/block_io.h"
+#include "common/object/compression.h"
 #include "common/object/ec.h"
 #include "common/object/objio.h"
 #include "common/object/placement.h"
@@ -22,7 +24,7 @@ enum data_state {
     DATA_DEGRADED,        /* readable; some blocks are damaged or missing */
     DATA_PARITY_MISMATCH, /* readable; blocks with good checksums disagree */
     DATA_UNAVAILABLE,     /* unreadable until unreachable nodes return */
-    DATA_LOST,            /* too few blocks are left */
+    DATA_LOST,            /* too few blocks are left, or no valid frames */
     DATA_STATES
 };
 
@@ -55,6 +57,7 @@ struct object_check {
     struct ec *codec; /* owned: of the last coding */
     uint8_t *buf;     /* owned: blocks as read, then as computed */
     size_t buf_size;
+    struct decompressor_pool decompressors;
 };
 
 /* Check the object and store the results in `check`. Before its first use the

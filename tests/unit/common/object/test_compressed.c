@@ -107,8 +107,9 @@ START_TEST(any_range_reads_back_with_and_without_two_nodes)
         uint32_t size = (uint32_t)sizes[i / 2];
 
         write_text(c, size, (struct block_range){ size / 2, size / 3 });
-        for (uint32_t j = 0; j < 2 && i % 2 == 1; j++) {
-            block_fake_lose(c->fake, c->nodes[2 * j]);
+        if (i % 2 == 1) {
+            block_fake_lose(c->fake, c->nodes[0]);
+            block_fake_lose(c->fake, c->nodes[2]);
         }
         read_at_random(c);
         expect_readable(c);

@@ -174,6 +174,20 @@ START_TEST(blocks_that_do_not_fit_together_are_found)
 }
 END_TEST
 
+/* A faulty writer has stored short blocks that hold no frames. */
+START_TEST(malformed_compressed_stripe_is_lost)
+{
+    put_object();
+    object.size += 1000;
+    object.unit |= OBJECT_COMPRESSED;
+    run();
+    ck_assert_int_eq(check.state, DATA_LOST);
+    ck_assert_uint_eq(check.n_bad, 0);
+    ck_assert_uint_eq(check.n_damages, 1);
+    ck_assert_uint_eq(check.damages[0].from, 2 * STRIPE);
+}
+END_TEST
+
 START_TEST(impossible_object_is_refused)
 {
     struct object_info bad = object;
@@ -203,6 +217,7 @@ int main(void)
     tcase_add_test(tcase, silent_nodes_lose_nothing);
     tcase_add_test(tcase, silent_nodes_do_not_hide_damage);
     tcase_add_test(tcase, blocks_that_do_not_fit_together_are_found);
+    tcase_add_test(tcase, malformed_compressed_stripe_is_lost);
     tcase_add_test(tcase, impossible_object_is_refused);
     suite_add_tcase(suite, tcase);
 

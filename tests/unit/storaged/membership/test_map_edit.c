@@ -647,6 +647,20 @@ START_TEST(a_wider_policy_leaves_blocks_where_they_are)
 }
 END_TEST
 
+START_TEST(compression_is_refused_below_its_feature_level)
+{
+    const uint32_t policy = policy_pack(2, 1) | POLICY_COMPRESSED;
+    struct errmsg msg = { "" };
+
+    make_map(widened[0], "");
+    map->feature_level = FEATURE_LEVEL_INTEGRITY;
+    ck_assert_int_eq(map_place_add_policy(map, policy, &msg), -EOPNOTSUPP);
+    ck_assert_ptr_nonnull(strstr(msg.text, "needs feature level 2"));
+    map->feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    ck_assert_int_eq(map_place_add_policy(map, policy, &msg), -EALREADY);
+}
+END_TEST
+
 START_TEST(a_policy_is_refused_without_nodes_for_it)
 {
     struct errmsg msg = { "" };
@@ -720,6 +734,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_wider_policy_leaves_blocks_where_they_are, 0,
                         sizeof widened / sizeof widened[0]);
     tcase_add_test(tcase, a_policy_is_refused_without_nodes_for_it);
+    tcase_add_test(tcase, compression_is_refused_below_its_feature_level);
     tcase_add_test(tcase, nodes_that_the_widest_policy_needs_are_not_drained);
     tcase_add_test(
         tcase, blocks_leave_a_dead_node_although_the_widest_policy_lacks_one);

@@ -5,6 +5,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/meta/query/meta_check.h"
 #include "tests/lib/whole_fixture.h"
@@ -461,6 +462,32 @@ START_TEST(the_ops_need_the_migration)
 }
 END_TEST
 
+START_TEST(compression_needs_the_migration)
+{
+    Gabion__CommitWrites commit = GABION__COMMIT_WRITES__INIT;
+    Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    Gabion__ObjectInfo *objects = &object;
+    Gabion__Op op = GABION__OP__INIT;
+
+    op.body_case = GABION__OP__BODY_SET_ATTR;
+    op.set_attr = &set;
+    set.policy = policy_pack(4, 2);
+    ck_assert_uint_eq(apply_feature_level(&op), FEATURE_LEVEL_BASE);
+    set.policy |= POLICY_COMPRESSED;
+    ck_assert_uint_eq(apply_feature_level(&op), FEATURE_LEVEL_WHOLE_FILES);
+
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    op.commit_writes = &commit;
+    commit.n_object = 1;
+    commit.object = &objects;
+    object.unit = 4096;
+    ck_assert_uint_eq(apply_feature_level(&op), FEATURE_LEVEL_BASE);
+    object.unit |= OBJECT_COMPRESSED;
+    ck_assert_uint_eq(apply_feature_level(&op), FEATURE_LEVEL_WHOLE_FILES);
+}
+END_TEST
+
 static const char *const damage[] = {
     "UPDATE inode_extra SET ino = 99",
     "UPDATE inode_extra SET version_offset = 1",
@@ -515,6 +542,7 @@ int main(void)
     tcase_add_test(tcase, a_directory_is_created_with_its_presets);
     tcase_add_test(tcase, a_lease_of_another_session_blocks_the_ops);
     tcase_add_test(tcase, the_ops_need_the_migration);
+    tcase_add_test(tcase, compression_needs_the_migration);
     tcase_add_loop_test(tcase, the_consistency_check_covers_the_new_table, 0,
                         sizeof damage / sizeof *damage);
     suite_add_tcase(suite, tcase);
