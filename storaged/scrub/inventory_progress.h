@@ -23,7 +23,7 @@
 #include "storaged/block/block_store.h"
 
 #define INVENTORY_ABSENCE_S 3600u
-#define INVENTORY_PERIOD_S  (7u * 24 * 3600)
+#define INVENTORY_PERIOD_S  (UINT64_C(7) * 24 * 3600)
 
 /* Callers advance `final_to` and may read `saved_to`; the rest is private. */
 struct inventory_progress {

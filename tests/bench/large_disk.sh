@@ -4,13 +4,15 @@
 #   ninja -C BUILD-FOLDER tests/bench/make_store
 #   tests/bench/large_disk.sh BUILD-FOLDER [ROWS [SEGMENTS]]
 #
-# The default is an 18 TB disk: 20 million rows in 67,000 segments, which takes 1.5 GB.
+# The default is an 18 TB disk: 20 million rows in 67,000 segments, which takes 2 GB.
 # The segments are holes, so scrub is off. The store is on an ext4 image of its own.
 # Mounting that again empties all its caches, and no other cache of the machine.
 #
 on_disk=1
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
+
+N_FILES=500
 
 rows=${2:-20000000}
 segments=${3:-$((rows * 67 / 20000))}
@@ -39,6 +41,12 @@ report() {
         }' "/proc/$pid/io" "/proc/$pid/status"
 }
 
+# How many objects the shards have looked up so far.
+verified_objects() {
+    sed -n 's/.*block scan finished .* objects=\([0-9]*\) .*/\1/p' "$work"/cluster/node*/log |
+        awk '{ sum += $1 } END { print sum + 0 }'
+}
+
 empty_caches() {
     umount "$data"
     sync "$image"
@@ -48,7 +56,9 @@ empty_caches() {
 
 # crash_and_start LABEL [COMMAND]: the command runs while the node is down
 crash_and_start() {
-    local begin
+    local begin before
+    sleep 15 # leaders have sampled the node's log since its verification
+    before=$(verified_objects)
     dd if=/dev/urandom of="$mnt/$RANDOM" bs=1M count=32 status=none
     cluster kill 1
     "${@:2}"
@@ -56,6 +66,7 @@ crash_and_start() {
     cluster start 1 >/dev/null
     report "$1, serving after $(awk -v a="$begin" -v b="$EPOCHREALTIME" 'BEGIN { printf "%.1f", b - a }') s"
     wait_healthy "$1"
+    echo "$1: $(($(verified_objects) - before)) objects looked up, of more than $N_FILES"
 }
 
 cluster init --set scrub_period=0 >/dev/null
@@ -72,6 +83,10 @@ echo "$rows rows, $segments segments, index of $(($(stat -c %s "$data/blocks/ind
 cluster start 1 >/dev/null
 cluster mount "$mnt" >/dev/null
 wait_healthy "first start"
+for i in $(seq $N_FILES); do
+    [ $((i % 10)) -ne 1 ] || directory=$(mktemp -d -p "$mnt")
+    head -c 1M /dev/zero >"$directory/$i"
+done
 
 crash_and_start "warm start"
 crash_and_start "cold start" empty_caches

@@ -262,9 +262,7 @@ struct pass {
     uint64_t number;    /* 0: the layout is unchanged */
     bool only_verifies; /* it ends when no unverified node needs it */
     int64_t since_ms; /* of the recent objects; HEAL_VERIFY_ALL: all objects */
-    struct object_id *recent; /* owned: those objects; NULL: all objects */
-    size_t n_recent;
-    size_t recent_index; /* of the next one */
+    struct meta_object_list recent; /* those objects; no `ids`: all objects */
     struct object_id last;
     uint64_t n_objects;
     uint64_t n_marked;
@@ -308,10 +306,9 @@ static int read_batch(struct healer *healer,
     if (rc != 0) {
         return rc;
     }
-    if (pass->recent != NULL) {
-        rc = meta_read_objects_among(reader, pass->recent, pass->n_recent,
-                                     &pass->recent_index, HEAL_BATCH,
-                                     ret_stored, ret_n);
+    if (pass->recent.ids != NULL) {
+        rc = meta_read_listed_objects(reader, &pass->recent, HEAL_BATCH,
+                                      ret_stored, ret_n);
     } else {
         rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
                                HEAL_BATCH, ret_stored, ret_n);
@@ -380,18 +377,20 @@ static void list_recent(struct healer *healer, struct pass *pass)
 {
     int64_t margin_ms = pass->only_verifies ? 0 : RECENT_MARGIN_MS;
     struct meta_reader *reader;
+    int rc = pass->since_ms != HEAL_VERIFY_ALL
+                 ? shard_reader_take(healer->config.shard, &reader)
+                 : -ERANGE;
 
-    if (pass->since_ms != HEAL_VERIFY_ALL &&
-        shard_reader_take(healer->config.shard, &reader) == 0) {
-        if (meta_read_recent_objects(reader, pass->since_ms - margin_ms,
-                                     &pass->recent, &pass->n_recent) != 0 &&
-            meta_read_recent_objects(reader, pass->since_ms, &pass->recent,
-                                     &pass->n_recent) != 0) {
-            pass->recent = NULL;
+    if (rc == 0) {
+        rc = meta_read_recent_objects(reader, pass->since_ms - margin_ms,
+                                      &pass->recent);
+        if (rc != 0) {
+            rc =
+                meta_read_recent_objects(reader, pass->since_ms, &pass->recent);
         }
         shard_reader_release(healer->config.shard, reader);
     }
-    if (pass->recent == NULL) {
+    if (rc != 0) {
         pass->since_ms = HEAL_VERIFY_ALL;
     }
 }
@@ -414,9 +413,10 @@ static int run_pass(struct healer *healer, struct pass *pass)
             rc = publish_verified(healer, is_done);
         }
     }
-    free(pass->recent);
+    free(pass->recent.ids);
     set_passing(healer, false);
-    if (rc == 0 && (pass->number != 0 || pass->n_marked > 0)) {
+    if (rc == 0 && (pass->number != 0 || pass->n_marked > 0 ||
+                    (is_done && pass->only_verifies))) {
         log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
                  " marked=%" PRIu64 " layout=%s ms=%" PRId64,
                  shard_number(healer->config.shard), pass->n_objects,

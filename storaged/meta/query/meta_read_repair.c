@@ -55,42 +55,37 @@ int meta_read_objects(struct meta_reader *reader,
                      limit, ret_objects, ret_n);
 }
 
-int meta_read_objects_among(struct meta_reader *reader,
-                            const struct object_id *ids,
-                            size_t n_ids,
-                            size_t *at,
-                            size_t limit,
-                            struct meta_stored_object *ret_objects,
-                            size_t *ret_n)
-{
-    *ret_n = 0;
-    while (*at < n_ids && *ret_n < limit) {
-        struct meta_stored_object *next = &ret_objects[*ret_n];
-        /* SQLite compares signed numbers, so serial -1 precedes serial 0. */
-        struct object_id before = { ids[*at].session, ids[*at].serial - 1 };
-        bool is_listed = false;
-        size_t n;
-        int rc = meta_read_objects(reader, &before, 1, next, &n);
-
-        if (rc != 0) {
-            return rc;
-        }
-        do {
-            is_listed = n > 0 && object_id_compare(&ids[*at], &next->id) == 0;
-            ++*at;
-        } while (*at < n_ids &&
-                 object_id_compare(&ids[*at], &ids[*at - 1]) == 0);
-        *ret_n += is_listed;
-    }
-    return 0;
-}
-
 int meta_read_recent_objects(struct meta_reader *reader,
                              int64_t since_ms,
-                             struct object_id **ret_ids,
+                             struct meta_object_list *ret_list)
+{
+    *ret_list = (struct meta_object_list){ .ids = NULL };
+    return recent_objects_list(&reader->db->recent, since_ms, &ret_list->ids,
+                               &ret_list->n_ids);
+}
+
+int meta_read_listed_objects(struct meta_reader *reader,
+                             struct meta_object_list *list,
+                             size_t limit,
+                             struct meta_stored_object *ret_objects,
                              size_t *ret_n)
 {
-    return recent_objects_list(&reader->db->recent, since_ms, ret_ids, ret_n);
+    int rc = 0;
+
+    *ret_n = 0;
+    while (rc == 0 && list->next_index < list->n_ids && *ret_n < limit) {
+        const struct object_id *id = &list->ids[list->next_index++];
+        /* SQLite compares signed numbers, so serial -1 precedes serial 0. */
+        const struct object_id before = { id->session, id->serial - 1 };
+        struct meta_stored_object *next = &ret_objects[*ret_n];
+        size_t n = 0;
+
+        if (id == list->ids || object_id_compare(id - 1, id) != 0) {
+            rc = meta_read_objects(reader, &before, 1, next, &n);
+        }
+        *ret_n += n > 0 && object_id_compare(id, &next->id) == 0;
+    }
+    return rc;
 }
 
 int meta_read_repairs(struct meta_reader *reader,

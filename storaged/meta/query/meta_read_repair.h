@@ -33,20 +33,24 @@ MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
-/* Like meta_read_objects(), but list only objects among the `n_ids` ascending
- * `ids`, from `ids[*at]` on. Advances `*at`. */
-MUST_CHECK int meta_read_objects_among(struct meta_reader *reader,
-                                       const struct object_id *ids,
-                                       size_t n_ids,
-                                       size_t *at,
-                                       size_t limit,
-                                       struct meta_stored_object *ret_objects,
-                                       size_t *ret_n);
+/* A position in a list of object ids. */
+struct meta_object_list {
+    struct object_id *ids; /* owned: ascending, possibly with duplicates */
+    size_t n_ids;
+    size_t next_index;
+};
 
-/* As recent_objects_list(), for the reader's database. */
+/* Fill `*ret_list` as recent_objects_list() does for the reader's database. The
+ * caller frees its `ids`. */
 MUST_CHECK int meta_read_recent_objects(struct meta_reader *reader,
                                         int64_t since_ms,
-                                        struct object_id **ret_ids,
+                                        struct meta_object_list *ret_list);
+
+/* Like meta_read_objects(), but for the next objects of `list`. */
+MUST_CHECK int meta_read_listed_objects(struct meta_reader *reader,
+                                        struct meta_object_list *list,
+                                        size_t limit,
+                                        struct meta_stored_object *ret_objects,
                                         size_t *ret_n);
 
 /* List the marked objects, the most endangered first, starting with the one

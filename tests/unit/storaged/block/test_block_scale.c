@@ -21,7 +21,7 @@
 /* The index has about 1,700 pages. */
 #define N_SEGMENTS          400u
 #define ROWS_PER_SEGMENT    256u
-#define N_ROWS              (N_SEGMENTS * ROWS_PER_SEGMENT)
+#define N_ROWS              ((size_t)N_SEGMENTS * ROWS_PER_SEGMENT)
 #define OBJECTS_PER_SEGMENT (ROWS_PER_SEGMENT / SYNTHETIC_STRIPES)
 
 #define LENGTH 20000u
@@ -229,7 +229,7 @@ START_TEST(only_changed_segments_are_visited)
     ck_assert_uint_eq(list_length(store, false), 3);
     ck_assert_int_eq(block_store_sync(store), 0);
     ck_assert_uint_eq(stats_of(store).n_blocks,
-                      N_ROWS + 1 - 3 * SYNTHETIC_STRIPES);
+                      N_ROWS + 1 - (size_t)3 * SYNTHETIC_STRIPES);
     ck_assert_uint_eq(list_length(store, true), 1);
     block_store_close(store);
 }
