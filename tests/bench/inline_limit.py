@@ -11,20 +11,22 @@ N_FILES = 20000
 FIRST_INO = 300 << 53
 SHARD_SESSION = (1 << 63) - 1
 SCHEMA = """
-    CREATE TABLE extent(ino INTEGER, offset INTEGER, length INTEGER, session INTEGER, serial INTEGER,
-        object_offset INTEGER, data BLOB, PRIMARY KEY (ino, offset)) WITHOUT ROWID;
+    CREATE TABLE extent(ino INTEGER, offset INTEGER, length INTEGER, session INTEGER,
+        serial INTEGER, object_offset INTEGER, data BLOB, PRIMARY KEY (ino, offset)) WITHOUT ROWID;
     CREATE INDEX extent_object ON extent(session, serial) WHERE session <> 0;"""
 
 
 def row_bytes(size, is_packed):
     db = sqlite3.connect(":memory:")
     db.executescript(SCHEMA)
-    db.executemany("INSERT INTO extent VALUES (?, 0, ?, 0, 0, 0, ?)",
-                   ((FIRST_INO + i, size, None if is_packed else bytes(size)) for i in range(N_FILES)))
-    if is_packed:
-        db.executemany("UPDATE extent SET session = ?, serial = ?, object_offset = ? WHERE ino = ?",
-                       ((SHARD_SESSION, 5 << 56 | i // 1024, i % 1024 * size, FIRST_INO + i) for i in range(N_FILES)))
-    return db.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").fetchone()[0] / N_FILES
+    for i in range(N_FILES):
+        db.execute("INSERT INTO extent VALUES (?, 0, ?, 0, 0, 0, ?)",
+                   (FIRST_INO + i, size, None if is_packed else bytes(size)))
+    for i in range(N_FILES if is_packed else 0):
+        db.execute("UPDATE extent SET session = ?, serial = ?, object_offset = ? WHERE ino = ?",
+                   (SHARD_SESSION, 5 << 56 | i // 1024, i % 1024 * size, FIRST_INO + i))
+    query = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
+    return db.execute(query).fetchone()[0] / N_FILES
 
 
 def main():
