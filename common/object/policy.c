@@ -182,8 +182,10 @@ uint32_t policy_of_object(const struct object_id *id,
                           uint32_t m,
                           uint32_t unit)
 {
-    return policy_pack(k, m) | (object_id_key(id) != 0 ? POLICY_ENCRYPTED : 0) |
-           ((unit & OBJECT_COMPRESSED) != 0 ? POLICY_COMPRESSED : 0);
+    uint32_t policy = policy_pack(k, m) |
+                      ((unit & OBJECT_COMPRESSED) != 0 ? POLICY_COMPRESSED : 0);
+
+    return object_id_key(id) != 0 ? policy_encrypt(policy) : policy;
 }
 
 struct objio_policy policy_to_objio(uint32_t policy,
@@ -192,8 +194,12 @@ struct objio_policy policy_to_objio(uint32_t policy,
     uint32_t k = policy_k(policy);
     uint32_t m = policy_m(policy);
 
-    if (policy == 0 || policy == policy_pack(defaults->k, defaults->m)) {
-        return *defaults;
+    if (policy == 0 || (policy & ~POLICY_COMPRESSED) ==
+                           policy_pack(defaults->k, defaults->m)) {
+        struct objio_policy usual = *defaults;
+
+        usual.is_compressed |= policy_is_compressed(policy);
+        return usual;
     }
     return (struct objio_policy){
         .k = k,

@@ -65,8 +65,8 @@ uint32_t policy_of_object(const struct object_id *id,
                           uint32_t unit);
 
 /* Return the object parameters for `policy`. `defaults` holds those of the
- * cluster's default policy: they apply to it and to policy 0, and all policies
- * use their unit. */
+ * cluster's default policy: they apply to it, compressed or not, and to policy
+ * 0. All policies use their unit. */
 struct objio_policy policy_to_objio(uint32_t policy,
                                     const struct objio_policy *defaults);
 

@@ -102,9 +102,9 @@ END_TEST
 
 START_TEST(compression_combines_with_encryption_in_any_order)
 {
-    static const struct objio_policy defaults = { .k = 4,
-                                                  .m = 2,
-                                                  .unit = 4096 };
+    static const struct objio_policy defaults = {
+        .k = 4, .m = 2, .unit = 4096, .min_write = 6
+    };
     static const char *const texts[] = { "ec:4+2,zstd,encrypted",
                                          "4+2, Encrypted, ZSTD" };
     char text[POLICY_TEXT_SIZE];
@@ -123,6 +123,7 @@ START_TEST(compression_combines_with_encryption_in_any_order)
     policy_print_full(policy, text);
     ck_assert_str_eq(text, "ec:4+2,zstd");
     ck_assert(policy_to_objio(policy, &defaults).is_compressed);
+    ck_assert_uint_eq(policy_to_objio(policy, &defaults).min_write, 6);
 }
 END_TEST
 
