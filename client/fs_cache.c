@@ -3,6 +3,10 @@
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
+/* The kernel may keep one inode per this many bytes of cache_size, which is
+ * more than an inode takes here. */
+#define CACHE_PER_INODE 1024u
+
 /* ------------------------------------------------------------------- hooks */
 
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
@@ -49,6 +53,8 @@ int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
     inode_table_set_kernel(client->inodes, hooks->invalidate_attr,
                            hooks->context);
     inode_table_set_prune(client->inodes, hooks->prune, hooks->context);
+    inode_table_limit_lookups(
+        client->inodes, (size_t)(client->config.cache_size / CACHE_PER_INODE));
     return inode_pages_start(client->inodes, &pages);
 }
 

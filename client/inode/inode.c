@@ -50,6 +50,8 @@ int inode_table_new(int64_t attr_ms,
         return -ENOMEM;
     }
     TAILQ_INIT(&table->idle);
+    TAILQ_INIT(&table->recent);
+    table->recent_max = SIZE_MAX;
     table->attr_ms = attr_ms;
     table->idle_max = n_idle_files;
     table->clock = 1;
@@ -176,13 +178,6 @@ uint64_t inode_number(const struct inode *inode)
     return inode->ino;
 }
 
-void inode_lookup_add(struct inode *inode)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    inode->lookups++;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
 void inode_set_found_in(struct inode *inode, uint64_t directory)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
@@ -213,7 +208,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
         (void)pthread_mutex_unlock(&table->lock);
         return;
     }
-    inode->lookups -= MIN(n, inode->lookups);
+    inode_lookups_drop_locked(inode, n);
     must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
     inode_release_and_unlock(inode, NULL);
     if (must_discard) {

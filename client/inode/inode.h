@@ -67,6 +67,11 @@ uint64_t inode_number(const struct inode *inode);
 void inode_lookup_add(struct inode *inode);
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
 
+/* Keep the kernel's references to about `n_inodes`, by having
+ * inode_lookup_add() call the prune callback for the least recent. The default
+ * is no limit. */
+void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes);
+
 /* The directory in which the inode was last looked up; 0: none. */
 void inode_set_found_in(struct inode *inode, uint64_t directory);
 uint64_t inode_found_in(struct inode_table *table, uint64_t ino);

@@ -64,6 +64,7 @@ struct inode {
     uint64_t ino;
     struct hash_link link;            /* in the table */
     TAILQ_ENTRY(inode) idle_link;     /* if is_idle */
+    TAILQ_ENTRY(inode) recent_link;   /* if is_recent */
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
     uint64_t lookups;                 /* the kernel's lookup count */
@@ -98,6 +99,7 @@ struct inode {
     uint8_t draining_shard; /* whose n_draining counts it */
     bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
     bool is_idle;           /* in the list of idle files */
+    bool is_recent;         /* in the list of inode_lookups.c */
     bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */
     int64_t read_ns;      /* see inode_touch_atime() */
     uint64_t
@@ -128,6 +130,9 @@ struct inode_table {
     struct hash_table inodes; /* owned, by number */
     TAILQ_HEAD(, inode) idle; /* with an unused file, oldest first */
     size_t n_idle;
+    TAILQ_HEAD(, inode) recent; /* by their last lookup, oldest first */
+    size_t n_recent;
+    size_t recent_max;
     uint64_t n_unconfirmed; /* unconfirmed orphans so far: see inode_orphan.c */
     inode_stamp clock;
     struct inode_history traces[INODE_HISTORY_SLOTS];
@@ -153,6 +158,16 @@ bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
 bool inode_is_untouched_locked(const struct inode *inode,
                                inode_stamp request_stamp);
+
+/* inode_lookups.c -----------------------------------------------------------
+ */
+
+/* Decrement the kernel's lookup count by `n`. */
+void inode_lookups_drop_locked(struct inode *inode, uint64_t n);
+
+/* Call the prune callback without the table's lock. Returns whether the kernel
+ * has accepted the request. */
+bool inode_prune_from_kernel(struct inode_table *table, uint64_t ino);
 
 /* inode_orphan.c ------------------------------------------------------------
  */

@@ -30,27 +30,6 @@ bool inode_is_referenced(struct inode_table *table, uint64_t ino)
     return is_referenced;
 }
 
-void inode_table_set_prune(struct inode_table *table,
-                           inode_prune *prune,
-                           void *context)
-{
-    (void)pthread_mutex_lock(&table->prune_lock);
-    table->prune = prune;
-    table->prune_context = context;
-    (void)pthread_mutex_unlock(&table->prune_lock);
-}
-
-static bool prune(struct inode_table *table, uint64_t ino)
-{
-    bool is_pruned;
-
-    (void)pthread_mutex_lock(&table->prune_lock);
-    is_pruned =
-        table->prune != NULL && table->prune(table->prune_context, ino) == 0;
-    (void)pthread_mutex_unlock(&table->prune_lock);
-    return is_pruned;
-}
-
 /* The first call for an inode displaces the oldest unconfirmed orphan. */
 static bool hold_unconfirmed_locked(struct inode *inode)
 {
@@ -82,7 +61,8 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
 
 bool inode_orphaned(struct inode_table *table, uint64_t ino)
 {
-    bool is_pruned = inode_is_referenced(table, ino) && prune(table, ino);
+    bool is_pruned =
+        inode_is_referenced(table, ino) && inode_prune_from_kernel(table, ino);
     struct inode *inode;
     bool is_held;
 

@@ -7,6 +7,7 @@ client_sources += files(
   'file_meta_commit.c',
   'inode.c',
   'inode_file.c',
+  'inode_lookups.c',
   'inode_orphan.c',
   'inode_own.c',
   'inode_pages.c',

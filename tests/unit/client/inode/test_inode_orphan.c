@@ -119,6 +119,25 @@ START_TEST(only_the_latest_doubtful_orphans_are_held)
 }
 END_TEST
 
+START_TEST(the_kernel_is_asked_to_forget_the_least_recent_inodes)
+{
+    inode_table_limit_lookups(table, 3);
+    for (uint64_t ino = 11; ino <= 13; ino++) {
+        make_orphan(ino, S_IFREG, 0, false);
+    }
+    make_orphan(11, S_IFREG, 0, false);
+    ck_assert_uint_eq(last_pruned, 0);
+    make_orphan(14, S_IFREG, 0, false);
+    ck_assert_uint_eq(last_pruned, 12);
+
+    inode_forget(table, 13, 1);
+    make_orphan(15, S_IFREG, 0, false);
+    ck_assert_uint_eq(last_pruned, 12);
+    make_orphan(16, S_IFREG, 0, false);
+    ck_assert_uint_eq(last_pruned, 11);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("inode_orphan");
@@ -129,6 +148,8 @@ int main(void)
                         (int)(sizeof orphans / sizeof *orphans));
     tcase_add_test(tcase, late_lookup_does_not_revive_a_released_orphan);
     tcase_add_test(tcase, only_the_latest_doubtful_orphans_are_held);
+    tcase_add_test(tcase,
+                   the_kernel_is_asked_to_forget_the_least_recent_inodes);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

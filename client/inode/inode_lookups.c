@@ -1,0 +1,91 @@
+/* The kernel's references to inodes, and the limit on their number.
+ *
+ * The kernel keeps an inode until its own memory is short, and the table must
+ * keep it as long. A walk through a large tree would so fill this process.
+ * Above the limit, each lookup therefore asks the kernel to forget the inode
+ * that was looked up longest ago. That has no effect on an inode in use, and on
+ * kernels before Linux 6.18. */
+#include <sys/param.h>
+
+#include "client/inode/inode_impl.h"
+
+/* Forgetting a file drops its cached pages, so files with more are spared.
+ * Their inodes are small beside those pages. */
+#define PAGES_SIZE_SPARED (UINT64_C(256) << 10)
+
+void inode_table_set_prune(struct inode_table *table,
+                           inode_prune *prune,
+                           void *context)
+{
+    (void)pthread_mutex_lock(&table->prune_lock);
+    table->prune = prune;
+    table->prune_context = context;
+    (void)pthread_mutex_unlock(&table->prune_lock);
+}
+
+bool inode_prune_from_kernel(struct inode_table *table, uint64_t ino)
+{
+    bool is_pruned;
+
+    (void)pthread_mutex_lock(&table->prune_lock);
+    is_pruned =
+        table->prune != NULL && table->prune(table->prune_context, ino) == 0;
+    (void)pthread_mutex_unlock(&table->prune_lock);
+    return is_pruned;
+}
+
+void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    table->recent_max = n_inodes;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+static void unlist_locked(struct inode *inode)
+{
+    if (inode->is_recent) {
+        TAILQ_REMOVE(&inode->table->recent, inode, recent_link);
+        inode->table->n_recent--;
+        inode->is_recent = false;
+    }
+}
+
+/* The inode that the kernel should forget; 0: none. */
+static uint64_t take_surplus_locked(struct inode_table *table)
+{
+    struct inode *oldest = TAILQ_FIRST(&table->recent);
+
+    if (table->n_recent <= table->recent_max) {
+        return 0;
+    }
+    unlist_locked(oldest);
+    return oldest->pages.is_cached && oldest->attr.size > PAGES_SIZE_SPARED
+               ? 0
+               : oldest->ino;
+}
+
+void inode_lookup_add(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+    uint64_t surplus;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode->lookups++;
+    unlist_locked(inode);
+    TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
+    table->n_recent++;
+    inode->is_recent = true;
+    surplus = take_surplus_locked(table);
+    (void)pthread_mutex_unlock(&table->lock);
+    if (surplus != 0) {
+        (void)inode_prune_from_kernel(table, surplus);
+    }
+}
+
+void inode_lookups_drop_locked(struct inode *inode, uint64_t n)
+{
+    inode->lookups -= MIN(n, inode->lookups);
+    if (inode->lookups == 0) {
+        unlist_locked(inode);
+    }
+}
