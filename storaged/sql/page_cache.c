@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include <sqlite3.h>
@@ -54,6 +55,7 @@ struct cache {
     size_t n_pinned;
     size_t n_max;
     unsigned number_max; /* no page has a higher number */
+    unsigned second_max; /* and at most one page has a higher one than this */
 };
 
 static struct {
@@ -110,9 +112,8 @@ static void set_number_locked(struct cache *cache,
 {
     page->number = number;
     hash_table_insert(&cache->pages, &page->link, hash_u64(number));
-    if (cache->number_max < number) {
-        cache->number_max = number;
-    }
+    cache->second_max = MAX(cache->second_max, MIN(number, cache->number_max));
+    cache->number_max = MAX(cache->number_max, number);
 }
 
 static void enlist_locked(struct cache *cache,
@@ -354,7 +355,11 @@ static void cache_rekey(sqlite3_pcache *handle,
     struct cached_page *page = (struct cached_page *)base;
     struct cache *cache = lock_cache(handle);
 
-    (void)old_number;
+    /* SQLite swaps pages by way of a very high number. If that remained the
+     * bound, each commit would search the whole cache in cache_truncate(). */
+    if (old_number > cache->second_max) {
+        cache->number_max = cache->second_max;
+    }
     hash_table_remove(&cache->pages, &page->link);
     free_page(take_locked(cache, find_locked(cache, number)));
     set_number_locked(cache, page, number);
@@ -370,6 +375,7 @@ static void cache_truncate(sqlite3_pcache *handle, unsigned number)
         free_from_locked(cache, &cache->pinned, number);
         free_from_locked(cache, &cache->unpinned, number);
         cache->number_max = number > 0 ? number - 1 : 0;
+        cache->second_max = MIN(cache->second_max, cache->number_max);
     }
     unlock_cache(cache);
 }
