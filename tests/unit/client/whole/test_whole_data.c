@@ -265,6 +265,14 @@ START_TEST(data_that_a_mount_has_written_is_not_shared)
 }
 END_TEST
 
+static uint64_t n_extents_fetched(const struct client *client)
+{
+    struct file_store_stats stats;
+
+    file_store_get_stats(client->files, &stats);
+    return stats.n_extents_fetched;
+}
+
 /* The ranges fill several messages, and their extents several pages. */
 START_TEST(thousands_of_ranges_make_one_file)
 {
@@ -274,6 +282,7 @@ START_TEST(thousands_of_ranges_make_one_file)
     struct fs_reader *reader;
     struct fs_draft *draft;
     uint8_t *data = malloc(5 * n);
+    uint64_t n_before;
 
     for (size_t i = 0; i < n; i++) {
         ranges[i] = source;
@@ -285,6 +294,9 @@ START_TEST(thousands_of_ranges_make_one_file)
     OK(publish(draft, at("f"), ABSENT, NULL));
     fs_draft_free(draft);
     reader = open_reader(two, at("f"));
+    n_before = n_extents_fetched(two);
+    ck_assert(has_pattern(reader, 5 * (n / 2), 5, 1, 7 * (n / 2)));
+    ck_assert_uint_eq(n_extents_fetched(two) - n_before, LAYOUT_PAGE_SHORT);
     ck_assert(has_pattern(reader, 5 * (n - 1), 5, 1, 7 * (n - 1)));
     OK(fs_reader_read(reader, 0, data, 5 * n));
     for (size_t i = 0; i < n; i++) {

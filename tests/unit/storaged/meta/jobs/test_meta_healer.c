@@ -240,6 +240,18 @@ START_TEST(whoever_has_the_block_is_its_source)
 }
 END_TEST
 
+START_TEST(blocks_are_fetched_from_a_node_that_has_left_the_list)
+{
+    uint32_t unlisted = 1 + 2 + 3 + 4 - home(1, 0) - home(1, 1) - home(1, 2);
+
+    healings[unlisted - 1].held[1] = 3;
+    write_object(1, 0);
+    wait_for(0);
+    ck_assert_uint_eq(healing_of(1, 0)->source, unlisted);
+    ck_assert_uint_eq(n_restored(), N);
+}
+END_TEST
+
 START_TEST(busy_nodes_and_old_maps_are_waited_for)
 {
     healing_of(1, 1)->n_busy = 2;
@@ -536,6 +548,8 @@ int main(void)
     tcase_add_test(tcase, what_is_complete_is_settled);
     tcase_add_test(tcase, what_is_missing_is_restored_at_its_home);
     tcase_add_test(tcase, whoever_has_the_block_is_its_source);
+    tcase_add_test(tcase,
+                   blocks_are_fetched_from_a_node_that_has_left_the_list);
     tcase_add_test(tcase, busy_nodes_and_old_maps_are_waited_for);
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_objects);
     tcase_add_test(tcase, what_cannot_be_restored_is_told);
