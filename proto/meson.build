@@ -40,6 +40,7 @@ proto_sources = files(
   'validate/validate_map.c',
   'validate/validate_realm.c',
   'validate/validate_repair.c',
+  'validate/validate_slots.c',
   'validate/validate_txn.c',
   'validate/validate_whole.c',
   'weight.c',

@@ -187,6 +187,8 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
 
     if (rc != 0) {
         outcome.failure = err_text(rc);
+    } else if (reply->error == EBUSY) {
+        outcome.failure = "slots are moving to or from it; check again later";
     } else if (reply->error != 0) {
         outcome.failure =
             *reply->detail != '\0' ? reply->detail : err_text(reply->error);

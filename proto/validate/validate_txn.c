@@ -179,6 +179,8 @@ int validate_txn_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_part(op->txn_finish->number, op->txn_finish->part, msg);
     case GABION__OP__BODY_TXN_FORGET:
         return validate_part(op->txn_forget->number, 0, msg);
+    case GABION__OP__BODY_MOVE_SLOTS:
+        return validate_move_slots(op->move_slots, msg);
     default:
         return INVALID(msg, "unknown op type %d", (int)op->body_case);
     }
@@ -238,7 +240,9 @@ int validate_txn_request(const Gabion__TxnRequest *request, struct errmsg *msg)
 
     switch (request->body_case) {
     case GABION__TXN_REQUEST__BODY_OP:
-        rc = REQUIRE(request->op != NULL && validate_is_txn(request->op) &&
+        rc = REQUIRE(request->op != NULL &&
+                         (validate_is_txn(request->op) ||
+                          validate_is_of_move(request->op)) &&
                          request->n_more == 0,
                      msg, "op is not a transaction op");
         return rc != 0 ? rc : validate_op(request->op, msg);

@@ -197,7 +197,7 @@ static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
     int rc = copy->db != NULL ? meta_check(copy->db, NULL, NULL, &findings)
                               : -EBADMSG;
 
-    if (rc == 0) {
+    if (rc == 0 || rc == -EBUSY) { /* a move goes on after a restore */
         run->result->n_inconsistencies += findings.n;
         meta_findings_clear(&findings);
         meta_reader_close(copy->reader);

@@ -148,7 +148,10 @@ static int open_sources(struct extract *extract)
                                  "any of the directories");
         return -ENOENT;
     }
-    return rc == 0 ? shard_copies_finish(&extract->shards) : rc;
+    if (rc == 0) {
+        rc = shard_copies_finish(&extract->shards);
+    }
+    return rc == 0 ? shard_copies_thaw(&extract->shards) : rc;
 }
 
 /* Report where a shard's metadata comes from, and count its inodes. */

@@ -12,6 +12,7 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/raft/raft_log.h"
@@ -576,14 +577,45 @@ int shard_copies_finish(struct shard_copies *copies)
     return rc;
 }
 
+static int thaw(const struct shard_copies *copies, struct shard_copy *copy)
+{
+    Gabion__SlotState *state = NULL;
+    const struct meta_db *target;
+    int rc = meta_slots_read_state(&copy->db->writer, &state);
+
+    if (rc != 0) {
+        return rc;
+    }
+    target = copies->shards[state->move->to].db;
+    if (target == NULL || target->moved < state->move->number) {
+        rc = meta_slots_put(copy->db, state, META_SLOT_SERVED);
+    }
+    gabion__slot_state__free_unpacked(state, NULL);
+    return rc;
+}
+
+int shard_copies_thaw(struct shard_copies *copies)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
+        struct shard_copy *copy = &copies->shards[i];
+
+        if (copy->db != NULL &&
+            copy->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN) {
+            rc = ignore_damage(copy, thaw(copies, copy));
+        }
+    }
+    return rc;
+}
+
 struct meta_reader *shard_copies_reader(const struct shard_copies *copies,
                                         uint64_t ino)
 {
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         const struct shard_copy *copy = &copies->shards[i];
 
-        if (copy->db != NULL && ino_slot(ino) >= copy->id.first_slot &&
-            ino_slot(ino) <= copy->id.last_slot) {
+        if (copy->db != NULL && meta_db_owns(copy->db, ino)) {
             return copy->reader;
         }
     }

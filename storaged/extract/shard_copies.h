@@ -54,6 +54,11 @@ MUST_CHECK int shard_copies_add(struct shard_copies *copies,
  * shard_copies_add(). Errors: -ENOSPC, -ENOMEM */
 MUST_CHECK int shard_copies_finish(struct shard_copies *copies);
 
+/* Let the source of a move serve the slots that it has frozen, unless a copy of
+ * the target has taken them over. The copies are then fit for reading only.
+ * Errors: -ENOSPC, -ENOMEM */
+MUST_CHECK int shard_copies_thaw(struct shard_copies *copies);
+
 /* Return the reader of the inode's shard, or NULL if that shard is missing. */
 struct meta_reader *shard_copies_reader(const struct shard_copies *copies,
                                         uint64_t ino);

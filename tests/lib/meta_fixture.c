@@ -18,8 +18,7 @@ const struct meta_shard_id meta_fixture_id = { 0, 0, 63 };
 static void open_database(struct meta_fixture *f)
 {
     struct errmsg msg = { "" };
-    int rc =
-        meta_db_open(f->path, FIXTURE_CLUSTER, &meta_fixture_id, &f->db, &msg);
+    int rc = meta_db_open(f->path, FIXTURE_CLUSTER, &f->id, &f->db, &msg);
 
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(meta_reader_open(f->db, &f->reader), 0);
@@ -27,19 +26,31 @@ static void open_database(struct meta_fixture *f)
     f->index = meta_db_applied(f->db);
 }
 
-void meta_fixture_open(struct meta_fixture *f)
+static void create_database(struct meta_fixture *f,
+                            const struct meta_shard_id *id)
 {
-    Gabion__ReserveInodes reserve = GABION__RESERVE_INODES__INIT;
-
-    *f = (struct meta_fixture){ .session = 1, .now_ns = FIXTURE_NOW_NS };
+    *f = (struct meta_fixture){ .id = *id,
+                                .session = 1,
+                                .now_ns = FIXTURE_NOW_NS };
     (void)snprintf(f->directory, sizeof f->directory,
                    "/tmp/gabion-meta-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(f->directory));
     (void)snprintf(f->path, sizeof f->path, "%s/shard.db", f->directory);
-    ck_assert_int_eq(meta_db_create(f->path, FIXTURE_CLUSTER, &meta_fixture_id,
-                                    FIXTURE_NOW_NS, NULL),
-                     0);
+    ck_assert_int_eq(
+        meta_db_create(f->path, FIXTURE_CLUSTER, id, FIXTURE_NOW_NS, NULL), 0);
     open_database(f);
+}
+
+void meta_fixture_open_empty(struct meta_fixture *f, uint32_t shard)
+{
+    create_database(f, &(struct meta_shard_id){ shard, 1, 0 });
+}
+
+void meta_fixture_open(struct meta_fixture *f)
+{
+    Gabion__ReserveInodes reserve = GABION__RESERVE_INODES__INIT;
+
+    create_database(f, &meta_fixture_id);
     meta_fixture_open_session(f, f->session);
     f->sequence = 1;
     reserve.count = 100000;

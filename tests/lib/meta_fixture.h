@@ -19,6 +19,7 @@ extern const struct meta_shard_id meta_fixture_id;
 struct meta_fixture {
     char directory[64];
     char path[96];
+    struct meta_shard_id id;
     struct meta_db *db;           /* owned */
     struct meta_reader *reader;   /* owned */
     struct sqlite3 *sqlite;       /* owned: for looking at tables */
@@ -36,6 +37,8 @@ struct meta_fixture {
 
 /* A new database with session 1 open and 100000 inode numbers reserved. */
 void meta_fixture_open(struct meta_fixture *f);
+/* A new database of a shard without slots, and without sessions. */
+void meta_fixture_open_empty(struct meta_fixture *f, uint32_t shard);
 /* Close and remove everything. */
 void meta_fixture_close(struct meta_fixture *f);
 /* The same, after meta_check has found nothing wrong. */

@@ -29,6 +29,7 @@ struct model *model_new(int64_t now_ns, unsigned n_shards)
     for (unsigned i = 0; i < n_shards; i++) {
         model->shards[i].next_sequence = META_ROOT_INO + 1;
         model->shards[i].next_session = 1;
+        model->servers[i] = i;
     }
     return model;
 }
@@ -48,12 +49,13 @@ unsigned model_slots(const struct model *model)
 
 unsigned model_shard_of(const struct model *model, uint64_t ino)
 {
-    return ino_slot(ino) / model_slots(model);
+    return model->servers[ino_slot(ino) / model_slots(model)];
 }
 
 size_t model_index(const struct model *model, uint64_t ino)
 {
-    return ino_sequence(ino) * model->n_shards + model_shard_of(model, ino);
+    return ino_sequence(ino) * model->n_shards +
+           ino_slot(ino) / model_slots(model);
 }
 
 size_t model_end(const struct model *model)

@@ -82,6 +82,8 @@ struct model {
     unsigned n_shards;
     unsigned shard; /* that applies the next op */
     struct model_shard shards[MODEL_SHARDS_MAX];
+    /* The shard that now serves the slots with which each shard has started. */
+    unsigned servers[MODEL_SHARDS_MAX];
     size_t n_orphans;
     uint64_t orphans[MODEL_INODES_MAX]; /* in the order of unlinking */
 };

@@ -18,6 +18,7 @@
 #include "proto/session_number.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/apply/apply_slots.h"
 
 #define ACK_STEP 64u
 
@@ -177,6 +178,7 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_ANNOTATE:
     case GABION__OP__BODY_LEND_OBJECTS:
     case GABION__OP__BODY_END_LOANS:
+    case GABION__OP__BODY_MOVE_SLOTS:
     case GABION__OP__BODY_TXN_APPLY:
         return true;
     case GABION__OP__BODY_CREATE:
@@ -232,9 +234,11 @@ uint32_t apply_version(const Gabion__Op *op)
 static int dispatch(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
+    int rc = op->cross_shard != NULL ? -EREMOTE /* it returns as a TxnApply */
+                                     : apply_check_slots(apply);
 
-    if (op->cross_shard != NULL) {
-        return -EREMOTE; /* it comes back as a TxnApply */
+    if (rc != 0) {
+        return rc;
     }
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
@@ -314,6 +318,10 @@ static int dispatch_own(struct apply *apply)
         return apply_refuse_objects(apply, op->refuse_objects);
     case GABION__OP__BODY_END_LOANS:
         return apply_end_loans(apply, op->end_loans);
+    case GABION__OP__BODY_LEND_OBJECTS: /* for a move of slots */
+        return apply_lend_objects(apply, op->lend_objects);
+    case GABION__OP__BODY_MOVE_SLOTS:
+        return apply_move_slots(apply, op->move_slots);
     case GABION__OP__BODY_CLAIM_OBJECT:
         return apply_claim_object(apply, op->claim_object);
     case GABION__OP__BODY_MOVE_EXTENTS:

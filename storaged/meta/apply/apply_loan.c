@@ -32,6 +32,22 @@
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_loan.h"
 
+/* Decode the id of an object to lend. Errors: -EINVAL it is another shard's;
+ * -ENOENT it is not live */
+static int find_live(struct meta_db *db,
+                     const ProtobufCBinaryData *id,
+                     struct object_id *ret_id)
+{
+    uint64_t size;
+
+    object_id_decode(id->data, ret_id);
+    return object_id_shard(ret_id) == db->id.shard
+               ? meta_object_live_size(db, ret_id, &size)
+               : -EINVAL;
+}
+
+/* For a move of slots the op has no session, and skips objects that are not
+ * live (apply_slots.c). */
 int apply_lend_objects(struct apply *apply, const Gabion__LendObjects *op)
 {
     struct meta_db *db = apply->db;
@@ -40,20 +56,19 @@ int apply_lend_objects(struct apply *apply, const Gabion__LendObjects *op)
     int rc = op->borrower != db->id.shard ? 0 : -EINVAL;
 
     for (size_t i = 0; rc == 0 && i < op->n_id; i++) {
-        uint64_t size;
-
-        object_id_decode(op->id[i].data, &loan.object);
-        rc = object_id_shard(&loan.object) == db->id.shard
-                 ? meta_object_live_size(db, &loan.object, &size)
-                 : -EINVAL;
+        rc = find_live(db, &op->id[i], &loan.object);
+        rc = rc == -ENOENT && apply->op->session == 0 ? 0 : rc;
     }
     if (rc != 0) {
         return rc == -ENOENT ? -ETIME : rc;
     }
     db->counters.next_mark++;
     for (size_t i = 0; rc == 0 && i < op->n_id; i++) {
-        object_id_decode(op->id[i].data, &loan.object);
-        rc = meta_loan_grant(db, &loan);
+        rc = find_live(db, &op->id[i], &loan.object);
+        if (rc == 0) {
+            rc = meta_loan_grant(db, &loan);
+        }
+        rc = rc == -ENOENT ? 0 : rc;
     }
     apply->result->loan = loan.number;
     return rc;

@@ -208,16 +208,14 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
 
 static int do_insert(struct work *work, const Gabion__TxnStep *step)
 {
-    struct meta_db *db = work->apply->db;
     struct work_inode *inode;
-    int rc;
+    int rc = get(work, step->ino, &inode);
 
-    if (!apply_is_reserved(db, step->ino)) {
-        return -EINVAL;
-    }
-    rc = get(work, step->ino, &inode);
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
+    }
+    if (!work->is_execution && !apply_is_reserved(work->apply->db, step->ino)) {
+        return -EINVAL;
     }
     inode = &work->inodes[work->n++];
     *inode = (struct work_inode){ .inode = inode_of_attr(step->inode),

@@ -13,6 +13,8 @@ storaged_sources += files(
   'apply_repair.c',
   'apply_rewrite_note.c',
   'apply_session.c',
+  'apply_slot_check.c',
+  'apply_slots.c',
   'apply_txn.c',
   'apply_whole.c',
   'apply_xattr.c',

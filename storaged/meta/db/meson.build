@@ -16,4 +16,5 @@ storaged_sources += files(
   'meta_rewrite.c',
   'meta_schema.c',
   'recent_objects.c',
+  'meta_slots.c',
 )

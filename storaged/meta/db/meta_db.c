@@ -223,6 +223,9 @@ static int load_memory(struct meta_db *db)
     if (rc == 0) {
         rc = meta_locks_load(db);
     }
+    if (rc == 0) {
+        rc = meta_slots_load(db);
+    }
     meta_inode_cache_clear(db);
     meta_object_tally_reset(&db->tally);
     return rc;

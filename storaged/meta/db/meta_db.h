@@ -28,8 +28,8 @@ struct meta_reader;
 /* Which part of the cluster's metadata a database holds. */
 struct meta_shard_id {
     uint32_t shard;
-    uint32_t first_slot; /* of the inodes created in this shard */
-    uint32_t last_slot;  /* inclusive */
+    uint32_t first_slot; /* that the shard starts with: see meta_slots.h */
+    uint32_t last_slot;  /* inclusive; below first_slot: none */
 };
 
 /* Create the shard's database `path`, atomically and durably. Shard 0 starts

@@ -3,7 +3,8 @@
  *
  * Schema:
  *
- *   meta(key, value)       format, cluster, shard, first_slot, last_slot
+ *   meta(key, value)       format, cluster, shard, first_slot, last_slot; the
+ *                          state of moves: see meta_slots.h
  *   counter                one row: struct meta_counters
  *   inode(ino, ...)        one row per inode, unlinked ones included; lease:
  *                          the session with an exclusive lease on a directory,
@@ -82,6 +83,7 @@
 #include "storaged/meta/db/meta_lock.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_object.h"
+#include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/db/recent_objects.h"
 #include "storaged/sql/meta_sql.h"
 
@@ -296,6 +298,9 @@ struct meta_db {
     struct meta_session *sessions; /* owned: all sessions, ascending by id */
     size_t n_sessions;
     size_t sessions_capacity;
+    struct meta_slots slots; /* like the next two: see meta_slots.h */
+    Gabion__SlotPhase move_phase;
+    uint64_t moved; /* SlotState.moved */
     struct meta_locks locks;
     struct meta_txn *txns; /* owned: all transactions, ascending by number */
     size_t n_txns;
@@ -362,12 +367,10 @@ struct meta_txn *meta_db_txn(struct meta_db *db, uint64_t number);
 struct meta_txn *meta_db_txn_add(struct meta_db *db, uint64_t number);
 void meta_db_txn_remove(struct meta_db *db, struct meta_txn *txn);
 
-/* Whether the inode number belongs to one of this shard's slots. */
+/* Whether the shard serves the inode's slot. Writer's thread only. */
 static inline bool meta_db_owns(const struct meta_db *db, uint64_t ino)
 {
-    uint64_t slot = ino >> META_SLOT_SHIFT;
-
-    return slot >= db->id.first_slot && slot <= db->id.last_slot;
+    return meta_slots_serve(&db->slots, ino);
 }
 
 /* The SQL text of each enum meta_statement (meta_schema.c). */

@@ -44,7 +44,8 @@ bool meta_lock_on_inode(const struct meta_db *db,
                         uint64_t ino,
                         const struct meta_part_id *self)
 {
-    return db->locks.n > 0 && is_locked(db, ino, 0, self);
+    return (db->locks.n > 0 && is_locked(db, ino, 0, self)) ||
+           (ino != 0 && meta_slots_check(&db->slots, ino) != 0);
 }
 
 bool meta_lock_on_name(const struct meta_db *db,
@@ -161,9 +162,18 @@ int meta_locks_load(struct meta_db *db)
     return rc == -ENOENT ? 0 : rc;
 }
 
+void meta_locks_hold(struct meta_locks *locks, bool is_held)
+{
+    atomic_store(&locks->is_held, is_held);
+    if (is_held) {
+        announce(locks);
+    }
+}
+
 void meta_locks_after_commit(struct meta_locks *locks)
 {
-    if (locks->n == 0 && atomic_load(&locks->epoch) % 2 != 0) {
+    if (locks->n == 0 && !atomic_load(&locks->is_held) &&
+        atomic_load(&locks->epoch) % 2 != 0) {
         (void)atomic_fetch_add(&locks->epoch, 1);
     }
 }

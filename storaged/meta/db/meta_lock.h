@@ -42,10 +42,13 @@ struct meta_locks {
     /* For readers on other threads: odd while the last commit may contain
      * locks. Incremented at each transition between no locks and some locks. */
     atomic_uint_least64_t epoch;
+    atomic_bool is_held; /* see meta_locks_hold() */
 };
 
 /* Whether a transaction other than that of `self` (which may be NULL) has
- * locked the inode, the name, or any name in the directory, respectively. */
+ * locked the inode, the name, or any name in the directory, respectively. An
+ * inode whose slot is frozen or has moved away counts as locked, so that what
+ * depends on it is retried with a newer map. */
 bool meta_lock_on_inode(const struct meta_db *db,
                         uint64_t ino,
                         const struct meta_part_id *self);
@@ -71,6 +74,10 @@ MUST_CHECK int meta_lock_release(struct meta_db *db,
 
 /* Reload the locks from the table. Errors: those of SQLite; -ENOMEM */
 MUST_CHECK int meta_locks_load(struct meta_db *db);
+
+/* Keep the epoch odd even without locks, or stop doing so. Readers then use
+ * snapshots, which they need while the database has rows of moving slots. */
+void meta_locks_hold(struct meta_locks *locks, bool is_held);
 
 /* Call after each database commit: makes the epoch even if no locks remain. */
 void meta_locks_after_commit(struct meta_locks *locks);

@@ -7,6 +7,7 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/worker.h"
+#include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/jobs/backoff_set.h"
 #include "storaged/meta/jobs/busy_files.h"
 #include "storaged/meta/jobs/extent_mover.h"
@@ -51,11 +52,23 @@ struct rewriter {
     struct extent_mover mover;
 };
 
+/* The database then has files that the shard does not serve. */
+static bool is_moving_slots(const struct rewriter *rewriter)
+{
+    const struct meta_db *db = shard_hold(rewriter->config.shard);
+    bool is_moving = db != NULL && meta_slots_is_moving(db);
+
+    if (db != NULL) {
+        shard_release(rewriter->config.shard);
+    }
+    return is_moving;
+}
+
 static bool is_stopping(void *context)
 {
     const struct rewriter *rewriter = context;
 
-    return worker_is_stopping(&rewriter->worker) ||
+    return worker_is_stopping(&rewriter->worker) || is_moving_slots(rewriter) ||
            !rewriter->config.serves(rewriter->config.context);
 }
 
@@ -445,6 +458,9 @@ static int64_t rewriter_step(void *context)
     if (!rewriter->config.serves(rewriter->config.context) ||
         rewriter->config.copier == NULL) {
         return -1;
+    }
+    if (is_moving_slots(rewriter)) {
+        return LOOK_MS;
     }
     take_map(rewriter);
     rewriter->plan = malloc(sizeof *rewriter->plan);

@@ -12,6 +12,7 @@ storaged_sources += files(
   'meta_read_repair.c',
   'meta_read_rewrite.c',
   'meta_read_shard.c',
+  'meta_read_slots.c',
   'meta_read_txn.c',
   'meta_read_whole.c',
   'meta_read_xattr.c',

@@ -19,8 +19,7 @@
 /* Whether inodes of that number are this shard's. A name may lead to another
  * shard's inode, and an inode have names there: what can only be counted over
  * all shards is left to those who compare them (meta_crossings.h). */
-#define IS_OWN(ino) \
-    "((" ino ") >> 53 BETWEEN " KEY("first_slot") " AND " KEY("last_slot") ")"
+#define IS_OWN(ino) META_SLOTS_SERVE("meta", ino)
 
 /* Whether a transaction is about to change the inode. */
 #define IS_LOCKED(ino) "((" ino ") IN (SELECT ino FROM lock WHERE name = x''))"
@@ -49,11 +48,12 @@
 
 /* Each finds what is wrong and says it in its one column. */
 /* clang-format off */
-static const char *const rules[] = {
+static const char sqlite_rule[] =
     "SELECT 'sqlite: ' || integrity_check"
     " FROM pragma_integrity_check(100)"
-    " WHERE integrity_check <> 'ok'",
+    " WHERE integrity_check <> 'ok'";
 
+static const char *const rules[] = {
     /* Names lead to inodes and lie in directories. */
     "SELECT printf('directory %d: an entry refers to missing inode %d', d.parent, d.ino)"
     " FROM dentry d"
@@ -375,6 +375,12 @@ static int run_rules(struct check *check)
     if (rc == 0 && check->is_stopping != NULL) {
         sqlite3_progress_handler(check->sql.handle, STEPS_PER_LOOK, look,
                                  check);
+    }
+    if (rc == 0) {
+        rc = meta_check_rule(check->sql.handle, sqlite_rule, check->findings);
+    }
+    if (rc == 0 && check->findings->n == 0) {
+        rc = meta_slots_check_idle(&check->sql);
     }
     if (rc == 0) {
         rc = run_list(check, rules, sizeof rules / sizeof rules[0]);

@@ -31,18 +31,18 @@ static const char tables[] =
     " a, b, c);"
     "CREATE TABLE way(base INTEGER PRIMARY KEY, top, sum);";
 
-#define FIRST_SLOT "(SELECT value FROM shard.meta WHERE key = 'first_slot')"
-#define LAST_SLOT  "(SELECT value FROM shard.meta WHERE key = 'last_slot')"
+#define IS_HERE(ino) META_SLOTS_SERVE("shard.meta", ino)
 
 /* In `mode`, 61440 is S_IFMT and 16384 S_IFDIR; what is `here` is an inode of
  * this shard. */
 static const char views[] =
     "CREATE TEMP VIEW name AS SELECT ino, type, parent, cookie,"
-    " ino >> 53 BETWEEN " FIRST_SLOT " AND " LAST_SLOT " AS is_here"
-    " FROM shard.dentry;"
-    "CREATE TEMP VIEW node AS SELECT ino, mode & 61440 AS type, nlink, parent,"
-    " ctime, parent >> 53 BETWEEN " FIRST_SLOT " AND " LAST_SLOT
-    " AS is_parent_here FROM shard.inode;";
+    " " IS_HERE("ino") " AS is_here"
+                       " FROM shard.dentry;"
+                       "CREATE TEMP VIEW node AS SELECT ino, mode & 61440 AS "
+                       "type, nlink, parent,"
+                       " ctime, " IS_HERE(
+                           "parent") " AS is_parent_here FROM shard.inode;";
 
 static const char *const fill[] = {
     "INSERT INTO crossing(kind, ino, type, parent, a)"
@@ -165,6 +165,9 @@ static int make(struct meta_crossings *crossings, const struct meta_db *db)
         rc = run(crossings, attach);
     }
     sqlite3_free(attach);
+    if (rc == 0) {
+        rc = meta_slots_check_idle(&crossings->sql);
+    }
     if (rc == 0) {
         rc = run(crossings, views);
     }

@@ -78,7 +78,7 @@ static int lookup_entry(struct meta_reader *reader,
     int rc =
         meta_reader_entry(reader, request->parent, &request->name, ret_inode);
 
-    if (rc != 0 || !meta_db_owns(reader->db, ret_inode->ino)) {
+    if (rc != 0 || !meta_reader_owns(reader, ret_inode->ino)) {
         return rc;
     }
     rc = meta_reader_inode(reader, ret_inode->ino, ret_inode);
@@ -91,7 +91,7 @@ static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
 {
     uint64_t parent = inode->parent;
 
-    if (parent == 0 || meta_db_owns(reader->db, parent)) {
+    if (parent == 0 || meta_reader_owns(reader, parent)) {
         return meta_reader_inode(reader, parent, inode);
     }
     *inode = (struct meta_inode){ .ino = parent, .mode = S_IFDIR };
@@ -211,7 +211,9 @@ static int fill_also(struct meta_reader *reader,
     for (size_t i = 0; (rc == 0 || rc == -ENOENT) && i < request->n_also; i++) {
         struct meta_inode inode;
 
-        rc = meta_reader_inode(reader, request->also[i], &inode);
+        rc = meta_reader_owns(reader, request->also[i])
+                 ? meta_reader_inode(reader, request->also[i], &inode)
+                 : -ENOENT;
         if (rc == 0 && !meta_reader_is_leased(&inode, request->session)) {
             rc = set_attr(&reply->also[reply->n_also], &inode);
             reply->n_also += rc == 0;
@@ -259,8 +261,8 @@ int meta_read_attr(struct meta_reader *reader,
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
     rc = meta_reader_inode(reader, request->ino, &inode);
-    if ((rc == 0 || rc == -ENOENT) &&
-        !meta_reader_saw_no_locks(reader, epoch)) {
+    if (rc == -ENOENT ||
+        (rc == 0 && !meta_reader_saw_no_locks(reader, epoch))) {
         rc = meta_reader_run(reader, fill_attr, check_attr, request, reply);
     } else if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);
@@ -276,7 +278,8 @@ int meta_read_attr(struct meta_reader *reader,
 
 /* ------------------------------------------------------------- directories */
 
-static int add_entry(sqlite3_stmt *row,
+static int add_entry(const struct meta_reader *reader,
+                     sqlite3_stmt *row,
                      const Gabion__ReadDirRequest *request,
                      Gabion__ReadDirReply *reply)
 {
@@ -293,7 +296,7 @@ static int add_entry(sqlite3_stmt *row,
     entry->cookie = (uint64_t)sqlite3_column_int64(row, 2);
     entry->mode = (uint32_t)sqlite3_column_int64(row, 3);
     rc = meta_reader_copy_bytes(&entry->name, row, 0);
-    if (rc != 0 || !request->plus ||
+    if (rc != 0 || !request->plus || !meta_reader_owns(reader, entry->ino) ||
         sqlite3_column_type(row, 4) == SQLITE_NULL) {
         return rc;
     }
@@ -339,7 +342,7 @@ static int fill_dir(struct meta_reader *reader,
                      (int64_t)request->limit + 1 },
         3);
     while ((rc = meta_sql_row(rows)) == 0 && reply->n_entry < request->limit) {
-        rc = add_entry(rows, request, reply);
+        rc = add_entry(reader, rows, request, reply);
         if (rc != 0) {
             break;
         }

@@ -63,6 +63,19 @@ static int fill(struct meta_reader *reader,
     return reply->lock != NULL ? 0 : -ENOMEM;
 }
 
+static int find(struct meta_reader *reader,
+                const void *request_ptr,
+                void *reply)
+{
+    const Gabion__FindLockRequest *request = request_ptr;
+    int rc = meta_slots_check(&reader->slots, request->lock->ino);
+
+    if (rc == 0) {
+        rc = check_lease(reader, request->lock->ino, request->session);
+    }
+    return rc != 0 ? rc : fill(reader, request, reply);
+}
+
 int meta_read_file_lock(struct meta_reader *reader,
                         const Gabion__FindLockRequest *request,
                         Gabion__FindLockReply **ret_reply)
@@ -74,10 +87,7 @@ int meta_read_file_lock(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__find_lock_reply__init(reply);
-    rc = check_lease(reader, request->lock->ino, request->session);
-    if (rc == 0) {
-        rc = fill(reader, request, reply);
-    }
+    rc = meta_reader_run(reader, find, NULL, request, reply);
     if (rc != 0 && rc != -EINPROGRESS) {
         gabion__find_lock_reply__free_unpacked(reply, NULL);
         return rc;

@@ -59,6 +59,7 @@ enum reader_statement {
     READ_LOCK_BELOW,
     READ_TXNS,
     READ_INTENTS,
+    READ_SLOTS,
     READ_BASE_STATEMENTS,
     /* Prepared by meta_reader_prepare_whole(). */
     READ_INFO = READ_BASE_STATEMENTS,
@@ -80,7 +81,16 @@ struct meta_reader {
     struct meta_db *db; /* borrowed: only for the shard id and lock epoch */
     struct meta_sql sql;
     struct meta_lease_conflict leased; /* see meta_reader_take_conflict() */
+    bool is_running;         /* in meta_reader_run(), which has read `slots` */
+    struct meta_slots slots; /* of its snapshot */
 };
+
+/* Whether the shard serves the inode's slot. Only in meta_reader_run(). */
+static inline bool meta_reader_owns(const struct meta_reader *reader,
+                                    uint64_t ino)
+{
+    return meta_slots_serve(&reader->slots, ino);
+}
 
 /* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
  * done. Errors: -EOPNOTSUPP the level is lower; those of SQLite */
@@ -100,7 +110,8 @@ MUST_CHECK int meta_reader_integer(struct meta_reader *reader,
                                    size_t n,
                                    uint64_t *ret_value);
 
-/* Errors: -ENOENT; those of SQLite */
+/* Errors: -ENOENT; in meta_reader_run(), those of meta_slots_check(); those of
+ * SQLite */
 MUST_CHECK int meta_reader_inode(struct meta_reader *reader,
                                  uint64_t ino,
                                  struct meta_inode *ret_inode);
@@ -139,7 +150,7 @@ typedef int (*reader_body)(struct meta_reader *reader,
                            void *reply);
 
 /* Run `body`, and `check` if locks may exist, on one snapshot of the
- * database. */
+ * database. `check` may be NULL. */
 MUST_CHECK int meta_reader_run(struct meta_reader *reader,
                                reader_body body,
                                reader_body check,

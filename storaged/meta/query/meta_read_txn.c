@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_slots.h"
 
 /* ----------------------------------------------------------------- replies */
 
@@ -108,8 +109,14 @@ int meta_read_txn(struct meta_reader *reader,
     case GABION__TXN_REQUEST__BODY_STATUS:
         rc = read_state(reader, request->status->number, reply);
         break;
+    case GABION__TXN_REQUEST__BODY_SLOT_EXPORT:
+        rc = meta_read_slot_export(reader, request->slot_export, reply);
+        break;
     default:
         rc = -EINVAL;
+    }
+    if (rc == -EBADSLT) {
+        rc = -EINPROGRESS; /* until the coordinator has a newer map */
     }
     if (rc == -EINPROGRESS || rc == -EINVAL) {
         reply->error = -rc;
@@ -180,7 +187,8 @@ int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
         reader, READ_INTENTS, (int64_t[]){ reader->db->id.shard }, 1);
     int rc;
 
-    *ret_records = (struct txn_records){ 0 };
+    *ret_records =
+        (struct txn_records){ .is_moving = meta_slots_is_moving(reader->db) };
     rc = read_rows(meta_reader_statement(reader, READ_TXNS, NULL, 0), add_txn,
                    ret_records);
     if (rc == 0) {

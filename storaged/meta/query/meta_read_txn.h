@@ -36,6 +36,7 @@ struct txn_records {
     size_t n_txns;
     struct txn_intent *intents; /* owned, ascending */
     size_t n_intents;
+    bool is_moving; /* the shard is busy with a move of slots */
 };
 
 /* List all transactions and intents. A new leader calls this at once, and then

@@ -133,8 +133,11 @@ static int inspect_inode(struct meta_reader *reader,
     sqlite3_stmt *row = meta_reader_statement(reader, READ_INFO,
                                               (int64_t[]){ (int64_t)ino }, 1);
     struct meta_inode inode;
-    int rc = meta_sql_row(row);
+    int rc = meta_slots_check(&reader->slots, ino);
 
+    if (rc == 0) {
+        rc = meta_sql_row(row);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -167,7 +170,7 @@ static int inspect_name(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    if (!meta_db_owns(reader->db, entry.ino)) {
+    if (!meta_reader_owns(reader, entry.ino)) {
         return set_partial(info, entry.ino, entry.mode);
     }
     rc = inspect_inode(reader, session, query, entry.ino, info);
@@ -304,7 +307,8 @@ static int next_entry(sqlite3_stmt *rows, const ProtobufCBinaryData *prefix)
                : -ENOENT;
 }
 
-static int add_entry(sqlite3_stmt *row,
+static int add_entry(const struct meta_reader *reader,
+                     sqlite3_stmt *row,
                      const Gabion__ListByNameRequest *request,
                      Gabion__ListByNameReply *reply)
 {
@@ -321,7 +325,8 @@ static int add_entry(sqlite3_stmt *row,
         return rc;
     }
     meta_inode_from_row(row, 0, &inode);
-    if (inode.ino != 0 && !meta_reader_is_leased(&inode, request->session)) {
+    if (inode.ino != 0 && meta_reader_owns(reader, inode.ino) &&
+        !meta_reader_is_leased(&inode, request->session)) {
         return set_complete(info, &inode, row, request->annotation_max);
     }
     return set_partial(info,
@@ -356,7 +361,7 @@ static int fill_list(struct meta_reader *reader,
     /* One extra row shows whether this is the end. */
     while ((rc = next_entry(rows, &request->prefix)) == 0 &&
            reply->n_entry < request->limit && size < META_WHOLE_REPLY_SIZE) {
-        rc = add_entry(rows, request, reply);
+        rc = add_entry(reader, rows, request, reply);
         if (rc != 0) {
             break;
         }

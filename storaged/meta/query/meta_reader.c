@@ -129,6 +129,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_INTENTS] = "SELECT coordinator, number, part FROM intent"
                      " WHERE coordinator <> ?1"
                      " ORDER BY coordinator, number, part",
+    [READ_SLOTS] = META_SLOTS_QUERY,
     [READ_INFO] =
         "SELECT " META_INODE_COLUMNS ", version_offset, annotation"
         " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
@@ -255,8 +256,11 @@ int meta_reader_inode(struct meta_reader *reader,
 {
     sqlite3_stmt *row = meta_reader_statement(reader, READ_INODE,
                                               (int64_t[]){ (int64_t)ino }, 1);
-    int rc = meta_sql_row(row);
+    int rc = reader->is_running ? meta_slots_check(&reader->slots, ino) : 0;
 
+    if (rc == 0) {
+        rc = meta_sql_row(row);
+    }
     if (rc == 0) {
         meta_inode_from_row(row, 0, ret_inode);
         (void)sqlite3_reset(row);
@@ -333,8 +337,14 @@ int meta_reader_run(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    rc = body(reader, request, reply);
-    if (!meta_reader_saw_no_locks(reader, epoch)) {
+    rc = meta_slots_read(reader->sql.statements[READ_SLOTS], &reader->db->id,
+                         &reader->slots);
+    if (rc == 0) {
+        reader->is_running = true;
+        rc = body(reader, request, reply);
+        reader->is_running = false;
+    }
+    if (check != NULL && !meta_reader_saw_no_locks(reader, epoch)) {
         int check_rc = check(reader, request, reply);
 
         rc = check_rc != 0 ? check_rc : rc;

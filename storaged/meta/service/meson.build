@@ -3,6 +3,7 @@ storaged_sources += files(
   'meta_heartbeat.c',
   'meta_mounts.c',
   'meta_verdict.c',
+  'meta_moves.c',
   'meta_pause.c',
   'meta_reads.c',
   'meta_space.c',

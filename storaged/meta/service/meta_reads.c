@@ -13,6 +13,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
+#include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -461,6 +462,26 @@ int meta_reads_get_stats(struct meta_reads *reads,
     return rc;
 }
 
+/* Add the state of moves to the reply, or free it. */
+static int add_slots(struct meta_reads *reads,
+                     struct rpc_request *rpc,
+                     Gabion__ShardStatsReply *reply)
+{
+    const Gabion__ShardStatsRequest *request =
+        (const Gabion__ShardStatsRequest *)rpc_request_message(rpc);
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reads->shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_slot_stats(reader, request->by_slot, reply);
+        shard_reader_release(reads->shard, reader);
+    }
+    if (rc != 0) {
+        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
 static void serve_stats(struct meta_reads *reads,
                         const struct call *call,
                         struct rpc_request *rpc)
@@ -468,6 +489,9 @@ static void serve_stats(struct meta_reads *reads,
     Gabion__ShardStatsReply *reply;
     int rc = meta_reads_get_stats(reads, &reply);
 
+    if (rc == 0) {
+        rc = add_slots(reads, rpc, reply);
+    }
     if (rc == 0) {
         answer(reads, 0, rpc, &reply->base);
     } else {

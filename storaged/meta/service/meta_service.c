@@ -23,6 +23,7 @@
 #include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/service/meta_mounts.h"
+#include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_pause.h"
 #include "storaged/meta/service/meta_reads.h"
 #include "storaged/meta/service/meta_submit.h"
@@ -165,6 +166,12 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_TAKE_DIGEST:
             replica_compare_capture(service->compare,
                                     batch->op[i]->take_digest->comparison);
+            break;
+        case GABION__OP__BODY_MOVE_SLOTS:
+            if (serves(service)) {
+                meta_moves_applied(service->shard, service->sessions,
+                                   service->recall, batch->op[i]->move_slots);
+            }
             break;
         case GABION__OP__BODY_SET_MAP:
             publish_map(service);

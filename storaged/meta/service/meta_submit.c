@@ -496,12 +496,28 @@ static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
 }
 
 /* Whether another shard's coordinator may send the request: its only ops are
- * Prepare and Finish. */
+ * Prepare, Finish and those that move slots. */
 static bool is_foreign_op(const Gabion__TxnRequest *request)
 {
     return request->body_case != GABION__TXN_REQUEST__BODY_OP ||
            request->op->body_case == GABION__OP__BODY_TXN_PREPARE ||
-           request->op->body_case == GABION__OP__BODY_TXN_FINISH;
+           request->op->body_case == GABION__OP__BODY_TXN_FINISH ||
+           validate_is_of_move(request->op);
+}
+
+/* Reserve disk space for the rows of moving slots, in the log and in the
+ * database. Errors: those of space_take() */
+static int take_room_for_chunk(struct meta_submit *submit,
+                               const Gabion__TxnRequest *request)
+{
+    if (request->body_case != GABION__TXN_REQUEST__BODY_OP ||
+        request->op->body_case != GABION__OP__BODY_MOVE_SLOTS ||
+        request->op->move_slots->chunk == NULL) {
+        return 0;
+    }
+    return space_take(submit->config.space,
+                      OP_BYTES + 3 * gabion__op__get_packed_size(request->op),
+                      false);
 }
 
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
@@ -519,6 +535,10 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
     if (!is_foreign_op(request)) {
         meta_reply_error(rpc, type, EINVAL,
                          "clients may not submit this internal op");
+        return;
+    }
+    if (take_room_for_chunk(submit, request) != 0) {
+        meta_reply_error(rpc, type, ENOSPC, NULL);
         return;
     }
     foreign = calloc(1, sizeof *foreign);

@@ -6,6 +6,8 @@
 
 #include <sys/stat.h>
 
+#include "common/object_id.h"
+
 /* Of an inode that its shard does not tell about there are only number and
  * type. `attr` may be NULL. */
 static void grant_attr(struct shared_leases *shared_leases,
@@ -23,8 +25,18 @@ static void grant_attr(struct shared_leases *shared_leases,
 
 /* --------------------------------------------------------------------- ops */
 
+/* Frozen slots are about to change in another shard. */
+static bool is_freeze(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_MOVE_SLOTS &&
+           op->move_slots->action == GABION__SLOT_ACTION__SLOTS_FREEZE;
+}
+
 uint64_t lease_rules_session(const Gabion__Op *op)
 {
+    if (is_freeze(op)) {
+        return OBJECT_SESSION_SHARD; /* which no mount has */
+    }
     return op->body_case == GABION__OP__BODY_TXN_PREPARE
                ? op->txn_prepare->session
                : op->session;
@@ -71,6 +83,8 @@ static void op_is_done(void *context,
         shared_leases_open(context, result->ino);
     } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         shared_leases_close(context, op->session);
+    } else if (is_freeze(op)) {
+        shared_leases_change_all(context, lease_rules_session(op));
     } else if (grants_leases(op)) {
         for (size_t i = 0; i < result->n_attr; i++) {
             grant_attr(context, op->session, SHARED_LEASES_NOW,

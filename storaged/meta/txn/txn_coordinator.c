@@ -137,6 +137,7 @@ static void scan_database(struct txn_coordinator *c, int64_t now_ms)
         }
     }
     note_intents(c, &records, now_ms);
+    txn_mover_poll(c, records.is_moving, now_ms);
     txn_records_close(&records);
 }
 
@@ -189,6 +190,7 @@ void txn_coordinator_resign(struct txn_coordinator *c)
 {
     c->is_leading = false;
     drop_txns(c);
+    txn_mover_reset(&c->mover);
     while (c->client_ops != NULL) {
         txn_op_complete(c, c->client_ops, -EREMCHG, NULL, 0);
     }
@@ -287,6 +289,10 @@ static void dispatch(struct txn_coordinator *c,
                      int rc,
                      const Gabion__TxnReply *reply)
 {
+    if (c->mover.tag == tag) {
+        txn_mover_reply(c, now_ms, rc, reply);
+        return;
+    }
     for (struct txn_op *client_op = c->client_ops; client_op != NULL;
          client_op = client_op->next) {
         if (client_op->tag == tag) {
@@ -358,6 +364,7 @@ void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
     if (now_ms >= c->scan_ms) {
         scan_database(c, now_ms);
     }
+    txn_mover_tick(c, now_ms);
     txn_drop_gone(c);
 }
 
@@ -367,6 +374,9 @@ int64_t txn_coordinator_due(const struct txn_coordinator *c)
 
     if (!c->is_leading) {
         return INT64_MAX;
+    }
+    if (c->mover.is_active && c->mover.due_ms < due_ms) {
+        due_ms = c->mover.due_ms;
     }
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         due_ms = txn->due_ms < due_ms ? txn->due_ms : due_ms;

@@ -26,6 +26,7 @@
 
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/slot_set.h"
 #include "storaged/meta/query/meta_read_txn.h"
 
 /* Timeouts, in milliseconds. */
@@ -35,6 +36,13 @@
 #define TXN_SCAN_MS    1000  /* interval between database scans */
 #define TXN_ORPHAN_MS  10000 /* a committed part finishes itself */
 #define TXN_LINGER_MS  1000  /* a record waits for an entry to be removed by */
+
+/* A move of slots from the coordinator's shard, as the cluster map has it. */
+struct txn_move {
+    uint64_t number;
+    uint32_t to; /* a shard */
+    struct slot_set slots;
+};
 
 struct txn_host {
     /* Send a request to the leader of a shard, which may be this shard. The
@@ -63,6 +71,12 @@ struct txn_host {
 
     /* Return the shard that serves an inode. */
     uint32_t (*shard_of)(void *context, uint64_t ino);
+
+    /* Find the move whose source is this shard (txn_mover.h). May be NULL. */
+    bool (*find_move)(void *context, struct txn_move *ret_move);
+
+    /* Rows of a move per log entry, 1..LOAN_OBJECTS_MAX; 0: the maximum. */
+    uint32_t move_rows_max;
 };
 
 struct txn_coordinator;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "storaged/meta/txn/txn_coordinator.h"
+#include "storaged/meta/txn/txn_mover.h"
 #include "storaged/meta/txn/txn_plan.h"
 
 /* A return value of txn_reply_error(). */
@@ -33,12 +34,13 @@ struct txn_op {
     enum txn_op_state state;
     bool is_stated;  /* `request` has ops with Op.cross_shard */
     bool is_careful; /* a shortcut has failed: no hints, and no planned batch */
-    uint32_t feature_level; /* of this shard, as last peeked */
-    bool is_remote;         /* rejected with EREMOTE, or expected to be */
-    bool is_leased;         /* last blocked by a lease of this shard */
-    uint64_t tag;           /* of the call in flight; 0: none */
-    int64_t due_ms;         /* time of the next attempt */
-    int64_t deadline_ms;    /* deadline for completing the op */
+    uint32_t feature_level;  /* of this shard, as last peeked */
+    bool is_remote;          /* rejected with EREMOTE, or expected to be */
+    bool was_planned_single; /* the map has placed it within this shard */
+    bool is_leased;          /* last blocked by a lease of this shard */
+    uint64_t tag;            /* of the call in flight; 0: none */
+    int64_t due_ms;          /* time of the next attempt */
+    int64_t deadline_ms;     /* deadline for completing the op */
     unsigned attempts;
     struct txn_peeks peeks;
     struct txn_plan plan;
@@ -105,6 +107,7 @@ struct txn_coordinator {
     struct txn *txns;           /* owned */
     struct txn_orphan *orphans; /* owned: n_orphans */
     size_t n_orphans;
+    struct txn_mover mover;
 };
 
 /* Storage for the ops of txn_take_forgets(). */
@@ -115,6 +118,11 @@ struct txn_forgets {
 
 /* txn_run.c */
 
+/* Send a request and store its tag in `*tag`. */
+void txn_call(struct txn_coordinator *c,
+              uint64_t *tag,
+              uint32_t shard,
+              Gabion__TxnRequest *request);
 void txn_call_op(struct txn_coordinator *c,
                  uint64_t *tag,
                  uint32_t shard,

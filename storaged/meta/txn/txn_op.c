@@ -112,6 +112,7 @@ static void plan_op(struct txn_coordinator *c,
         break;
     case TXN_IS_SINGLE:
         client_op->is_remote = false;
+        client_op->was_planned_single = true;
         try_locally(c, client_op);
         break;
     case TXN_IS_PLANNED:
@@ -181,7 +182,11 @@ static void tried(struct txn_coordinator *c,
     switch (result->error) {
     case EREMOTE:
         client_op->is_remote = true;
-        txn_op_attempt(c, client_op, now_ms);
+        if (client_op->was_planned_single) { /* slots may be moving */
+            txn_op_back_off(c, client_op, now_ms);
+        } else {
+            txn_op_attempt(c, client_op, now_ms);
+        }
         break;
     case EINPROGRESS:
         client_op->is_leased = result->leased != 0;

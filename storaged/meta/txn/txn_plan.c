@@ -469,11 +469,10 @@ enum txn_need txn_plan(const Gabion__Op *op,
     int error;
 
     memset(ret_plan, 0, sizeof *ret_plan);
-    if (name == NULL) {
+    /* Only the shard knows whether the parent's slot has moved to or from it.
+     */
+    if (name == NULL || shard_of(map, parent) != map->own) {
         return TXN_IS_SINGLE;
-    }
-    if (shard_of(map, parent) != map->own) {
-        return refuse(ret_plan, ENOENT); /* as in apply */
     }
     if (!peeks->here.is_known) {
         return peek_at(ret_peek, parent, name);

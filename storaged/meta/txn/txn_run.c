@@ -14,11 +14,10 @@
 
 /* ------------------------------------------------------------------ calls */
 
-/* Send a request and store its tag in `*tag`. */
-static void txn_call(struct txn_coordinator *c,
-                     uint64_t *tag,
-                     uint32_t shard,
-                     Gabion__TxnRequest *request)
+void txn_call(struct txn_coordinator *c,
+              uint64_t *tag,
+              uint32_t shard,
+              Gabion__TxnRequest *request)
 {
     *tag = ++c->last_tag;
     request->shard = shard;

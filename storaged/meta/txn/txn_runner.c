@@ -394,10 +394,31 @@ static uint32_t host_shard_of(void *context, uint64_t ino)
                            __ATOMIC_ACQUIRE);
 }
 
+static bool host_find_move(void *context, struct txn_move *ret_move)
+{
+    const struct txn_shard *shard = context;
+    struct txn_runner *runner = shard->runner;
+    bool is_found = false;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    for (size_t i = 0; i < runner->map->n_moves; i++) {
+        const struct cluster_move *move = &runner->map->moves[i];
+
+        if (move->from == shard_number(shard->shard)) {
+            *ret_move =
+                (struct txn_move){ move->number, move->to, move->slots };
+            is_found = true;
+        }
+    }
+    (void)pthread_mutex_unlock(&runner->lock);
+    return is_found;
+}
+
 static const struct txn_host host = { .call = host_call,
                                       .answer = host_answer,
                                       .list = host_list,
-                                      .shard_of = host_shard_of };
+                                      .shard_of = host_shard_of,
+                                      .find_move = host_find_move };
 
 /* -------------------------------------------------------------- the thread */
 

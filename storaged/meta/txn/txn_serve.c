@@ -77,13 +77,21 @@ static void read_ready(struct shard_read *read, int rc)
     gabion__txn_reply__free_unpacked(reply, NULL);
 }
 
+/* Whether a read must be linearizable. A move is correct with chunks from any
+ * committed state. */
+static bool must_be_current(const Gabion__TxnRequest *message)
+{
+    return message->body_case == GABION__TXN_REQUEST__BODY_PEEK
+               ? !message->peek->is_hint
+               : message->body_case != GABION__TXN_REQUEST__BODY_SLOT_EXPORT;
+}
+
 void txn_serve(struct shard *shard, struct txn_job *job)
 {
     job->shard = shard;
     if (job->message->body_case == GABION__TXN_REQUEST__BODY_OP) {
         submit(job);
-    } else if (job->message->body_case == GABION__TXN_REQUEST__BODY_PEEK &&
-               job->message->peek->is_hint) {
+    } else if (!must_be_current(job->message)) {
         read_ready(&job->read, 0);
     } else {
         assert(job->message->body_case != GABION__TXN_REQUEST__BODY__NOT_SET);

@@ -254,6 +254,9 @@ static void happen(struct sim_world *world, const struct sim_event *event)
     case EV_REAP:
         sim_client_reap(world);
         break;
+    case EV_PLAN:
+        sim_moves_plan(world);
+        break;
     case EV_NEMESIS:
         sim_nemesis(world);
         break;
@@ -296,7 +299,8 @@ static void complain(struct sim_world *world)
                 "%" PRIu64 " of %" PRIu64 " entries of shard %u%s",
                 replica->node->number, shard_applied(replica->shard),
                 sim_check_last(world, replica->number), replica->number,
-                sim_txn_rests(replica) ? "" : ", a transaction is left");
+                sim_txn_rests(replica) ? ""
+                                       : ", a transaction or move is left");
 }
 
 /* How long nothing may happen: what is late may still ask for locks. */
@@ -359,6 +363,7 @@ static void open_world(struct sim_world *world)
     world->next_check = 1;
     world->now_ns = SIM_CREATED_NS;
     sim_check_init(world);
+    sim_moves_init(world);
     for (uint32_t i = 1; i <= world->options.n_nodes; i++) {
         struct sim_node *node = &world->node[i];
 

@@ -28,7 +28,10 @@
  * With several shards there is one order of places over all of them, in which
  * an op over several happens at once, or not at all. What an op is refused with
  * must have been right at some moment since it was sent; that it has met a lock
- * and comes again is always right. */
+ * and comes again is always right.
+ *
+ * When slots move (shard_sim_moves.c), an op may succeed only at the shard that
+ * serves them, and fail with EBADSLT only at another. */
 #pragma once
 
 #include <stdbool.h>
@@ -46,6 +49,9 @@
 #define SIM_PLANT_NO_TOMBSTONE    128u /* finished parts are prepared again */
 #define SIM_PLANT_NO_COMMIT       256u /* transactions end without a commit */
 #define SIM_PLANT_LOST_LOCKS      512u /* a new leader knows no locks */
+
+#define SIM_PLANT_LOST_CHANGES 1024u /* moving slots log no changes */
+#define SIM_PLANT_NO_FREEZE    2048u /* frozen slots are still served */
 
 /* Bugs of the transaction coordinator (shard_sim_plants.c). */
 #define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
@@ -69,6 +75,7 @@ struct sim_options {
      * whole-file ops, or requests whose ops state their inodes. */
     bool has_whole_ops;
     bool has_stated_ops;
+    bool has_moves; /* slots move; needs several shards that migrate */
 };
 
 struct sim_result {
@@ -84,6 +91,9 @@ struct sim_result {
     uint64_t n_batches;      /* committed */
     uint64_t n_long_batches; /* of them, with several ops */
     uint64_t n_published;    /* successful Publish ops */
+    uint64_t n_moves;        /* of slots, completed */
+    uint64_t n_replays;      /* chunks of a move with rows that had changed */
+    uint64_t n_loans;        /* objects that other shards use in the end */
     uint64_t n_leaders;
     uint64_t n_overlaps; /* of them, elected while another still led */
     uint64_t n_crashes;

@@ -216,6 +216,16 @@ static void spoil(struct meta_db *db, const struct witness_entry *entry)
         (void)sqlite3_exec(db->writer.handle, "DELETE FROM tombstone", NULL,
                            NULL, NULL);
     }
+    if ((plants & SIM_PLANT_LOST_CHANGES) != 0) {
+        (void)sqlite3_exec(db->writer.handle, "DELETE FROM slot_change", NULL,
+                           NULL, NULL);
+    }
+    for (size_t i = 0;
+         (plants & SIM_PLANT_NO_FREEZE) != 0 && i < METADATA_SLOTS; i++) {
+        if (db->slots.states[i] == META_SLOT_FROZEN) {
+            db->slots.states[i] = META_SLOT_SERVED;
+        }
+    }
     while ((plants & SIM_PLANT_LOST_LOCKS) != 0 && entry->is_of_new_leader &&
            db->locks.n > 0) {
         struct meta_part_id holder = db->locks.locks[0].holder;
@@ -302,6 +312,7 @@ void sim_check_end(struct sim_world *world)
     check_findings(&world->node[1], cluster_oracle(dbs, n_shards, &findings),
                    &findings);
     sim_check_tree(&world->node[1]);
+    sim_check_loans(&world->node[1]);
 }
 
 void sim_check_init(struct sim_world *world)

@@ -136,6 +136,8 @@ static void submit(struct sim_client *client,
     call->sequence = ops[0]->sequence;
     call->n_ops = n;
     call->is_close = is_close;
+    call->is_reservation = ops[0]->body_case == GABION__OP__BODY_RESERVE_INODES;
+    call->version = client->map.version;
     call->data = sim_pack(&request.base);
     for (size_t i = 0; i < n; i++) {
         sim_check_sent(world, call, ops[i]);
@@ -172,6 +174,7 @@ static void reserve(struct sim_client *client, uint32_t shard)
     draft_next(client, shard, &draft);
     gabion__reserve_inodes__init(&draft.body.reserve);
     draft.body.reserve.count = INOS;
+    draft.op.slots_version = client->map.version + 1;
     draft.op.body_case = GABION__OP__BODY_RESERVE_INODES;
     draft.op.reserve_inodes = &draft.body.reserve;
     client->seats[shard].is_opening = true;
@@ -337,11 +340,13 @@ void sim_client_next(struct sim_client *client)
     if (find_call(client, 0) == NULL) {
         return;
     }
+    world->client_map = &client->map;
     if (client->number == SIM_READER) {
         look(client);
     } else {
         act(client);
     }
+    world->client_map = NULL;
 }
 
 /* ------------------------------------------------------------------- answers
@@ -391,6 +396,11 @@ static void take_result(struct sim_client *client,
 {
     struct sim_seat *seat = &client->seats[call->shard];
 
+    if (call->is_reservation &&
+        (result->error != 0 || call->version != client->map.version)) {
+        seat->is_opening = false; /* slots have moved */
+        return;
+    }
     if (result->error != 0 || result->ino == 0) {
         return;
     }
@@ -459,7 +469,7 @@ static void take_submit(struct sim_client *client,
     gabion__submit_reply__free_unpacked(reply, NULL);
 }
 
-/* Whether the read has to be made again. */
+/* Whether the read has no result: it is made again, or its slot has moved. */
 static bool is_put_off(struct sim_client *client,
                        struct sim_call *call,
                        int error,
@@ -467,6 +477,10 @@ static bool is_put_off(struct sim_client *client,
 {
     if (error == EREMCHG || error == EINPROGRESS) {
         try_elsewhere(client, call, leader);
+        return true;
+    }
+    if (error == EBADSLT && client->world->options.has_moves) {
+        end_call(call);
         return true;
     }
     client->world->result->n_reads++;
@@ -647,7 +661,9 @@ void sim_client_init(struct sim_world *world)
     for (uint32_t i = 0; i < SIM_CLIENTS; i++) {
         struct sim_event event = { .kind = EV_NEXT, .a = i };
 
-        world->clients[i] = (struct sim_client){ .number = i, .world = world };
+        world->clients[i] = (struct sim_client){ .number = i,
+                                                 .world = world,
+                                                 .map = world->map };
         for (uint32_t k = 0; k < SIM_SHARDS_MAX; k++) {
             world->clients[i].seats[k] =
                 (struct sim_seat){ .sequence = 1, .leader = 1 };

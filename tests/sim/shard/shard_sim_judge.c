@@ -164,6 +164,26 @@ static void open_session(struct sim_checker *checker,
     };
 }
 
+void sim_adopt_session(struct sim_checker *checker, uint32_t shard, uint64_t id)
+{
+    Gabion__OpenSession body;
+    Gabion__Op op = GABION__OP__INIT;
+    struct model_result result;
+
+    gabion__open_session__init(&body);
+    op.session = id;
+    op.body_case = GABION__OP__BODY_OPEN_SESSION;
+    op.open_session = &body;
+    model_apply(checker->model, &op, &result);
+    if (result.error == 0) {
+        checker->sessions = sim_grow(checker->sessions, checker->n_sessions,
+                                     sizeof *checker->sessions);
+        checker->sessions[checker->n_sessions++] = (struct witness_session){
+            .shard = shard, .id = id, .is_open = true, .is_adopted = true
+        };
+    }
+}
+
 /* ---------------------------------------------------- changes over all shards
  */
 
@@ -279,6 +299,9 @@ static void settle(struct sim_world *world,
                    struct sent_op *sent,
                    const Gabion__OpResult *real)
 {
+    /* A stated op goes to any shard. */
+    bool is_at_home = sent->op->cross_shard != NULL ||
+                      sim_shard_for(world, sent->op) == sent->shard;
     struct model_result result;
 
     sim_tell(world,
@@ -293,9 +316,12 @@ static void settle(struct sim_world *world,
         return;
     }
     sent->is_over = true;
-    if (real->error == 0) {
+    if (real->error == 0 && is_at_home) {
         happen(world, sent, real);
-    } else if ((sent->errors & MODEL_ERROR(real->error)) == 0) {
+    } else if (real->error == 0 ||
+               (real->error == EBADSLT
+                    ? is_at_home
+                    : (sent->errors & MODEL_ERROR(real->error)) == 0)) {
         sim_violate(world,
                     "op %" PRIu64 " of session %" PRIu64
                     " (%d) at shard %u fails with %d, which was never right",
@@ -511,6 +537,9 @@ static void judge_own(struct sim_world *world,
     case GABION__OP__BODY_TXN_FINISH:
         judge_finish(world, op->txn_finish);
         break;
+    case GABION__OP__BODY_MOVE_SLOTS:
+        sim_judge_move(world, op->move_slots);
+        break;
     default:
         break;
     }
@@ -524,14 +553,26 @@ static void judge_first(struct sim_world *world,
                         struct model_result *ret_result)
 {
     struct sim_checker *checker = world->checker;
+    struct witness_session *session = find_session(checker, shard, op->session);
 
     if (world->options.n_shards > 1 && is_change(op)) {
         take_real(real, ret_result);
         judge_change(world, shard, op, real);
         return;
     }
-    run_model(checker, op, ret_result);
-    keep(checker, shard, op, ret_result);
+    if (op->body_case == GABION__OP__BODY_RESERVE_INODES &&
+        world->options.has_moves && real->error != 0) {
+        take_real(real, ret_result);
+    } else if (op->body_case == GABION__OP__BODY_OPEN_SESSION &&
+               session->is_adopted) {
+        session->is_adopted = false;
+        *ret_result = (struct model_result){ .ino = op->session };
+    } else {
+        run_model(checker, op, ret_result);
+    }
+    if (ret_result->error != EINPROGRESS) {
+        keep(checker, shard, op, ret_result);
+    }
     world->result->n_ops++;
 }
 

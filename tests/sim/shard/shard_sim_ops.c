@@ -79,7 +79,9 @@ static bool is_directory(struct sim_world *world,
 
 uint32_t sim_shard_of(struct sim_world *world, uint64_t ino)
 {
-    return model_shard_of(sim_check_model(world), ino);
+    return world->client_map != NULL
+               ? sim_map_shard(world, world->client_map, ino)
+               : model_shard_of(sim_check_model(world), ino);
 }
 
 /* ----------------------------------------------------------------- making ops
@@ -108,18 +110,16 @@ static bool make_create(struct sim_client *client, struct sim_draft *draft)
     uint64_t parent = sim_random_ino(world, S_IFDIR);
     bool makes_directory = world->options.n_shards > 1 ? !sim_one_in(world, 3)
                                                        : sim_one_in(world, 3);
-    uint32_t shard = makes_directory
-                         ? (uint32_t)sim_below(world, world->options.n_shards)
-                         : sim_shard_of(world, parent);
-    struct sim_seat *seat = &client->seats[shard];
+    uint64_t ino = sim_take_ino(client, makes_directory ? sim_random_slot(world)
+                                                        : ino_slot(parent));
 
-    if (seat->next_ino >= seat->last_ino) {
+    if (ino == 0) {
         return false;
     }
     gabion__create__init(body);
     body->parent = parent;
     body->name = sim_random_name(world, draft->names[0]);
-    body->ino = seat->next_ino++;
+    body->ino = ino;
     body->mode = (makes_directory ? S_IFDIR : S_IFREG) | 0750;
     body->uid = (uint32_t)sim_below(world, 3);
     body->exclusive = sim_one_in(world, 2);

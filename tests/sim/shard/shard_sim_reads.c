@@ -130,7 +130,10 @@ static bool is_shown(const struct sim_checker *checker,
     if (reply->error != 0) {
         return !is_one && version->attr.nlink == 0;
     }
-    if (model_shard_of(checker->model, version->attr.ino) != call->shard) {
+    if (sim_world->options.has_moves
+            ? call->kind == SIM_LOOKUP && reply->attr->data_version == 0
+            : model_shard_of(checker->model, version->attr.ino) !=
+                  call->shard) {
         return reply->attr->ino == version->attr.ino &&
                reply->attr->mode == (version->attr.mode & S_IFMT);
     }

@@ -212,7 +212,16 @@ static uint32_t host_shard_of(void *context, uint64_t ino)
 {
     const struct sim_replica *replica = context;
 
-    return model_shard_of(sim_check_model(replica->node->world), ino);
+    return sim_map_shard(replica->node->world, &replica->node->map, ino);
+}
+
+static bool host_find_move(void *context, struct txn_move *ret_move)
+{
+    const struct sim_replica *replica = context;
+    const struct sim_map *map = &replica->node->map;
+
+    *ret_move = map->move;
+    return map->move.number != 0 && map->from == replica->number;
 }
 
 void sim_txn_return(struct sim_node *node, const struct sim_event *event)
@@ -298,11 +307,13 @@ void sim_txn_led(void *context, bool leads, uint64_t term)
 
 void sim_txn_open(struct sim_replica *replica)
 {
-    static const struct txn_host host = { .call = host_call,
-                                          .answer = host_answer,
-                                          .list = host_list,
-                                          .shard_of = host_shard_of };
+    static struct txn_host host = { .call = host_call,
+                                    .answer = host_answer,
+                                    .list = host_list,
+                                    .shard_of = host_shard_of,
+                                    .find_move = host_find_move };
 
+    host.move_rows_max = 2u << sim_world->options.seed / 2 % 4;
     replica->clock_at = UINT64_MAX;
     replica->leads = 0;
     replica->begin_term = 0;
@@ -316,5 +327,8 @@ bool sim_txn_rests(const struct sim_replica *replica)
 {
     return txn_coordinator_n_ops(replica->coordinator) == 0 &&
            txn_coordinator_n_txns(replica->coordinator) == 0 &&
-           replica->shard->db->locks.n == 0 && replica->shard->db->n_txns == 0;
+           replica->shard->db->locks.n == 0 &&
+           replica->shard->db->n_txns == 0 &&
+           !meta_slots_is_moving(replica->shard->db) &&
+           sim_world->map.move.number == 0;
 }

@@ -70,14 +70,6 @@ static Gabion__Condition *make_condition(struct sim_world *world,
     return condition;
 }
 
-/* A new inode number of the shard; 0: none is reserved. */
-static uint64_t take_ino(struct sim_client *client, uint32_t shard)
-{
-    struct sim_seat *seat = &client->seats[shard];
-
-    return seat->next_ino < seat->last_ino ? seat->next_ino++ : 0;
-}
-
 /* One extent on a new object. */
 static Gabion__CommitWrites *make_content(struct sim_client *client,
                                           struct sim_draft *draft,
@@ -135,7 +127,7 @@ static void choose_file(struct sim_client *client, struct sim_draft *draft)
         body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
         body->ino = random_draft(world);
     } else if (sim_one_in(world, 2)) {
-        body->ino = take_ino(client, sim_shard_of(world, body->parent));
+        body->ino = sim_take_ino(client, ino_slot(body->parent));
         if (body->ino != 0 && !sim_one_in(world, 4)) {
             body->content = make_content(client, draft, body->ino);
         }
@@ -202,8 +194,7 @@ static bool make_create_draft(struct sim_client *client,
     Gabion__CreateDraft *body = &draft->body.create_draft;
 
     gabion__create_draft__init(body);
-    body->ino =
-        take_ino(client, (uint32_t)sim_below(world, world->options.n_shards));
+    body->ino = sim_take_ino(client, sim_random_slot(world));
     draft->op.body_case = GABION__OP__BODY_CREATE_DRAFT;
     draft->op.create_draft = body;
     return body->ino != 0;

@@ -46,6 +46,7 @@ struct witness_session {
     uint32_t shard;
     uint64_t id;
     bool is_open;
+    bool is_adopted; /* in a move of slots, and not attached yet */
     uint64_t acked;
 };
 
@@ -68,6 +69,13 @@ struct witness_txn {
     bool is_finished[TXN_PARTS_MAX];
 };
 
+/* What the target of the latest move has imported. */
+struct witness_move {
+    uint64_t number;
+    uint64_t n_chunks;
+    bool is_complete;
+};
+
 struct sim_checker {
     struct model *model; /* owned */
     struct witness_log logs[SIM_SHARDS_MAX];
@@ -84,6 +92,7 @@ struct sim_checker {
     size_t n_sent;
     struct witness_txn *txns;
     size_t n_txns;
+    struct witness_move move;
     uint64_t floor; /* the highest place that anybody has been told of */
 };
 
@@ -111,6 +120,18 @@ bool sim_shows(const struct sim_checker *checker,
                const Gabion__Attr *real,
                const Gabion__Attr *expected);
 void sim_raise_floor(struct sim_checker *checker, uint64_t place);
+
+/* The shard opens a session of another, unless it is or was open there. */
+void sim_adopt_session(struct sim_checker *checker,
+                       uint32_t shard,
+                       uint64_t id);
+
+/* shard_sim_moves.c */
+
+/* A step of a move has succeeded. */
+void sim_judge_move(struct sim_world *world, const Gabion__MoveSlots *op);
+/* The owners have lent all objects that the node's other shards use. */
+void sim_check_loans(struct sim_node *node);
 
 /* shard_sim_reads.c */
 

@@ -48,6 +48,7 @@ enum sim_kind {
     EV_NEXT,     /* a client makes calls */
     EV_PATIENCE, /* a client asks again */
     EV_REAP,     /* somebody looks for orphans */
+    EV_PLAN,     /* slots move, and maps spread */
     EV_NEMESIS,
 };
 
@@ -60,6 +61,15 @@ struct sim_event {
     struct buf *data;       /* counted, or NULL */
     struct pool_task *task; /* borrowed, of the node's life */
     uint64_t a, b, c;       /* by kind */
+};
+
+/* A version of the cluster map. */
+struct sim_map {
+    uint64_t version; /* the number of the last move that has ended */
+    /* The shard that serves the slots with which each shard has started. */
+    uint32_t shards[SIM_SHARDS_MAX];
+    struct txn_move move; /* its number is 0 if there is none */
+    uint32_t from;        /* its source */
 };
 
 /* A write that is not synced yet. */
@@ -172,6 +182,7 @@ struct sim_node {
     struct read_check reads;
     struct thread_pool appliers, checkpointers, installers;
     struct shard_host host;
+    struct sim_map map;
 };
 
 enum sim_call_kind {
@@ -193,6 +204,8 @@ struct sim_call {
     bool is_close;  /* ends the session */
     uint64_t floor; /* what anybody knew of when it began */
     unsigned n_tries;
+    uint64_t version; /* of the client's map, if it reserves inodes */
+    bool is_reservation;
     uint64_t ino; /* of a read: the inode, or the parent */
     char name[8]; /* of a lookup */
 };
@@ -211,6 +224,7 @@ struct sim_client {
     uint32_t number;
     struct sim_world *world; /* borrowed */
     uint64_t session;        /* 0: it has none yet */
+    struct sim_map map;
     struct sim_seat seats[SIM_SHARDS_MAX];
     struct sim_call calls[SIM_CALLS];
 };
@@ -242,6 +256,8 @@ struct sim_world {
     bool has_new_leader[SIM_SHARDS_MAX]; /* since the last entry */
     unsigned n_calls;                    /* made by clients */
     int64_t now_ns;                      /* of the last op */
+    struct sim_map map;                  /* the newest */
+    const struct sim_map *client_map;    /* borrowed: of the client that acts */
     struct sim_checker *checker;         /* owned */
 };
 
@@ -339,6 +355,17 @@ void sim_client_answer(struct sim_client *client,
 void sim_client_reap(struct sim_world *world);
 bool sim_clients_rest(const struct sim_world *world);
 void sim_client_free(struct sim_world *world);
+
+/* shard_sim_moves.c */
+void sim_moves_init(struct sim_world *world);
+void sim_moves_plan(struct sim_world *world);
+uint32_t sim_map_shard(struct sim_world *world,
+                       const struct sim_map *map,
+                       uint64_t ino);
+/* One of the slots that have inodes. */
+unsigned sim_random_slot(struct sim_world *world);
+/* A new inode number in the slot; 0: none is reserved at its shard. */
+uint64_t sim_take_ino(struct sim_client *client, unsigned slot);
 
 /* The checker: shard_sim_check.c, */
 void sim_check_init(struct sim_world *world);

@@ -72,6 +72,9 @@ static void add(struct sim_result *sum, const struct sim_result *result)
     sum->n_batches += result->n_batches;
     sum->n_long_batches += result->n_long_batches;
     sum->n_published += result->n_published;
+    sum->n_moves += result->n_moves;
+    sum->n_replays += result->n_replays;
+    sum->n_loans += result->n_loans;
     sum->n_leaders += result->n_leaders;
     sum->n_overlaps += result->n_overlaps;
     sum->n_crashes += result->n_crashes;
@@ -92,6 +95,9 @@ static void print(const struct sim_result *sum, uint64_t n)
         sum->n_answers, sum->n_reads, sum->n_txns, sum->n_aborts,
         sum->n_leaders, sum->n_overlaps, sum->n_crashes, sum->n_snapshots,
         sum->n_installs, sum->n_published, sum->n_batches, sum->n_long_batches);
+    printf("%" PRIu64 " moves of slots, %" PRIu64 " chunks of changes, %" PRIu64
+           " borrowed objects\n",
+           sum->n_moves, sum->n_replays, sum->n_loans);
 }
 
 START_TEST(seed_replays_exactly)
@@ -108,11 +114,21 @@ START_TEST(seed_replays_exactly)
 }
 END_TEST
 
-/* At the lowest feature level; with whole-file ops; and with ops that state
- * their inodes, for which only the seeds with several shards are run. */
+/* Moves take seconds, so their runs are longer. */
+static void add_moves(struct sim_options *options)
+{
+    options->has_moves = true;
+    options->has_whole_ops = options->seed % 6 != 0;
+    options->has_stated_ops = options->seed % 6 != 2;
+    options->n_calls *= 2;
+}
+
+/* At the lowest feature level; with whole-file ops; with ops that state their
+ * inodes; and with moves of slots. The last two run only the seeds with several
+ * shards. */
 START_TEST(no_seed_violates_anything)
 {
-    uint64_t n = number_from("SHARD_SIM_SEEDS", _i == 2 ? 6 : 12);
+    uint64_t n = number_from("SHARD_SIM_SEEDS", _i >= 2 ? 6 : 12);
     uint64_t first = number_from("SHARD_SIM_FIRST", 1);
     int64_t end_ms = clock_mono_ms() +
                      (int64_t)number_from("SHARD_SIM_SECONDS", 86400) * 1000;
@@ -121,11 +137,14 @@ START_TEST(no_seed_violates_anything)
 
     while (done < n && clock_mono_ms() < end_ms) {
         struct sim_options options =
-            options_of(_i == 2 ? 2 * (first + done) : first + done);
+            options_of(_i >= 2 ? 2 * (first + done) : first + done);
         struct sim_result result;
 
         options.has_whole_ops = _i == 1;
         options.has_stated_ops = _i == 2;
+        if (_i == 3) {
+            add_moves(&options);
+        }
         options.batch_ms = (unsigned)(options.seed % 3) * 20;
         sim_run(&options, &result);
         add(&sum, &result);
@@ -141,8 +160,10 @@ START_TEST(no_seed_violates_anything)
     print(&sum, done);
     ck_assert_uint_gt(sum.n_answers, 0);
     ck_assert_uint_gt(sum.n_reads, 0);
-    ck_assert_int_eq(sum.n_published > 0, _i == 1);
-    ck_assert_int_eq(sum.n_long_batches > 0, _i == 2);
+    ck_assert_int_eq(sum.n_published > 0, _i == 1 || _i == 3);
+    ck_assert_int_eq(sum.n_long_batches > 0, _i >= 2);
+    ck_assert_int_eq(sum.n_moves > 0 && sum.n_replays > 0 && sum.n_loans > 0,
+                     _i == 3);
 }
 END_TEST
 
@@ -170,6 +191,8 @@ static const struct {
     { "directories moved without the lock", 0, TXN_PLANT_NO_MOVES_LOCK, 2 },
     { "directories moved without a walk", 0, TXN_PLANT_NO_WALK, 8 },
     { "failed ops of a batch that are finished", 0, TXN_PLANT_WHOLE_BATCH, 2 },
+    { "changes that a move does not copy", SIM_PLANT_LOST_CHANGES, 0, 2 },
+    { "slots that change while frozen", SIM_PLANT_NO_FREEZE, 0, 2 },
 };
 
 START_TEST(planted_bug_is_caught)
@@ -185,6 +208,9 @@ START_TEST(planted_bug_is_caught)
         options.coordinator_plants = plants[_i].coordinator_plants;
         options.has_stated_ops =
             options.coordinator_plants == TXN_PLANT_WHOLE_BATCH;
+        if (options.plants >= SIM_PLANT_LOST_CHANGES && options.n_shards > 1) {
+            add_moves(&options);
+        }
         sim_run(&options, &result);
         if (result.violation[0] != '\0') {
             printf("%s: %s\n", plants[_i].name, result.violation);
@@ -212,6 +238,8 @@ int main(void)
 
     tcase_add_test(seeds, seed_replays_exactly);
     tcase_add_loop_test(seeds, no_seed_violates_anything, 0, 3);
+    tcase_add_loop_test(add_case(suite, "moves"), no_seed_violates_anything, 3,
+                        4);
     tcase_add_loop_test(add_case(suite, "plants"), planted_bug_is_caught, 0,
                         sizeof plants / sizeof plants[0]);
     return run_suite(suite);

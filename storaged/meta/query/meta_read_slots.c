@@ -1,0 +1,164 @@
+#include "storaged/meta/query/meta_read_slots.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/slots/slot_export.h"
+#include "storaged/meta/slots/slot_tables.h"
+
+static int prepare(struct meta_reader *reader,
+                   const char *text,
+                   sqlite3_stmt **ret_statement)
+{
+    sqlite3 *handle = reader->sql.handle;
+    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, NULL);
+
+    return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
+}
+
+/* ------------------------------------------------------------------ chunks */
+
+static int add_expired(void *chunk_ptr, uint64_t id, uint64_t next_orphan)
+{
+    Gabion__SlotChunk *chunk = chunk_ptr;
+
+    (void)next_orphan;
+    if (ARRAY_GROW(&chunk->expired, chunk->n_expired) != 0) {
+        return -ENOMEM;
+    }
+    chunk->expired[chunk->n_expired++] = id;
+    return 0;
+}
+
+/* Make the chunk the last one, unless a transaction may still change the
+ * frozen slots. */
+static int end_chunks(struct meta_reader *reader,
+                      const struct slot_set *slots,
+                      Gabion__SlotChunk *chunk)
+{
+    int64_t n_locks = 0;
+    int64_t next_sequence = 0;
+    int rc = slot_tables_run(&reader->sql, "SELECT count(*) FROM lock WHERE",
+                             slots, "", &n_locks);
+
+    if (rc != 0 || n_locks > 0) {
+        return rc;
+    }
+    rc = meta_sql_integer(&reader->sql, "SELECT next_sequence FROM counter",
+                          &next_sequence);
+    chunk->is_last = true;
+    chunk->next_sequence = (uint64_t)next_sequence;
+    if (rc == 0) {
+        rc = meta_read_sessions(reader, &chunk->session, &chunk->n_session);
+    }
+    return rc != 0 ? rc : meta_read_expired(reader, add_expired, chunk);
+}
+
+static int fill_export(struct meta_reader *reader,
+                       const void *request_ptr,
+                       void *reply_ptr)
+{
+    const Gabion__SlotExport *request = request_ptr;
+    Gabion__TxnReply *reply = reply_ptr;
+    Gabion__SlotPhase phase;
+    struct slot_set slots;
+    int rc = meta_slots_read_state(&reader->sql, &reply->slot_state);
+
+    if (rc != 0) {
+        return rc;
+    }
+    phase = reply->slot_state->phase;
+    if (request->cursor == NULL || phase < GABION__SLOT_PHASE__SLOTS_COPYING ||
+        phase > GABION__SLOT_PHASE__SLOTS_FROZEN) {
+        return 0;
+    }
+    slots = meta_slots_of(reply->slot_state->move);
+    rc = slot_export_read(&reader->sql, &slots, request->cursor,
+                          request->rows_max, &reply->chunk);
+    return rc == 0 && phase == GABION__SLOT_PHASE__SLOTS_FROZEN &&
+                   reply->chunk->backlog == 0
+               ? end_chunks(reader, &slots, reply->chunk)
+               : rc;
+}
+
+int meta_read_slot_export(struct meta_reader *reader,
+                          const Gabion__SlotExport *request,
+                          Gabion__TxnReply *reply)
+{
+    return meta_reader_run(reader, fill_export, NULL, request, reply);
+}
+
+/* -------------------------------------------------------------- statistics */
+
+static int count_inodes(struct meta_reader *reader,
+                        Gabion__ShardStatsReply *reply)
+{
+    sqlite3_stmt *count = NULL;
+    int rc;
+
+    reply->slot_inodes = calloc(METADATA_SLOTS, sizeof *reply->slot_inodes);
+    if (reply->slot_inodes == NULL) {
+        return -ENOMEM;
+    }
+    reply->n_slot_inodes = METADATA_SLOTS;
+    rc = prepare(reader,
+                 "SELECT count(*) FROM inode WHERE ino BETWEEN ?1 AND ?2",
+                 &count);
+    for (unsigned slot = 0; rc == 0 && slot < METADATA_SLOTS; slot++) {
+        meta_sql_bind(count,
+                      (int64_t[]){ (int64_t)ino_make(slot, 0),
+                                   (int64_t)(ino_make(slot + 1, 0) - 1) },
+                      2);
+        rc = meta_sql_row(count);
+        if (rc == 0) {
+            reply->slot_inodes[slot] = (uint64_t)sqlite3_column_int64(count, 0);
+            (void)sqlite3_reset(count);
+        }
+    }
+    (void)sqlite3_finalize(count);
+    return rc;
+}
+
+int meta_read_slot_stats(struct meta_reader *reader,
+                         bool by_slot,
+                         Gabion__ShardStatsReply *reply)
+{
+    Gabion__SlotState *state = NULL;
+    int rc = meta_slots_read_state(&reader->sql, &state);
+
+    if (rc != 0) {
+        return rc;
+    }
+    reply->moved = state->moved;
+    if (state->phase != GABION__SLOT_PHASE__SLOTS_IDLE) {
+        reply->moving = state->move->number;
+    }
+    gabion__slot_state__free_unpacked(state, NULL);
+    return by_slot ? count_inodes(reader, reply) : 0;
+}
+
+/* ------------------------------------------------------------------ leases */
+
+int meta_read_leases(struct meta_reader *reader,
+                     void (*found)(void *context,
+                                   const struct meta_lease_conflict *lease),
+                     void *context)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = prepare(reader,
+                     "SELECT ino, lease FROM inode INDEXED BY inode_lease"
+                     " WHERE lease <> 0 UNION ALL"
+                     " SELECT ino, session FROM file_lock WHERE kind = 2"
+                     " LIMIT 4096",
+                     &rows);
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        found(context, &(struct meta_lease_conflict){
+                           .ino = (uint64_t)sqlite3_column_int64(rows, 0),
+                           .holder = (uint64_t)sqlite3_column_int64(rows, 1) });
+    }
+    (void)sqlite3_finalize(rows);
+    return rc == -ENOENT ? 0 : rc;
+}

@@ -1,0 +1,24 @@
+/* Reads for moving slots between shards. All may fail with the errors of SQLite
+ * and -ENOMEM. */
+#pragma once
+
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/meta/query/meta_read.h"
+
+/* Fill in the reply's `slot_state`. If the request has a cursor and the shard
+ * has rows to copy, also fill in `chunk`, from the same snapshot. */
+MUST_CHECK int meta_read_slot_export(struct meta_reader *reader,
+                                     const Gabion__SlotExport *request,
+                                     Gabion__TxnReply *reply);
+
+/* Fill in `moved` and `moving`, and with `by_slot` also `slot_inodes`. */
+MUST_CHECK int meta_read_slot_stats(struct meta_reader *reader,
+                                    bool by_slot,
+                                    Gabion__ShardStatsReply *reply);
+
+/* Call `found` for up to 4096 of the shard's exclusive leases, of all kinds. */
+MUST_CHECK int meta_read_leases(
+    struct meta_reader *reader,
+    void (*found)(void *context, const struct meta_lease_conflict *lease),
+    void *context);

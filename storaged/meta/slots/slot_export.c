@@ -1,0 +1,325 @@
+#include "storaged/meta/slots/slot_export.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+#include "proto/ino.h"
+#include "storaged/meta/db/meta_object.h"
+#include "storaged/meta/slots/slot_tables.h"
+
+/* Changes that are examined per row of a chunk. A row that has changed several
+ * times among them is sent once. */
+#define CHANGES_PER_ROW 8
+
+/* A chunk being read. */
+struct reading {
+    struct slot_tables tables;
+    size_t rows_max;
+    Gabion__SlotChunk *chunk;         /* borrowed */
+    size_t size;                      /* of the blobs in its rows */
+    struct meta_object_tally objects; /* that its extents refer to */
+};
+
+static int prepare(struct reading *reading,
+                   const char *text,
+                   sqlite3_stmt **ret_statement)
+{
+    sqlite3 *handle = reading->tables.sql->handle;
+    int code = sqlite3_prepare_v2(handle, text, -1, ret_statement, NULL);
+
+    return code == SQLITE_OK ? 0 : meta_sql_fail(handle, code);
+}
+
+static bool is_full(const struct reading *reading)
+{
+    return reading->chunk->n_row >= reading->rows_max ||
+           reading->size >= SLOT_CHUNK_BYTES;
+}
+
+static Gabion__SlotRow *last_row(const struct reading *reading)
+{
+    return reading->chunk->row[reading->chunk->n_row - 1];
+}
+
+/* Add `n` columns of the current result, from `first` on. */
+static int add_columns(struct reading *reading,
+                       enum slot_table table,
+                       sqlite3_stmt *result,
+                       int first,
+                       size_t n)
+{
+    Gabion__SlotChunk *chunk = reading->chunk;
+    Gabion__SlotRow *row = NULL;
+    int rc = ARRAY_GROW(&chunk->row, chunk->n_row) == 0
+                 ? slot_row_read(result, first, n, &row)
+                 : -ENOMEM;
+
+    if (rc != 0) {
+        return rc;
+    }
+    row->table = table;
+    chunk->row[chunk->n_row++] = row;
+    for (size_t i = 0; i < row->n_blob; i++) {
+        reading->size += row->blob[i].len;
+    }
+    return 0;
+}
+
+static int add_row(struct reading *reading,
+                   enum slot_table table,
+                   sqlite3_stmt *result)
+{
+    struct object_id id;
+    int rc = add_columns(reading, table, result, 0,
+                         (size_t)sqlite3_column_count(result));
+
+    if (rc != 0 || table != SLOT_TABLE_EXTENT) {
+        return rc;
+    }
+    id.session = (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SESSION);
+    id.serial = (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SERIAL);
+    return id.session != 0 ? meta_object_tally_add(&reading->objects, &id, 0)
+                           : 0;
+}
+
+/* ------------------------------------------------------------------- scan */
+
+/* Move the cursor past the current result. */
+static int pass_row(Gabion__SlotCursor *next, sqlite3_stmt *result)
+{
+    gabion__slot_row__free_unpacked(next->after, NULL);
+    next->after = NULL;
+    return slot_row_read(result, 0, slot_table_key_size(next->table),
+                         &next->after);
+}
+
+static bool has_last_key(const struct reading *reading, sqlite3_stmt *result)
+{
+    return reading->chunk->next->table == SLOT_TABLE_FILE_LOCK &&
+           last_row(reading)->integer[SLOT_COLUMN_INO] ==
+               sqlite3_column_int64(result, SLOT_COLUMN_INO);
+}
+
+/* Add the rows of the cursor's table in one slot. `after` is NULL, or the key
+ * to continue from. */
+static int scan_slot(struct reading *reading,
+                     unsigned slot,
+                     const Gabion__SlotRow *after)
+{
+    Gabion__SlotCursor *next = reading->chunk->next;
+    uint64_t last = ino_make(slot + 1, 0) - 1;
+    sqlite3_stmt *rows = NULL;
+    int rc = slot_tables_get(&reading->tables, next->table, SLOT_SCAN, &rows);
+
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind(
+        rows, (int64_t[]){ (int64_t)ino_make(slot, 0), -1, (int64_t)last }, 3);
+    if (after != NULL) {
+        slot_row_bind(rows, after, slot_table_key_size(next->table));
+    }
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0 &&
+           (!is_full(reading) || has_last_key(reading, rows))) {
+        rc = add_row(reading, next->table, rows);
+        if (rc == 0 && is_full(reading)) {
+            rc = pass_row(next, rows);
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int scan(struct reading *reading,
+                const struct slot_set *slots,
+                const Gabion__SlotRow *after)
+{
+    Gabion__SlotCursor *next = reading->chunk->next;
+    unsigned slot =
+        after != NULL ? ino_slot((uint64_t)after->integer[SLOT_COLUMN_INO]) : 0;
+    int rc = 0;
+
+    reading->chunk->backlog = SLOT_BACKLOG_UNKNOWN;
+    while (rc == 0 && next->table < SLOT_TABLES && !is_full(reading)) {
+        slot = slot_set_next(slots, slot);
+        if (slot < METADATA_SLOTS) {
+            rc = scan_slot(reading, slot++, after);
+        } else {
+            next->table++;
+            slot = 0;
+        }
+        after = NULL;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- changes */
+
+/* Add the removal of a changed key, and the rows that have the key now. */
+static int add_change(struct reading *reading, sqlite3_stmt *change)
+{
+    int64_t number = sqlite3_column_int64(change, 0);
+    enum slot_table table = (enum slot_table)sqlite3_column_int(change, 1);
+    sqlite3_stmt *rows = NULL;
+    int rc = table < SLOT_TABLES
+                 ? slot_tables_get(&reading->tables, table, SLOT_GET, &rows)
+                 : -EBADMSG;
+
+    if (rc == 0) {
+        rc = add_columns(reading, table, change, 2, slot_table_key_size(table));
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    last_row(reading)->is_removal = true;
+    slot_row_bind(rows, last_row(reading), slot_table_key_size(table));
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        rc = add_row(reading, table, rows);
+    }
+    reading->chunk->next->change = (uint64_t)number;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int add_changes(struct reading *reading)
+{
+    Gabion__SlotCursor *next = reading->chunk->next;
+    sqlite3_stmt *changes = NULL;
+    int64_t last = 0;
+    int rc = prepare(reading,
+                     "SELECT max(number), tbl, ino, key FROM slot_change"
+                     " WHERE number > ?1 AND number <= ?1 + ?2"
+                     " GROUP BY tbl, ino, key ORDER BY 1",
+                     &changes);
+
+    if (rc == 0) {
+        meta_sql_bind(
+            changes,
+            (int64_t[]){ (int64_t)next->change,
+                         (int64_t)reading->rows_max * CHANGES_PER_ROW },
+            2);
+    }
+    while (rc == 0 && !is_full(reading) && (rc = meta_sql_row(changes)) == 0) {
+        rc = add_change(reading, changes);
+    }
+    (void)sqlite3_finalize(changes);
+    if (rc == 0 || rc == -ENOENT) {
+        rc = meta_sql_integer(reading->tables.sql,
+                              "SELECT coalesce(max(number), 0)"
+                              " FROM slot_change",
+                              &last);
+    }
+    /* A replica that lags behind the cursor must not report the end. */
+    reading->chunk->backlog = (uint64_t)last >= next->change
+                                  ? (uint64_t)last - next->change
+                                  : SLOT_BACKLOG_UNKNOWN;
+    return rc;
+}
+
+/* ---------------------------------------------------------------- objects */
+
+static int add_object(Gabion__SlotChunk *chunk,
+                      const struct object_id *id,
+                      sqlite3_stmt *row)
+{
+    Gabion__ObjectInfo *info = malloc(sizeof *info);
+    int rc;
+
+    if (info == NULL) {
+        return -ENOMEM;
+    }
+    gabion__object_info__init(info);
+    chunk->object[chunk->n_object++] = info;
+    info->id.data = malloc(OBJECT_ID_SIZE);
+    if (info->id.data == NULL) {
+        return -ENOMEM;
+    }
+    info->id.len = OBJECT_ID_SIZE;
+    object_id_encode(id, info->id.data);
+    meta_sql_bind(row, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial },
+                  2);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    info->size = (uint64_t)sqlite3_column_int64(row, 0);
+    info->k = (uint32_t)sqlite3_column_int64(row, 1);
+    info->m = (uint32_t)sqlite3_column_int64(row, 2);
+    info->unit = (uint32_t)sqlite3_column_int64(row, 3);
+    (void)sqlite3_reset(row);
+    return 0;
+}
+
+static int add_objects(struct reading *reading)
+{
+    Gabion__SlotChunk *chunk = reading->chunk;
+    size_t n = reading->objects.n;
+    sqlite3_stmt *row = NULL;
+    int rc;
+
+    if (n == 0) {
+        return 0;
+    }
+    chunk->object = calloc(n, sizeof(Gabion__ObjectInfo *));
+    chunk->loan = calloc(n, sizeof *chunk->loan);
+    if (chunk->object == NULL || chunk->loan == NULL) {
+        return -ENOMEM;
+    }
+    chunk->n_loan = n;
+    rc = prepare(reading,
+                 "SELECT size, k, m, unit FROM object"
+                 " WHERE session = ?1 AND serial = ?2",
+                 &row);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = add_object(chunk, &reading->objects.changes[i].id, row);
+    }
+    (void)sqlite3_finalize(row);
+    return rc;
+}
+
+static int fill(struct reading *reading,
+                const struct slot_set *slots,
+                const Gabion__SlotCursor *cursor)
+{
+    Gabion__SlotCursor *next = malloc(sizeof *next);
+    int rc;
+
+    if (next == NULL) {
+        return -ENOMEM;
+    }
+    gabion__slot_cursor__init(next);
+    reading->chunk->next = next;
+    next->n_chunks = cursor->n_chunks + 1;
+    next->table = cursor->table;
+    next->change = cursor->change;
+    rc = cursor->table < SLOT_TABLES ? scan(reading, slots, cursor->after)
+                                     : add_changes(reading);
+    return rc != 0 ? rc : add_objects(reading);
+}
+
+int slot_export_read(struct meta_sql *sql,
+                     const struct slot_set *slots,
+                     const Gabion__SlotCursor *cursor,
+                     size_t rows_max,
+                     Gabion__SlotChunk **ret_chunk)
+{
+    struct reading reading = { .tables = { .sql = sql },
+                               .rows_max = rows_max,
+                               .chunk = malloc(sizeof *reading.chunk) };
+    int rc;
+
+    if (reading.chunk == NULL) {
+        return -ENOMEM;
+    }
+    gabion__slot_chunk__init(reading.chunk);
+    rc = fill(&reading, slots, cursor);
+    slot_tables_close(&reading.tables);
+    meta_object_tally_close(&reading.objects);
+    if (rc != 0) {
+        gabion__slot_chunk__free_unpacked(reading.chunk, NULL);
+        return rc;
+    }
+    *ret_chunk = reading.chunk;
+    return 0;
+}

@@ -1,0 +1,354 @@
+#include "storaged/meta/slots/slot_tables.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storaged/meta/db/meta_db.h"
+
+static const struct table {
+    const char *name;
+    const char *ino;     /* the column with the inode number */
+    const char *key;     /* the second column of the key, or NULL */
+    const char *leading; /* the key, and what enum slot_column refers to */
+} all_tables[SLOT_TABLES] = {
+    [SLOT_TABLE_INODE] = { "inode", "ino", NULL, "ino,orphan" },
+    [SLOT_TABLE_DENTRY] = { "dentry", "parent", "name", "parent,name" },
+    [SLOT_TABLE_EXTENT] = { "extent", "ino", "offset",
+                            "ino,offset,length,session,serial" },
+    [SLOT_TABLE_INLINE_DATA] = { "inline_data", "ino", "offset", "ino,offset" },
+    [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end" },
+    [SLOT_TABLE_SYMLINK] = { "symlink", "ino", NULL, "ino" },
+    [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name" },
+    [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", NULL, "ino" },
+    [SLOT_TABLE_REWRITE] = { "rewrite", "ino", NULL, "ino,mark" },
+    [SLOT_TABLE_REWRITE_REGION] = { "rewrite_region", "ino", "number",
+                                    "ino,number" },
+    [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", NULL, "ino" },
+};
+
+const char *slot_table_name(enum slot_table table)
+{
+    return all_tables[table].name;
+}
+
+size_t slot_table_key_size(enum slot_table table)
+{
+    return all_tables[table].key != NULL ? 2 : 1;
+}
+
+/* ------------------------------------------------------------- statements */
+
+/* Consumes `text`. */
+static int prepare(struct meta_sql *sql,
+                   sqlite3_str *text,
+                   sqlite3_stmt **ret_statement)
+{
+    char *string = sqlite3_str_finish(text);
+    int code;
+
+    if (string == NULL) {
+        return -ENOMEM;
+    }
+    code = sqlite3_prepare_v2(sql->handle, string, -1, ret_statement, NULL);
+    sqlite3_free(string);
+    return code == SQLITE_OK ? 0 : meta_sql_fail(sql->handle, code);
+}
+
+/* Consumes `text`. */
+static int execute(struct meta_sql *sql, sqlite3_str *text, int64_t *ret_value)
+{
+    char *string = sqlite3_str_finish(text);
+    int rc = -ENOMEM;
+
+    if (string != NULL) {
+        rc = ret_value != NULL ? meta_sql_integer(sql, string, ret_value)
+                               : meta_sql_exec(sql, string);
+    }
+    sqlite3_free(string);
+    return rc;
+}
+
+/* Append the names of the columns that move, the leading ones first, and count
+ * them. A column `id` is a row number of one database, and stays. */
+static int append_columns(struct meta_sql *sql,
+                          const struct table *table,
+                          sqlite3_str *text,
+                          size_t *ret_n)
+{
+    sqlite3_str *query = sqlite3_str_new(NULL);
+    sqlite3_stmt *names = NULL;
+    int rc;
+
+    sqlite3_str_appendf(query,
+                        "SELECT name, instr(',%s,', ',' || name || ',')"
+                        " FROM pragma_table_info('%s') WHERE name <> 'id'"
+                        " ORDER BY cid",
+                        table->leading, table->name);
+    rc = prepare(sql, query, &names);
+    sqlite3_str_appendall(text, table->leading);
+    for (*ret_n = 0; rc == 0 && (rc = meta_sql_row(names)) == 0; ++*ret_n) {
+        if (sqlite3_column_int(names, 1) == 0) {
+            sqlite3_str_appendf(text, ",%s", sqlite3_column_text(names, 0));
+        }
+    }
+    (void)sqlite3_finalize(names);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static void append_match(const struct table *table, sqlite3_str *text)
+{
+    sqlite3_str_appendf(text, " FROM %s WHERE %s = ?1", table->name,
+                        table->ino);
+    if (table->key != NULL) {
+        sqlite3_str_appendf(text, " AND %s = ?2", table->key);
+    }
+}
+
+static void append_range(const struct table *table, sqlite3_str *text)
+{
+    sqlite3_str_appendf(text, " FROM %s WHERE %s <= ?3 AND ", table->name,
+                        table->ino);
+    if (table->key != NULL) {
+        sqlite3_str_appendf(text, "(%s, %s) > (?1, ?2) ORDER BY 1, 2",
+                            table->ino, table->key);
+    } else {
+        sqlite3_str_appendf(text, "%s > ?1 ORDER BY 1", table->ino);
+    }
+}
+
+static int append_statement(struct meta_sql *sql,
+                            const struct table *table,
+                            enum slot_statement which,
+                            sqlite3_str *text)
+{
+    size_t n = 0;
+    int rc = 0;
+
+    if (which == SLOT_DELETE) {
+        sqlite3_str_appendall(text, "DELETE");
+        append_match(table, text);
+        sqlite3_str_appendf(text, " RETURNING %s", table->leading);
+    } else if (which == SLOT_INSERT) {
+        /* An outdated entry may still have the cookie of a newer one. */
+        sqlite3_str_appendf(text, "INSERT OR REPLACE INTO %s(", table->name);
+        rc = append_columns(sql, table, text, &n);
+        sqlite3_str_appendall(text, ") VALUES (?");
+        for (size_t i = 1; i < n; i++) {
+            sqlite3_str_appendall(text, ",?");
+        }
+        sqlite3_str_appendall(text, ")");
+    } else {
+        sqlite3_str_appendall(text, "SELECT ");
+        rc = append_columns(sql, table, text, &n);
+        (which == SLOT_GET ? append_match : append_range)(table, text);
+    }
+    return rc;
+}
+
+int slot_tables_get(struct slot_tables *tables,
+                    enum slot_table table,
+                    enum slot_statement which,
+                    sqlite3_stmt **ret_statement)
+{
+    sqlite3_stmt **statement = &tables->statements[table][which];
+    int rc = 0;
+
+    if (*statement == NULL) {
+        sqlite3_str *text = sqlite3_str_new(NULL);
+
+        rc = append_statement(tables->sql, &all_tables[table], which, text);
+        if (rc != 0) {
+            sqlite3_free(sqlite3_str_finish(text));
+            return rc;
+        }
+        rc = prepare(tables->sql, text, statement);
+    }
+    *ret_statement = *statement;
+    return rc;
+}
+
+void slot_tables_close(struct slot_tables *tables)
+{
+    for (size_t i = 0; i < SLOT_TABLES; i++) {
+        for (size_t j = 0; j < SLOT_STATEMENTS; j++) {
+            (void)sqlite3_finalize(tables->statements[i][j]);
+            tables->statements[i][j] = NULL;
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- rows */
+
+void slot_row_bind(sqlite3_stmt *statement,
+                   const Gabion__SlotRow *row,
+                   size_t n)
+{
+    const int64_t *integer = row->integer;
+    const ProtobufCBinaryData *blob = row->blob;
+
+    for (int i = 0; (size_t)i < n; i++) {
+        if (row->types[i] == 'i') {
+            (void)sqlite3_bind_int64(statement, i + 1, *integer++);
+        } else if (row->types[i] == 'b') {
+            meta_sql_bind_bytes(statement, i + 1, blob->data, blob->len);
+            blob++;
+        } else {
+            (void)sqlite3_bind_null(statement, i + 1);
+        }
+    }
+}
+
+/* The tables have no text and no floating-point values. Errors: -ENOMEM */
+static int add_column(sqlite3_stmt *statement,
+                      int column,
+                      Gabion__SlotRow *row,
+                      char *ret_type)
+{
+    ProtobufCBinaryData *blob = &row->blob[row->n_blob];
+
+    switch (sqlite3_column_type(statement, column)) {
+    case SQLITE_NULL:
+        *ret_type = 'n';
+        return 0;
+    case SQLITE_INTEGER:
+        *ret_type = 'i';
+        row->integer[row->n_integer++] =
+            sqlite3_column_int64(statement, column);
+        return 0;
+    default:
+        *ret_type = 'b';
+        blob->len = (size_t)sqlite3_column_bytes(statement, column);
+        blob->data = malloc(blob->len + 1);
+        if (blob->data == NULL) {
+            return -ENOMEM;
+        }
+        if (blob->len > 0) {
+            memcpy(blob->data, sqlite3_column_blob(statement, column),
+                   blob->len);
+        }
+        row->n_blob++;
+        return 0;
+    }
+}
+
+int slot_row_read(sqlite3_stmt *statement,
+                  int first,
+                  size_t n,
+                  Gabion__SlotRow **ret_row)
+{
+    Gabion__SlotRow *row = malloc(sizeof *row);
+    int rc = 0;
+
+    if (row == NULL) {
+        return -ENOMEM;
+    }
+    gabion__slot_row__init(row);
+    row->types = calloc(n + 1, 1);
+    row->integer = calloc(n, sizeof *row->integer);
+    row->blob = calloc(n, sizeof *row->blob);
+    if (row->types == NULL || row->integer == NULL || row->blob == NULL) {
+        rc = -ENOMEM;
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = add_column(statement, first + (int)i, row, &row->types[i]);
+    }
+    if (rc != 0) {
+        gabion__slot_row__free_unpacked(row, NULL);
+        return rc;
+    }
+    *ret_row = row;
+    return 0;
+}
+
+/* ------------------------------------------------------------- change log */
+
+/* Append the part of a condition that follows an inode number. */
+static void append_is_in(sqlite3_str *text, const struct slot_set *slots)
+{
+    const char *separator = "";
+
+    sqlite3_str_appendf(text, " >> %d IN (", META_SLOT_SHIFT);
+    for (unsigned slot = slot_set_next(slots, 0); slot < METADATA_SLOTS;
+         slot = slot_set_next(slots, slot + 1)) {
+        sqlite3_str_appendf(text, "%s%u", separator, slot);
+        separator = ",";
+    }
+    sqlite3_str_appendall(text, ")");
+}
+
+/* An update may change the key, so it logs the old and the new one. */
+static const struct {
+    const char *event;
+    const char *row;
+} triggers[] = { { "INSERT", "new" },
+                 { "UPDATE", "new" },
+                 { "UPDATE", "old" },
+                 { "DELETE", "old" } };
+
+#define N_TRIGGERS (sizeof triggers / sizeof triggers[0])
+
+static void append_trigger(sqlite3_str *text,
+                           unsigned table_index,
+                           unsigned trigger_index,
+                           const struct slot_set *slots)
+{
+    const struct table *table = &all_tables[table_index];
+    const char *key = table->key != NULL ? table->key : table->ino;
+    const char *event = triggers[trigger_index].event;
+    const char *row = triggers[trigger_index].row;
+
+    sqlite3_str_appendf(
+        text, "CREATE TRIGGER slot_change_%u_%u AFTER %s ON %s WHEN %s.%s",
+        table_index, trigger_index, event, table->name, row, table->ino);
+    append_is_in(text, slots);
+    if (strcmp(event, "UPDATE") == 0 && strcmp(row, "old") == 0) {
+        sqlite3_str_appendf(text, " AND (old.%s, old.%s) <> (new.%s, new.%s)",
+                            table->ino, key, table->ino, key);
+    }
+    sqlite3_str_appendf(text,
+                        " BEGIN INSERT INTO slot_change(tbl, ino, key)"
+                        " VALUES (%u, %s.%s, %s.%s); END;",
+                        table_index, row, table->ino, row, key);
+}
+
+int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendall(text, "CREATE TABLE slot_change("
+                                "number INTEGER PRIMARY KEY, tbl, ino, key);");
+    for (unsigned i = 0; i < SLOT_TABLES; i++) {
+        for (unsigned j = 0; j < N_TRIGGERS; j++) {
+            append_trigger(text, i, j, slots);
+        }
+    }
+    return execute(sql, text, NULL);
+}
+
+int slot_tables_drop_log(struct meta_sql *sql)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    for (unsigned i = 0; i < SLOT_TABLES; i++) {
+        for (unsigned j = 0; j < N_TRIGGERS; j++) {
+            sqlite3_str_appendf(text, "DROP TRIGGER slot_change_%u_%u;", i, j);
+        }
+    }
+    sqlite3_str_appendall(text, "DROP TABLE slot_change;");
+    return execute(sql, text, NULL);
+}
+
+int slot_tables_run(struct meta_sql *sql,
+                    const char *before,
+                    const struct slot_set *slots,
+                    const char *after,
+                    int64_t *ret_value)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendf(text, "%s ino", before);
+    append_is_in(text, slots);
+    sqlite3_str_appendall(text, after);
+    return execute(sql, text, ret_value);
+}
