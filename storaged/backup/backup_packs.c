@@ -9,8 +9,10 @@
 #include "proto/block_client.h"
 #include "proto/ino.h"
 #include "proto/key_client.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_object.h"
+#include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
 #define TIMEOUT_MS 10000
@@ -199,6 +201,25 @@ static int copy_portion(struct backup_packs *packs, size_t n)
                : meta_db_checkpoint(packs->db);
 }
 
+/* Keep those of the `n` pieces whose files the shard serves, and return their
+ * number. During a move of slots, the rows of other files are incomplete, and
+ * those of frozen slots must not change any more. */
+static size_t keep_served(struct backup_packs *packs, size_t n)
+{
+    size_t n_left = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        enum meta_slot_state state =
+            meta_slots_state(&packs->db->slots, packs->pieces[i].ino);
+
+        if (state == META_SLOT_SERVED) {
+            packs->pieces[n_left++] = packs->pieces[i];
+        }
+        packs->missed->n_lost += state == META_SLOT_FROZEN;
+    }
+    return n_left;
+}
+
 static int copy_object(struct backup_packs *packs,
                        struct meta_reader *reader,
                        const struct object_id *id)
@@ -211,7 +232,7 @@ static int copy_object(struct backup_packs *packs,
         rc = meta_read_small_pieces(reader, &after, PORTION, packs->pieces, &n);
         if (rc == 0 && n > 0) {
             after = packs->pieces[n - 1];
-            rc = copy_portion(packs, n);
+            rc = copy_portion(packs, keep_served(packs, n));
         }
     }
     return rc;

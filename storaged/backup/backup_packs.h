@@ -18,7 +18,9 @@ struct backup_packs;
 
 /* Extents that stay in their packs because they could not be read. */
 struct backup_packs_missed {
-    uint64_t n_lost;        /* blocks are damaged, or have been deleted */
+    /* Blocks are damaged or have been deleted, or the slot is being handed
+     * over. A later snapshot may do better. */
+    uint64_t n_lost;
     uint64_t n_unavailable; /* nodes are down, or have no key */
 };
 
