@@ -126,6 +126,7 @@ static int write_new(struct apply *apply,
     if (op->content != NULL) {
         rc = apply_write_content(apply, op->content, inode);
     }
+    inode->parent = op->parent;
     return rc != 0 ? rc : meta_inode_insert(apply->db, inode);
 }
 

@@ -26,6 +26,7 @@
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_restore.h"
+#include "storaged/meta/db/meta_xattr.h"
 
 #define RESERVE_MAX 1048576u
 
@@ -282,7 +283,7 @@ static int apply_free_inode(struct apply *apply,
     }
     rc = meta_extra_delete(db, inode->ino);
     if (rc == 0 && inode->n_xattrs > 0) {
-        rc = run_with_number(db, META_XATTR_DELETE_ALL, inode->ino);
+        rc = meta_xattr_delete_all(db, inode->ino);
     }
     if (rc == 0 && S_ISLNK(inode->mode)) {
         rc = run_with_number(db, META_SYMLINK_DELETE, inode->ino);

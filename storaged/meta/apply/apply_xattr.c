@@ -7,6 +7,7 @@
 
 #include "common/acl.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_xattr.h"
 
 /* Of one inode: with names of the greatest length, and a NUL each, they fill
  * the 64 KiB that listxattr(2) can give. */
@@ -48,20 +49,6 @@ static enum xattr_kind kind_of(const ProtobufCBinaryData *name)
     return XATTR_PLAIN;
 }
 
-/* Bind (ino, name) and step to the value. Errors: -ENOENT */
-static int find_row(struct meta_db *db,
-                    uint64_t ino,
-                    const ProtobufCBinaryData *name,
-                    sqlite3_stmt **ret_row)
-{
-    sqlite3_stmt *row = meta_db_statement(db, META_XATTR_GET);
-
-    meta_sql_bind(row, (int64_t[]){ (int64_t)ino }, 1);
-    meta_sql_bind_bytes(row, 2, name->data, name->len);
-    *ret_row = row;
-    return meta_sql_row(row);
-}
-
 static int is_there(struct meta_db *db,
                     const struct meta_inode *inode,
                     const ProtobufCBinaryData *name,
@@ -74,7 +61,7 @@ static int is_there(struct meta_db *db,
     if (inode->n_xattrs == 0) {
         return 0;
     }
-    rc = find_row(db, inode->ino, name, &row);
+    rc = meta_xattr_find(db, inode->ino, name, &row);
     *ret_there = rc == 0;
     (void)sqlite3_reset(row);
     return rc == -ENOENT ? 0 : rc;
@@ -95,7 +82,7 @@ static int get_copy(struct meta_db *db,
     if (inode->n_xattrs == 0) {
         return 0;
     }
-    rc = find_row(db, inode->ino, name, &row);
+    rc = meta_xattr_find(db, inode->ino, name, &row);
     if (rc == 0) {
         size_t size = (size_t)sqlite3_column_bytes(row, 0);
 
@@ -109,31 +96,6 @@ static int get_copy(struct meta_db *db,
         (void)sqlite3_reset(row);
     }
     return rc == -ENOENT ? 0 : rc;
-}
-
-static int put(struct meta_db *db,
-               uint64_t ino,
-               const ProtobufCBinaryData *name,
-               const uint8_t *value,
-               size_t size)
-{
-    sqlite3_stmt *statement = meta_db_statement(db, META_XATTR_PUT);
-
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
-    meta_sql_bind_bytes(statement, 2, name->data, name->len);
-    meta_sql_bind_bytes(statement, 3, value, size);
-    return meta_sql_run(statement);
-}
-
-static int remove_value(struct meta_db *db,
-                        uint64_t ino,
-                        const ProtobufCBinaryData *name)
-{
-    sqlite3_stmt *statement = meta_db_statement(db, META_XATTR_DELETE);
-
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
-    meta_sql_bind_bytes(statement, 2, name->data, name->len);
-    return meta_sql_run(statement);
 }
 
 /* Write an inode whose xattrs have changed, and answer with it. */
@@ -187,11 +149,11 @@ static int set_acl(struct apply *apply,
         store = !acl_is_minimal(op->value.data, op->value.len);
     }
     if (store) {
-        rc = put(apply->db, inode->ino, &op->name, op->value.data,
-                 op->value.len);
+        rc = meta_xattr_put(apply->db, inode->ino, &op->name, op->value.data,
+                            op->value.len);
         inode->n_xattrs += !there;
     } else if (there) {
-        rc = remove_value(apply->db, inode->ino, &op->name);
+        rc = meta_xattr_delete(apply->db, inode->ino, &op->name);
         inode->n_xattrs--;
     }
     return rc != 0 ? rc : finish(apply, inode);
@@ -220,7 +182,8 @@ static int set_plain(struct apply *apply,
     if (!there && inode->n_xattrs >= XATTRS_MAX) {
         return -EDQUOT; /* ENOSPC would be the database's */
     }
-    rc = put(apply->db, inode->ino, &op->name, op->value.data, op->value.len);
+    rc = meta_xattr_put(apply->db, inode->ino, &op->name, op->value.data,
+                        op->value.len);
     inode->n_xattrs += !there;
     return rc != 0 ? rc : finish(apply, inode);
 }
@@ -260,7 +223,7 @@ int apply_remove_xattr(struct apply *apply, const Gabion__RemoveXattr *op)
     if (!there) {
         return -ENODATA;
     }
-    rc = remove_value(apply->db, inode.ino, &op->name);
+    rc = meta_xattr_delete(apply->db, inode.ino, &op->name);
     inode.n_xattrs--;
     return rc != 0 ? rc : finish(apply, &inode);
 }
@@ -310,10 +273,12 @@ int apply_write_acl(struct apply *apply,
     int rc = 0;
 
     if (acl->access != NULL) {
-        rc = put(apply->db, ino, &access_name, acl->access, acl->size);
+        rc = meta_xattr_put(apply->db, ino, &access_name, acl->access,
+                            acl->size);
     }
     if (rc == 0 && acl->store_default) {
-        rc = put(apply->db, ino, &default_name, acl->bytes, acl->size);
+        rc = meta_xattr_put(apply->db, ino, &default_name, acl->bytes,
+                            acl->size);
     }
     return rc;
 }
@@ -333,7 +298,7 @@ int apply_chmod_acl(struct apply *apply, const struct meta_inode *inode)
 
     if (rc == 0 && value != NULL) {
         acl_chmod(value, size, inode->mode);
-        rc = put(apply->db, inode->ino, &access_name, value, size);
+        rc = meta_xattr_put(apply->db, inode->ino, &access_name, value, size);
     }
     free(value);
     return rc;

@@ -10,7 +10,7 @@
  *                          the session with an exclusive lease on a directory,
  *                          with a partial index of the leased inodes
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
- *   symlink(ino), xattr(ino, name)
+ *   symlink(ino), xattr(ino, name), xattr_value(ino, name): see meta_xattr.h
  *   inode_extra(ino)       annotation, content version and draft state, from
  *                          feature level 2: see meta_extra.h
  *   extent(ino, offset)    file data, in an object or inline; an index by
@@ -225,6 +225,10 @@ enum meta_statement {
     META_LOAN_DELETE,
     META_LOAN_REFUSE,
     META_LOAN_IS_REFUSED,
+    META_XATTR_VALUE_GET,
+    META_XATTR_VALUE_INSERT,
+    META_XATTR_VALUE_DELETE,
+    META_XATTR_VALUE_DELETE_ALL,
     META_EXTENT_PACK,
     META_INLINE_GET,
     META_INLINE_INSERT,

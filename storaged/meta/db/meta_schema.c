@@ -12,6 +12,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_xattr.h"
 #include "storaged/sql/meta_create.h"
 
 #define META_APPLICATION_ID 0x4761624d /* "GabM" */
@@ -324,6 +325,12 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         "INSERT INTO refused_loan VALUES (?1, ?2)"
         " ON CONFLICT (owner) DO UPDATE SET number = ?2 WHERE number < ?2",
     [META_LOAN_IS_REFUSED] = META_LOAN_REFUSAL,
+    [META_XATTR_VALUE_GET] = META_XATTR_LONG_VALUE,
+    [META_XATTR_VALUE_INSERT] =
+        "INSERT INTO xattr_value(ino, name, value) VALUES (?1, ?2, ?3)",
+    [META_XATTR_VALUE_DELETE] =
+        "DELETE FROM xattr_value WHERE ino = ?1 AND name = ?2",
+    [META_XATTR_VALUE_DELETE_ALL] = "DELETE FROM xattr_value WHERE ino = ?1",
     [META_EXTENT_PACK] =
         "UPDATE extent SET session = ?4, serial = ?5, object_offset = ?6,"
         " data = NULL WHERE ino = ?1 AND offset = ?2 AND length = ?3"

@@ -269,6 +269,14 @@ static const char *const whole_rules[] = {
     " offset)"
     " FROM inline_data d LEFT JOIN extent e USING (ino, offset)"
     " WHERE e.session IS NOT 0 OR e.data IS NOT NULL",
+    "SELECT printf('inode %d: the value of an extended attribute is missing or"
+    " stored twice', ino)"
+    " FROM xattr x LEFT JOIN xattr_value v USING (ino, name)"
+    " WHERE (x.value IS NULL) = (v.id IS NULL)",
+    "SELECT printf('inode %d: a value belongs to no extended attribute', ino)"
+    " FROM xattr_value v"
+    " WHERE NOT EXISTS (SELECT 1 FROM xattr x WHERE x.ino = v.ino"
+    " AND x.name = v.name)",
     "SELECT printf('object %x/%x: is lent to shard %d, but does not exist or is"
     " borrowed', session, serial, borrower)"
     " FROM loan LEFT JOIN object USING (session, serial)"

@@ -69,6 +69,7 @@ enum reader_statement {
     READ_CUT,
     READ_CUT_FILE,
     READ_REGION,
+    READ_XATTR_VALUE,
     READ_INLINE,
     READ_INLINE_QUEUE,
     READ_INLINE_UPGRADE,

@@ -36,22 +36,43 @@ static int list_xattrs(struct meta_reader *reader,
     return rc == -ENOENT ? -EBADMSG : rc; /* fewer than n_xattrs */
 }
 
-static int read_value(struct meta_reader *reader,
-                      uint64_t ino,
-                      const ProtobufCBinaryData *name,
-                      ProtobufCBinaryData *value)
+/* Errors: -ENOENT no row; -EFBIG the value is in the other table */
+static int read_row(struct meta_reader *reader,
+                    enum reader_statement which,
+                    uint64_t ino,
+                    const ProtobufCBinaryData *name,
+                    ProtobufCBinaryData *value)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_XATTR,
-                                              (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, which, (int64_t[]){ (int64_t)ino }, 1);
     int rc;
 
     meta_sql_bind_bytes(row, 2, name->data, name->len);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        rc = meta_reader_copy_bytes(value, row, 0);
+        rc = sqlite3_column_type(row, 0) != SQLITE_NULL
+                 ? meta_reader_copy_bytes(value, row, 0)
+                 : -EFBIG;
         (void)sqlite3_reset(row);
     }
-    return rc == -ENOENT ? -ENODATA : rc;
+    return rc;
+}
+
+static int read_value(struct meta_reader *reader,
+                      uint64_t ino,
+                      const ProtobufCBinaryData *name,
+                      ProtobufCBinaryData *value)
+{
+    int rc = read_row(reader, READ_XATTR, ino, name, value);
+
+    if (rc != -EFBIG) {
+        return rc == -ENOENT ? -ENODATA : rc;
+    }
+    rc = meta_reader_prepare_whole(reader);
+    if (rc == 0) {
+        rc = read_row(reader, READ_XATTR_VALUE, ino, name, value);
+    }
+    return rc == -ENOENT || rc == -EFBIG || rc == -EOPNOTSUPP ? -EBADMSG : rc;
 }
 
 static int fill_xattr(struct meta_reader *reader,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "storaged/meta/db/meta_cut.h"
+#include "storaged/meta/db/meta_xattr.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/sql/page_scrub.h"
 
@@ -153,6 +154,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         "SELECT ino, start FROM cut WHERE ino > ?1 ORDER BY ino, end LIMIT 1",
     [READ_REGION] = "SELECT number FROM rewrite_region WHERE ino = ?1"
                     " AND number >= ?2 ORDER BY number LIMIT 1",
+    [READ_XATTR_VALUE] = META_XATTR_LONG_VALUE,
     [READ_INLINE] = META_INLINE_BYTES,
     [READ_INLINE_QUEUE] =
         "SELECT e.ino, e.offset, e.length, e.serial, e.object_offset,"

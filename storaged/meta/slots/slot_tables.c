@@ -20,6 +20,7 @@ static const struct table {
     [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end" },
     [SLOT_TABLE_SYMLINK] = { "symlink", "ino", NULL, "ino" },
     [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name" },
+    [SLOT_TABLE_XATTR_VALUE] = { "xattr_value", "ino", "name", "ino,name" },
     [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", NULL, "ino" },
     [SLOT_TABLE_REWRITE] = { "rewrite", "ino", NULL, "ino,mark" },
     [SLOT_TABLE_REWRITE_REGION] = { "rewrite_region", "ino", "number",

@@ -1,4 +1,5 @@
-/* Inline bytes in their own table, and their move there from older formats. */
+/* Inline bytes and long xattr values in their own tables, and their move there
+ * from older formats. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -178,6 +179,51 @@ START_TEST(old_rows_move_in_steps_that_survive_restarts_and_writes)
 }
 END_TEST
 
+/* Set the xattr to `size` random bytes, and read it back. */
+static void set_xattr(uint64_t ino, size_t size)
+{
+    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply;
+    uint8_t value[FILE_SIZE];
+
+    for (size_t i = 0; i < size; i++) {
+        value[i] = (uint8_t)draw(256);
+    }
+    ck_assert_int_eq(meta_fixture_set_xattr(&f, ino, "user.a", value, size, 0),
+                     0);
+    request.ino = ino;
+    request.name = meta_fixture_bytes("user.a");
+    ck_assert_int_eq(meta_read_xattr(f.reader, &request, &reply), 0);
+    ck_assert_int_eq(reply->error, 0);
+    ck_assert_uint_eq(reply->value.len, size);
+    ck_assert(size == 0 || memcmp(reply->value.data, value, size) == 0);
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+}
+
+static int64_t count_long_values(void)
+{
+    return meta_fixture_query(&f, "SELECT count(*) FROM xattr_value");
+}
+
+START_TEST(only_long_xattr_values_leave_their_rows)
+{
+    static const size_t sizes[] = { FILE_SIZE, 513, 512, 2000, 0, 600 };
+    Gabion__RemoveXattr remove = GABION__REMOVE_XATTR__INIT;
+
+    remove.ino = meta_fixture_file(&f, META_ROOT_INO, "file");
+    remove.name = meta_fixture_bytes("user.a");
+    set_xattr(remove.ino, FILE_SIZE);
+    whole_migrate();
+    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        set_xattr(remove.ino, sizes[i]);
+        ck_assert_int_eq(count_long_values(), sizes[i] > 512);
+    }
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_REMOVE_XATTR, &remove)->error, 0);
+    ck_assert_int_eq(count_long_values(), 0);
+}
+END_TEST
+
 START_TEST(the_bytes_of_a_deleted_file_are_freed)
 {
     Gabion__ReapOrphans reap = GABION__REAP_ORPHANS__INIT;
@@ -186,6 +232,7 @@ START_TEST(the_bytes_of_a_deleted_file_are_freed)
 
     whole_migrate();
     write_inline(ino, model, 0, FILE_SIZE);
+    set_xattr(ino, FILE_SIZE);
     ck_assert_int_eq(count_apart(), 1);
     ck_assert_int_eq(meta_fixture_unlink(&f, META_ROOT_INO, "file", false), 0);
     reap.n_ino = 1;
@@ -194,6 +241,7 @@ START_TEST(the_bytes_of_a_deleted_file_are_freed)
         meta_fixture_apply_own(&f, GABION__OP__BODY_REAP_ORPHANS, &reap)->error,
         0);
     ck_assert_int_eq(count_apart(), 0);
+    ck_assert_int_eq(count_long_values(), 0);
 }
 END_TEST
 
@@ -208,6 +256,7 @@ int main(void)
     tcase_add_test(tcase, bytes_survive_writes_cuts_and_clones_in_both_formats);
     tcase_add_test(tcase,
                    old_rows_move_in_steps_that_survive_restarts_and_writes);
+    tcase_add_test(tcase, only_long_xattr_values_leave_their_rows);
     tcase_add_test(tcase, the_bytes_of_a_deleted_file_are_freed);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

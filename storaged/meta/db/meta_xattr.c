@@ -1,0 +1,92 @@
+#include "storaged/meta/db/meta_xattr.h"
+
+#include <errno.h>
+#include <stdbool.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+static bool has_long_values(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* The statement, with the inode and the name as its first parameters. */
+static sqlite3_stmt *bind_key(struct meta_db *db,
+                              enum meta_statement which,
+                              uint64_t ino,
+                              const ProtobufCBinaryData *name)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, which);
+
+    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
+    meta_sql_bind_bytes(statement, 2, name->data, name->len);
+    return statement;
+}
+
+int meta_xattr_find(struct meta_db *db,
+                    uint64_t ino,
+                    const ProtobufCBinaryData *name,
+                    sqlite3_stmt **ret_row)
+{
+    int rc;
+
+    *ret_row = bind_key(db, META_XATTR_GET, ino, name);
+    rc = meta_sql_row(*ret_row);
+    if (rc != 0 || sqlite3_column_type(*ret_row, 0) != SQLITE_NULL) {
+        return rc;
+    }
+    (void)sqlite3_reset(*ret_row);
+    if (!has_long_values(db)) {
+        return -EBADMSG;
+    }
+    *ret_row = bind_key(db, META_XATTR_VALUE_GET, ino, name);
+    rc = meta_sql_row(*ret_row);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+static int delete_long_value(struct meta_db *db,
+                             uint64_t ino,
+                             const ProtobufCBinaryData *name)
+{
+    return has_long_values(db)
+               ? meta_sql_run(bind_key(db, META_XATTR_VALUE_DELETE, ino, name))
+               : 0;
+}
+
+int meta_xattr_put(struct meta_db *db,
+                   uint64_t ino,
+                   const ProtobufCBinaryData *name,
+                   const uint8_t *value,
+                   size_t size)
+{
+    sqlite3_stmt *put = bind_key(db, META_XATTR_PUT, ino, name);
+    int rc = delete_long_value(db, ino, name);
+
+    if (rc == 0 && size > META_XATTR_IN_ROW_MAX && has_long_values(db)) {
+        (void)sqlite3_bind_null(put, 3);
+        rc = meta_sql_run(put);
+        put = bind_key(db, META_XATTR_VALUE_INSERT, ino, name);
+    }
+    meta_sql_bind_bytes(put, 3, value, size);
+    return rc != 0 ? rc : meta_sql_run(put);
+}
+
+int meta_xattr_delete(struct meta_db *db,
+                      uint64_t ino,
+                      const ProtobufCBinaryData *name)
+{
+    int rc = delete_long_value(db, ino, name);
+
+    return rc != 0 ? rc
+                   : meta_sql_run(bind_key(db, META_XATTR_DELETE, ino, name));
+}
+
+int meta_xattr_delete_all(struct meta_db *db, uint64_t ino)
+{
+    const int64_t key[] = { (int64_t)ino };
+    int rc = meta_db_run(db, META_XATTR_DELETE_ALL, key, 1);
+
+    return rc != 0 || !has_long_values(db)
+               ? rc
+               : meta_db_run(db, META_XATTR_VALUE_DELETE_ALL, key, 1);
+}
