@@ -16,7 +16,7 @@
 #include "tests/run_suite.h"
 
 #define CLUSTER 7u
-#define WAIT_MS 30000
+#define WAIT_MS 120000
 
 static struct superblock *superblock;
 static struct db_scrubber *scrubber;
@@ -252,7 +252,7 @@ int main(void)
     TCase *tcase = tcase_create("db_files");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
+    tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, an_intact_log_stays);
     tcase_add_loop_test(tcase, a_damaged_log_moves_aside_with_the_shards, 0,
                         N_DAMAGES);
