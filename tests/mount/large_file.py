@@ -93,7 +93,8 @@ def check_cut(fd, n):
         expect(fd, index, bytes(LENGTH))
 
 
-STEPS = {step.__name__: step for step in (create, read, seek, write, reread, walk, clone, cut, check_cut)}
+STEPS = {step.__name__: step
+         for step in (create, read, seek, write, reread, walk, clone, cut, check_cut)}
 
 if __name__ == "__main__":
     file = os.open(sys.argv[2], os.O_RDWR | os.O_CREAT, 0o644)

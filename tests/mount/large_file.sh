@@ -64,6 +64,7 @@ cluster umount "$other"
 step walk $((n_extents + 2 * PAGE))
 step clone $((20 * PAGE))
 rm "$mnt/file.clone"
+wait_until 300 has_rows "$n_extents" || fail "the rows of the unlinked clone stay"
 
 step cut $((2 * PAGE))
 # shellcheck disable=SC2046
