@@ -229,7 +229,7 @@ int placement_set_zones(struct placement *placement,
 {
     uint32_t id_max = 0;
 
-    assert(placement->nodes == NULL);
+    assert(placement->nodes == NULL && n_nodes > 0);
     for (size_t i = 0; i < n_nodes; i++) {
         id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
     }

@@ -11,6 +11,7 @@
 #define LENGTH    512u
 #define STRIDE    ((uint64_t)1 << 30)
 #define MIDDLE    (N_EXTENTS / 2)
+#define PAGE      ((uint64_t)LAYOUT_PAGE_SHORT)
 
 static struct file *writer; /* of the other mount */
 static struct file *file;
@@ -67,12 +68,12 @@ START_TEST(opening_and_reading_fetch_one_short_page_each)
 
     make_file(STRIDE);
     ck_assert_int_eq(file_load_layout(file, &has_fetched, &version), 0);
-    ck_assert_uint_eq(n_fetched(), LAYOUT_PAGE_SHORT);
+    ck_assert_uint_eq(n_fetched(), PAGE);
     expect_extent(MIDDLE * STRIDE, MIDDLE);
     expect_extent((MIDDLE + 100) * STRIDE, MIDDLE + 100);
     expect_extent(0, 0);
-    ck_assert_uint_eq(n_fetched(), 2 * LAYOUT_PAGE_SHORT);
-    ck_assert_uint_eq(file->layout.extents.count, 2 * LAYOUT_PAGE_SHORT);
+    ck_assert_uint_eq(n_fetched(), 2 * PAGE);
+    ck_assert_uint_eq(file->layout.extents.count, 2 * PAGE);
     close_files();
 }
 END_TEST
@@ -85,7 +86,7 @@ START_TEST(a_commit_of_another_mount_costs_one_short_page)
         ck_assert_int_eq(file_flush(writer), 0);
         file_put(open_file(INO));
         expect_extent(MIDDLE * STRIDE, i);
-        ck_assert_uint_eq(n_fetched(), i * LAYOUT_PAGE_SHORT);
+        ck_assert_uint_eq(n_fetched(), i * PAGE);
     }
     close_files();
 }
@@ -124,7 +125,7 @@ START_TEST(reading_backwards_needs_no_page_per_extent)
     for (uint64_t i = MIDDLE; i > MIDDLE - 640; i--) {
         expect_extent(i * 4096, i);
     }
-    ck_assert_uint_le(n_fetched(), 11 * LAYOUT_PAGE_SHORT);
+    ck_assert_uint_le(n_fetched(), 11 * PAGE);
     close_files();
 }
 END_TEST
@@ -138,7 +139,7 @@ START_TEST(seeking_fetches_only_what_it_passes)
     ck_assert_uint_eq(found, MIDDLE * STRIDE + FILE_BLOCK_SIZE);
     ck_assert_int_eq(file_seek(file, found, SEEK_DATA, &found), 0);
     ck_assert_uint_eq(found, (MIDDLE + 1) * STRIDE);
-    ck_assert_uint_eq(n_fetched(), LAYOUT_PAGE_SHORT);
+    ck_assert_uint_eq(n_fetched(), PAGE);
     close_files();
 }
 END_TEST
@@ -188,7 +189,7 @@ START_TEST(a_page_from_before_the_mounts_own_changes_does_not_undo_them)
         file_read(file, (MIDDLE + 2) * STRIDE, LENGTH, buffer, &got), 0);
     ck_assert(got == LENGTH && memcmp(buffer, zeros, LENGTH) == 0);
     expect_extent(0, 0);
-    ck_assert_uint_eq(n_fetched(), 2 * LAYOUT_PAGE_SHORT);
+    ck_assert_uint_eq(n_fetched(), 2 * PAGE);
     close_files();
 }
 END_TEST
@@ -200,11 +201,11 @@ START_TEST(compaction_fetches_only_the_pages_of_inline_data)
         put_extent(file, (MIDDLE + i) * STRIDE, i);
         ck_assert_int_eq(file_fsync(file), 0);
     }
-    ck_assert_uint_eq(counts_now().inline_size, 64 * LENGTH);
+    ck_assert_uint_eq(counts_now().inline_size, (uint64_t)64 * LENGTH);
     file_compact(file, true);
     ck_assert_uint_eq(counts_now().inline_size, 0);
     expect_extent((MIDDLE + 63) * STRIDE, 63);
-    ck_assert_uint_eq(n_fetched(), 2 * LAYOUT_PAGE_SHORT);
+    ck_assert_uint_eq(n_fetched(), 2 * PAGE);
     close_files();
 }
 END_TEST

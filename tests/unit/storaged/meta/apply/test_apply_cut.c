@@ -292,6 +292,32 @@ START_TEST(a_clone_skips_cuts_and_replaces_its_target_in_parts)
 }
 END_TEST
 
+/* Clone a hole of another shard's file over the start of the file. */
+static int clone_borrowed(uint64_t length)
+{
+    Gabion__BorrowedExtents borrowed = GABION__BORROWED_EXTENTS__INIT;
+    Gabion__Clone body = GABION__CLONE__INIT;
+    struct meta_commit c;
+
+    meta_commit_init(&c, &f, 0);
+    meta_commit_add(&c, ino, NULL, 0, length);
+    borrowed.content = &c.body;
+    borrowed.session = f.session;
+    body.ino = ino;
+    body.length = length;
+    body.borrowed = &borrowed;
+    return meta_fixture_run(&f, GABION__OP__BODY_CLONE, &body)->error;
+}
+
+START_TEST(a_clone_from_another_shard_is_refused_over_too_many_extents)
+{
+    ck_assert_int_eq(clone_borrowed(SIZE), ETIME);
+    ck_assert_int_eq(n_rows(), N_EXTENTS);
+    ck_assert_int_eq(clone_borrowed((uint64_t)META_CUT_ROWS_MAX * STRIDE), 0);
+    ck_assert_int_eq(n_rows(), N_EXTENTS - META_CUT_ROWS_MAX);
+}
+END_TEST
+
 START_TEST(the_cuts_of_a_deleted_file_are_reaped)
 {
     set_size(0);
@@ -394,6 +420,8 @@ int main(void)
     tcase_add_test(cuts, the_holes_of_a_commit_share_one_budget);
     tcase_add_test(cuts, inline_bytes_are_clipped_by_a_cut);
     tcase_add_test(cuts, a_clone_skips_cuts_and_replaces_its_target_in_parts);
+    tcase_add_test(cuts,
+                   a_clone_from_another_shard_is_refused_over_too_many_extents);
     tcase_add_test(cuts, the_cuts_of_a_deleted_file_are_reaped);
     tcase_add_loop_test(cuts, random_changes_match_a_model, 0, 3);
     suite_add_tcase(suite, cuts);
