@@ -9,6 +9,8 @@
 
 #include <check.h>
 
+#include "proto/ino.h"
+#include "proto/slot_set.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "tests/lib/meta_fixture.h"
@@ -161,6 +163,50 @@ START_TEST(replica_that_was_moved_aside_is_better_than_none)
 }
 END_TEST
 
+/* Make the fixture's shard the source of a move, up to its freeze. */
+static void freeze(unsigned slot)
+{
+    Gabion__SlotTransfer move = GABION__SLOT_TRANSFER__INIT;
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__MoveSlots op = GABION__MOVE_SLOTS__INIT;
+    struct slot_set slots = { { 0 } };
+
+    migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    (void)meta_fixture_apply_own(&fixture, GABION__OP__BODY_MIGRATE, &migrate);
+    slot_set_add(&slots, slot);
+    move.number = move.to = 1;
+    move.slots = (ProtobufCBinaryData){ sizeof slots.bits, slots.bits };
+    op.move = &move;
+    for (; op.action <= GABION__SLOT_ACTION__SLOTS_FREEZE; op.action++) {
+        ck_assert_int_eq(
+            meta_fixture_apply_own(&fixture, GABION__OP__BODY_MOVE_SLOTS, &op)
+                ->error,
+            0);
+    }
+}
+
+START_TEST(frozen_slots_are_read_from_their_source)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    struct meta_reader *reader;
+    Gabion__AttrReply *reply;
+
+    fixture.next_ino = ino_make(5, fixture.next_ino);
+    request.ino = meta_fixture_directory(&fixture, META_ROOT_INO, "moving");
+    freeze(5);
+    put_replica(1);
+    take(1);
+    ck_assert_int_eq(shard_copies_finish(&copies), 0);
+    ck_assert_ptr_null(shard_copies_reader(&copies, request.ino));
+    ck_assert_int_eq(shard_copies_thaw(&copies), 0);
+    reader = shard_copies_reader(&copies, request.ino);
+    ck_assert_ptr_nonnull(reader);
+    ck_assert_int_eq(meta_read_attr(reader, &request, &reply), 0);
+    ck_assert_ptr_nonnull(reply->attr);
+    gabion__attr_reply__free_unpacked(reply, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shard_copies");
@@ -175,6 +221,7 @@ int main(void)
     tcase_add_test(tcase, damaged_replica_is_better_than_none);
     tcase_add_loop_test(tcase, replica_that_was_moved_aside_is_better_than_none,
                         0, 2);
+    tcase_add_test(tcase, frozen_slots_are_read_from_their_source);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

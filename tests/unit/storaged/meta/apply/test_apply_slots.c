@@ -245,14 +245,14 @@ static int get_attr_error(struct meta_fixture *f, uint64_t ino)
 }
 
 /* Make change number `n` in the slot. Some of them fail. */
-static void change(unsigned n)
+static void change(uint64_t n)
 {
     uint64_t ino = files[n % N_FILES];
     char name[16];
     char other[16];
 
-    (void)snprintf(name, sizeof name, "name%u", n % 7);
-    (void)snprintf(other, sizeof other, "name%u", n % 5);
+    (void)snprintf(name, sizeof name, "name%d", (int)(n % 7));
+    (void)snprintf(other, sizeof other, "name%d", (int)(n % 5));
     switch (n % 11) {
     case 0:
         (void)meta_fixture_create(first, directory, name, S_IFLNK | 0777, &ino);
