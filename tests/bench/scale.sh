@@ -5,7 +5,7 @@
 #
 # The defaults are 100000, tree, 200 and 16; N is a multiple of 1000. Each operation starts on
 # a new mount. "cpu" is that of the nodes and the mount, and depends little on other load.
-# In the end all files are deleted, and the disk is measured again.
+# In the end all files are deleted. The disk is measured after SETTLE_S seconds (default 30).
 #
 on_disk=1
 # shellcheck source=tests/bench/lib.sh
@@ -13,7 +13,7 @@ on_disk=1
 
 n=${2:-100000} layout=${3:-tree} size=${4:-200} N_SHARDS=${5:-16}
 count=$((n / 5 < 20000 ? n / 5 : 20000))
-MOUNT_OPTIONS=dir_placement=auto
+MOUNT_OPTIONS=dir_placement=auto${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 SETTLE_S=${SETTLE_S:-30}
 
 # files OPERATION FIRST END
