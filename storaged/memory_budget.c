@@ -4,10 +4,11 @@
 #include <sys/param.h>
 
 #include "common/resident.h"
+#include "storaged/meta/session/lease_quota.h"
 #include "storaged/sql/page_cache.h"
 
 #define PERIOD_MS         100
-#define RELAXED_PERIOD_MS 1000 /* below half of the total */
+#define RELAXED_PERIOD_MS 1000 /* below a third of the total */
 #define WARNING_PERIOD_MS 600000
 
 /* The resident size to aim for. The remainder covers the growth in a period. */
@@ -48,7 +49,7 @@ static int64_t check(void *context)
                  " memory_mib=%" PRIu64,
                  resident >> 20, total >> 20);
     }
-    return resident < total / 2 ? RELAXED_PERIOD_MS : PERIOD_MS;
+    return resident < total / 3 ? RELAXED_PERIOD_MS : PERIOD_MS;
 }
 
 int memory_budget_start(struct memory_budget *budget, uint64_t total)
@@ -56,6 +57,7 @@ int memory_budget_start(struct memory_budget *budget, uint64_t total)
     int rc = page_cache_install(memory_budget_for_pages(total, 0, 0));
 
     *budget = (struct memory_budget){ .total = total };
+    lease_quota_set(total / 12);
     return rc != 0 ? rc
                    : worker_start_shared(&budget->worker, "memory", check,
                                          budget, 0);

@@ -5,6 +5,7 @@
  *   Raft entries    A sixteenth for the entries of all groups that are kept
  *                   for followers, and as much for those that wait to be
  *                   applied (raft/raft_memory.c).
+ *   shared leases   A twelfth (meta/session/lease_quota.h).
  *   the rest        Code, the state of each replica, connections and the
  *                   messages in flight.
  *

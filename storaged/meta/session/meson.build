@@ -2,6 +2,7 @@ storaged_sources += files(
   'session_limits.c',
   'sessions.c',
   'lease_debts.c',
+  'lease_quota.c',
   'lease_rules.c',
   'lease_waits.c',
   'shared_leases.c',

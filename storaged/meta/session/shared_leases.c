@@ -9,6 +9,7 @@
 #include "common/array.h"
 #include "common/hash_table.h"
 #include "storaged/meta/session/lease_debts.h"
+#include "storaged/meta/session/lease_quota.h"
 
 /* The size of shared_leases.changed. */
 #define CHANGED_SLOTS 16384u
@@ -164,6 +165,11 @@ static struct share *find_share_locked(
 }
 
 /* NULL when out of memory. */
+static size_t count_shares_locked(const struct shared_leases *shared_leases)
+{
+    return shared_leases->by_ino.n_entries + shared_leases->by_holder.n_entries;
+}
+
 static struct share *add_share_locked(struct shared_leases *shared_leases,
                                       struct holder *holder,
                                       uint64_t ino)
@@ -189,6 +195,7 @@ static struct share *add_share_locked(struct shared_leases *shared_leases,
     }
     LIST_INSERT_HEAD(&holder->shares, share, of_holder);
     holder->n_shares++;
+    lease_quota_add(count_shares_locked(shared_leases));
     return share;
 }
 
@@ -210,6 +217,7 @@ static void free_share_locked(struct shared_leases *shared_leases,
     share->previous->next = next;
     LIST_REMOVE(share, of_holder);
     share->holder->n_shares--;
+    lease_quota_remove(count_shares_locked(shared_leases));
     free(share);
 }
 
@@ -615,11 +623,10 @@ static void make_room_locked(struct shared_leases *shared_leases,
 static bool has_room_locked(const struct shared_leases *shared_leases,
                             const struct holder *holder)
 {
-    size_t n =
-        shared_leases->by_ino.n_entries + shared_leases->by_holder.n_entries;
+    size_t n = count_shares_locked(shared_leases);
 
     return holder->n_shares < SHARED_LEASES_PER_SESSION_MAX &&
-           n < SHARED_LEASES_MAX;
+           n < SHARED_LEASES_MAX && lease_quota_allows(n);
 }
 
 static bool grant_locked(struct shared_leases *shared_leases,

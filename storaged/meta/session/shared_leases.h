@@ -30,8 +30,9 @@
 #include "common/err.h"
 #include "proto/validate.h"
 
-/* Maximum leases of one session, and of all sessions. Beyond these nothing is
- * granted, and all leases of the session that holds the most are recalled. */
+/* Maximum leases of one session, and of all sessions. Beyond these, and beyond
+ * lease_quota.h, nothing is granted, and all leases of the session that holds
+ * the most are recalled. */
 #define SHARED_LEASES_PER_SESSION_MAX 131072u
 #define SHARED_LEASES_MAX             524288u
 

@@ -3,6 +3,7 @@
 
 #include <check.h>
 
+#include "storaged/meta/session/lease_quota.h"
 #include "storaged/meta/session/shared_leases.h"
 #include "tests/run_suite.h"
 
@@ -347,6 +348,38 @@ START_TEST(recalling_from_many_sessions_takes_linear_work)
 }
 END_TEST
 
+/* How many leases READER gets from the shard until one is refused. */
+static uint64_t exhaust(struct shared_leases *shard)
+{
+    uint64_t n = 0;
+
+    while (shared_leases_grant(shard, READER, FAR_INO + n, SHARED_LEASES_NOW)) {
+        n++;
+    }
+    return n;
+}
+
+START_TEST(the_shards_of_a_node_share_one_quota)
+{
+    struct shared_leases *other;
+    uint64_t n_first;
+
+    lease_quota_set(1 << 20);
+    ck_assert_int_eq(shared_leases_new(test_clock, &other), 0);
+    ck_assert_int_eq(shared_leases_lead(other, 1, NULL, 0), 0);
+    shared_leases_open(other, READER);
+    n_first = exhaust(other);
+    ck_assert(n_first > 5000 && n_first < 20000);
+    ck_assert_uint_eq(exhaust(shared_leases) + 1, (n_first + 2) / 2);
+
+    shared_leases_free(other);
+    heed(READER);
+    ck_assert(recalled.is_all);
+    ck_assert_uint_eq(exhaust(shared_leases), n_first + 1);
+    lease_quota_set(UINT64_MAX);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shares");
@@ -375,6 +408,7 @@ int main(void)
     tcase_add_test(tcase, a_change_of_all_inodes_waits_for_all_holders);
     tcase_add_test(tcase, a_debt_passes_along_a_chain_of_changes);
     tcase_add_test(tcase, recalling_from_many_sessions_takes_linear_work);
+    tcase_add_test(tcase, the_shards_of_a_node_share_one_quota);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,36 @@
+#include "storaged/meta/session/lease_quota.h"
+
+#include <stdatomic.h>
+
+/* A lease with its hash bucket. */
+#define LEASE_SIZE 112u
+
+static _Atomic uint64_t n_leases_max = UINT64_MAX;
+static _Atomic uint64_t n_leases;
+static _Atomic uint64_t n_shards; /* that have leases */
+
+void lease_quota_set(uint64_t bytes)
+{
+    n_leases_max = bytes / LEASE_SIZE;
+}
+
+bool lease_quota_allows(size_t n_own)
+{
+    return n_leases < n_leases_max || n_own * n_shards < n_leases_max;
+}
+
+void lease_quota_add(size_t n_own)
+{
+    n_leases++;
+    if (n_own == 1) {
+        n_shards++;
+    }
+}
+
+void lease_quota_remove(size_t n_own)
+{
+    n_leases--;
+    if (n_own == 0) {
+        n_shards--;
+    }
+}
