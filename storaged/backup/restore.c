@@ -464,6 +464,14 @@ static int begin(struct work *work)
     return fail(work, rc, work->new_meta);
 }
 
+/* The node must not start with its previous map, which may have more shards. */
+static int save_map(struct work *work)
+{
+    const char *data = work->restore->data;
+
+    return fail(work, state_file_save_in(data, "map", &work->map->base), data);
+}
+
 static int make_all(struct work *work)
 {
     uint64_t applied[SHARDS_MAX] = { 0 };
@@ -483,6 +491,9 @@ static int make_all(struct work *work)
     }
     if (rc == 0) {
         rc = save_formation(work);
+    }
+    if (rc == 0) {
+        rc = save_map(work);
     }
     if (rc == 0) {
         rc = publish(work);

@@ -432,11 +432,32 @@ static void followers_free(struct metadata *metadata)
     reconciler_free(reconciler);
 }
 
+/* Shards disappear only if an older backup is restored while this node keeps
+ * its metadata. Their replicas cannot run under such a map. */
+static bool lacks_running_shard(struct metadata *metadata,
+                                const struct cluster_map *map)
+{
+    for (size_t i = map->n_shards; i < SHARDS_MAX; i++) {
+        if (__atomic_load_n(&metadata->replicas[i].service, __ATOMIC_RELAXED) !=
+            NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
 {
     struct cluster_map *old;
     int rc;
 
+    if (lacks_running_shard(metadata, map)) {
+        log_error(
+            "the cluster was restored with fewer shards: stop this node and "
+            "delete its metadata dir=%s",
+            metadata->config.dir);
+        return;
+    }
     (void)pthread_mutex_lock(&metadata->lock);
     old = metadata->map;
     metadata->map = cluster_map_ref(map);
