@@ -9,34 +9,8 @@
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
 
-# The release, a tag or commit, from which nodes can be upgraded to this one.
-previous=92a8e1c
-
-build_previous() {
-    local source=$build/previous/$previous
-    if [ ! -e "$source/meson.build" ]; then
-        mkdir -p "$source"
-        git -C "$top" archive "$previous" | tar -x -C "$source"
-    fi
-    [ -e "$source/build/build.ninja" ] ||
-        meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
-    ninja -C "$source/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion
-    old=$source/build
-}
-
-old=$build
-if git -C "$top" cat-file -e "$previous^{commit}" 2>/dev/null; then
-    build_previous || fail "$previous cannot be built"
-else
-    echo "commit $previous is not in this checkout's history: testing restarts only"
-fi
-
-# with BUILD COMMAND...: dev-cluster, with the programs of that build
-with() {
-    local programs=$1
-    shift
-    "$top/scripts/dev-cluster" --build "$programs" --dir "$work/cluster" --port "$port" "$@" >/dev/null
-}
+# shellcheck source=tests/mount/previous.bash
+. "$here/previous.bash"
 
 # replace NODE BUILD: as installing a package does
 replace() {
