@@ -16,7 +16,6 @@ ctl_sources = files(
   'realm.c',
   's3_user.c',
   'scrub.c',
-  'scrub_replicas.c',
   'settings.c',
   'shards.c',
 )

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "common/progress.h"
-#include "ctl/scrub_replicas.h"
+#include "ctl/fsck/scrub_replicas.h"
 #include "ctl/util/json.h"
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"

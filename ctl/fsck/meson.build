@@ -8,4 +8,5 @@ ctl_sources += files(
   'object_check.c',
   'page_check.c',
   'quick_check.c',
+  'scrub_replicas.c',
 )

@@ -8,7 +8,7 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "ctl/scrub_replicas.h"
+#include "ctl/fsck/scrub_replicas.h"
 #include "proto/block.pb-c.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"

@@ -1,4 +1,4 @@
-#include "ctl/scrub_replicas.h"
+#include "ctl/fsck/scrub_replicas.h"
 
 #include <assert.h>
 #include <time.h>
