@@ -10,6 +10,7 @@
 #include <sqlite3.h>
 
 #include "common/object_id.h"
+#include "proto/slot_set.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_check.h"
 
@@ -163,6 +164,26 @@ const Gabion__OpResult *meta_fixture_run(struct meta_fixture *f,
     op.body_case = which;
     op.create = body; /* the members of the union are all pointers */
     return meta_fixture_apply(f, &op);
+}
+
+void meta_fixture_freeze(struct meta_fixture *f, unsigned slot)
+{
+    Gabion__SlotTransfer move = GABION__SLOT_TRANSFER__INIT;
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__MoveSlots op = GABION__MOVE_SLOTS__INIT;
+    struct slot_set slots = { { 0 } };
+
+    migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    (void)meta_fixture_apply_own(f, GABION__OP__BODY_MIGRATE, &migrate);
+    slot_set_add(&slots, slot);
+    move.number = move.to = 1;
+    move.slots = (ProtobufCBinaryData){ sizeof slots.bits, slots.bits };
+    op.move = &move;
+    for (; op.action <= GABION__SLOT_ACTION__SLOTS_FREEZE; op.action++) {
+        ck_assert_int_eq(
+            meta_fixture_apply_own(f, GABION__OP__BODY_MOVE_SLOTS, &op)->error,
+            0);
+    }
 }
 
 ProtobufCBinaryData meta_fixture_bytes(const char *text)

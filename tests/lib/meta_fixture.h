@@ -66,6 +66,10 @@ const Gabion__OpResult *meta_fixture_run(struct meta_fixture *f,
                                          Gabion__Op__BodyCase which,
                                          void *body);
 
+/* Migrate the shard, and take a move of the slot to shard 1 up to its freeze.
+ */
+void meta_fixture_freeze(struct meta_fixture *f, unsigned slot);
+
 /* Bytes of a string, borrowed. */
 ProtobufCBinaryData meta_fixture_bytes(const char *text);
 

@@ -10,7 +10,6 @@
 #include <check.h>
 
 #include "proto/ino.h"
-#include "proto/slot_set.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "tests/lib/meta_fixture.h"
@@ -163,28 +162,6 @@ START_TEST(replica_that_was_moved_aside_is_better_than_none)
 }
 END_TEST
 
-/* Make the fixture's shard the source of a move, up to its freeze. */
-static void freeze(unsigned slot)
-{
-    Gabion__SlotTransfer move = GABION__SLOT_TRANSFER__INIT;
-    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
-    Gabion__MoveSlots op = GABION__MOVE_SLOTS__INIT;
-    struct slot_set slots = { { 0 } };
-
-    migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
-    (void)meta_fixture_apply_own(&fixture, GABION__OP__BODY_MIGRATE, &migrate);
-    slot_set_add(&slots, slot);
-    move.number = move.to = 1;
-    move.slots = (ProtobufCBinaryData){ sizeof slots.bits, slots.bits };
-    op.move = &move;
-    for (; op.action <= GABION__SLOT_ACTION__SLOTS_FREEZE; op.action++) {
-        ck_assert_int_eq(
-            meta_fixture_apply_own(&fixture, GABION__OP__BODY_MOVE_SLOTS, &op)
-                ->error,
-            0);
-    }
-}
-
 START_TEST(frozen_slots_are_read_from_their_source)
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
@@ -193,7 +170,7 @@ START_TEST(frozen_slots_are_read_from_their_source)
 
     fixture.next_ino = ino_make(5, fixture.next_ino);
     request.ino = meta_fixture_directory(&fixture, META_ROOT_INO, "moving");
-    freeze(5);
+    meta_fixture_freeze(&fixture, 5);
     put_replica(1);
     take(1);
     ck_assert_int_eq(shard_copies_finish(&copies), 0);

@@ -2,6 +2,7 @@
  * simulator covers the faults of nodes and networks; these tests cover every
  * table, and what clients see in each phase. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -283,6 +284,25 @@ static void change(uint64_t n)
     }
 }
 
+/* Give the tables rows that change() does not reach. The cut has no extents,
+ * because an op leaves one only for thousands of them. */
+static void add_large_file(void)
+{
+    static const char value[2000];
+    uint64_t ino = meta_fixture_file(first, directory, "large");
+    char sql[96];
+
+    ck_assert_int_eq(
+        meta_fixture_set_xattr(first, ino, "user.a", value, sizeof value, 0),
+        0);
+    ck_assert_int_eq(write_inline(first, ino, 0), 0);
+    ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 32, 100), 0);
+    ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 33, 100), 0);
+    (void)snprintf(sql, sizeof sql,
+                   "INSERT INTO cut VALUES (%" PRIu64 ", 9000, 8000)", ino);
+    ck_assert_int_eq(meta_sql_exec(&first->db->writer, sql), 0);
+}
+
 static void setup(void)
 {
     Gabion__Migrate migrate = GABION__MIGRATE__INIT;
@@ -307,6 +327,7 @@ static void setup(void)
     for (unsigned i = 0; i < 90; i++) {
         change(i);
     }
+    add_large_file();
 }
 
 static void teardown(void)
@@ -384,6 +405,18 @@ START_TEST(every_table_moves_or_is_known_to_stay)
         ck_assert_msg(is_known, "see slot_tables.h about table %s", name);
     }
     (void)sqlite3_finalize(names);
+}
+END_TEST
+
+START_TEST(these_tests_have_rows_in_every_table_that_moves)
+{
+    for (unsigned i = 0; i < SLOT_TABLES; i++) {
+        char sql[64];
+
+        (void)snprintf(sql, sizeof sql, "SELECT count(*) FROM %s",
+                       slot_table_name(i));
+        ck_assert_msg(meta_fixture_query(first, sql) > 0, "%s is 0", sql);
+    }
 }
 END_TEST
 
@@ -609,6 +642,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, every_table_moves_or_is_known_to_stay);
+    tcase_add_test(tcase, these_tests_have_rows_in_every_table_that_moves);
     tcase_add_loop_test(tcase, target_gets_the_rows_that_the_source_had_last, 0,
                         4);
     tcase_add_test(tcase, move_ends_although_clients_outpace_it);

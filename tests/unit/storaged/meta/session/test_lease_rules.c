@@ -43,6 +43,13 @@ static void teardown(void)
     shared_leases_free(leases);
 }
 
+/* A shard cannot be checked during a move. */
+static void teardown_unchecked(void)
+{
+    meta_fixture_close(&f);
+    shared_leases_free(leases);
+}
+
 /* Look up a name in the root. Returns the number of leases granted. */
 static int inspect(uint64_t session, const char *name)
 {
@@ -127,6 +134,24 @@ START_TEST(a_read_of_a_change_waits_for_its_recalls)
 }
 END_TEST
 
+START_TEST(the_reply_to_a_freeze_waits_for_all_leases)
+{
+    struct shared_leases_recalled recalled;
+
+    ck_assert_int_eq(inspect(READER, "d"), 2);
+    ck_assert(!is_reply_held(OBJECT_SESSION_SHARD));
+    meta_fixture_freeze(&f, 5);
+    for (uint64_t session = WRITER; session <= THIRD; session++) {
+        ck_assert(session > READER || is_reply_held(OBJECT_SESSION_SHARD));
+        ck_assert_int_eq(
+            shared_leases_list_recalled(leases, session, &recalled), 0);
+        ck_assert(session != READER || recalled.is_all);
+        shared_leases_acknowledge(leases, session, recalled.number);
+    }
+    ck_assert(!is_reply_held(OBJECT_SESSION_SHARD));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease_rules");
@@ -138,6 +163,11 @@ int main(void)
     tcase_add_test(tcase, an_annotation_recalls_the_lease_on_its_directory);
     tcase_add_test(tcase, publishing_recalls_the_lease_on_the_replaced_file);
     tcase_add_loop_test(tcase, a_read_of_a_change_waits_for_its_recalls, 0, 2);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("moves");
+    tcase_set_timeout(tcase, 60);
+    tcase_add_checked_fixture(tcase, setup, teardown_unchecked);
+    tcase_add_test(tcase, the_reply_to_a_freeze_waits_for_all_leases);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
