@@ -232,6 +232,22 @@ static int adopt_sessions(struct apply *apply, const Gabion__SlotChunk *last)
     return rc;
 }
 
+/* A shard that is added after a restore may have existed before it. The restore
+ * has advanced the source's inode numbers, so counting objects from a multiple
+ * of those avoids the ids of the earlier shard. */
+static void raise_counters(struct meta_counters *counters,
+                           uint64_t next_sequence)
+{
+    const unsigned objects_shift = 8;
+
+    if (next_sequence > counters->next_sequence) {
+        counters->next_sequence = next_sequence;
+    }
+    if (next_sequence << objects_shift > counters->next_object) {
+        counters->next_object = next_sequence << objects_shift;
+    }
+}
+
 static int import_chunk(const struct step *step)
 {
     const Gabion__SlotChunk *chunk = step->op->chunk;
@@ -239,9 +255,7 @@ static int import_chunk(const struct step *step)
     int rc = slot_rows_import(step->apply->db, &step->slots, chunk);
 
     if (rc == 0 && chunk->is_last) {
-        if (chunk->next_sequence > counters->next_sequence) {
-            counters->next_sequence = chunk->next_sequence;
-        }
+        raise_counters(counters, chunk->next_sequence);
         rc = adopt_sessions(step->apply, chunk);
     }
     if (rc != 0) {
