@@ -170,7 +170,7 @@ static int read_cluster(struct errmsg *msg, bool *ret_is_within)
                      map->policy.k + map->policy.m <= map->n_nodes &&
                      map->policy.min_write >= map->policy.k &&
                      map->policy.unit % 4096 == 0 && map->n_shards >= 1 &&
-                     map->n_shards <= 64 &&
+                     map->n_shards <= 128 &&
                      map->slot_shard[1023] == map->n_shards - 1 &&
                      map->shards[0].n_replicas % 2 == 1;
     for (size_t i = 1; i < map->n_nodes; i++) {

@@ -600,7 +600,7 @@ static bool are_shards(const Gabion__ClusterMap *map)
             return false;
         }
     }
-    return map->n_shard <= 64;
+    return map->n_shard <= 128;
 }
 
 static bool is_placement(const Gabion__ClusterMap *map)
