@@ -47,6 +47,20 @@ mv "$work/older" "$data"
 cluster start 3
 check_repaired "rolled back"
 
+echo "the blocks are rolled back to a snapshot of the running node, which looks like a crash"
+sleep 4 # the leader samples the node's log, or else it checks all objects
+gabion df &>/dev/null
+signal_nodes STOP 3
+cp -a "$data/blocks" "$work/snapshot"
+signal_nodes CONT 3
+write_files c
+wait_healthy "after the snapshot"
+cluster kill 3
+rm -r "$data/blocks"
+mv "$work/snapshot" "$data/blocks"
+cluster start 3
+check_repaired "rolled back to a snapshot"
+
 echo "the directory of blocks is removed while the node runs"
 rm -r "$data/blocks"
 check_repaired "removed"
