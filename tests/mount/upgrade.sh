@@ -91,27 +91,25 @@ cluster mount "$mnt" >/dev/null
 check_files "a new mount"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
-[ "$old" != "$build" ] || exit 0
-echo "an old mount fails to read compressed files, and does not damage them"
-mkdir "$mnt/kept/zstd"
-"$build/ctl/gabion" policy "$mnt/kept/zstd" default,zstd
-seq 300000 | tee "$work/text" "$mnt"/kept/zstd/{text,appended} >/dev/null
-echo inline >"$mnt/kept/zstd/small"
-cluster umount "$mnt" >/dev/null
-with "$old" mount "$mnt"
-[ "$(cat "$mnt/kept/zstd/small")" = inline ] || fail "an old mount cannot read inline data there"
-expect_error "Operation not supported" cat "$mnt/kept/zstd/text"
-must_log "cannot read a compressed file"
-cp "$work/text" "$work/appended"
-if echo more | dd of="$mnt/kept/zstd/appended" oflag=append conv=notrunc,fsync status=none; then
-    echo more >>"$work/appended"
+if [ "$old" != "$build" ]; then
+    echo "an old mount fails to read compressed files, and does not damage them"
+    mkdir "$mnt/kept/zstd"
+    "$build/ctl/gabion" policy "$mnt/kept/zstd" default,zstd
+    seq 300000 | tee "$work/text" "$mnt"/kept/zstd/{text,appended} >/dev/null
+    echo inline >"$mnt/kept/zstd/small"
+    cluster umount "$mnt" >/dev/null
+    with "$old" mount "$mnt"
+    [ "$(cat "$mnt/kept/zstd/small")" = inline ] || fail "an old mount cannot read inline data there"
+    expect_error "Operation not supported" cat "$mnt/kept/zstd/text"
+    must_log "cannot read a compressed file"
+    echo more >>"$mnt/kept/zstd/appended"
+    cp "$work/text" "$mnt/kept/zstd/new"
+    mv "$mnt"/kept/zstd "$mnt/zstd"
+    fingerprint "$mnt/kept/coded" >/dev/null || fail "an old mount cannot read other files"
+    with "$old" umount "$mnt"
+    cluster mount "$mnt" >/dev/null
+    for name in text new; do
+        cmp "$work/text" "$mnt/zstd/$name" || fail "$name is damaged"
+    done
+    { cat "$work/text" && echo more; } | cmp - "$mnt/zstd/appended" || fail "the append has damaged the file"
 fi
-cp "$work/text" "$mnt/kept/zstd/new"
-mv "$mnt"/kept/zstd "$mnt/zstd"
-fingerprint "$mnt/kept/coded" >/dev/null || fail "an old mount cannot read other files"
-with "$old" umount "$mnt"
-cluster mount "$mnt" >/dev/null
-for name in text new; do
-    cmp "$work/text" "$mnt/zstd/$name" || fail "$name is damaged"
-done
-cmp "$work/appended" "$mnt/zstd/appended" || fail "the append has damaged the file"
