@@ -367,8 +367,14 @@ static int add_shard(struct spread *spread)
 
     n -= n > 0 && n % 2 == 0;
     for (size_t i = 0; i < n && rc == 0; i++) {
+        struct holder *holder;
+
         select_shard(spread, shard);
-        rc = put(spread, shard, i, choose(spread, i == 0));
+        holder = choose(spread, i == 0);
+        if (holder == NULL) {
+            return -ENOSPC;
+        }
+        rc = put(spread, shard, i, holder);
         shard->initial_replica[i] = shard->replica[i];
         shard->initial_replica_id[i] = shard->replica_id[i];
         shard->n_replica = shard->n_replica_id = i + 1;
