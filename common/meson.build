@@ -15,14 +15,13 @@ common_sources = files(
   'metrics.c',
   'metrics_http.c',
   'object_id.c',
-  'path_print.c',
-  'progress.c',
   'resident.c',
   'rpc_address.c',
   'suggestion.c',
   'token_bucket.c',
 )
 subdir('config')
+subdir('terminal')
 subdir('thread')
 subdir('tls')
 subdir('crypto')

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
 #include "ctl/util/json.h"
 #include "ctl/util/shard_call.h"

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "common/path_print.h"
+#include "common/terminal/path_print.h"
 #include "proto/ino.h"
 
 /* The most ranges of a file that the text output lists. */

@@ -8,7 +8,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "ctl/fsck/find_files.h"
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/quick_check.h"

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "ctl/status/status.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"

@@ -11,7 +11,7 @@
 #include "common/container.h"
 #include "common/fd_io.h"
 #include "common/feature.h"
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "common/thread/thread_pool.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/backup/backup_packs.h"

@@ -9,7 +9,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "common/path_print.h"
+#include "common/terminal/path_print.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply.h"

@@ -12,7 +12,7 @@
 #include <time.h>
 
 #include "common/err.h"
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "storaged/extract/file_data.h"
 #include "storaged/extract/ino_paths.h"
 #include "storaged/extract/shard_copies.h"

@@ -6,7 +6,7 @@
 
 #include "common/feature.h"
 #include "proto/failure_domain.h"
-#include "storaged/raft/replica_id.h"
+#include "storaged/join/replica_id.h"
 #include "storaged/state/state_file.h"
 
 #define NAME "formation"

@@ -4,4 +4,5 @@ storaged_sources += files(
   'join_log.c',
   'metadata_lost.c',
   'registrar.c',
+  'replica_id.c',
 )

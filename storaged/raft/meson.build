@@ -19,7 +19,6 @@ storaged_sources += files(
   'raft_turn.c',
   'raft_types.c',
   'raft_writer.c',
-  'replica_id.c',
   'rpc/raft_peers.c',
   'rpc/read_check.c',
 )

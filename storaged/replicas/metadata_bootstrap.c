@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "storaged/join/replica_id.h"
 #include "storaged/raft/raft_log.h"
-#include "storaged/raft/replica_id.h"
 #include "storaged/sql/meta_create.h"
 
 char *metadata_log_path(const char *dir)

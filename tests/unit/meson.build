@@ -57,7 +57,7 @@ unit_tests = {
   'common/test_hash_table.c': [],
   'common/test_log.c': [],
   'common/test_metrics.c': [],
-  'common/test_progress.c': [],
+  'common/terminal/test_progress.c': [],
   'common/test_rpc_address.c': [],
   'common/test_token_bucket.c': [],
   'common/crypto/test_cipher.c': [],

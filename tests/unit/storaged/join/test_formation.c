@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/formation_file.h"
-#include "storaged/raft/replica_id.h"
+#include "storaged/join/replica_id.h"
 #include "storaged/state/superblock.h"
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"

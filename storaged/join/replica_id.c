@@ -1,4 +1,4 @@
-#include "storaged/raft/replica_id.h"
+#include "storaged/join/replica_id.h"
 
 #include <assert.h>
 

@@ -1,4 +1,4 @@
-#include "common/path_print.h"
+#include "common/terminal/path_print.h"
 
 void path_print(const char *path, FILE *file)
 {

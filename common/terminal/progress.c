@@ -1,4 +1,4 @@
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 
 #include <string.h>
 #include <sys/ioctl.h>

@@ -8,7 +8,7 @@
 
 #include <check.h>
 
-#include "common/progress.h"
+#include "common/terminal/progress.h"
 #include "tests/run_suite.h"
 
 #define WORDS "3 objects in repair, 12 MiB/s"

@@ -1,0 +1,4 @@
+common_sources += files(
+  'path_print.c',
+  'progress.c',
+)
