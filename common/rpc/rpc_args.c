@@ -67,9 +67,12 @@ static grpc_arg control_args[] = {
     ARG("grpc.max_reconnect_backoff_ms", 150),
 };
 
+/* An unused connection would cost its node memory, and a ping every two
+ * seconds. */
 static grpc_arg data_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
+    ARG("grpc.client_idle_timeout_ms", 15000),
     ARG("grpc.max_reconnect_backoff_ms", 1000),
     ARG("grpc.http2.max_frame_size", DATA_FRAME_SIZE),
 };
