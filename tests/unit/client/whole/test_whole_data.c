@@ -87,9 +87,7 @@ static struct fs_range all_of(struct fs_info info)
     return (struct fs_range){ info.ino, info.content_version, 0, info.size };
 }
 
-/* Wait until the shard has freed the inode. An election during fs_connect() can
- * leave an unused session. Nothing is freed until it has expired and its grace
- * period has passed, which takes a minute and restarts at each election. */
+/* Wait until the shard has freed the inode. */
 static void await_freed(uint64_t ino)
 {
     int64_t end_ms = clock_mono_ms() + INT64_C(3) * NODE_WORLD_PATIENCE_MS;
