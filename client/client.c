@@ -84,6 +84,30 @@ static void attached(void *context,
     lease_renewer_attach(client->renewer, shard, number, since_ms);
 }
 
+/* session_config.reading */
+static void reading(void *context, uint32_t shard)
+{
+    struct client *client = context;
+
+    inode_table_use_term(client->inodes, shard);
+}
+
+/* session_config.list_known */
+static void list_known(void *context, struct coarse_set *set)
+{
+    struct client *client = context;
+
+    inode_table_list(client->inodes, set);
+}
+
+/* session_config.map_seen */
+static void map_seen(void *context, uint64_t version)
+{
+    struct client *client = context;
+
+    map_watch_announce(client->watch, version);
+}
+
 /* session_config.abandoned */
 static void abandoned(void *context, uint32_t shard)
 {
@@ -308,6 +332,9 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .alive = alive,
         .lost = lost,
         .attached = attached,
+        .reading = reading,
+        .list_known = list_known,
+        .map_seen = map_seen,
         .abandoned = abandoned,
         .is_fenced = is_fenced,
         .report = report,
@@ -493,6 +520,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = register_mount(client, msg);
     }
     if (rc == 0) {
+        lease_renewer_set_session(client->renewer, client->session);
         mark_session(client);
         rc = find_root(client, msg);
     }
@@ -637,6 +665,9 @@ int fs_disconnect(struct client *client)
     }
     inode_pages_join(client->inodes);
     atime_writer_free(client->atimes);
+    if (client->renewer != NULL) {
+        lease_renewer_set_session(client->renewer, NULL);
+    }
     close_rc = session_close(client->session);
     if (close_rc != 0) {
         log_warn("cannot close the session; it will time out error=%s",

@@ -71,12 +71,14 @@ static int ask(struct map_follow *follow,
                struct cluster_map **ret_newer)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
+    uint32_t wait_ms =
+        follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS : MAP_FOLLOW_WAIT_MS;
     struct rpc_call call = {
         .method = "/gabion.Cluster/GetMap",
         .lane = RPC_CONTROL,
         .request = &request.base,
         .reply_type = &gabion__get_map_reply__descriptor,
-        .deadline_ms = clock_mono_ms() + MAP_FOLLOW_WAIT_MS + GRACE_MS,
+        .deadline_ms = clock_mono_ms() + wait_ms + GRACE_MS,
     };
     struct rpc_peer *peer;
     int rc = rpc_client_peer(follow->rpc, node->address, &peer);
@@ -88,7 +90,7 @@ static int ask(struct map_follow *follow,
     request.follows_slots = true;
     request.cluster = known->id;
     request.known = known->version;
-    request.wait_ms = MAP_FOLLOW_WAIT_MS;
+    request.wait_ms = wait_ms;
     rc = rpc_call_long_poll(follow->rpc, peer, &call, follow->should_abort,
                             follow->context);
     if (rc == 0) {

@@ -13,13 +13,16 @@
 #include "proto/cluster_map.h"
 
 /* The longest time for which a node holds a request. It is short because that
- * node may itself be waiting for a map that another node already has. */
-#define MAP_FOLLOW_WAIT_MS 1000
+ * node may itself be waiting for a map that another node already has. A
+ * follower that learns of such maps in another way can use the long time. */
+#define MAP_FOLLOW_WAIT_MS      1000u
+#define MAP_FOLLOW_LONG_WAIT_MS 30000u
 
 /* Allocated by the caller, which zeroes it and sets the non-private fields. */
 struct map_follow {
     struct rpc_client *rpc; /* borrowed */
     uint32_t self;          /* a node to skip; 0: none */
+    bool waits_long;        /* may change between steps */
 
     /* Called several times a second; returns true to cancel the request in
      * flight. */

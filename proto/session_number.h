@@ -30,3 +30,8 @@ static inline uint64_t session_number_from(uint64_t next, uint32_t client)
                        : (next & ~(uint64_t)SESSION_LOW_BITS) |
                              SESSION_CONFINED | client;
 }
+
+/* Maximum sessions of one confined client, and of all other clients
+ * together. */
+#define SESSIONS_OF_CLIENT_MAX 256u
+#define SESSIONS_OF_OTHERS_MAX 4096u

@@ -23,14 +23,21 @@
 /* How long map_watch_refresh() waits for each node. */
 #define REFRESH_MS 300
 
+/* How long the watch relies on map_watch_announce() after a call. */
+#define ANNOUNCED_MS 5000
+
+/* How often the identity is checked for a change or a due renewal. */
+#define IDENTITY_MS 1000
+
 struct map_watch {
     struct rpc_client *rpc; /* borrowed */
     map_watch_follow apply;
     void *context; /* borrowed, for apply */
     struct worker worker;
+    struct worker identity_worker; /* runs only with an identity */
+    struct mount_identity own;     /* used by `identity_worker` only */
 
     /* Used by the worker only. */
-    struct mount_identity own;
     struct map_follow follow;
     struct cluster_map *map; /* counted: the last one applied */
     uint64_t refused;        /* version that could not be applied */
@@ -40,6 +47,9 @@ struct map_watch {
     uint64_t n_requests;        /* map requests begun */
     uint64_t last_replied;      /* the latest of them that got a reply */
     int64_t confirm_ms;         /* when map_watch_sync() may wait again */
+    unsigned n_waiting;         /* threads in map_watch_sync() */
+    uint64_t announced;         /* the highest version announced */
+    int64_t announced_until_ms; /* see ANNOUNCED_MS */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
 };
 
@@ -48,6 +58,35 @@ static bool is_stopping(void *context)
     const struct map_watch *watch = context;
 
     return worker_is_stopping(&watch->worker);
+}
+
+static bool may_wait_long(struct map_watch *watch)
+{
+    bool may_wait;
+
+    (void)pthread_mutex_lock(&watch->lock);
+    may_wait = watch->n_waiting == 0 &&
+               watch->announced <= watch->map->version &&
+               clock_mono_ms() < watch->announced_until_ms;
+    (void)pthread_mutex_unlock(&watch->lock);
+    return may_wait;
+}
+
+/* map_follow.should_abort */
+static bool should_abort(void *context)
+{
+    struct map_watch *watch = context;
+
+    return is_stopping(watch) ||
+           (watch->follow.waits_long && !may_wait_long(watch));
+}
+
+void map_watch_announce(struct map_watch *watch, uint64_t version)
+{
+    (void)pthread_mutex_lock(&watch->lock);
+    watch->announced = version > watch->announced ? version : watch->announced;
+    watch->announced_until_ms = clock_mono_ms() + ANNOUNCED_MS;
+    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 static void keep_if_newest(struct map_watch *watch, struct cluster_map *map)
@@ -93,7 +132,7 @@ static int64_t poll_map(void *context)
     int64_t delay_ms;
     int rc;
 
-    mount_identity_refresh(&watch->own, watch->map);
+    watch->follow.waits_long = may_wait_long(watch);
     (void)pthread_mutex_lock(&watch->lock);
     watch->n_requests++;
     (void)pthread_mutex_unlock(&watch->lock);
@@ -101,6 +140,8 @@ static int64_t poll_map(void *context)
     if (rc == 0) {
         keep_if_newest(watch, newer);
         delay_ms = apply_map(watch, newer, delay_ms);
+    } else if (rc == -ECANCELED) {
+        delay_ms = 0;
     }
     if (rc == 0 || rc == -EAGAIN) {
         (void)pthread_mutex_lock(&watch->lock);
@@ -111,6 +152,17 @@ static int64_t poll_map(void *context)
     return delay_ms;
 }
 
+/* A worker_step. */
+static int64_t refresh_identity(void *context)
+{
+    struct map_watch *watch = context;
+    struct cluster_map *map = map_watch_newest(watch);
+
+    mount_identity_refresh(&watch->own, map);
+    cluster_map_unref(map);
+    return IDENTITY_MS;
+}
+
 void map_watch_sync(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();
@@ -119,10 +171,12 @@ void map_watch_sync(struct map_watch *watch)
     (void)pthread_mutex_lock(&watch->lock);
     n_requests = watch->n_requests;
     if (now_ms >= watch->confirm_ms) {
+        watch->n_waiting++;
         while (watch->last_replied <= n_requests && !is_stopping(watch) &&
                clock_cond_wait(&watch->replied, &watch->lock,
                                now_ms + CONFIRM_MS)) {
         }
+        watch->n_waiting--;
         watch->confirm_ms = clock_mono_ms() + CONFIRM_PERIOD_MS;
     }
     (void)pthread_mutex_unlock(&watch->lock);
@@ -183,9 +237,13 @@ int map_watch_new(struct rpc_client *rpc,
     watch->map = cluster_map_ref(map);
     watch->newest = cluster_map_ref(map);
     watch->follow.rpc = rpc;
-    watch->follow.should_abort = is_stopping;
+    watch->follow.should_abort = should_abort;
     watch->follow.context = watch;
     rc = worker_start(&watch->worker, "map-watch", poll_map, watch, 0);
+    if (rc == 0 && identity != NULL) {
+        rc = worker_start(&watch->identity_worker, "identity", refresh_identity,
+                          watch, 0);
+    }
     if (rc != 0) {
         map_watch_free(watch);
         return rc;
@@ -204,6 +262,7 @@ void map_watch_free(struct map_watch *watch)
     (void)pthread_cond_broadcast(&watch->replied);
     (void)pthread_mutex_unlock(&watch->lock);
     worker_stop(&watch->worker);
+    worker_stop(&watch->identity_worker);
     mount_identity_close(&watch->own);
     cluster_map_unref(watch->map);
     cluster_map_unref(watch->newest);

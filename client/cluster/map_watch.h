@@ -30,6 +30,11 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
  * Returns immediately within ten seconds of a previous call. Thread-safe. */
 void map_watch_sync(struct map_watch *watch);
 
+/* Report the version of the map that some node has. While such reports keep
+ * coming, the watch lets nodes hold its requests for a long time, and cancels
+ * one if a newer map exists. Thread-safe. */
+void map_watch_announce(struct map_watch *watch, uint64_t version);
+
 /* The newest map seen so far, with a reference for the caller. Thread-safe. */
 struct cluster_map *map_watch_newest(struct map_watch *watch);
 

@@ -20,7 +20,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/coarse_set.h"
 #include "common/err.h"
+#include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
 
 #include "client/file/file.h"
@@ -165,6 +167,21 @@ bool inode_table_set_shard(struct inode_table *table,
 void inode_table_renew(struct inode_table *table,
                        uint32_t shard,
                        int64_t until_ms);
+
+/* Record a use of the shared leases from the shard, or a need for them. Each
+ * check of a lease counts as a use. */
+void inode_table_use_term(struct inode_table *table, uint32_t shard);
+
+/* End the shard's term if it has not been used for `unused_ms`, and return
+ * whether that is so. The next use then wakes `waiter`, which is borrowed until
+ * that use. */
+bool inode_table_suspend_term(struct inode_table *table,
+                              uint32_t shard,
+                              int64_t unused_ms,
+                              struct worker *waiter);
+
+/* Add the numbers of all inodes in the table to `set`. */
+void inode_table_list(struct inode_table *table, struct coarse_set *set);
 
 /* Whether the reply to the request of `request_stamp`, which granted a shared
  * lease on the inode, is still valid. The inode need not be in the table. */

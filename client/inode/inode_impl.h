@@ -53,9 +53,11 @@ struct inode_history {
 
 /* The shared leases from one shard. */
 struct inode_term {
-    inode_stamp recalled; /* when all of them were last recalled */
-    int64_t until_ms;     /* clock_boot_ms() */
-    size_t n_draining;    /* the shard's inodes with is_draining */
+    inode_stamp recalled;  /* when all of them were last recalled */
+    int64_t until_ms;      /* clock_boot_ms() */
+    size_t n_draining;     /* the shard's inodes with is_draining */
+    int64_t used_ms;       /* see inode_table_use_term(); clock_boot_ms() */
+    struct worker *waiter; /* borrowed: see inode_table_suspend_term() */
 };
 
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */

@@ -55,13 +55,48 @@ void inode_table_renew(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-static bool is_in_term_locked(const struct inode_table *table,
+static void use_term_locked(struct inode_term *term)
+{
+    term->used_ms = clock_boot_ms();
+    if (term->waiter != NULL) {
+        worker_wake(term->waiter);
+        term->waiter = NULL;
+    }
+}
+
+void inode_table_use_term(struct inode_table *table, uint32_t shard)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    use_term_locked(&table->terms[shard]);
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+bool inode_table_suspend_term(struct inode_table *table,
+                              uint32_t shard,
+                              int64_t unused_ms,
+                              struct worker *waiter)
+{
+    struct inode_term *term = &table->terms[shard];
+    bool is_unused;
+
+    (void)pthread_mutex_lock(&table->lock);
+    is_unused = clock_boot_ms() - term->used_ms >= unused_ms;
+    if (is_unused) {
+        term->until_ms = 0;
+        term->waiter = waiter;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_unused;
+}
+
+static bool is_in_term_locked(struct inode_table *table,
                               uint64_t ino,
                               inode_stamp request_stamp)
 {
-    const struct inode_term *term = term_of(table, ino);
+    struct inode_term *term = &table->terms[table->shards[ino_slot(ino)]];
 
-    return term->recalled <= request_stamp && clock_boot_ms() < term->until_ms;
+    use_term_locked(term);
+    return term->recalled <= request_stamp && term->used_ms < term->until_ms;
 }
 
 bool inode_has_lease_locked(const struct inode *inode,

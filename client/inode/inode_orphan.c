@@ -15,6 +15,9 @@
 
 #include "client/inode/inode_impl.h"
 
+/* How many hash buckets inode_table_list() visits with the lock held. */
+#define LIST_BUCKETS 1024u
+
 bool inode_is_referenced_locked(const struct inode *inode)
 {
     return inode != NULL && (inode->n_open > 0 || inode->lookups > 0);
@@ -28,6 +31,23 @@ bool inode_is_referenced(struct inode_table *table, uint64_t ino)
     is_referenced = inode_is_referenced_locked(inode_find_locked(table, ino));
     (void)pthread_mutex_unlock(&table->lock);
     return is_referenced;
+}
+
+/* When the table grows meanwhile, no inode moves to an earlier bucket. */
+void inode_table_list(struct inode_table *table, struct coarse_set *set)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    for (size_t i = 0; i < hash_table_n_buckets(&table->inodes); i++) {
+        for (struct hash_link *link = hash_table_bucket(&table->inodes, i);
+             link != NULL; link = link->next) {
+            coarse_set_add(set, HASH_ENTRY(link, struct inode, link)->ino);
+        }
+        if (i % LIST_BUCKETS == LIST_BUCKETS - 1) {
+            (void)pthread_mutex_unlock(&table->lock);
+            (void)pthread_mutex_lock(&table->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
 }
 
 /* The first call for an inode displaces the oldest unconfirmed orphan. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/thread/worker.h"
 #include "proto/validate.h"
 
@@ -19,6 +20,13 @@
 /* See lease_renewer_op_abandoned(). */
 #define RECALL_ALL_MS 60000
 
+/* What the shard has recorded about the session. */
+enum state {
+    STATE_ACTIVE,
+    STATE_IDLE,
+    STATE_UNKNOWN /* the op that changes it has had no reply */
+};
+
 /* The shared leases from one shard. */
 struct watch {
     struct lease_renewer *renewer; /* borrowed */
@@ -26,6 +34,7 @@ struct watch {
     struct worker worker;
     /* Guarded by lease_renewer.lock. */
     bool is_running;
+    enum state state;
     uint64_t session;            /* that holds the leases; 0: none */
     uint64_t acked;              /* RenewSharesRequest.acked */
     int64_t until_ms;            /* end of the term; clock_boot_ms() */
@@ -36,6 +45,9 @@ struct lease_renewer {
     struct meta_client *meta;   /* borrowed */
     struct inode_table *inodes; /* borrowed */
     pthread_mutex_t lock;       /* guards all below; before the table's */
+    struct session *session;    /* borrowed; may be NULL */
+    unsigned n_users;      /* threads that use `session` without the lock */
+    pthread_cond_t unused; /* `n_users` has decreased */
     struct watch watches[SHARDS_MAX];
 };
 
@@ -97,18 +109,86 @@ static int renew_locked(struct watch *watch)
     return 0;
 }
 
+/* Drop the lock in order to call the session, whose own lock comes first. */
+static struct session *begin_use_locked(struct lease_renewer *renewer)
+{
+    struct session *session = renewer->session;
+
+    renewer->n_users++;
+    (void)pthread_mutex_unlock(&renewer->lock);
+    return session;
+}
+
+static void end_use(struct lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&renewer->lock);
+    renewer->n_users--;
+    (void)pthread_cond_broadcast(&renewer->unused);
+}
+
+/* Whether the session should be idle at the shard. If so, its term has ended.
+ * The lock is dropped meanwhile. */
+static bool suspend_locked(struct watch *watch)
+{
+    struct lease_renewer *renewer = watch->renewer;
+    struct session *session = begin_use_locked(renewer);
+    bool may_idle =
+        session != NULL && session_feature_level(session, watch->shard) >=
+                               FEATURE_LEVEL_WHOLE_FILES;
+
+    end_use(renewer);
+    return may_idle && clock_mono_ms() >= watch->recall_all_until_ms &&
+           inode_table_suspend_term(renewer->inodes, watch->shard,
+                                    LEASE_RENEWER_IDLE_MS, &watch->worker);
+}
+
+/* The lock is dropped meanwhile. Errors: those of session_set_idle() */
+static int set_state_locked(struct watch *watch, enum state state)
+{
+    uint64_t number = watch->session;
+    struct session *session;
+    int rc;
+
+    watch->state = STATE_UNKNOWN;
+    watch->until_ms = 1; /* over, but not 0: see lease_renewer_attach() */
+    session = begin_use_locked(watch->renewer);
+    rc = session != NULL ? session_set_idle(session, watch->shard, number,
+                                            state == STATE_IDLE)
+                         : -ECANCELED;
+    end_use(watch->renewer);
+    if (rc == 0 && watch->session == number) {
+        watch->state = state;
+    }
+    return rc;
+}
+
 /* A worker_step. */
 static int64_t renew(void *context)
 {
     struct watch *watch = context;
     int64_t delay_ms = WORKER_NO_TIMER;
+    enum state wanted;
 
     (void)pthread_mutex_lock(&watch->renewer->lock);
-    if (watch->session != 0) {
+    wanted = suspend_locked(watch) ? STATE_IDLE : STATE_ACTIVE;
+    if (watch->session != 0 && watch->state != wanted) {
+        delay_ms = set_state_locked(watch, wanted) == 0 ? 0 : RETRY_MS;
+    } else if (watch->session != 0 && wanted == STATE_ACTIVE) {
         delay_ms = renew_locked(watch) == 0 ? 0 : RETRY_MS;
     }
     (void)pthread_mutex_unlock(&watch->renewer->lock);
     return delay_ms;
+}
+
+void lease_renewer_set_session(struct lease_renewer *renewer,
+                               struct session *session)
+{
+    (void)pthread_mutex_lock(&renewer->lock);
+    renewer->session = session;
+    while (session == NULL && renewer->n_users > 0) {
+        (void)pthread_cond_wait(&renewer->unused, &renewer->lock);
+    }
+    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
 void lease_renewer_attach(struct lease_renewer *renewer,
@@ -125,7 +205,9 @@ void lease_renewer_attach(struct lease_renewer *renewer,
         (void)pthread_mutex_lock(&renewer->lock);
     }
     watch->session = session;
+    watch->state = STATE_ACTIVE;
     watch->acked = 0;
+    inode_table_use_term(renewer->inodes, shard);
     begin_term_locked(watch, since_ms);
     if (!watch->is_running) {
         watch->is_running =
@@ -150,6 +232,7 @@ void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard)
     (void)pthread_mutex_lock(&renewer->lock);
     renewer->watches[shard].recall_all_until_ms =
         clock_mono_ms() + RECALL_ALL_MS;
+    inode_table_use_term(renewer->inodes, shard);
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
@@ -165,6 +248,7 @@ int lease_renewer_new(struct meta_client *meta,
     renewer->meta = meta;
     renewer->inodes = inodes;
     (void)pthread_mutex_init(&renewer->lock, NULL);
+    clock_cond_init(&renewer->unused);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         renewer->watches[i] = (struct watch){ .renewer = renewer, .shard = i };
     }
@@ -183,9 +267,11 @@ void lease_renewer_free(struct lease_renewer *renewer)
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         worker_request_stop(&renewer->watches[i].worker);
     }
-    for (size_t i = 0; i < SHARDS_MAX; i++) {
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         worker_stop(&renewer->watches[i].worker);
+        inode_table_use_term(renewer->inodes, i); /* forgets the worker */
     }
+    (void)pthread_cond_destroy(&renewer->unused);
     (void)pthread_mutex_destroy(&renewer->lock);
     free(renewer);
 }

@@ -1,7 +1,13 @@
 /* Renews a mount's shared leases (RenewSharesRequest in
  * metadata.proto). One thread per attached shard renews the lease term and
  * passes recalls to the inode table. Other mounts wait for that thread, so it
- * never waits for a call or lease of its own mount. Thread-safe. */
+ * never waits for a call or lease of its own mount.
+ *
+ * When the mount has not used a shard for LEASE_RENEWER_IDLE_MS, the thread
+ * ends the term, declares the session idle there, and sends nothing more. The
+ * next use goes to the shard and makes the thread begin a new term, in which
+ * the leases that have not been recalled meanwhile are valid again.
+ * Thread-safe. */
 #pragma once
 
 #include <stdint.h>
@@ -10,6 +16,10 @@
 
 #include "client/inode/inode.h"
 #include "client/meta/meta_client.h"
+#include "client/meta/session.h"
+
+/* Longer than the kernel may cache anything under a lease. */
+#define LEASE_RENEWER_IDLE_MS 10000
 
 struct lease_renewer;
 
@@ -21,6 +31,11 @@ MUST_CHECK int lease_renewer_new(struct meta_client *meta,
 /* Stop the threads: immediately if the session has been closed, otherwise
  * within one lease term. NULL is allowed. */
 void lease_renewer_free(struct lease_renewer *renewer);
+
+/* Set the session, which is borrowed; without one, no shard becomes idle. With
+ * NULL, wait until the previous one is no longer in use. */
+void lease_renewer_set_session(struct lease_renewer *renewer,
+                               struct session *session);
 
 /* The session_config.attached callback. If the thread cannot be started, the
  * first term is not renewed. */

@@ -1,6 +1,8 @@
 /* Releasing leases. One worker per shard in use waits for recalls. Another
  * releases idle and spare leases, and the oldest directory leases when too many
  * names are cached. */
+#include <errno.h>
+
 #include "common/clock.h"
 #include "common/log.h"
 
@@ -15,7 +17,7 @@
 
 /* How long the shard holds a request for recalls, and the delay after a
  * failure. */
-#define AWAIT_MS 500
+#define AWAIT_MS 30000
 #define RETRY_MS 250
 
 /* --------------------------------------------------------------- releasing */
@@ -113,6 +115,21 @@ static void recalled(struct leases *leases, uint64_t ino)
 
 /* ----------------------------------------------------------------- recalls */
 
+/* A request for the recalls of one session from one shard. */
+struct recall_poll {
+    const struct lease_watch *watch; /* borrowed */
+    uint64_t session;
+};
+
+/* meta_poll.should_abort */
+static bool is_obsolete(void *context)
+{
+    const struct recall_poll *poll = context;
+
+    return worker_is_stopping(&poll->watch->worker) ||
+           session_number(poll->watch->leases->config.session) != poll->session;
+}
+
 /* A worker_step: wait for the recalls of one shard, and release those leases.
  */
 static int64_t await_recalls(void *context)
@@ -120,12 +137,14 @@ static int64_t await_recalls(void *context)
     const struct lease_watch *watch = context;
     struct leases *leases = watch->leases;
     Gabion__AwaitRecallReply *reply;
+    struct recall_poll request = { watch,
+                                   session_number(leases->config.session) };
+    const struct meta_poll poll = { AWAIT_MS, is_obsolete, &request };
     int rc = meta_client_await_recall(leases->config.meta, watch->shard,
-                                      session_number(leases->config.session),
-                                      AWAIT_MS, &reply);
+                                      request.session, &poll, &reply);
 
     if (rc != 0) {
-        return RETRY_MS;
+        return rc == -ECANCELED ? 0 : RETRY_MS;
     }
     for (size_t i = 0; i < reply->n_ino; i++) {
         recalled(leases, reply->ino[i]);

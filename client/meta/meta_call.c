@@ -12,8 +12,8 @@
 /* Timeout of one attempt, so that an interrupted request does not block its
  * process for the whole timeout. */
 #define ATTEMPT_MS    5000
-#define PATIENCE_MS   1000 /* for a node that replies to no call */
-#define SLICE_MS      50   /* polling interval during an attempt */
+#define POLL_SLICE_MS 200 /* polling interval during a long poll */
+#define SLICE_MS      50  /* polling interval during an attempt */
 #define PAUSE_MIN_MS  10
 #define PAUSE_MAX_MS  200
 #define PAUSE_STEP_MS 50 /* polling interval during a pause */
@@ -83,13 +83,12 @@ static int decode_error(int32_t error)
     return error > 0 && error < 4096 ? -error : -EPROTO;
 }
 
-/* Whether the failure shows that the node is unresponsive. A timeout counts
- * only if the node had enough time to reply. */
-static bool is_unresponsive_error(int rc, const struct shard_target *target)
+/* A timeout counts only if the node had enough time to reply. */
+bool meta_call_is_unresponsive(int rc, const struct shard_target *target)
 {
     return rc == -EHOSTUNREACH ||
            (rc == -ETIMEDOUT &&
-            clock_mono_ms() - target->picked_ms >= PATIENCE_MS);
+            clock_mono_ms() - target->picked_ms >= META_PATIENCE_MS);
 }
 
 /* Take the result of the finished call, and update the leader cache. -EREMCHG:
@@ -110,7 +109,7 @@ static int conclude(struct meta_caller *caller,
     *ret_at_once = false;
     if (rc != 0) {
         rpc_call_clear(rpc);
-        if (is_unresponsive_error(rc, target)) {
+        if (meta_call_is_unresponsive(rc, target)) {
             shard_routes_failed(caller->routes, target);
         }
         return rc;
@@ -145,6 +144,34 @@ struct outcome {
     bool at_once;               /* see conclude() */
 };
 
+/* Wait for the reply. Returns false if the caller of a long poll has cancelled
+ * it. */
+static bool await_reply(struct meta_caller *caller,
+                        const struct meta_poll *poll,
+                        const struct shard_target *target,
+                        int64_t attempt_timeout_ms,
+                        struct rpc_call *rpc)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
+    int64_t slice_ms = poll != NULL ? POLL_SLICE_MS : SLICE_MS;
+    bool is_cancelled = false;
+    bool is_aborted = false;
+
+    while (!rpc->is_finished) {
+        (void)rpc_queue_wait(queue, clock_mono_ms() + slice_ms);
+        if (rpc->is_finished || is_cancelled) {
+            continue;
+        }
+        is_aborted = poll != NULL && poll->should_abort(poll->context);
+        if (is_aborted ||
+            shard_routes_is_stuck(caller->routes, target, attempt_timeout_ms)) {
+            rpc_call_cancel(rpc);
+            is_cancelled = true;
+        }
+    }
+    return !is_aborted;
+}
+
 static int attempt(struct meta_caller *caller,
                    struct meta_call *call,
                    int64_t attempt_timeout_ms,
@@ -153,7 +180,6 @@ static int attempt(struct meta_caller *caller,
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
     struct shard_target *target = &ret_outcome->target;
-    bool is_cancelled = false;
     struct rpc_call rpc;
 
     *ret_outcome = (struct outcome){ .reply = NULL };
@@ -162,14 +188,14 @@ static int attempt(struct meta_caller *caller,
     }
     shard_routes_pick(caller->routes, call->shard, target);
     call->attempts++;
+    if (call->poll != NULL) {
+        attempt_timeout_ms += call->poll->wait_ms;
+        deadline_ms = target->picked_ms + attempt_timeout_ms;
+    }
     start(queue, call, target, deadline_ms, &rpc);
-    while (!rpc.is_finished) {
-        (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
-        if (!rpc.is_finished && !is_cancelled &&
-            shard_routes_is_stuck(caller->routes, target, attempt_timeout_ms)) {
-            rpc_call_cancel(&rpc);
-            is_cancelled = true;
-        }
+    if (!await_reply(caller, call->poll, target, attempt_timeout_ms, &rpc)) {
+        rpc_call_clear(&rpc);
+        return -ECANCELED;
     }
     return conclude(caller, call, target, &rpc, &ret_outcome->reply,
                     &ret_outcome->at_once);
@@ -266,7 +292,7 @@ int meta_call_run(struct meta_caller *caller,
                   ProtobufCMessage **ret_reply)
 {
     struct retry_state retry_state = { .pause_ms = PAUSE_MIN_MS,
-                                       .attempt_timeout_ms = PATIENCE_MS };
+                                       .attempt_timeout_ms = META_PATIENCE_MS };
     int64_t timeout_at_ms = call->deadline_ms != 0 ? call->deadline_ms
                             : caller->hard
                                 ? INT64_MAX
@@ -348,7 +374,7 @@ static void run_round(struct meta_caller *caller,
             }
             n_running++;
             if (shard_routes_is_stuck(caller->routes, &shot->target,
-                                      PATIENCE_MS)) {
+                                      META_PATIENCE_MS)) {
                 rpc_call_cancel(&shot->rpc);
             }
         }

@@ -22,7 +22,11 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
+#include "client/meta/meta_client.h"
 #include "client/meta/shard_routes.h"
+
+/* How long to wait for a node that replies to no call. */
+#define META_PATIENCE_MS 1000
 
 /* State shared by all calls: see meta_client_config. */
 struct meta_caller {
@@ -43,7 +47,11 @@ struct meta_call {
     int64_t deadline_ms; /* overrides timeout_ms and hard; 0: use those of the
                             meta_caller */
     unsigned attempts;   /* result: how often the request was sent */
+    const struct meta_poll *poll; /* borrowed; NULL unless it is a long poll */
 };
+
+/* Whether an RPC's failure `rc` shows that the target is unresponsive. */
+bool meta_call_is_unresponsive(int rc, const struct shard_target *target);
 
 /* Retry the call until the leader replies. On success the caller owns the
  * reply, whose error field is 0. Errors: see meta_client.h */

@@ -11,10 +11,12 @@
 #include "proto/wire.h"
 
 #include "client/meta/meta_call.h"
+#include "client/meta/node_heartbeat.h"
 
 #define STATS_MS 2000 /* df(1) does not wait for longer */
 
-#define RECALL_MS 1000 /* margin for the reply of a long poll */
+#define RECALL_MS 1500 /* how long a poll for recalls searches for the leader \
+                        */
 
 /* Maximum number of attempts of a lookup whose inode is removed before its
  * attributes can be fetched. */
@@ -576,7 +578,7 @@ int meta_client_list_by_name(struct meta_client *client,
 int meta_client_await_recall(struct meta_client *client,
                              uint32_t shard,
                              uint64_t session,
-                             uint32_t wait_ms,
+                             const struct meta_poll *poll,
                              Gabion__AwaitRecallReply **ret_reply)
 {
     Gabion__AwaitRecallRequest request = GABION__AWAIT_RECALL_REQUEST__INIT;
@@ -585,15 +587,15 @@ int meta_client_await_recall(struct meta_client *client,
                               .request = &request.base,
                               .reply_type =
                                   &gabion__await_recall_reply__descriptor,
-                              .deadline_ms =
-                                  clock_mono_ms() + wait_ms + RECALL_MS };
+                              .deadline_ms = clock_mono_ms() + RECALL_MS,
+                              .poll = poll };
     ProtobufCMessage *message;
     int rc;
 
     request.cluster = client->cluster;
     request.shard = shard;
     request.session = session;
-    request.wait_ms = wait_ms;
+    request.wait_ms = poll->wait_ms;
     rc = meta_call_run(&client->caller, &call, &message);
     if (rc == 0) {
         *ret_reply = (Gabion__AwaitRecallReply *)message;
@@ -682,26 +684,52 @@ int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
     return rc;
 }
 
+/* Send the heartbeats whose `rc` is -EAGAIN, each in an RPC of its own. */
+static void send_singly(struct meta_client *client,
+                        struct meta_heartbeat *beats,
+                        size_t n,
+                        int64_t deadline_ms)
+{
+    struct meta_scatter_call shots[SHARDS_MAX];
+    struct meta_heartbeat *left[SHARDS_MAX];
+    size_t n_left = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (beats[i].rc == -EAGAIN) {
+            left[n_left] = &beats[i];
+            shots[n_left++] = (struct meta_scatter_call){
+                .call = { .shard = beats[i].request.shard,
+                          .method = "/gabion.Meta/Heartbeat",
+                          .request = &beats[i].request.base,
+                          .reply_type = &gabion__heartbeat_reply__descriptor },
+            };
+        }
+    }
+    if (n_left > 0) {
+        meta_call_scatter(&client->caller, shots, n_left, deadline_ms);
+    }
+    for (size_t i = 0; i < n_left; i++) {
+        left[i]->rc = shots[i].rc;
+        left[i]->reply = (Gabion__HeartbeatReply *)shots[i].reply;
+    }
+}
+
 void meta_client_heartbeat(struct meta_client *client,
                            struct meta_heartbeat *beats,
                            size_t n,
                            int64_t deadline_ms)
 {
-    struct meta_scatter_call shots[SHARDS_MAX];
+    bool may_combine = n > 1;
 
-    memset(shots, 0, n * sizeof shots[0]);
     for (size_t i = 0; i < n; i++) {
         beats[i].request.cluster = client->cluster;
-        shots[i].call.shard = beats[i].request.shard;
-        shots[i].call.method = "/gabion.Meta/Heartbeat";
-        shots[i].call.request = &beats[i].request.base;
-        shots[i].call.reply_type = &gabion__heartbeat_reply__descriptor;
+        beats[i].rc = -EAGAIN;
+        may_combine = may_combine && beats[i].may_combine;
     }
-    meta_call_scatter(&client->caller, shots, n, deadline_ms);
-    for (size_t i = 0; i < n; i++) {
-        beats[i].rc = shots[i].rc;
-        beats[i].reply = (Gabion__HeartbeatReply *)shots[i].reply;
+    if (may_combine) {
+        node_heartbeat_send(&client->caller, beats, n, deadline_ms);
     }
+    send_singly(client, beats, n, deadline_ms);
 }
 
 /* ----------------------------------------------------------------- changes */

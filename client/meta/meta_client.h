@@ -164,12 +164,20 @@ MUST_CHECK int meta_client_find_lock(struct meta_client *client,
                                      const Gabion__LockFile *lock,
                                      Gabion__FindLockReply **ret_reply);
 
-/* Wait, for at most `wait_ms`, until the shard recalls a directory lease that
- * the session holds. */
+/* A request that the leader holds for up to `wait_ms`. */
+struct meta_poll {
+    uint32_t wait_ms;
+    /* Called several times a second; returns true to cancel the request. */
+    bool (*should_abort)(void *context);
+    void *context; /* borrowed, for should_abort */
+};
+
+/* Wait until the shard recalls an exclusive lease that the session holds, or
+ * the poll times out. Additional error: -ECANCELED */
 MUST_CHECK int meta_client_await_recall(struct meta_client *client,
                                         uint32_t shard,
                                         uint64_t session,
-                                        uint32_t wait_ms,
+                                        const struct meta_poll *poll,
                                         Gabion__AwaitRecallReply **ret_reply);
 
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
@@ -195,11 +203,13 @@ void meta_client_count_shards(struct meta_client *client,
 /* A heartbeat to one shard. */
 struct meta_heartbeat {
     Gabion__HeartbeatRequest request; /* filled in, except `cluster` */
-    int rc;                           /* result; -ESTALE: session expired */
-    Gabion__HeartbeatReply *reply;    /* result, owned: NULL after an error */
+    bool may_combine; /* the shard's leader is known to have NodeHeartbeat */
+    int rc;           /* result; -ESTALE: session expired */
+    Gabion__HeartbeatReply *reply; /* result, owned: NULL after an error */
 };
 
-/* Send the heartbeats concurrently, and wait until each has a reply or
+/* Send the heartbeats concurrently, in one RPC per node if all may be combined,
+ * and wait until each has a reply or
  * `deadline_ms` (clock_mono_ms()) is reached. */
 void meta_client_heartbeat(struct meta_client *client,
                            struct meta_heartbeat *beats,

@@ -3,9 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/session_number.h"
 
 #include "client/meta/session_impl.h"
 
@@ -23,6 +25,9 @@
 
 /* Timeout for closing the session at all shards. */
 #define CLOSE_MS 5000
+
+/* Timeout of session_set_idle(), whose reply may wait for a lease term. */
+#define IDLENESS_MS 5000
 
 /* --------------------------------------------------------------- submitting */
 
@@ -97,9 +102,15 @@ static bool is_commit(const Gabion__Op *op)
     return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 }
 
+static bool is_idleness(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_GIVE_LEASES &&
+           op->give_leases->idleness != GABION__IDLENESS__IDLENESS_UNCHANGED;
+}
+
 /* Assign sequence numbers to the ops. `*ret_attached` is false if the session
  * is not attached to the shard.
- * Errors: -ETIMEDOUT too many ops are in flight; -EIO a commit is bound to
+ * Errors: -ETIMEDOUT too many ops are in flight; -EIO the op is bound to
  * another session */
 static int begin_ops(struct session *session,
                      struct meta_submission *submission,
@@ -116,7 +127,8 @@ static int begin_ops(struct session *session,
            sequence_window_is_full(&shard->window)) {
         rc = wait_for_room_locked(session, deadline_ms);
     }
-    if (is_commit(op) && op->session != 0 && op->session != session->number) {
+    if ((is_commit(op) || is_idleness(op)) && op->session != 0 &&
+        op->session != session->number) {
         rc = -EIO;
     }
     *ret_attached = shard->number == session->number;
@@ -157,7 +169,9 @@ static void end_ops(struct session *session,
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
     session_clear_abandoned(submission->ops[0]);
-    session_notify_abandoned(session, submission->shard, rc);
+    if (!is_idleness(submission->ops[0])) {
+        session_notify_abandoned(session, submission->shard, rc);
+    }
 }
 
 /* The result is that of the first op. */
@@ -205,8 +219,9 @@ static int submit_once(struct session *session,
 /* ----------------------------------------- opening and attaching a session */
 
 /* Open the session at the shard, with its first op there. If `number` is 0, the
- * shard assigns one; an attempt whose reply is lost then leaves a session that
- * soon expires. */
+ * shard assigns one, and recognizes a repeated request by its nonce. Below
+ * feature level 2, an attempt whose reply is lost leaves a session that soon
+ * expires. */
 static int submit_open(struct session *session,
                        uint32_t index,
                        uint64_t number,
@@ -225,6 +240,10 @@ static int submit_open(struct session *session,
     gabion__open_session__init(&body);
     body.host = session->host;
     body.takes_shares = session->config.attached != NULL;
+    if (number == 0 &&
+        getrandom(&body.nonce, sizeof body.nonce, 0) != sizeof body.nonce) {
+        body.nonce = 0;
+    }
     op.session = number;
     op.sequence = 1;
     op.now_ns = clock_real_ns();
@@ -244,6 +263,7 @@ static int open_new(struct session *session, uint64_t *ret_number)
 {
     int rc = submit_open(session, NUMBERING_SHARD, 0, 0, ret_number);
 
+    rc = rc == -EEXIST ? 0 : rc;
     return rc == 0 && *ret_number == 0 ? -EPROTO : rc;
 }
 
@@ -377,6 +397,9 @@ static int attach_to_read(void *context,
     struct session *session = context;
     int rc = session_attach(session, index, 0);
 
+    if (session->config.reading != NULL) {
+        session->config.reading(session->config.context, index);
+    }
     if (rc == 0 && session_has_deferred(session, ino)) {
         rc = session->config.flush_deferred(session->config.context, ino);
     }
@@ -391,7 +414,7 @@ static int attach_to_read(void *context,
 static int replace_session(struct session *session, uint64_t lost)
 {
     int64_t since_ms = clock_boot_ms();
-    uint64_t number;
+    uint64_t number = 0;
     int rc = open_new(session, &number);
 
     if (rc != 0) {
@@ -489,6 +512,36 @@ int session_submit_to(struct session *session,
     };
 
     return session_submit_ops(session, &submission, ret_result);
+}
+
+int session_set_idle(struct session *session,
+                     uint32_t shard,
+                     uint64_t number,
+                     bool is_idle)
+{
+    Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = { .shard = shard,
+                                          .ops = &first,
+                                          .n_ops = 1,
+                                          .deadline_ms =
+                                              clock_mono_ms() + IDLENESS_MS };
+    struct session_result result;
+    uint64_t current;
+    int rc;
+
+    if (!is_attached(session, shard, &current) || current != number) {
+        return -EIO;
+    }
+    body.idleness = is_idle ? GABION__IDLENESS__IDLENESS_BEGINS
+                            : GABION__IDLENESS__IDLENESS_ENDS;
+    op.session = number;
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &body;
+    rc = submit_once(session, &submission, &result);
+    session_result_clear(&result);
+    return rc;
 }
 
 int session_replace_if_lost(struct session *session,
@@ -632,13 +685,30 @@ static int new_session(const struct session_config *config,
     return 0;
 }
 
+static void describe_refusal(int rc, struct errmsg *msg)
+{
+    if (rc == -EUSERS) {
+        errmsg_set(msg,
+                   "cannot open a session: the limit is reached, which is %u "
+                   "mounts and gateways for each confined client and %u for "
+                   "all others together; list them with 'gabion mounts' and "
+                   "unmount or evict some",
+                   SESSIONS_OF_CLIENT_MAX, SESSIONS_OF_OTHERS_MAX);
+    } else {
+        errmsg_set(msg,
+                   "cannot open a session: %s; run 'gabion status' to check "
+                   "that the metadata shards have a quorum",
+                   err_text(rc));
+    }
+}
+
 int session_open(const struct session_config *config,
                  struct session **ret_session,
                  struct errmsg *msg)
 {
     int64_t since_ms = clock_boot_ms();
     struct session *session;
-    uint64_t number;
+    uint64_t number = 0;
     int rc = new_session(config, &session);
 
     if (rc != 0) {
@@ -646,10 +716,7 @@ int session_open(const struct session_config *config,
     }
     rc = open_new(session, &number);
     if (rc != 0) {
-        errmsg_set(msg,
-                   "cannot open a session: %s; run 'gabion status' to check "
-                   "that the metadata shards have a quorum",
-                   err_text(rc));
+        describe_refusal(rc, msg);
         free_session(session);
         return rc;
     }

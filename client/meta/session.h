@@ -5,17 +5,18 @@
  * shard before the first call to it, including reads. Ops are numbered
  * separately for each shard, from 1, which is the attach op.
  *
- * A background worker sends heartbeats to the attached shards,
- * learns which inodes have lost their last name, reports which of them are open
- * here, and prefetches inode numbers. When any shard has expired the session, a
- * new one is opened for all shards. The mount continues, and keeps its unlinked
- * files if it returns within the shards' grace period
+ * A background worker sends heartbeats to the attached shards, one RPC per
+ * node, learns which inodes have lost their last name, reports which of them
+ * are open here, and prefetches inode numbers. When any shard has expired the
+ * session, a new one is opened for all shards. The mount continues, and keeps
+ * its unlinked files if it returns within the shards' grace period
  * (storaged/meta/session/sessions.h). Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/coarse_set.h"
 #include "common/err.h"
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
@@ -61,6 +62,14 @@ struct session_config {
                      uint32_t shard,
                      uint64_t number,
                      int64_t since_ms);
+    /* Called before each read from the shard. May be NULL. */
+    void (*reading)(void *context, uint32_t shard);
+    /* Add to `set` the inodes for which is_open() may become true without a
+     * further request. May be NULL. */
+    void (*list_known)(void *context, struct coarse_set *set);
+    /* Called with the version of the cluster map that a node has reported in a
+     * heartbeat reply. May be NULL. */
+    void (*map_seen)(void *context, uint64_t version);
     /* Called when an op is abandoned without a reply. May be NULL. */
     void (*abandoned)(void *context, uint32_t shard);
     /* Whether the op must fail with -EIO because a lock has expired. Called
@@ -158,6 +167,16 @@ MUST_CHECK int session_submit_writes(struct session *session,
                                      Gabion__Op *op,
                                      uint64_t last,
                                      struct session_result *ret_result);
+
+/* Record at the shard that the session `number` has become idle there, or that
+ * it no longer is (Idleness in metadata.proto). Needs feature level 2. Waits a
+ * few seconds at most. After an error the op may have been applied, but never
+ * later than that of the next call.
+ * Errors: those of meta_client_submit(); -EIO the session has been replaced */
+MUST_CHECK int session_set_idle(struct session *session,
+                                uint32_t shard,
+                                uint64_t number,
+                                bool is_idle);
 
 /* Maximum number of inodes that a deferred op may affect. */
 #define SESSION_OP_INODES_MAX 4u

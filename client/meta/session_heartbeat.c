@@ -7,6 +7,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/mix64.h"
 #include "proto/validate.h"
 
 #include "client/meta/session_impl.h"
@@ -78,6 +79,25 @@ static void log_reachability(struct session_shard *shard,
     shard->is_unresponsive = is_unresponsive;
 }
 
+/* Report which inodes the mount has, so that the shard need not keep other
+ * orphans for it. Those of all shards count, because this one may have received
+ * slots that the mount does not know of yet. */
+static Gabion__CoarseSet *list_known(const struct session *session,
+                                     uint32_t index)
+{
+    struct session_shard *shard = &session->shards[index];
+
+    if (!shard->wants_known || session->config.list_known == NULL) {
+        return NULL;
+    }
+    session->config.list_known(session->config.context, &shard->known);
+    gabion__coarse_set__init(&shard->known_message);
+    shard->known_message.key = shard->known.keys;
+    shard->known_message.n_key = shard->known.n_keys;
+    shard->known_message.shift = shard->known.shift;
+    return &shard->known_message;
+}
+
 static void fill_beat(const struct session *session,
                       uint64_t number,
                       uint32_t index,
@@ -90,6 +110,7 @@ static void fill_beat(const struct session *session,
         shard->beat_number = number;
         shard->orphans_seen = 0;
         shard->n_held = 0;
+        shard->wants_known = false;
     }
     forget_closed(session, shard);
     gabion__heartbeat_request__init(&beat->request);
@@ -99,10 +120,23 @@ static void fill_beat(const struct session *session,
     beat->request.orphans_seen = shard->orphans_seen;
     beat->request.held = shard->held;
     beat->request.n_held = shard->n_held;
+    beat->request.known = list_known(session, index);
+    beat->may_combine = shard->may_combine;
     if (index == 0 && session->config.report != NULL) {
         beat->request.report =
             session->config.report(session->config.context, number);
     }
+}
+
+/* The time until the next regular heartbeat. Those to all shards coincide, so
+ * that they can share RPCs. Those of different sessions do not. */
+static int64_t regular_pause_ms(const struct session_shard *shard,
+                                int64_t now_ms)
+{
+    int64_t period_ms = MAX(shard->expiry_ms / BEATS_PER_EXPIRY, 1);
+    int64_t phase_ms = (int64_t)(mix64(shard->number) % (uint64_t)period_ms);
+
+    return period_ms - (now_ms + phase_ms) % period_ms;
 }
 
 /* Schedule the next heartbeat. */
@@ -111,6 +145,7 @@ static void set_next_beat(struct session *session,
                           const struct meta_heartbeat *beat,
                           int64_t sent_ms)
 {
+    int64_t now_ms = clock_mono_ms();
     int64_t pause_ms = RETRY_MS;
 
     (void)pthread_mutex_lock(&session->lock);
@@ -121,14 +156,14 @@ static void set_next_beat(struct session *session,
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
         shard->n_writers = beat->reply->n_writers;
-        pause_ms = shard->expiry_ms / BEATS_PER_EXPIRY;
+        pause_ms = regular_pause_ms(shard, now_ms);
         if (beat->reply->n_orphan >= ORPHANS_MANY) {
             pause_ms = 0;
         } else if (beat->reply->n_orphan > 0 && pause_ms > ORPHANS_MS) {
             pause_ms = ORPHANS_MS;
         }
     }
-    shard->next_beat_ms = clock_mono_ms() + pause_ms;
+    shard->next_beat_ms = now_ms + pause_ms;
     (void)pthread_mutex_unlock(&session->lock);
 }
 
@@ -152,6 +187,24 @@ uint32_t session_feature_level(struct session *session, uint32_t shard)
     return level;
 }
 
+/* `reply` is NULL after an error. */
+static void end_beat(const struct session *session,
+                     struct session_shard *shard,
+                     Gabion__HeartbeatReply *reply)
+{
+    coarse_set_close(&shard->known);
+    shard->may_combine = reply != NULL && reply->map_version != 0;
+    shard->wants_known = reply != NULL && reply->wants_known;
+    if (reply == NULL) {
+        return;
+    }
+    if (reply->map_version != 0 && session->config.map_seen != NULL) {
+        session->config.map_seen(session->config.context, reply->map_version);
+    }
+    process_orphans(session, shard, reply);
+    gabion__heartbeat_reply__free_unpacked(reply, NULL);
+}
+
 void session_send_heartbeats(struct session *session,
                              uint64_t number,
                              const uint32_t *shards,
@@ -173,10 +226,7 @@ void session_send_heartbeats(struct session *session,
         rcs[i] = beats[i].rc;
         log_reachability(shard, shards[i], rcs[i]);
         set_next_beat(session, shard, &beats[i], sent_ms);
-        if (rcs[i] == 0) {
-            process_orphans(session, shard, beats[i].reply);
-            gabion__heartbeat_reply__free_unpacked(beats[i].reply, NULL);
-        }
+        end_beat(session, shard, rcs[i] == 0 ? beats[i].reply : NULL);
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
     session_notify_alive(session);

@@ -521,6 +521,10 @@ static int validate_give(const Gabion__GiveLeases *op, struct errmsg *msg)
                          GABION__LEASE_KINDS__LEASES_OF_INODES,
                      msg, "unknown kind of lease %d", (int)op->kinds);
     }
+    if (rc == 0) {
+        rc = REQUIRE((unsigned)op->idleness <= GABION__IDLENESS__IDLENESS_ENDS,
+                     msg, "unknown idleness %d", (int)op->idleness);
+    }
     return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
 }
 

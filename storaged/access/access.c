@@ -39,6 +39,7 @@ static const struct rule {
     { "/gabion.Meta/GetXattr", LEVEL_MOUNTS },
     { "/gabion.Meta/FindLock", LEVEL_MOUNTS },
     { "/gabion.Meta/Heartbeat", LEVEL_MOUNTS },
+    { "/gabion.Meta/NodeHeartbeat", LEVEL_MOUNTS },
     { "/gabion.Meta/AwaitRecall", LEVEL_MOUNTS },
     { "/gabion.Meta/RenewShares", LEVEL_MOUNTS },
     { "/gabion.Meta/ShardStats", LEVEL_MOUNTS },

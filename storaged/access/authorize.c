@@ -549,6 +549,20 @@ static int check_heartbeat(const struct authorizer *authorizer,
                : check_inos(authorizer, request->held, request->n_held, why);
 }
 
+static int check_node_heartbeat(const struct authorizer *authorizer,
+                                const ProtobufCMessage *message,
+                                struct errmsg *why)
+{
+    const Gabion__NodeHeartbeatRequest *request =
+        (const Gabion__NodeHeartbeatRequest *)message;
+    int rc = 0;
+
+    for (size_t i = 0; i < request->n_shard && rc == 0; i++) {
+        rc = check_heartbeat(authorizer, &request->shard[i]->base, why);
+    }
+    return rc;
+}
+
 static int check_await(const struct authorizer *authorizer,
                        const ProtobufCMessage *message,
                        struct errmsg *why)
@@ -664,6 +678,7 @@ static const struct {
     { &gabion__list_by_name_request__descriptor, check_list_by_name },
     { &gabion__find_lock_request__descriptor, check_find_lock },
     { &gabion__heartbeat_request__descriptor, check_heartbeat },
+    { &gabion__node_heartbeat_request__descriptor, check_node_heartbeat },
     { &gabion__await_recall_request__descriptor, check_await },
     { &gabion__renew_shares_request__descriptor, check_renew_shares },
     { &gabion__shard_stats_request__descriptor, check_nothing },

@@ -8,6 +8,7 @@ mount_sim = ['lib/file_nodes.c', 'sim/mount/calls_sim.c', 'sim/mount/mount_sim.c
 unit_tests = {
   'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_idle.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/whole/test_whole_data.c': ['lib/whole_clients.c', 'lib/node_world.c'],
@@ -48,6 +49,7 @@ unit_tests = {
   'common/test_buf.c': [],
   'common/test_checksum.c': [],
   'common/test_clock_pause.c': [],
+  'common/test_coarse_set.c': [],
   'common/test_command_line.c': [],
   'common/test_config.c': [],
   'common/test_crc.c': [],
@@ -105,6 +107,7 @@ unit_tests = {
   'proto/test_validate_messages.c': ['lib/valid_op.c'],
   'storaged/test_daemon_options.c': [],
   'storaged/membership/test_admin_change.c': [],
+  'storaged/meta/service/test_meta_idle.c': ['lib/node_world.c'],
   'storaged/meta/service/test_meta_mounts.c': ['lib/node_world.c'],
   'test_config_files.c': [],
   'storaged/test_journal.c': [],

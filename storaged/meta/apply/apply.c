@@ -190,6 +190,9 @@ static bool is_whole(const Gabion__Op *op)
         return op->clone->source_version != 0 || op->clone->borrowed != NULL;
     case GABION__OP__BODY_MOVE_EXTENTS:
         return op->move_extents->n_packed > 0;
+    case GABION__OP__BODY_GIVE_LEASES:
+        return op->give_leases->idleness !=
+               GABION__IDLENESS__IDLENESS_UNCHANGED;
     case GABION__OP__BODY_REFUSE_OBJECTS:
         return op->refuse_objects->n_loan > 0;
     case GABION__OP__BODY_TXN_BEGIN:

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_session_rows.h"
 
 int apply_check_lease(struct apply *apply, const struct meta_inode *inode)
 {
@@ -116,6 +117,11 @@ int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
 {
     int rc = 0;
 
+    if (op->idleness != GABION__IDLENESS__IDLENESS_UNCHANGED) {
+        rc = meta_session_rows_set_idle(apply->db, apply->op->session,
+                                        op->idleness ==
+                                            GABION__IDLENESS__IDLENESS_BEGINS);
+    }
     for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
         if (op->kinds != GABION__LEASE_KINDS__LEASES_OF_LOCKS) {
             rc = give_inode(apply, op->ino[i]);

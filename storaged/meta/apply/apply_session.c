@@ -26,6 +26,7 @@
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_restore.h"
+#include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
 
 #define RESERVE_MAX 1048576u
@@ -138,6 +139,31 @@ static int add_session(struct apply *apply, uint64_t id, const char *host)
     return 0;
 }
 
+/* A repeated request for a number must not open a second session, which nothing
+ * would close. Errors: -EEXIST the result has the first session; those of
+ * add_session() */
+static int add_session_once(struct apply *apply,
+                            uint64_t id,
+                            const Gabion__OpenSession *op)
+{
+    uint64_t first;
+    int rc;
+
+    if (op->nonce == 0 || apply->op->session != 0 ||
+        meta_db_feature_level(apply->db) < FEATURE_LEVEL_WHOLE_FILES) {
+        return add_session(apply, id, op->host);
+    }
+    rc = meta_session_rows_find_nonce(apply->db, op->nonce, &first);
+    if (rc == 0 && session_number_client(first) == op->client) {
+        apply->result->ino = first;
+        return -EEXIST;
+    }
+    if (rc == 0 || rc == -ENOENT) {
+        rc = add_session(apply, id, op->host);
+    }
+    return rc != 0 ? rc : meta_session_rows_put_nonce(apply->db, id, op->nonce);
+}
+
 /* A session without any result has been adopted, and its mount attaches now. */
 int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
 {
@@ -149,7 +175,7 @@ int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
     const struct meta_session *session = meta_db_session(db, id);
     int rc = session != NULL && session->highest == 0
                  ? 0
-                 : add_session(apply, id, op->host);
+                 : add_session_once(apply, id, op);
 
     if (rc == 0) {
         apply->result->ino = id;
@@ -223,6 +249,9 @@ int apply_close_session(struct apply *apply)
     if (rc == 0) {
         rc = meta_db_run(db, META_RESULT_TRIM,
                          (int64_t[]){ (int64_t)session->id, INT64_MAX }, 2);
+    }
+    if (rc == 0) {
+        rc = meta_session_rows_delete(db, session->id);
     }
     if (rc == 0) {
         rc = apply_end_leases(apply, session->id);

@@ -16,6 +16,7 @@ storaged_sources += files(
   'meta_rewrite.c',
   'meta_schema.c',
   'meta_xattr.c',
+  'meta_session_rows.c',
   'recent_objects.c',
   'meta_slots.c',
 )

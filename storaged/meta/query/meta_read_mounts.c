@@ -27,3 +27,23 @@ int meta_read_mounts(struct meta_reader *reader,
     (void)sqlite3_finalize(rows);
     return rc == -ENOENT ? 0 : rc;
 }
+
+int meta_read_idle_sessions(struct meta_reader *reader,
+                            void (*visit)(void *context, uint64_t session),
+                            void *context)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = sqlite3_prepare_v2(
+        reader->sql.handle,
+        "SELECT value FROM meta WHERE key > 'idle:' AND key < 'idle;'", -1,
+        &rows, NULL);
+
+    if (rc != SQLITE_OK) {
+        return meta_sql_fail(reader->sql.handle, rc);
+    }
+    while ((rc = meta_sql_row(rows)) == 0) {
+        visit(context, (uint64_t)sqlite3_column_int64(rows, 0));
+    }
+    (void)sqlite3_finalize(rows);
+    return rc == -ENOENT ? 0 : rc;
+}

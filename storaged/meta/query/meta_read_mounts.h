@@ -17,3 +17,10 @@ typedef int meta_mount_cb(void *context,
 MUST_CHECK int meta_read_mounts(struct meta_reader *reader,
                                 meta_mount_cb *take,
                                 void *context);
+
+/* Call `visit` for each idle session (db/meta_session_rows.h). Errors: those of
+ * meta_read.h */
+MUST_CHECK int meta_read_idle_sessions(struct meta_reader *reader,
+                                       void (*visit)(void *context,
+                                                     uint64_t session),
+                                       void *context);

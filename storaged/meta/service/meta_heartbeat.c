@@ -3,33 +3,53 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/coarse_set.h"
+#include "proto/validate.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/service/meta_mounts.h"
+#include "storaged/meta/shard/meta_reply.h"
 
-/* Send `reply` with the orphans added. Errors: -ENOMEM nothing was sent */
-static int reply_orphans(Gabion__HeartbeatReply reply,
-                         struct rpc_request *rpc,
-                         const struct meta_orphan *orphans,
-                         size_t n)
+/* Add the orphans to the reply, in one allocation that begins with the array of
+ * pointers. Errors: -ENOMEM */
+static int set_orphans(Gabion__HeartbeatReply *reply,
+                       const struct meta_orphan *orphans,
+                       size_t n)
 {
-    Gabion__Orphan *messages = calloc(n + 1, sizeof *messages);
-    Gabion__Orphan **pointers = calloc(n + 1, sizeof(void *));
-    int rc = -ENOMEM;
+    Gabion__Orphan *messages;
 
-    if (messages != NULL && pointers != NULL) {
-        for (size_t i = 0; i < n; i++) {
-            gabion__orphan__init(&messages[i]);
-            messages[i].number = orphans[i].number;
-            messages[i].ino = orphans[i].ino;
-            pointers[i] = &messages[i];
-        }
-        reply.orphan = pointers;
-        reply.n_orphan = n;
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
-        rc = 0;
+    reply->orphan = calloc(n, sizeof(Gabion__Orphan *) + sizeof *messages);
+    if (reply->orphan == NULL) {
+        return -ENOMEM;
     }
-    free(pointers);
-    free(messages);
+    messages = (Gabion__Orphan *)(reply->orphan + n);
+    for (size_t i = 0; i < n; i++) {
+        gabion__orphan__init(&messages[i]);
+        messages[i].number = orphans[i].number;
+        messages[i].ino = orphans[i].ino;
+        reply->orphan[i] = &messages[i];
+    }
+    reply->n_orphan = n;
+    return 0;
+}
+
+/* Errors: -ENOMEM; those of shard_reader_take() and meta_read_orphans() */
+static int list_orphans(struct shard *shard, struct meta_heartbeat *heartbeat)
+{
+    struct meta_orphan *orphans =
+        malloc(heartbeat->orphans_max * sizeof *orphans);
+    struct meta_reader *reader;
+    size_t n = 0;
+    int rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_orphans(reader, heartbeat->request->orphans_seen,
+                               heartbeat->orphans_max, orphans, &n);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0 && n > 0) {
+        rc = set_orphans(&heartbeat->reply, orphans, n);
+    }
+    free(orphans);
     return rc;
 }
 
@@ -46,42 +66,116 @@ static uint32_t feature_level(struct shard *shard)
     return level;
 }
 
-int meta_heartbeat_serve(struct shard *shard,
-                         struct sessions *sessions,
-                         int64_t expiry_ms,
-                         struct rpc_request *rpc)
+/* Record what the mount reports. Errors: -EINVAL; those of
+ * sessions_heartbeat() */
+static int record(const struct meta_heartbeat_target *target,
+                  const struct meta_heartbeat *heartbeat)
 {
-    const Gabion__HeartbeatRequest *request =
-        (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
-    Gabion__HeartbeatReply reply;
-    struct meta_orphan *orphans = NULL;
-    struct meta_reader *reader = NULL;
-    size_t n = 0;
+    const Gabion__HeartbeatRequest *request = heartbeat->request;
+    const Gabion__CoarseSet *known = request->known;
     int rc;
 
-    rc = sessions_heartbeat(sessions, request->session, request->orphans_seen,
-                            request->held, request->n_held);
-    if (rc < 0) {
+    if (known != NULL && known->n_key > COARSE_SET_KEYS_MAX) {
+        return -EINVAL;
+    }
+    rc = sessions_heartbeat(target->sessions, request->session,
+                            request->orphans_seen, request->held,
+                            request->n_held);
+    if (rc != 0) {
         return rc;
     }
-    sessions_replace(sessions, request->session, request->replaces);
-    if (shard_number(shard) == 0) {
-        meta_mounts_record(sessions, rpc);
+    sessions_replace(target->sessions, request->session, request->replaces);
+    if (known != NULL) {
+        sessions_complete_known(target->sessions, request->session, known->key,
+                                known->n_key, known->shift);
     }
-    orphans = malloc(META_ORPHANS_MAX * sizeof *orphans);
-    rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
+    if (shard_number(target->shard) == 0) {
+        meta_mounts_record(target->sessions, heartbeat->rpc, request);
+    }
+    return 0;
+}
+
+static int run_as_leader(const struct meta_heartbeat_target *target,
+                         struct meta_heartbeat *heartbeat)
+{
+    Gabion__HeartbeatReply *reply = &heartbeat->reply;
+    uint64_t session = heartbeat->request->session;
+    int rc = record(target, heartbeat);
+
+    if (rc == 0 && sessions_must_see_orphans(target->sessions, session)) {
+        rc = list_orphans(target->shard, heartbeat);
+    }
     if (rc == 0) {
-        rc = meta_read_orphans(reader, request->orphans_seen, META_ORPHANS_MAX,
-                               orphans, &n);
-        shard_reader_release(shard, reader);
+        reply->expiry_ms = (uint32_t)target->expiry_ms;
+        reply->n_writers = sessions_count_writers(target->sessions, session);
+        reply->feature_level = feature_level(target->shard);
+        reply->wants_known = sessions_request_known(target->sessions, session);
     }
-    if (rc == 0) {
-        gabion__heartbeat_reply__init(&reply);
-        reply.expiry_ms = (uint32_t)expiry_ms;
-        reply.n_writers = sessions_count_writers(sessions, request->session);
-        reply.feature_level = feature_level(shard);
-        rc = reply_orphans(reply, rpc, orphans, n);
-    }
-    free(orphans);
     return rc;
+}
+
+/* An evicted session is refused first: see meta_mounts.h. */
+void meta_heartbeat_run(const struct meta_heartbeat_target *target,
+                        struct meta_heartbeat *heartbeat)
+{
+    static char expired[] = "the session has expired";
+    const struct cluster_view *view = target != NULL ? target->view : NULL;
+    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    Gabion__HeartbeatReply *reply = &heartbeat->reply;
+    int rc = -EREMCHG;
+
+    gabion__heartbeat_reply__init(reply);
+    if (map != NULL &&
+        cluster_map_is_evicted(map, heartbeat->request->session)) {
+        rc = -EACCES;
+    } else if (target != NULL && target->serves) {
+        rc = run_as_leader(target, heartbeat);
+    }
+    reply->error = -rc;
+    reply->map_version = map != NULL ? map->version : 0;
+    if (rc == -EREMCHG && target != NULL) {
+        reply->leader = shard_leader_node(target->shard);
+    } else if (rc == -ESTALE) {
+        reply->detail = expired;
+    }
+    cluster_map_unref(map);
+}
+
+void meta_heartbeat_clear(struct meta_heartbeat *heartbeat)
+{
+    free(heartbeat->reply.orphan);
+}
+
+void meta_heartbeat_serve_node(struct rpc_request *rpc,
+                               void (*run)(void *context,
+                                           struct meta_heartbeat *heartbeat),
+                               void *context)
+{
+    const Gabion__NodeHeartbeatRequest *request =
+        (const Gabion__NodeHeartbeatRequest *)rpc_request_message(rpc);
+    Gabion__NodeHeartbeatReply reply;
+    struct meta_heartbeat heartbeats[SHARDS_MAX];
+    Gabion__HeartbeatReply *replies[SHARDS_MAX];
+
+    gabion__node_heartbeat_reply__init(&reply);
+    if (request->n_shard > SHARDS_MAX) {
+        meta_reply_error(rpc, reply.base.descriptor, EINVAL,
+                         "more heartbeats than a cluster can have shards");
+        return;
+    }
+    for (size_t i = 0; i < request->n_shard; i++) {
+        heartbeats[i] = (struct meta_heartbeat){
+            .rpc = rpc,
+            .request = request->shard[i],
+            .orphans_max = META_ORPHANS_MAX / request->n_shard,
+        };
+        run(context, &heartbeats[i]);
+        replies[i] = &heartbeats[i].reply;
+    }
+    reply.shard = replies;
+    reply.n_shard = request->n_shard;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    for (size_t i = 0; i < reply.n_shard; i++) {
+        meta_heartbeat_clear(&heartbeats[i]);
+    }
 }

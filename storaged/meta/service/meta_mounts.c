@@ -22,10 +22,9 @@ static char *without_scheme(char *address)
 }
 
 void meta_mounts_record(struct sessions *sessions,
-                        const struct rpc_request *rpc)
+                        const struct rpc_request *rpc,
+                        const Gabion__HeartbeatRequest *request)
 {
-    const Gabion__HeartbeatRequest *request =
-        (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
     Gabion__MountInfo info;
     char address[RPC_CALLER_ADDRESS_SIZE];
     char identity[ROLE_TEXT_SIZE] = "";
@@ -133,10 +132,10 @@ void meta_mounts_serve(struct shard *shard,
 
 /* ----------------------------------------------------------------- eviction */
 
-/* The session on whose behalf the request is made; 0 if it has none or only
- * closes it. All ops of a valid request have the same session. */
-static uint64_t find_session(const ProtobufCMessage *message)
+/* All ops of a valid request have the same session. */
+uint64_t meta_mounts_session(const struct rpc_request *rpc)
 {
+    const ProtobufCMessage *message = rpc_request_message(rpc);
     const ProtobufCFieldDescriptor *field;
     uint64_t session = 0;
 
@@ -165,9 +164,8 @@ bool meta_mounts_admit(const struct cluster_view *view,
                        const ProtobufCMessageDescriptor *reply_type)
 {
     struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
-    bool is_evicted =
-        map != NULL && map->n_evicted > 0 &&
-        cluster_map_is_evicted(map, find_session(rpc_request_message(rpc)));
+    bool is_evicted = map != NULL && map->n_evicted > 0 &&
+                      cluster_map_is_evicted(map, meta_mounts_session(rpc));
 
     cluster_map_unref(map);
     if (is_evicted) {

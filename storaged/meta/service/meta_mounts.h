@@ -18,10 +18,15 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
 
-/* Record the report and the caller of a Heartbeat request with its session. Out
+/* Record the report and the caller of a heartbeat with its session. Out
  * of memory, the previous ones stay. */
 void meta_mounts_record(struct sessions *sessions,
-                        const struct rpc_request *rpc);
+                        const struct rpc_request *rpc,
+                        const Gabion__HeartbeatRequest *request);
+
+/* The session on whose behalf a request of any method is made; 0 if it has none
+ * or only closes it. */
+uint64_t meta_mounts_session(const struct rpc_request *rpc);
 
 /* Serve and consume a "/gabion.Meta/ListMounts" request, on the leader. `view`
  * may be NULL. */

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* One method of all shards. */
@@ -18,7 +19,7 @@ struct meta_router {
                               request, which takes microseconds */
     struct meta_service *services[META_SHARDS_MAX]; /* borrowed, or NULL */
     struct route routes[META_SERVICE_METHODS];
-    struct rpc_method methods[META_SERVICE_METHODS];
+    struct rpc_method methods[META_SERVICE_METHODS + 1]; /* and NodeHeartbeat */
 };
 
 static void handle(struct rpc_request *rpc, void *context)
@@ -45,6 +46,30 @@ static void handle(struct rpc_request *rpc, void *context)
     }
 }
 
+static void route_heartbeat(void *context, struct meta_heartbeat *heartbeat)
+{
+    struct meta_router *router = context;
+    uint32_t shard = heartbeat->request->shard;
+
+    (void)pthread_rwlock_rdlock(&router->lock);
+    if (shard < META_SHARDS_MAX && router->services[shard] != NULL) {
+        meta_service_heartbeat(router->services[shard], heartbeat);
+    } else {
+        meta_heartbeat_run(NULL, heartbeat);
+    }
+    (void)pthread_rwlock_unlock(&router->lock);
+}
+
+static void handle_node_heartbeat(struct rpc_request *rpc, void *context)
+{
+    struct meta_router *router = context;
+
+    if (meta_request_is_for(rpc, router->cluster,
+                            &gabion__node_heartbeat_reply__descriptor)) {
+        meta_heartbeat_serve_node(rpc, route_heartbeat, router);
+    }
+}
+
 int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
 {
     struct meta_router *router = calloc(1, sizeof *router);
@@ -65,6 +90,12 @@ int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
             .context = &router->routes[i],
         };
     }
+    router->methods[META_SERVICE_METHODS] = (struct rpc_method){
+        .path = "/gabion.Meta/NodeHeartbeat",
+        .request_type = &gabion__node_heartbeat_request__descriptor,
+        .handler = handle_node_heartbeat,
+        .context = router,
+    };
     *ret_router = router;
     return 0;
 }
@@ -104,6 +135,6 @@ void meta_router_visit(struct meta_router *router,
 const struct rpc_method *meta_router_methods(struct meta_router *router,
                                              size_t *ret_n)
 {
-    *ret_n = META_SERVICE_METHODS;
+    *ret_n = sizeof router->methods / sizeof *router->methods;
     return router->methods;
 }

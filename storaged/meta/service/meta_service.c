@@ -30,6 +30,7 @@
 #include "storaged/meta/service/meta_verdict.h"
 #include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/lease_rules.h"
+#include "storaged/meta/session/session_loader.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/space.h"
@@ -184,26 +185,30 @@ static void applied(void *context, const Gabion__Batch *batch)
 
 /* --------------------------------------------------------------- serving */
 
+void meta_service_heartbeat(struct meta_service *service,
+                            struct meta_heartbeat *heartbeat)
+{
+    const struct meta_heartbeat_target target = {
+        service->shard, service->sessions, service->view, service->expiry_ms,
+        serves(service)
+    };
+
+    meta_heartbeat_run(&target, heartbeat);
+    reaper_wake(service->reaper);
+}
+
 static void serve_heartbeat(struct meta_service *service,
                             struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__heartbeat_reply__descriptor;
-    int rc;
+    struct meta_heartbeat heartbeat = {
+        .rpc = rpc,
+        .request = (const Gabion__HeartbeatRequest *)rpc_request_message(rpc),
+        .orphans_max = META_ORPHANS_MAX,
+    };
 
-    if (!serves(service)) {
-        reply_not_leader(service, rpc, type);
-        return;
-    }
-    rc = meta_heartbeat_serve(service->shard, service->sessions,
-                              service->expiry_ms, rpc);
-    reaper_wake(service->reaper);
-    if (rc == -EREMCHG) {
-        reply_not_leader(service, rpc, type);
-    } else if (rc < 0) {
-        meta_reply_error(rpc, type, -rc,
-                         rc == -ESTALE ? "the session has expired" : NULL);
-    }
+    meta_service_heartbeat(service, &heartbeat);
+    rpc_reply(rpc, &heartbeat.reply.base, NULL, 0, 0);
+    meta_heartbeat_clear(&heartbeat);
 }
 
 /* Whether to serve the session's request. If not, it has been rejected. */
@@ -311,31 +316,6 @@ static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
 
 /* --------------------------------------------------------------- lifecycle */
 
-/* Every session in the database starts with a fresh timeout. */
-static int load_sessions(struct meta_service *service)
-{
-    struct meta_reader *reader;
-    uint64_t *ids = NULL;
-    size_t n = 0;
-    int rc = shard_reader_take(service->shard, &reader);
-
-    if (rc < 0) {
-        return rc;
-    }
-    rc = meta_read_sessions(reader, &ids, &n);
-    shard_reader_release(service->shard, reader);
-    sessions_clear(service->sessions);
-    for (size_t i = 0; i < n && rc == 0; i++) {
-        rc = sessions_add(service->sessions, ids[i]);
-    }
-    if (rc == 0) {
-        rc = shared_leases_lead(service->shared_leases, service->begin_term,
-                                ids, n);
-    }
-    free(ids);
-    return rc;
-}
-
 /* Start serving as the leader. First a linearizable read confirms the
  * leadership and that all committed entries are applied. Then the apply thread
  * loads the sessions. */
@@ -371,7 +351,8 @@ static void begin_step(struct pool_task *task)
         return;
     }
     if (rc == 0 && leads == service->begin_term) {
-        rc = load_sessions(service);
+        rc = session_loader_run(service->shard, leads, service->sessions,
+                                service->shared_leases);
     }
     if (rc != 0 || leads != service->begin_term) {
         begin_to_serve(service);
@@ -503,6 +484,7 @@ static int parts_new(struct meta_service *service,
                           &service->sessions);
     }
     if (rc == 0) {
+        session_loader_connect(service->sessions, service->shared_leases);
         rc = recall_new(&service->recall);
     }
     if (rc == 0) {
@@ -721,6 +703,7 @@ void meta_service_serve(struct meta_service *service,
         planner_serve(service->planner,
                       planner_methods[place - OWN_METHODS].which, rpc);
     } else {
+        sessions_note_read(service->sessions, meta_mounts_session(rpc));
         meta_reads_serve(service->reads, place - FIRST_READ, rpc);
     }
 }

@@ -41,6 +41,7 @@
 
 #define META_SERVICE_METHODS 35u
 
+struct meta_heartbeat; /* meta_heartbeat.h */
 struct meta_service;
 
 struct meta_service_config {
@@ -89,6 +90,11 @@ const struct meta_method *meta_service_method(size_t place);
 void meta_service_serve(struct meta_service *service,
                         size_t place,
                         struct rpc_request *rpc);
+
+/* Process one heartbeat for this shard, as meta_heartbeat_run() does. Any
+ * thread. */
+void meta_service_heartbeat(struct meta_service *service,
+                            struct meta_heartbeat *heartbeat);
 
 /* Join the Raft group (shard_start()) and start the threads. Errors, described
  * in `msg`: those of shard_start(), -EAGAIN, -ENOMEM. After an error the caller

@@ -208,7 +208,23 @@ static int take_room(struct meta_submit *submit,
 
 /* ----------------------------------------------------------------- replies */
 
-/* Track a session that the op has opened or closed. */
+/* Record the inodes that the op makes known to its session, beyond those that
+ * it has read or changed. */
+static void disclose(struct sessions *sessions,
+                     const Gabion__Op *op,
+                     const Gabion__OpResult *result)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        sessions_disclose(sessions, op->session, result->attr[i]->ino);
+    }
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        sessions_disclose(sessions, op->session, op->create->ino);
+    } else if (op->body_case == GABION__OP__BODY_CREATE_DRAFT) {
+        sessions_disclose(sessions, op->session, op->create_draft->ino);
+    }
+}
+
+/* Track a session that the op has opened, used or closed. */
 static void note_session(struct meta_submit *submit,
                          const Gabion__Op *op,
                          Gabion__OpResult *result)
@@ -217,7 +233,10 @@ static void note_session(struct meta_submit *submit,
         return;
     }
     if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
-        int rc = sessions_add(submit->config.sessions, result->ino);
+        /* Only the reads of a mount are certain to name their session. */
+        int rc = (op->open_session->takes_shares
+                      ? sessions_add_new
+                      : sessions_add)(submit->config.sessions, result->ino);
 
         /* -EEXIST: a retry. After -ENOMEM the session expires under the next
          * leader. */
@@ -227,6 +246,8 @@ static void note_session(struct meta_submit *submit,
     } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         sessions_remove(submit->config.sessions, op->session);
         log_info("session closed session=%" PRIx64, op->session);
+    } else {
+        disclose(submit->config.sessions, op, result);
     }
 }
 

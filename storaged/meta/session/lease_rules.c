@@ -85,6 +85,12 @@ static void op_is_done(void *context,
         shared_leases_close(context, op->session);
     } else if (is_freeze(op)) {
         shared_leases_change_all(context, lease_rules_session(op));
+    } else if (op->body_case == GABION__OP__BODY_GIVE_LEASES &&
+               op->give_leases->idleness !=
+                   GABION__IDLENESS__IDLENESS_UNCHANGED) {
+        shared_leases_set_idle(context, op->session,
+                               op->give_leases->idleness ==
+                                   GABION__IDLENESS__IDLENESS_BEGINS);
     } else if (grants_leases(op)) {
         for (size_t i = 0; i < result->n_attr; i++) {
             grant_attr(context, op->session, SHARED_LEASES_NOW,

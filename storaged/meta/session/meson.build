@@ -1,5 +1,6 @@
 storaged_sources += files(
   'session_limits.c',
+  'session_loader.c',
   'sessions.c',
   'lease_debts.c',
   'lease_quota.c',

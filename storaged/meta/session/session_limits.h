@@ -5,13 +5,9 @@
 
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/session_number.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
-
-/* Maximum sessions of one confined client, and of all other clients
- * together. */
-#define SESSIONS_OF_CLIENT_MAX 256u
-#define SESSIONS_OF_OTHERS_MAX 4096u
 
 /* Maximum locks and exclusive leases of one session. It exceeds the number of
  * names that a mount keeps in leased directories. */

@@ -383,9 +383,10 @@ static int beat(uint32_t shard,
 }
 
 static int await_recall(const struct leader *leader,
-                        const Gabion__AwaitRecallRequest *request,
+                        const struct meta_call *call,
                         ProtobufCMessage **ret_reply)
 {
+    const Gabion__AwaitRecallRequest *request = (const void *)call->request;
     int64_t until_ns = thread_sim_now_ns() + request->wait_ms * NS_PER_MS;
     Gabion__AwaitRecallReply *reply = calloc(1, sizeof *reply);
 
@@ -402,7 +403,8 @@ static int await_recall(const struct leader *leader,
                 wanted->is_told = true;
             }
         }
-        if (reply->n_ino > 0 || thread_sim_now_ns() >= until_ns) {
+        if (reply->n_ino > 0 || thread_sim_now_ns() >= until_ns ||
+            call->poll->should_abort(call->poll->context)) {
             *ret_reply = &reply->base;
             return 0;
         }
@@ -489,7 +491,7 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
         return beat(call->shard, request, ret_reply);
     }
     if (strcmp(call->method, "/gabion.Meta/AwaitRecall") == 0) {
-        return await_recall(&leader, request, ret_reply);
+        return await_recall(&leader, call, ret_reply);
     }
     if (strcmp(call->method, "/gabion.Meta/RenewShares") == 0) {
         return shares_sim_renew(request, ret_reply);

@@ -142,10 +142,14 @@ START_TEST(only_what_is_below_is_read)
         Gabion__FindLockRequest lock = GABION__FIND_LOCK_REQUEST__INIT;
         Gabion__LockFile body = GABION__LOCK_FILE__INIT;
         Gabion__HeartbeatRequest beat = GABION__HEARTBEAT_REQUEST__INIT;
-        const ProtobufCMessage *requests[] = { &lookup.base, &attr.base,
-                                               &dir.base,    &link.base,
-                                               &xattr.base,  &layout.base,
-                                               &lock.base,   &beat.base };
+        Gabion__NodeHeartbeatRequest beats =
+            GABION__NODE_HEARTBEAT_REQUEST__INIT;
+        Gabion__HeartbeatRequest harmless = GABION__HEARTBEAT_REQUEST__INIT;
+        Gabion__HeartbeatRequest *both[] = { &harmless, &beat };
+        const ProtobufCMessage *requests[] = {
+            &lookup.base, &attr.base, &dir.base,  &link.base, &xattr.base,
+            &layout.base, &lock.base, &beat.base, &beats.base
+        };
         uint64_t ino = ino_of(realm);
 
         lookup.name = text("..");
@@ -154,6 +158,8 @@ START_TEST(only_what_is_below_is_read)
         lock.lock = &body;
         beat.held = &ino;
         beat.n_held = 1;
+        beats.shard = both;
+        beats.n_shard = 2;
         for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
             ck_assert_int_eq(check(requests[i], "is not in /a") == 0,
                              realm == A || realm == B);

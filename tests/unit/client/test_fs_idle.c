@@ -1,0 +1,176 @@
+/* Clients that do nothing: what they send, and what still holds for them. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/metrics.h"
+#include "tests/lib/fs_fixture.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+#include "client/client.h"
+
+#define N_NODES  3u
+#define N_SHARDS 8u
+
+/* Twice the time between heartbeats. */
+#define WINDOW_MS 6000
+
+static struct node_world world;
+
+static void keep_waiting(int64_t since_ms)
+{
+    ck_assert_int_lt(clock_mono_ms() - since_ms, 2 * NODE_WORLD_PATIENCE_MS);
+    (void)usleep(20000);
+}
+
+static struct fs_caller connect_caller(void)
+{
+    static char *const seeds[] = { world.addresses[1] };
+    struct client_config config = config_of(true);
+
+    config.seeds = seeds;
+    return (struct fs_caller){ .client = connect_with(config), .pid = 1 };
+}
+
+static void setup(void)
+{
+    node_world_init(&world, N_NODES, N_SHARDS, "");
+    a = connect_caller();
+    b = connect_caller();
+    dir = fs_root(a.client);
+}
+
+static void teardown(void)
+{
+    OK(fs_disconnect(a.client));
+    OK(fs_disconnect(b.client));
+    node_world_close(&world);
+}
+
+static uint64_t count_calls(const struct fs_caller *caller, const char *method)
+{
+    uint64_t sum_ns;
+    uint64_t n;
+
+    metric_table_sum(rpc_client_calls(caller->client->rpc), method, &n,
+                     &sum_ns);
+    return n;
+}
+
+static uint64_t count_polls(const struct fs_caller *caller)
+{
+    return count_calls(caller, "RenewShares") +
+           count_calls(caller, "AwaitRecall") + count_calls(caller, "GetMap");
+}
+
+static uint64_t count_heartbeats(const struct fs_caller *caller)
+{
+    return count_calls(caller, "Heartbeat") +
+           count_calls(caller, "NodeHeartbeat");
+}
+
+/* Wait for a period in which the client sends one heartbeat per node and round,
+ * and no other request completes. An election only delays that. */
+static void await_idle(const struct fs_caller *caller)
+{
+    int64_t since_ms = clock_mono_ms();
+    int64_t quiet_since_ms = since_ms;
+    uint64_t n_polls = 0;
+    uint64_t n_heartbeats = 0;
+
+    do {
+        keep_waiting(since_ms);
+        if (count_polls(caller) != n_polls ||
+            count_heartbeats(caller) > n_heartbeats + 3 * N_NODES) {
+            n_polls = count_polls(caller);
+            n_heartbeats = count_heartbeats(caller);
+            quiet_since_ms = clock_mono_ms();
+        }
+    } while (clock_mono_ms() - quiet_since_ms < WINDOW_MS);
+}
+
+static void await_freed(uint64_t ino)
+{
+    int64_t since_ms = clock_mono_ms();
+    Gabion__Attr attr;
+
+    while (meta_client_get_attr(a.client->meta, ino, &attr) != -ENOENT) {
+        keep_waiting(since_ms);
+    }
+}
+
+static void await_cached(const struct fs_caller *caller, uint64_t ino)
+{
+    int64_t since_ms = clock_mono_ms();
+    uint64_t n;
+
+    do {
+        keep_waiting(since_ms);
+        n = count_calls(caller, "GetAttr");
+        (void)stat_of(caller, ino);
+    } while (count_calls(caller, "GetAttr") != n);
+}
+
+/* Make the client use all shards, and lease a directory in most. */
+static void use_all_shards(const struct fs_caller *caller)
+{
+    for (unsigned i = 0; i < 4 * N_SHARDS; i++) {
+        struct fs_entry entry;
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "dir%u", i);
+        OK(fs_mkdir(caller, dir, name, 0777, &entry));
+        OK(fs_mknod(caller, entry.ino, "f", S_IFREG | 0644, 0, &entry));
+    }
+}
+
+/* One test, because each wait for idleness is long. */
+START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
+{
+    uint64_t changed = make_file("changed", "old");
+    uint64_t kept = make_file("kept", "kept");
+    uint64_t held = make_file("held", "held");
+    struct fs_file *file;
+    struct fs_entry entry;
+    uint64_t unknown;
+
+    use_all_shards(&b);
+    expect_file(&b, "changed", "old");
+    expect_file(&b, "kept", "kept");
+    file = open_file(&b, find(&b, "held"), O_RDONLY);
+    await_idle(&b);
+
+    unknown = make_file("unknown", "unknown");
+    OK(fs_unlink(a.client, dir, "held"));
+    OK(fs_unlink(a.client, dir, "unknown"));
+    fs_forget(a.client, held, 1);
+    fs_forget(a.client, unknown, 1);
+    await_freed(unknown);
+    OK(fs_link(a.client, changed, dir, "link", &entry));
+    OK(fs_lookup(a.client, find(&a, "dir0"), "f", &entry)); /* a recall */
+
+    ck_assert_uint_eq(stat_of(&b, changed).st_nlink, 2);
+    expect_text(file, "held");
+    await_cached(&b, kept);
+    await_cached(&b, changed);
+    OK(fs_unlink(a.client, dir, "link"));
+    ck_assert_uint_eq(stat_of(&b, changed).st_nlink, 1);
+    OK(fs_close(file, NULL, NULL));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("fs_idle");
+    TCase *tcase = tcase_create("fs_idle");
+
+    tcase_set_timeout(tcase, 280);
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase,
+                   an_idle_client_sends_only_heartbeats_and_stays_consistent);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
