@@ -1,5 +1,5 @@
 # By hand only: `ninja -C BUILD tests/bench/bench_rpc`.
-foreach b : ['bench_rpc', 'bench_meta', 'bench_block', 'bench_read_check']
+foreach b : ['bench_rpc', 'bench_meta', 'bench_block', 'bench_read_check', 'bench_sessions']
   executable(b, [b + '.c', b == 'bench_meta' ? ['../lib/metadata_world.c', '../lib/cut_links.c'] : []],
     dependencies: everything, build_by_default: false)
 endforeach

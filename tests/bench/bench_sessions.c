@@ -1,0 +1,174 @@
+/* A load generator: many clients in one process, each with a session and
+ * connections of its own, for a cluster on this machine. See sessions.sh.
+ *
+ *   bench_sessions ADDRESS N_CLIENTS NAME [IDENTITY]
+ *
+ * Each client makes a directory, writes and reads small files and a large one
+ * in it, and looks up the directories of some other clients, which lie in other
+ * shards. The program then prints "ready", and keeps the clients idle until its
+ * standard input ends. It fails if a client has lost its session or its files
+ * meanwhile. */
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "common/log.h"
+
+#include "client/client.h"
+#include "client/fs.h"
+
+#define N_SMALL_FILES 8u
+#define LARGE_SIZE    (64u << 10)
+#define N_NEIGHBORS   8u
+
+struct user {
+    struct fs_caller caller;
+    uint64_t directory;
+};
+
+static char content[LARGE_SIZE];
+
+/* Replaces libc's function for gRPC. A node limits the connections from one
+ * address, so each process uses a loopback address of its own. */
+int connect(int fd, __CONST_SOCKADDR_ARG addr, socklen_t len)
+{
+    const struct sockaddr_in own = {
+        .sin_family = AF_INET,
+        .sin_addr.s_addr = htonl(0x7f400000u | (uint32_t)getpid()),
+    };
+    struct sockaddr_in6 mapped = { .sin6_family = AF_INET6 };
+
+    mapped.sin6_addr.s6_addr32[2] = htonl(0xffff);
+    mapped.sin6_addr.s6_addr32[3] = own.sin_addr.s_addr;
+    if (addr.__sockaddr__->sa_family == AF_INET) {
+        (void)syscall(SYS_bind, fd, &own, sizeof own);
+    } else if (addr.__sockaddr__->sa_family == AF_INET6) {
+        (void)syscall(SYS_bind, fd, &mapped, sizeof mapped);
+    }
+    return (int)syscall(SYS_connect, fd, addr.__sockaddr__, len);
+}
+
+static void require(int rc, const char *what)
+{
+    if (rc != 0) {
+        (void)fprintf(stderr, "bench_sessions: %s: %s\n", what, err_text(rc));
+        _Exit(1);
+    }
+}
+
+static void write_file(const struct user *user, const char *name, size_t size)
+{
+    struct fs_created created;
+
+    require(fs_create(&user->caller, user->directory, name, 0644, O_WRONLY,
+                      &created),
+            "create");
+    require(fs_write(&user->caller, created.file, 0, content, size), "write");
+    require(fs_close(created.file, NULL, NULL), "close");
+}
+
+static void read_file(const struct user *user, const char *name, size_t size)
+{
+    static char data[LARGE_SIZE];
+    struct fs_entry entry;
+    struct fs_file *file;
+    size_t length;
+
+    require(fs_lookup(user->caller.client, user->directory, name, &entry),
+            "lookup");
+    require(fs_open(&user->caller, entry.ino, O_RDONLY, &file), "open");
+    require(fs_read(file, 0, data, sizeof data, &length), "read");
+    require(length == size && memcmp(data, content, size) == 0 ? 0 : -EIO,
+            "compare");
+    require(fs_close(file, NULL, NULL), "close");
+}
+
+/* Make a directory in the root, or look it up. */
+static uint64_t get_directory(const struct user *user,
+                              const char *prefix,
+                              size_t index,
+                              bool is_new)
+{
+    struct client *client = user->caller.client;
+    struct fs_entry entry;
+    char name[64];
+
+    (void)snprintf(name, sizeof name, "%s-%zu", prefix, index);
+    require(is_new
+                ? fs_mkdir(&user->caller, fs_root(client), name, 0755, &entry)
+                : fs_lookup(client, fs_root(client), name, &entry),
+            name);
+    return entry.ino;
+}
+
+static void work(struct user *user, const char *prefix, size_t index)
+{
+    struct errmsg msg = { "" };
+    char name[16];
+
+    user->directory = get_directory(user, prefix, index, true);
+    for (unsigned i = 0; i < N_SMALL_FILES; i++) {
+        (void)snprintf(name, sizeof name, "small-%u", i);
+        write_file(user, name, 1000);
+        read_file(user, name, 1000);
+    }
+    write_file(user, "large", LARGE_SIZE);
+    require(fs_syncfs(user->caller.client, &msg), "sync");
+    for (size_t i = 0; i < N_NEIGHBORS && i < index; i++) {
+        (void)get_directory(user, prefix, i, false);
+    }
+}
+
+static void connect_user(const struct client_config *config, struct user *user)
+{
+    struct errmsg msg = { "" };
+    int rc = fs_connect(config, NULL, &user->caller.client, &msg);
+
+    require(rc, msg.text);
+}
+
+int main(int argc, char **argv)
+{
+    const struct client_config config = { .seeds = argv + 1,
+                                          .n_seeds = 1,
+                                          .subdir = "",
+                                          .identity = argc > 4 ? argv[4] : NULL,
+                                          .timeout_ms = 60000,
+                                          .leases = true,
+                                          .writeback_ms = 1000,
+                                          .cache_size = 16u << 20,
+                                          .dir_placement =
+                                              DIR_PLACEMENT_SPREAD };
+    size_t n = argc == 4 || argc == 5 ? strtoul(argv[2], NULL, 10) : 0;
+    struct user *users = n > 0 ? calloc(n, sizeof *users) : NULL;
+
+    if (users == NULL) {
+        (void)fputs("usage: bench_sessions ADDRESS N_CLIENTS NAME [IDENTITY]\n",
+                    stderr);
+        return 2;
+    }
+    memset(content, 'x', sizeof content);
+    for (size_t i = 0; i < n; i++) {
+        connect_user(&config, &users[i]);
+        work(&users[i], argv[3], i);
+    }
+    (void)puts("ready");
+    (void)fflush(stdout);
+    while (getchar() != EOF) {
+    }
+    for (size_t i = 0; i < n; i++) {
+        read_file(&users[i], "large", LARGE_SIZE);
+        require(__atomic_load_n(&users[i].caller.client->n_lost,
+                                __ATOMIC_RELAXED) == 0
+                    ? 0
+                    : -ESTALE,
+                "a session has expired");
+    }
+    _Exit(0); /* the sessions expire */
+}
