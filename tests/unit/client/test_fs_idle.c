@@ -22,7 +22,8 @@ static struct node_world world;
 
 static void keep_waiting(int64_t since_ms)
 {
-    ck_assert_int_lt(clock_mono_ms() - since_ms, 2 * NODE_WORLD_PATIENCE_MS);
+    ck_assert_int_lt(clock_mono_ms() - since_ms,
+                     INT64_C(2) * NODE_WORLD_PATIENCE_MS);
     (void)usleep(20000);
 }
 
@@ -84,7 +85,7 @@ static void await_idle(const struct fs_caller *caller)
     do {
         keep_waiting(since_ms);
         if (count_polls(caller) != n_polls ||
-            count_heartbeats(caller) > n_heartbeats + 3 * N_NODES) {
+            count_heartbeats(caller) > n_heartbeats + UINT64_C(3) * N_NODES) {
             n_polls = count_polls(caller);
             n_heartbeats = count_heartbeats(caller);
             quiet_since_ms = clock_mono_ms();

@@ -18,7 +18,7 @@ START_TEST(a_small_set_is_exact)
         coarse_set_add(&set, 2 * i);
         coarse_set_add(&set, 2 * i);
     }
-    for (uint64_t i = 1; i <= 2 * COARSE_SET_KEYS_MAX; i++) {
+    for (uint64_t i = 1; i <= UINT64_C(2) * COARSE_SET_KEYS_MAX; i++) {
         ck_assert(coarse_set_may_contain(&set, i) == (i % 2 == 0));
     }
 }
