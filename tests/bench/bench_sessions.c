@@ -142,7 +142,7 @@ int main(int argc, char **argv)
                                           .timeout_ms = 60000,
                                           .leases = true,
                                           .writeback_ms = 1000,
-                                          .cache_size = 16u << 20,
+                                          .cache_size = 64u << 20,
                                           .dir_placement =
                                               DIR_PLACEMENT_SPREAD };
     size_t n = argc == 4 || argc == 5 ? strtoul(argv[2], NULL, 10) : 0;
