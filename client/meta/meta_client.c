@@ -15,8 +15,9 @@
 
 #define STATS_MS 2000 /* df(1) does not wait for longer */
 
-#define RECALL_MS 1500 /* how long a poll for recalls searches for the leader \
-                        */
+#define RECALL_MS                                               \
+    1500 /* how long a poll for recalls searches for the leader \
+          */
 
 /* Maximum number of attempts of a lookup whose inode is removed before its
  * attributes can be fetched. */

@@ -404,6 +404,7 @@ static void send_beats(struct meta_heartbeat *beats, int64_t deadline_ms)
     for (uint32_t i = 0; i < N_SHARDS; i++) {
         fake.shards[i].attached = i < 2 ? 101 : 100;
         gabion__heartbeat_request__init(&beats[i].request);
+        beats[i].may_combine = false;
         beats[i].request.shard = i;
         beats[i].request.session = 101;
     }
