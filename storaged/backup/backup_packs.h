@@ -2,9 +2,9 @@
  *
  * A backup contains the data of all files of up to META_INLINE_MAX bytes. Where
  * such data is in an object, it is read from the nodes and stored inline, so
- * that restore and extract need no blocks for it. The
- * files are found by their size, so it does not matter how often their packs
- * have been rewritten. Encrypted data is decrypted only in memory. */
+ * that restore and extract need no blocks for it. The files are found by their
+ * size, so it does not matter how often their packs have been rewritten.
+ * Encrypted data is decrypted only in memory. */
 #pragma once
 
 #include <stdint.h>

@@ -55,7 +55,7 @@ expect_same() {
     diff -r "$copy" "$1" >"$work/out" || fail "$2: $(head "$work/out")"
 }
 
-times() {
+attributes() {
     find "$mnt/tree" -type f -printf '%P %T@ %C@ %s %b\n' | sort
 }
 
@@ -67,7 +67,7 @@ mkdir -p "$mnt/tree/secret"
 "$build/ctl/gabion" policy "$mnt/tree/secret" ec:2+1,encrypted
 cp -r "$copy/." "$mnt/tree"
 remount
-before=$(times)
+before=$(attributes)
 
 echo "packed"
 wait_healthy "at the start"
@@ -76,7 +76,7 @@ wait_until 180 is_packed || fail "$(rows inline_data) files are still inline"
 has_none "object WHERE session >> 60 = 1 AND (k, m) <> (2, 1)" || fail "a pack ignores its policy"
 expect_same "$mnt/tree" "on the mount that has seen the inline files"
 remount
-[ "$(times)" = "$before" ] || fail "packing has changed attributes"
+[ "$(attributes)" = "$before" ] || fail "packing has changed attributes"
 expect_same "$mnt/tree" "on a new mount"
 n_reads=$(n_block_reads)
 echo "$n_reads block reads for $((2 * n_dirs * n_files)) files"
@@ -118,6 +118,7 @@ rm -r "$work"/cluster/node*/data/blocks/*
     fail "not extracted from the backup: $(cat "$work/said")"
 expect_same "$work/from-backup/tree" "extracted from the backup"
 cluster up >/dev/null
+wait_until 120 gabion fsck --metadata >"$work/fsck" 2>&1 || fail "fsck: $(cat "$work/fsck")"
 status=0
 gabion backup "$work/partial" >"$work/said" 2>&1 || status=$?
 if [ $status != 1 ] || ! grep -q "the backup lacks" "$work/said"; then
