@@ -26,6 +26,11 @@
  * together have taken longer than that does. */
 #define MISSES_PER_PAGE 48u
 
+/* Once a new page displaces an old one, it helps only a program that follows
+ * the listing. While the pages serve few lookups, fetching is this much rarer.
+ */
+#define SCATTERED_FACTOR 8u
+
 /* Prefetching a directory on its first request costs one credit. A prefetch
  * that also serves a later request earns CREDIT_EARNED. So prefetching
  * continues during a tree walk, and stops soon otherwise. */
@@ -38,10 +43,11 @@ struct cached {
     uint64_t ino;       /* of the directory */
     int64_t since_ms;   /* of the period */
     unsigned n_lookups; /* cache misses in the period */
-    unsigned n_misses;  /* see dir_cache_should_continue() */
-    int64_t rest_ms;    /* earliest time of the next prefetch */
-    bool is_large;      /* it had more entries than are fetched */
-    bool is_unpaid;     /* its next use earns credits */
+    unsigned n_misses;  /* since the last page was wanted */
+    unsigned n_hits; /* uses of the pages since then, up to MISSES_PER_PAGE */
+    int64_t rest_ms; /* earliest time of the next prefetch */
+    bool is_large;   /* it had more entries than are fetched */
+    bool is_unpaid;  /* its next use earns credits */
     size_t n_pages;
     struct dir_page *pages[DIR_CACHE_PAGES]; /* counted; consecutive */
 
@@ -275,6 +281,7 @@ static struct dir_page *use_locked(struct dir_cache *cache,
         cache->credit += CREDIT_EARNED;
     }
     cached->is_unpaid = false;
+    cached->n_hits += cached->n_hits < MISSES_PER_PAGE;
     return dir_page_ref(cached->pages[index]);
 }
 
@@ -479,6 +486,14 @@ bool dir_cache_should_prefetch(struct dir_cache *cache,
     return is_wanted;
 }
 
+static unsigned misses_needed(const struct cached *cached)
+{
+    return cached->n_pages == DIR_CACHE_PAGES &&
+                   cached->n_hits < MISSES_PER_PAGE
+               ? SCATTERED_FACTOR * MISSES_PER_PAGE
+               : MISSES_PER_PAGE;
+}
+
 uint64_t dir_cache_should_continue(struct dir_cache *cache,
                                    uint64_t directory,
                                    bool is_name_known)
@@ -489,11 +504,11 @@ uint64_t dir_cache_should_continue(struct dir_cache *cache,
     (void)pthread_mutex_lock(&cache->lock);
     cached = find_locked(cache, directory);
     if (cached != NULL && cached->n_pages > 0 &&
-        ++cached->n_misses >= MISSES_PER_PAGE) {
+        ++cached->n_misses >= misses_needed(cached)) {
         size_t index = cached->n_pages - 1;
         const Gabion__ReadDirReply *last = cached->pages[index]->reply;
 
-        cached->n_misses = 0;
+        cached->n_misses = cached->n_hits = 0;
         if (!last->end && (is_name_known || is_valid(cache, cached, index))) {
             after = last->entry[last->n_entry - 1]->cookie;
         }

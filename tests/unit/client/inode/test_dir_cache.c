@@ -289,6 +289,36 @@ START_TEST(no_name_is_absent_after_an_unknown_change)
 }
 END_TEST
 
+static unsigned misses_until_fetch(void)
+{
+    unsigned n = 1;
+
+    while (dir_cache_should_continue(ahead, DIRECTORY, false) == 0) {
+        ck_assert_uint_lt(n++, 1000);
+    }
+    return n;
+}
+
+START_TEST(scattered_lookups_in_a_huge_directory_fetch_few_pages)
+{
+    unsigned usual;
+
+    put(page_of(0, 10, false));
+    usual = misses_until_fetch();
+    for (unsigned i = 1; i < DIR_CACHE_PAGES; i++) {
+        put(page_of(10 * i, 10, false));
+    }
+    ck_assert_uint_gt(misses_until_fetch(), 4 * usual);
+    for (unsigned i = 0; i < usual; i++) {
+        struct dir_page *page;
+
+        ck_assert_int_eq(dir_cache_find(ahead, DIRECTORY, "f5", 0, &page), 0);
+        dir_page_unref(page);
+    }
+    ck_assert_uint_eq(misses_until_fetch(), usual);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("dir_ahead");
@@ -307,6 +337,8 @@ int main(void)
     tcase_add_test(tcase, a_listing_resumes_within_a_page);
     tcase_add_test(tcase, neighbours_begin_behind_the_file);
     tcase_add_test(tcase, directories_that_are_not_used_are_pushed_out);
+    tcase_add_test(tcase,
+                   scattered_lookups_in_a_huge_directory_fetch_few_pages);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
