@@ -350,7 +350,7 @@ static void release_idle(struct leases *leases,
     size_t n = LEASE_RELEASE_MAX;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&leases->exchanges[shard]);
+    (void)pthread_mutex_lock(&leases->exchanges[shard].mutex);
     while (rc == 0 && n == LEASE_RELEASE_MAX) {
         struct file_lease_list idle;
 
@@ -361,7 +361,7 @@ static void release_idle(struct leases *leases,
                                       GABION__LEASE_KINDS__LEASES_OF_INODES);
         }
     }
-    (void)pthread_mutex_unlock(&leases->exchanges[shard]);
+    (void)pthread_mutex_unlock(&leases->exchanges[shard].mutex);
 }
 
 void lease_files_recalled(struct leases *leases, uint64_t ino)

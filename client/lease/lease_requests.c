@@ -8,36 +8,59 @@
 
 #include "client/lease/leases_internal.h"
 
-/* The exchange mutex that this thread holds, and the routing that chose it. */
-static _Thread_local struct {
-    pthread_mutex_t *mutex; /* borrowed */
-    uint64_t slots_version;
-} held;
+/* For each thread, the struct lease_exchange that it holds. */
+static pthread_key_t held_key;
+
+static void create_key(void)
+{
+    if (pthread_key_create(&held_key, NULL) != 0) {
+        abort();
+    }
+}
+
+static struct lease_exchange *get_held(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, create_key);
+    return pthread_getspecific(held_key);
+}
+
+static void set_held(struct lease_exchange *exchange)
+{
+    if (pthread_setspecific(held_key, exchange) != 0) {
+        abort();
+    }
+}
 
 bool lease_exchange_lock(struct leases *leases,
                          uint64_t ino,
                          int64_t deadline_ms)
 {
     uint64_t version = meta_client_slots_version(leases->config.meta);
-    pthread_mutex_t *mutex =
+    struct lease_exchange *exchange =
         &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+    pthread_mutex_t *mutex = &exchange->mutex;
+    const struct lease_exchange *held = get_held();
     bool is_locked = deadline_ms == 0 ? pthread_mutex_trylock(mutex) == 0
                      : deadline_ms == INT64_MAX
                          ? pthread_mutex_lock(mutex) == 0
                          : clock_mutex_lock(mutex, deadline_ms);
 
     if (is_locked) {
-        assert(held.mutex == NULL);
-        held.mutex = mutex;
-        held.slots_version = version;
+        assert(held == NULL);
+        exchange->slots_version = version;
+        set_held(exchange);
     }
     return is_locked;
 }
 
 void lease_exchange_unlock(void)
 {
-    (void)pthread_mutex_unlock(held.mutex);
-    held.mutex = NULL;
+    struct lease_exchange *held = get_held();
+
+    set_held(NULL);
+    (void)pthread_mutex_unlock(&held->mutex);
 }
 
 /* One message of TakeLease ops. */
@@ -57,7 +80,7 @@ static void fill_request(struct request *request,
         request->bodies[i].is_file_lease = is_file_lease;
         gabion__op__init(&request->ops[i]);
         request->ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
-        request->ops[i].slots_version = held.slots_version + 1;
+        request->ops[i].slots_version = get_held()->slots_version + 1;
         request->ops[i].take_lease = &request->bodies[i];
     }
 }

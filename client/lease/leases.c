@@ -395,7 +395,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     leases->config = *config;
     TAILQ_INIT(&leases->files.by_use);
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        (void)pthread_mutex_init(&leases->exchanges[i], NULL);
+        (void)pthread_mutex_init(&leases->exchanges[i].mutex, NULL);
     }
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
@@ -448,7 +448,7 @@ void leases_free(struct leases *leases)
         (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);
         for (size_t i = 0; i < SHARDS_MAX; i++) {
-            (void)pthread_mutex_destroy(&leases->exchanges[i]);
+            (void)pthread_mutex_destroy(&leases->exchanges[i].mutex);
         }
         free(leases);
     }

@@ -34,6 +34,12 @@ struct lease_grant {
 /* How long an acquisition waits for the shard's exchange mutex. */
 #define LEASE_EXCHANGE_MS 50
 
+/* See lease_exchange_lock(). */
+struct lease_exchange {
+    pthread_mutex_t mutex;
+    uint64_t slots_version; /* of the routing by which its holder chose it */
+};
+
 #define LEASE_SPARES 64u
 
 struct lease_spare {
@@ -85,7 +91,8 @@ struct leases {
     /* Held while a lease is acquired or released, from the first request to the
      * last reply: a directory must not be leased again before its shard has
      * processed the release. Taken before all other locks. */
-    pthread_mutex_t exchanges[SHARDS_MAX]; /* by shard; hold one at a time */
+    struct lease_exchange
+        exchanges[SHARDS_MAX]; /* by shard; hold one at a time */
 
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping;

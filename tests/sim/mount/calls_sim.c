@@ -137,6 +137,7 @@ void __wrap_shard_routes_free(struct shard_routes *routes);
 size_t __wrap_shard_routes_count(const struct shard_routes *routes);
 uint32_t __wrap_shard_routes_of_slot(const struct shard_routes *routes,
                                      unsigned slot);
+uint64_t __wrap_shard_routes_slots_version(struct shard_routes *routes);
 
 int __wrap_meta_call_run(struct meta_caller *caller,
                          struct meta_call *call,
@@ -226,4 +227,10 @@ uint32_t __wrap_shard_routes_of_slot(const struct shard_routes *routes,
 {
     (void)routes;
     return slot % shards_sim_count();
+}
+
+uint64_t __wrap_shard_routes_slots_version(struct shard_routes *routes)
+{
+    (void)routes;
+    return 0;
 }
