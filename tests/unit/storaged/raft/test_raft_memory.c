@@ -7,7 +7,7 @@
 #include "tests/lib/raft_nodes.h"
 #include "tests/run_suite.h"
 
-#define ENTRY_SIZE (64u << 10)
+#define ENTRY_SIZE ((size_t)64 << 10)
 #define N_ENTRIES  48u /* three times FAKE_MEMORY */
 
 static struct fake_world world;
