@@ -55,8 +55,9 @@ list_methods() {
         "$work"/metrics.before.* "$work"/metrics.after.* | sort -k2nr
 }
 
+# is_ready INDEX PID
 is_ready() {
-    [ ! -s "$work/load.$1" ] || fail "$(cat "$work/load.$1")"
+    ! has_ended "$2" || fail "$(cat "$work/log.$1")"
     test -s "$work/ready.$1"
 }
 
@@ -71,12 +72,15 @@ mkfifo "$work/input"
 exec 3<>"$work/input"
 for ((i = 0; i < n_sessions; i += PER_PROCESS)); do
     "$generator" "127.0.0.1:$((port + 1))" $((n_sessions - i < PER_PROCESS ? n_sessions - i : PER_PROCESS)) \
-        "user$i" ${GABION_IDENTITY:+"$GABION_IDENTITY"} <"$work/input" >"$work/ready.$i" 2>"$work/load.$i" 3>&- &
+        "user$i" ${GABION_IDENTITY:+"$GABION_IDENTITY"} <"$work/input" >"$work/ready.$i" 2>"$work/log.$i" 3>&- &
     loads+=($!)
-    wait_until 600 is_ready $i || fail "the clients do not get ready"
+    wait_until 600 is_ready $i $! || fail "the clients do not get ready"
 done
 sleep "$SETTLE_S"
 measure "$n_sessions idle sessions" "$MEASURE_S"
 list_methods
 exec 3>&-
-end_loads
+for pid in "${loads[@]}"; do
+    wait "$pid" || fail "$(grep -h ^bench_sessions "$work"/log.*)"
+done
+loads=()

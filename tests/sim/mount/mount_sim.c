@@ -153,13 +153,17 @@ int __wrap_map_watch_new(struct rpc_client *rpc,
 
 struct cluster_map *__wrap_map_watch_newest(struct map_watch *watch)
 {
-    struct cluster_map *map;
-    int rc;
+    static struct cluster_map *map; /* a placement takes long to compute */
 
     (void)watch;
-    rc = __wrap_cluster_client_get_map(NULL, NULL, &map, NULL);
-    assert(rc == 0);
-    return map;
+    if (map == NULL || map->n_shards != shards_of_map) {
+        int rc;
+
+        cluster_map_unref(map);
+        rc = __wrap_cluster_client_get_map(NULL, NULL, &map, NULL);
+        assert(rc == 0);
+    }
+    return cluster_map_ref(map);
 }
 
 /* ------------------------------------------------------------------ requests
