@@ -23,6 +23,14 @@ static void cancel_tasks(struct shard *shard)
     atomic_store(&shard->cancels, false);
 }
 
+/* Applying and checkpoints post each other for as long as they can hold the
+ * database, so they are cancelled again once it is closed. */
+static void close_store(struct shard *shard)
+{
+    shard_store_close(shard);
+    cancel_tasks(shard);
+}
+
 /* raft_machine.start: reopens the database, because it may have caused the
  * previous failure. */
 static int machine_start(void *context,
@@ -204,7 +212,7 @@ int shard_start(struct shard *shard,
     if (rc != 0) {
         shard->is_started = false;
         cancel_tasks(shard);
-        shard_store_close(shard);
+        close_store(shard);
     }
     return rc;
 }
@@ -238,7 +246,7 @@ static int stop(struct shard *shard, bool forget)
     cancel_tasks(shard);
     shard_end_all(shard, -ECANCELED);
     shard_drop_queues(shard);
-    shard_store_close(shard);
+    close_store(shard);
     return rc;
 }
 

@@ -1,6 +1,7 @@
 /* Returns the disk space that a quiet shard does not need: the free pages of
  * its database, its write-ahead log, and its entries in the Raft log. Each
  * replica does so on its own, because no row changes. */
+#include <errno.h>
 #include <inttypes.h>
 
 #include "common/log.h"
@@ -74,7 +75,7 @@ static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
     if (result == FREE_PAGES_RELEASED) {
         pool_task_post_later(&shard->checkpoint_task, PAUSE_MS);
     }
-    return rc;
+    return rc == -ENOSPC ? 0 : rc; /* the WAL still has the pages */
 }
 
 int shard_shrink(struct shard *shard,

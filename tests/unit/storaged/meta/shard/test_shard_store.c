@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/shard/shard_internal.h"
 #include "tests/lib/shard_world.h"
 #include "tests/run_suite.h"
 
@@ -323,6 +325,134 @@ START_TEST(nothing_is_applied_beyond_an_entry_that_cannot_be)
 }
 END_TEST
 
+/* --------------------------------------------------------- background tasks */
+
+/* A task on the thread of the shard's checkpoints. */
+struct blocker {
+    struct pool_task task; /* must be first */
+    sem_t entered;
+    sem_t go;
+};
+
+static void block(struct pool_task *task)
+{
+    struct blocker *blocker = (struct blocker *)task;
+
+    (void)sem_post(&blocker->entered);
+    (void)sem_wait(&blocker->go);
+}
+
+/* Returns when the tasks that were due have run. */
+static void blocker_start(struct blocker *blocker)
+{
+    (void)sem_init(&blocker->entered, 0, 0);
+    (void)sem_init(&blocker->go, 0, 0);
+    pool_task_init(&blocker->task, world.checkpointers, 0, block);
+    pool_task_post(&blocker->task);
+    ck_assert(sem_wait_ms(&blocker->entered, PATIENCE_MS));
+}
+
+static void blocker_end(struct blocker *blocker)
+{
+    (void)sem_post(&blocker->go);
+    pool_task_cancel(&blocker->task);
+}
+
+static void *run_stop(void *shard)
+{
+    shard_stop(shard);
+    return NULL;
+}
+
+/* The last transaction asks for a checkpoint while the shard stops. */
+START_TEST(a_stopped_shard_leaves_no_task_behind)
+{
+    struct blocker blocker;
+    struct sent sent;
+    pthread_t thread;
+
+    world.wal_pages_max = 1;
+    shard_world_start(&world);
+    (void)shard_world_session(&world);
+    blocker_start(&blocker);
+    __atomic_store_n(&world.holds, true, __ATOMIC_SEQ_CST);
+    op_open(&sent.box);
+    sent_start(&sent, world.shard);
+    ck_assert(sem_wait_ms(&world.entered, PATIENCE_MS));
+    ck_assert_int_eq(pthread_create(&thread, NULL, run_stop, world.shard), 0);
+    breathe();
+    __atomic_store_n(&world.holds, false, __ATOMIC_SEQ_CST);
+    (void)sem_post(&world.go);
+    (void)pthread_join(thread, NULL);
+    (void)sent_finish(&sent);
+    ck_assert(!world.shard->checkpoint_task.is_posted);
+    blocker_end(&blocker);
+}
+END_TEST
+
+static _Atomic unsigned n_refused_writes;
+
+/* Only the shard's database is affected. */
+static ssize_t refuse_write(int fd, const void *bytes, size_t n, off_t offset)
+{
+    struct stat written;
+    struct stat database;
+
+    if (fstat(fd, &written) != 0 || stat(world.path, &database) != 0 ||
+        written.st_ino != database.st_ino) {
+        return pwrite(fd, bytes, n, offset);
+    }
+    n_refused_writes++;
+    errno = ENOSPC;
+    return -1;
+}
+
+/* NULL restores SQLite's own function. */
+static void replace_write(sqlite3_syscall_ptr function)
+{
+    sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
+
+    (void)vfs->xSetSystemCall(vfs, "pwrite", function);
+    (void)vfs->xSetSystemCall(vfs, "pwrite64", function);
+}
+
+static off_t wal_size(void)
+{
+    char path[sizeof world.path + 4];
+    struct stat status;
+
+    (void)snprintf(path, sizeof path, "%s-wal", world.path);
+    ck_assert_int_eq(stat(path, &status), 0);
+    return status.st_size;
+}
+
+START_TEST(a_quiet_shard_on_a_full_disk_stays_in_service)
+{
+    int64_t deadline_ms = clock_mono_ms() + PATIENCE_MS;
+    uint64_t session, term;
+
+    shard_world_start(&world);
+    session = shard_world_session(&world);
+    for (unsigned i = 0; wal_size() < 300 << 10; i++) {
+        (void)shard_world_reserve(&world, session, 2 + i, 1);
+    }
+    term = __atomic_load_n(&world.term, __ATOMIC_SEQ_CST);
+    n_refused_writes = 0;
+    replace_write((sqlite3_syscall_ptr)refuse_write);
+    while (n_refused_writes < 3) {
+        shard_note_quiet(world.shard, 0);
+        look_again(deadline_ms);
+        ck_assert_int_eq(shard_world_read(&world), 0);
+    }
+    replace_write(NULL);
+    while (wal_size() > 0) {
+        shard_note_quiet(world.shard, 0);
+        look_again(deadline_ms);
+    }
+    ck_assert_uint_eq(__atomic_load_n(&world.term, __ATOMIC_SEQ_CST), term);
+}
+END_TEST
+
 /* ----------------------------------------------------------------- kill -9 */
 
 struct answered {
@@ -468,6 +598,8 @@ int main(void)
     tcase_add_test(tcase,
                    a_failing_database_takes_the_replica_out_and_loses_nothing);
     tcase_add_test(tcase, nothing_is_applied_beyond_an_entry_that_cannot_be);
+    tcase_add_test(tcase, a_stopped_shard_leaves_no_task_behind);
+    tcase_add_test(tcase, a_quiet_shard_on_a_full_disk_stays_in_service);
     tcase_add_test(tcase, answered_ops_survive_kill);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
