@@ -279,10 +279,12 @@ static int checkpoint(struct raft_log *log)
     int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
                                          SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
 
+    if (code != SQLITE_OK) {
+        return meta_sql_fail(log->sql.handle, code);
+    }
     log->wal_pages = 0;
     log->has_released = false;
-    return code == SQLITE_OK ? 0
-                             : fail(log, meta_sql_fail(log->sql.handle, code));
+    return 0;
 }
 
 int raft_log_checkpoint(struct raft_log *log)
@@ -291,7 +293,7 @@ int raft_log_checkpoint(struct raft_log *log)
     if (log->failed) {
         return -EIO;
     }
-    return log->wal_pages < WAL_PAGES_MAX ? 0 : checkpoint(log);
+    return log->wal_pages < WAL_PAGES_MAX ? 0 : fail(log, checkpoint(log));
 }
 
 bool raft_log_can_shrink(const struct raft_log *log)
@@ -319,7 +321,8 @@ int raft_log_shrink(struct raft_log *log)
         return raft_log_checkpoint(log);
     }
     log->may_shrink = false;
-    return log->has_released ? checkpoint(log) : 0;
+    rc = log->has_released ? checkpoint(log) : 0;
+    return rc == -ENOSPC ? 0 : fail(log, rc); /* the WAL still has the pages */
 }
 
 static int run_with(struct raft_log *log,
