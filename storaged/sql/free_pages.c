@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <sys/statvfs.h>
 
 #include "common/clock.h"
@@ -78,13 +79,27 @@ static bool has_room(const char *path, uint64_t content_size)
            (uint64_t)space.f_bavail * space.f_frsize / 3 > content_size;
 }
 
+/* Whether the directory of SQLite's temporary files exists and has room. */
+static bool has_temporary_room(sqlite3 *handle, uint64_t content_size)
+{
+    char *name = NULL;
+    bool has = sqlite3_file_control(handle, "main", SQLITE_FCNTL_TEMPFILENAME,
+                                    (void *)&name) == SQLITE_OK &&
+               name != NULL && name[0] != '\0' &&
+               has_room(dirname(name), content_size);
+
+    sqlite3_free(name);
+    return has;
+}
+
 static int rebuild(struct meta_sql *sql, uint64_t content_size)
 {
     const char *path = sqlite3_db_filename(sql->handle, "main");
     bool is_small = content_size <= FREE_PAGES_SMALL;
     int rc;
 
-    if (!has_room(path, content_size)) {
+    if (!has_room(path, content_size) ||
+        (!is_small && !has_temporary_room(sql->handle, content_size))) {
         return -ENOSPC;
     }
     if (!is_small) {

@@ -1,9 +1,12 @@
 /* Shrinking databases that have page checksums and a seal. */
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -49,6 +52,21 @@ static void refuse_damage(void *context, const char *why)
 }
 
 static bool expects_damage;
+static bool are_other_disks_full;
+
+/* Replaces the C library's function. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int statvfs(const char *name, struct statvfs *ret_space)
+{
+    int fd = open(name, O_PATH | O_CLOEXEC);
+    int rc = fstatvfs(fd, ret_space);
+
+    (void)close(fd);
+    if (are_other_disks_full && strstr(name, directory) == NULL) {
+        ret_space->f_bavail = 0;
+    }
+    return rc;
+}
 
 static void setup(void)
 {
@@ -60,6 +78,7 @@ static void setup(void)
                                  NULL),
                      0);
     expects_damage = false;
+    are_other_disks_full = false;
     ck_assert_int_eq(
         page_watch_new(path, refuse_damage, &expects_damage, &watch), 0);
 }
@@ -196,6 +215,10 @@ START_TEST(the_policy_keeps_slack_and_defers_a_long_rebuild)
         "CREATE TABLE large AS SELECT zeroblob(9000000) AS v;"
         "CREATE TABLE gone AS SELECT zeroblob(9000000) AS v; DROP TABLE gone");
     ck_assert_int_eq(release_all(&eager), FREE_PAGES_DEFERRED);
+    are_other_disks_full = true; /* no room for the temporary file */
+    ck_assert_int_eq(release_all(&(struct free_pages_policy){ 0, UINT64_MAX }),
+                     FREE_PAGES_DEFERRED);
+    are_other_disks_full = false;
     ck_assert_int_gt(file_pages(), 4400);
     ck_assert_int_eq(release_all(&(struct free_pages_policy){ 0, UINT64_MAX }),
                      FREE_PAGES_NONE);
