@@ -50,16 +50,21 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
 int entry_list_append(struct entry_list *list, const struct log_entry *entry)
 {
     int rc = ARRAY_RESERVE(&list->entries, &list->capacity, list->n + 1);
+    struct log_entry *added;
 
     assert(entry->index == entry_list_last(list) + 1);
     if (rc != 0) {
         return rc;
     }
-    list->entries[list->n] = *entry;
-    list->entries[list->n].size = (uint32_t)entry->data->size;
-    list->n++;
-    list->bytes += entry->data->size;
-    list->memory += entry->data->size + BUF_OVERHEAD;
+    added = &list->entries[list->n++];
+    *added = *entry;
+    if (added->data != NULL) {
+        added->size = (uint32_t)added->data->size;
+        list->memory += added->size + BUF_OVERHEAD;
+    } else {
+        list->released = added->index;
+    }
+    list->bytes += added->size;
     return 0;
 }
 

@@ -30,7 +30,8 @@ const struct log_entry *entry_list_get(const struct entry_list *list,
 uint64_t entry_list_term(const struct entry_list *list, uint64_t index);
 
 /* Append a copy of `entry`, whose index must follow the last one. On success
- * the list takes over the reference to its data. Errors: -ENOMEM */
+ * the list takes over the reference to its data. An entry without data has its
+ * size set, and counts as released. Errors: -ENOMEM */
 MUST_CHECK int entry_list_append(struct entry_list *list,
                                  const struct log_entry *entry);
 

@@ -46,7 +46,8 @@ static int copy_log(struct raft_group *group, const struct raft_saved *saved)
         struct log_entry entry = saved->entries[i];
 
         entry.serial = 0;
-        entry.data = buf_ref(entry.data);
+        assert(entry.data != NULL || entry.index <= group->delivered);
+        entry.data = entry.data != NULL ? buf_ref(entry.data) : NULL;
         if (entry_list_append(&group->log, &entry) != 0) {
             buf_unref(entry.data);
             return -ENOMEM;
@@ -79,8 +80,10 @@ static int start_entries(const struct raft_group *group,
     for (size_t i = 0; i < n; i++) {
         out[i].term = in[i].term;
         out[i].type = (enum raft_entry_type)in[i].kind;
-        out[i].buf.base = in[i].data->data;
-        out[i].buf.len = in[i].data->size;
+        if (in[i].data != NULL) {
+            out[i].buf.base = in[i].data->data;
+            out[i].buf.len = in[i].data->size;
+        }
         out[i].batch = batch;
     }
     *ret_entries = out;

@@ -56,6 +56,13 @@ MUST_CHECK int raft_log_load(struct raft_log *log,
                              struct raft_saved *ret_saved,
                              struct errmsg *msg);
 
+/* As raft_log_load(), but only membership changes keep their data, so a long
+ * log takes little memory. raft_log_read() reads the data of the others. */
+MUST_CHECK int raft_log_load_outline(struct raft_log *log,
+                                     uint32_t group,
+                                     struct raft_saved *ret_saved,
+                                     struct errmsg *msg);
+
 /* Read the data of a stored entry, which must have the index and the term of
  * `entry`. Must not be called during a turn. Errors, which are not fatal:
  * -EBADMSG it is missing or damaged; -EIO, -ENOMEM */

@@ -125,6 +125,7 @@ static int load_entry(sqlite3_stmt *statement,
                    entry.index);
         return -EBADMSG;
     }
+    entry.size = (uint32_t)size;
     entry.data = buf_new(size);
     if (entry.data == NULL) {
         return -ENOMEM;
@@ -138,6 +139,7 @@ static int load_entry(sqlite3_stmt *statement,
 
 static int load_entries(struct raft_log *log,
                         uint32_t group,
+                        bool keeps_data,
                         struct raft_saved *saved,
                         struct errmsg *msg)
 {
@@ -145,16 +147,20 @@ static int load_entries(struct raft_log *log,
     int rc;
 
     while ((rc = meta_sql_row(statement)) == 0) {
+        struct log_entry entry;
+
         rc = ARRAY_GROW(&saved->entries, saved->n_entries);
+        if (rc == 0) {
+            rc = load_entry(statement, group, &entry, msg);
+        }
         if (rc != 0) {
             break;
         }
-        rc = load_entry(statement, group, &saved->entries[saved->n_entries],
-                        msg);
-        if (rc != 0) {
-            break;
+        if (!keeps_data && entry.kind != ENTRY_CHANGE) {
+            buf_unref(entry.data);
+            entry.data = NULL;
         }
-        saved->n_entries++;
+        saved->entries[saved->n_entries++] = entry;
     }
     (void)sqlite3_reset(statement);
     return rc == -ENOENT ? 0 : rc;
@@ -184,10 +190,11 @@ int raft_log_read(struct raft_log *log,
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 
-int raft_log_load(struct raft_log *log,
-                  uint32_t group,
-                  struct raft_saved *ret_saved,
-                  struct errmsg *msg)
+static int load_group(struct raft_log *log,
+                      uint32_t group,
+                      bool keeps_data,
+                      struct raft_saved *ret_saved,
+                      struct errmsg *msg)
 {
     struct raft_saved saved = { 0 };
     struct errmsg why = { "" };
@@ -204,7 +211,7 @@ int raft_log_load(struct raft_log *log,
         rc = load_snapshot(log, group, &saved, &why);
     }
     if (rc == 0) {
-        rc = load_entries(log, group, &saved, &why);
+        rc = load_entries(log, group, keeps_data, &saved, &why);
     }
     if (rc == 0) {
         rc = raft_saved_check(&saved, &why);
@@ -217,4 +224,20 @@ int raft_log_load(struct raft_log *log,
     }
     *ret_saved = saved;
     return 0;
+}
+
+int raft_log_load(struct raft_log *log,
+                  uint32_t group,
+                  struct raft_saved *ret_saved,
+                  struct errmsg *msg)
+{
+    return load_group(log, group, true, ret_saved, msg);
+}
+
+int raft_log_load_outline(struct raft_log *log,
+                          uint32_t group,
+                          struct raft_saved *ret_saved,
+                          struct errmsg *msg)
+{
+    return load_group(log, group, false, ret_saved, msg);
 }

@@ -30,7 +30,7 @@ static int load_locked(struct raft_node *node,
     if (log == NULL) {
         return -EIO;
     }
-    rc = raft_log_load(log, group, ret_saved, msg);
+    rc = raft_log_load_outline(log, group, ret_saved, msg);
     if (rc != -ENOENT || first == NULL) {
         return rc;
     }
@@ -45,7 +45,7 @@ static int load_locked(struct raft_node *node,
         node_notify_log_failed(node);
         return rc;
     }
-    return raft_log_load(log, group, ret_saved, msg);
+    return raft_log_load_outline(log, group, ret_saved, msg);
 }
 
 /* Load the group's saved state. If the log has none, store `first`, unless that
@@ -68,6 +68,33 @@ static int load(struct raft_node *node,
     return rc;
 }
 
+/* Read the data of the entries that the state machine has yet to apply. The
+ * others, up to gigabytes, are read when a follower needs them. */
+static int load_unapplied(const struct node_replica *replica,
+                          struct raft_saved *saved,
+                          struct errmsg *msg)
+{
+    struct raft_node *node = replica->node;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&node->log_lock);
+    for (size_t i = 0; i < saved->n_entries && rc == 0; i++) {
+        struct log_entry *entry = &saved->entries[i];
+
+        if (entry->data == NULL && entry->index > replica->applied) {
+            rc = node->log != NULL ? raft_log_read(node->log, replica->group,
+                                                   entry, &entry->data)
+                                   : -EIO;
+        }
+    }
+    (void)pthread_mutex_unlock(&node->log_lock);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot load group %" PRIu32 " from the Raft log: %s",
+                   replica->group, err_text(rc));
+    }
+    return rc;
+}
+
 /* Load and start the state machine. */
 static int prepare(struct node_replica *replica,
                    const struct raft_saved *first,
@@ -85,6 +112,9 @@ static int prepare(struct node_replica *replica,
         replica->machine->expect(replica->context, saved.snapshot.index);
     }
     rc = replica->machine->start(replica->context, &replica->applied, msg);
+    if (rc == 0) {
+        rc = load_unapplied(replica, &saved, msg);
+    }
     if (rc != 0) {
         raft_saved_close(&saved);
         if (msg->text[0] == '\0') {

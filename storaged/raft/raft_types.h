@@ -27,8 +27,9 @@ struct log_entry {
     uint64_t index; /* from 1 */
     uint64_t term;  /* from 1; never decreases as the index grows */
     enum entry_kind kind;
-    uint32_t size; /* of the data; set by entry_list_append() */
-    /* counted reference; immutable; NULL only after entry_list_release() */
+    uint32_t size; /* of the data; set in an entry_list and by raft_log */
+    /* counted reference; immutable; NULL only after entry_list_release() or
+     * raft_log_load_outline() */
     struct buf *data;
     /* private to raft_group: serial of the write that stores the entry */
     uint64_t serial;
@@ -70,7 +71,8 @@ struct raft_saved {
     uint64_t term; /* 0: nothing has happened yet */
     uint64_t vote; /* replica voted for in `term`, 0: none */
     struct raft_snapshot_ref snapshot;
-    struct log_entry *entries; /* owned, n_entries; each holds its data */
+    /* owned, n_entries; those that have been applied may lack their data */
+    struct log_entry *entries;
     size_t n_entries;
 };
 

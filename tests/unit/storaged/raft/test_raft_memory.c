@@ -73,6 +73,26 @@ START_TEST(a_follower_catches_up_on_entries_that_have_left_memory)
 }
 END_TEST
 
+START_TEST(a_starting_node_leaves_applied_entries_on_the_disk)
+{
+    fake_stop(&world, 3);
+    commit_all();
+    fake_commit(&world, 1, 1000);
+    for (uint32_t i = 1; i <= 2; i++) {
+        uint64_t bytes = UINT64_MAX;
+
+        fake_wait(&world, has_applied, i, 1000, "applied");
+        fake_stop(&world, i);
+        fake_start(&world, i);
+        ck_assert_int_eq(
+            raft_node_call(world.node[i].raft, 1, get_memory, &bytes), 0);
+        ck_assert_uint_lt(bytes, ENTRY_SIZE);
+    }
+    fake_start(&world, 3);
+    fake_wait(&world, has_applied, 3, 1000, "caught up");
+}
+END_TEST
+
 /* The leader sends at most 32 entries that are not acknowledged. */
 START_TEST(a_follower_that_applies_slowly_is_sent_no_more)
 {
@@ -152,6 +172,7 @@ int main(void)
     tcase_set_timeout(tcase, 100);
     tcase_add_test(tcase,
                    a_follower_catches_up_on_entries_that_have_left_memory);
+    tcase_add_test(tcase, a_starting_node_leaves_applied_entries_on_the_disk);
     tcase_add_test(tcase, a_follower_that_applies_slowly_is_sent_no_more);
     tcase_add_test(tcase, a_quiet_group_trims_its_log_once_every_member_has_it);
     suite_add_tcase(suite, tcase);
