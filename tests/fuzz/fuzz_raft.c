@@ -89,7 +89,7 @@ static void on_role(void *context, enum group_role role, uint64_t term)
 }
 
 static const struct raft_group_ops ops = { on_persist, on_send, on_apply,
-                                           on_install, on_role };
+                                           on_install, on_role, NULL };
 
 static struct raft_members some_members(void)
 {

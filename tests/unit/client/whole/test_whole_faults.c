@@ -63,7 +63,9 @@ static void expire_session(void)
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
     for (uint32_t shard = 0; shard < 2; shard++) {
-        struct meta_submission submission = { shard, &first, 1, 0, 0 };
+        struct meta_submission submission = { .shard = shard,
+                                              .ops = &first,
+                                              .n_ops = 1 };
         Gabion__SubmitReply *reply = NULL;
         int rc = __real_meta_client_submit(one->meta, &submission, &reply);
 
