@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
@@ -189,6 +190,125 @@ START_TEST(a_crash_during_the_truncation_is_no_damage)
 }
 END_TEST
 
+/* The database's files. Each has a copy with the prefix "synced-". */
+static const char *const names[] = { "db", "db-wal", "db-seal" };
+#define N_NAMES 3u
+
+static struct {
+    bool is_on; /* each sync is preceded by a simulated power failure */
+    int64_t n_rows;
+    unsigned n_syncs;
+    int fds[N_NAMES]; /* open throughout, as closing drops the POSIX locks */
+} power;
+
+static int open_named(const char *prefix, unsigned i, int flags)
+{
+    char name[96];
+    int fd;
+
+    (void)snprintf(name, sizeof name, "%s/%s%s", directory, prefix, names[i]);
+    fd = open(name, flags | O_CLOEXEC, 0600);
+    ck_assert_int_ge(fd, 0);
+    return fd;
+}
+
+static void copy_to(int from, const char *prefix, unsigned i)
+{
+    int to = open_named(prefix, i, O_WRONLY | O_CREAT | O_TRUNC);
+    off_t at = 0;
+    ssize_t n;
+
+    while ((n = sendfile(to, from, &at, 1 << 30)) > 0) {
+    }
+    ck_assert_int_eq(n, 0);
+    (void)close(to);
+}
+
+/* Open a copy in which the files in `unsynced`, a bit mask, are up to date, and
+ * the others as of their last sync. A truncation has reached the disk. */
+static void check_after_power_failure(unsigned unsynced)
+{
+    struct meta_sql copy = { 0 };
+    char copy_path[96];
+    struct stat status;
+    int64_t n = 0;
+
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        int synced = open_named("synced-", i, O_RDONLY);
+
+        copy_to((unsynced & 1u << i) != 0 ? power.fds[i] : synced, "cut-", i);
+        (void)close(synced);
+    }
+    (void)snprintf(copy_path, sizeof copy_path, "%s/cut-db", directory);
+    ck_assert_int_eq(stat(copy_path, &status), 0);
+    if (status.st_size > file_pages() * PAGE_BYTES) {
+        ck_assert_int_eq(truncate(copy_path, file_pages() * PAGE_BYTES), 0);
+    }
+    ck_assert_int_eq(page_scrub_closed(copy_path), 0);
+    ck_assert_int_eq(meta_sql_open(copy_path, NULL, 256, &copy, NULL), 0);
+    ck_assert_int_eq(meta_sql_check(&copy), 0);
+    ck_assert_int_eq(meta_sql_integer(&copy, "SELECT count(v) FROM t", &n), 0);
+    ck_assert_int_eq(n, power.n_rows);
+    meta_sql_close(&copy);
+}
+
+static void fail_power_before_sync(int fd)
+{
+    struct stat synced;
+
+    power.is_on = false;
+    power.n_syncs++;
+    for (unsigned unsynced = 0; unsynced < 1u << N_NAMES; unsynced++) {
+        check_after_power_failure(unsynced);
+    }
+    ck_assert_int_eq(fstat(fd, &synced), 0);
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        struct stat status;
+
+        ck_assert_int_eq(fstat(power.fds[i], &status), 0);
+        if (status.st_ino == synced.st_ino) {
+            copy_to(power.fds[i], "synced-", i);
+        }
+    }
+    power.is_on = true;
+}
+
+/* These replace the C library's functions. No file needs a real sync. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int fdatasync(int fd)
+{
+    if (power.is_on) {
+        fail_power_before_sync(fd);
+    }
+    return 0;
+}
+
+int fsync(int fd)
+{
+    return fdatasync(fd);
+}
+
+START_TEST(a_power_failure_while_shrinking_is_no_damage)
+{
+    prepare(&shapes[_i]);
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        power.fds[i] = open_named("", i, O_RDONLY);
+        copy_to(power.fds[i], "synced-", i);
+    }
+    power.n_rows = shapes[_i].n_rows;
+    power.n_syncs = 0;
+    power.is_on = true;
+    (void)release_all(&eager);
+    run("UPDATE t SET v = randomblob(3000) WHERE id = 1000");
+    power.is_on = false;
+    ck_assert_uint_ge(power.n_syncs, 5);
+    ck_assert_int_lt(file_pages(), 500);
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        (void)close(power.fds[i]);
+    }
+}
+END_TEST
+
 START_TEST(a_file_that_was_cut_short_is_still_damaged)
 {
     int64_t n;
@@ -247,6 +367,8 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, the_file_shrinks_and_grows_again, 0, N_SHAPES);
     tcase_add_loop_test(tcase, a_crash_during_the_truncation_is_no_damage, 0,
+                        N_SHAPES);
+    tcase_add_loop_test(tcase, a_power_failure_while_shrinking_is_no_damage, 0,
                         N_SHAPES);
     tcase_add_test(tcase, a_file_that_was_cut_short_is_still_damaged);
     tcase_add_test(tcase, the_policy_keeps_slack_and_defers_a_long_rebuild);
