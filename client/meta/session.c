@@ -677,6 +677,7 @@ static int new_session(const struct session_config *config,
         return -ENOMEM;
     }
     add_shards(session, meta_client_n_shards(config->meta));
+    session->followed_version = meta_client_slots_version(config->meta);
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
         session->followed[slot] =
             (uint16_t)meta_client_slot_shard(config->meta, slot);

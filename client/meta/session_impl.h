@@ -118,6 +118,7 @@ struct session {
     _Atomic size_t n_shards;
     /* For the worker: the shard of each slot, as far as it has followed. */
     uint16_t followed[METADATA_SLOTS];
+    uint64_t followed_version; /* the slots_version of `followed` */
 
     /* Mutexes, in lock order. beat_lock serializes heartbeat rounds. */
     pthread_mutex_t beat_lock;

@@ -9,6 +9,7 @@
  * none to a mount that has not seen the move. Deferred ops therefore meet a
  * move only when they are replayed after a lost session. */
 #include <errno.h>
+#include <string.h>
 
 #include "common/clock.h"
 
@@ -90,24 +91,33 @@ static bool was_attached(struct session *session, uint32_t index)
     return was;
 }
 
+/* The target of a move adopts the sessions of the source, and expires those
+ * that do not attach. After several moves at once the sources are unknown. */
 void session_follow_slots(struct session *session)
 {
     const struct meta_client *meta = session->config.meta;
+    uint64_t version = meta_client_slots_version(meta);
+    uint16_t shards[METADATA_SLOTS];
+    bool is_one_move;
 
-    if (meta_client_slots_version(meta) == 0) {
+    if (version == session->followed_version) {
         return;
     }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        shards[slot] = (uint16_t)meta_client_slot_shard(meta, slot);
+    }
+    is_one_move =
+        meta_client_slots_version(meta) == session->followed_version + 1;
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
         uint32_t from = session->followed[slot];
-        uint32_t to = meta_client_slot_shard(meta, slot);
+        uint32_t to = shards[slot];
 
-        if (from == to || !was_attached(session, from)) {
-            continue;
-        }
-        if (!was_attached(session, to) &&
+        if (from != to && (!is_one_move || was_attached(session, from)) &&
+            !was_attached(session, to) &&
             session_attach(session, to, clock_mono_ms() + ATTACH_MS) != 0) {
             return; /* until the next call */
         }
-        session->followed[slot] = (uint16_t)to;
     }
+    memcpy(session->followed, shards, sizeof shards);
+    session->followed_version = version;
 }
