@@ -140,7 +140,8 @@ static bool is_evicted(void *context, uint64_t number)
     bool is_listed = cluster_map_is_evicted(map, number);
 
     cluster_map_unref(map);
-    return is_listed;
+    return is_listed ||
+           __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED);
 }
 
 /* session_config.flush_deferred */
@@ -289,6 +290,18 @@ static void follow_slots(struct client *client, const struct cluster_map *map)
     }
 }
 
+/* Only a restore takes shards away or undoes moves. The client cannot follow,
+ * and would find no files in the shards that it asks. */
+static void check_restored(struct client *client, const struct cluster_map *map)
+{
+    if ((map->slots_version < meta_client_slots_version(client->meta) ||
+         map->n_shards < meta_client_n_shards(client->meta)) &&
+        !__atomic_exchange_n(&client->has_lost_slots, true, __ATOMIC_RELAXED)) {
+        log_error("the cluster was restored to an earlier arrangement of its "
+                  "shards: mount it again, or restart the gateway");
+    }
+}
+
 /* The caches learn of a move before any request goes to the new shard. The
  * shards validate the map for the rest. The placement comes last, because its
  * nodes must be known by then. */
@@ -297,6 +310,7 @@ static int follow_map(void *context, struct cluster_map *newer)
     struct client *client = context;
     int rc;
 
+    check_restored(client, newer);
     if (newer->slots_version > meta_client_slots_version(client->meta)) {
         follow_slots(client, newer);
     }

@@ -75,5 +75,6 @@ struct client {
                          second; 0: unlimited */
     uint32_t default_policy; /* atomic: see default_policy_follow() */
     uint64_t n_lost;         /* atomic: number of sessions that have expired */
+    bool has_lost_slots;     /* atomic: a restore has undone moves of slots */
     struct log_limit io_errors; /* for failed reads and writes */
 };
