@@ -8,7 +8,7 @@
 #include "storaged/meta/txn/txn_internal.h"
 
 /* Timeouts, in milliseconds. */
-#define REPLY_MS 2000 /* start again after a call without a reply */
+#define REPLY_MS 2000 /* after a call without a reply, or a full disk */
 #define RETRY_MS 50   /* after a step that has failed or must wait */
 
 /* If clients change the slots faster than the changes are copied, the move goes
@@ -186,6 +186,16 @@ static bool has_caught_up(struct txn_mover *mover, uint64_t backlog)
     return backlog == 0 || mover->n_stalls >= STALLS_MAX;
 }
 
+/* Whether the target has had the last chunk. It then accepts no other, and
+ * there may be others: a session that ends still loses its frozen locks. */
+static bool is_complete(const struct txn_mover *mover, bool is_frozen)
+{
+    const Gabion__SlotChunk *chunk = mover->read->chunk;
+
+    return chunk->is_last || (is_frozen && mover->cursor != NULL &&
+                              mover->cursor->n_chunks < chunk->next->n_chunks);
+}
+
 /* Returns without a call if the mover must wait. */
 static void take_cursor(struct txn_coordinator *c)
 {
@@ -194,7 +204,7 @@ static void take_cursor(struct txn_coordinator *c)
     bool is_frozen =
         mover->read->slot_state->phase == GABION__SLOT_PHASE__SLOTS_FROZEN;
 
-    if (chunk != NULL && chunk->is_last) {
+    if (chunk != NULL && is_complete(mover, is_frozen)) {
         send_step(c, GABION__SLOT_ACTION__SLOTS_ACTIVATE);
     } else if (chunk != NULL && !is_frozen &&
                has_caught_up(mover, chunk->backlog)) {
@@ -265,6 +275,7 @@ void txn_mover_reply(struct txn_coordinator *c,
 {
     struct txn_mover *mover = &c->mover;
     int error = txn_reply_error(rc, reply);
+    bool is_full = rc == 0 && reply->error == ENOSPC;
 
     mover->tag = 0;
     if (mover->call == TXN_MOVER_READ) {
@@ -278,7 +289,7 @@ void txn_mover_reply(struct txn_coordinator *c,
     } else if (error == 0 || error == EALREADY) {
         was_applied(c, reply->result);
     }
-    mover->due_ms = now_ms + (mover->tag != 0 ? REPLY_MS : RETRY_MS);
+    mover->due_ms = now_ms + (mover->tag != 0 || is_full ? REPLY_MS : RETRY_MS);
 }
 
 void txn_mover_tick(struct txn_coordinator *c, int64_t now_ms)

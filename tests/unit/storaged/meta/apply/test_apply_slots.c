@@ -459,6 +459,19 @@ START_TEST(move_ends_although_clients_outpace_it)
 }
 END_TEST
 
+/* A session that ends, or a backup, changes frozen rows. The next leader must
+ * not try to send them to a target that has had the last chunk. */
+START_TEST(move_ends_although_rows_change_after_the_last_chunk)
+{
+    begin_move(0, 1);
+    run_until(1, PHASE(IMPORTED));
+    ck_assert_int_eq(
+        meta_sql_exec(&first->db->writer, "UPDATE inode SET uid = uid"), 0);
+    start_mover();
+    run_until(0, PHASE(IDLE));
+}
+END_TEST
+
 static int64_t count_live(struct meta_fixture *f)
 {
     return meta_fixture_query(f, "SELECT count(*) FROM object WHERE live > 0");
@@ -646,6 +659,7 @@ int main(void)
     tcase_add_loop_test(tcase, target_gets_the_rows_that_the_source_had_last, 0,
                         4);
     tcase_add_test(tcase, move_ends_although_clients_outpace_it);
+    tcase_add_test(tcase, move_ends_although_rows_change_after_the_last_chunk);
     tcase_add_test(tcase, objects_stay_live_over_further_moves_and_back);
     tcase_add_test(tcase, slot_is_served_by_at_most_one_shard);
     tcase_add_test(tcase, retry_gets_its_first_result_after_moves);
