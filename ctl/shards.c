@@ -212,8 +212,8 @@ static int await_moves(const struct invocation *invocation,
             n_printed = n;
             hint_ms = clock_mono_ms() + HINT_MS;
         } else if (file != NULL && clock_mono_ms() >= hint_ms) {
-            (void)fputs("still moving: a move needs a leader in both shards, "
-                        "see gabion status\n",
+            (void)fputs("still moving: a move needs a leader in both shards "
+                        "and disk space at the target, see gabion status\n",
                         file);
             hint_ms = INT64_MAX;
         }

@@ -527,18 +527,30 @@ static bool is_foreign_op(const Gabion__TxnRequest *request)
 }
 
 /* Reserve disk space for the rows of moving slots, in the log and in the
- * database. Errors: those of space_take() */
+ * database. The last chunk is never refused, because its slots are frozen.
+ * Errors: those of space_take() */
 static int take_room_for_chunk(struct meta_submit *submit,
                                const Gabion__TxnRequest *request)
 {
+    static struct log_limit limit;
+    uint64_t dropped;
+    int rc;
+
     if (request->body_case != GABION__TXN_REQUEST__BODY_OP ||
         request->op->body_case != GABION__OP__BODY_MOVE_SLOTS ||
-        request->op->move_slots->chunk == NULL) {
+        request->op->move_slots->chunk == NULL ||
+        request->op->move_slots->chunk->is_last) {
         return 0;
     }
-    return space_take(submit->config.space,
-                      OP_BYTES + 3 * gabion__op__get_packed_size(request->op),
-                      false);
+    rc = space_take(submit->config.space,
+                    OP_BYTES + 3 * gabion__op__get_packed_size(request->op),
+                    false);
+    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
+        log_warn("a move of slots waits for disk space on this node "
+                 "shard=%" PRIu32 " error=\"%s\"",
+                 shard_number(submit->config.shard), err_text(rc));
+    }
+    return rc;
 }
 
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
