@@ -201,21 +201,20 @@ static int copy_portion(struct backup_packs *packs, size_t n)
                : meta_db_checkpoint(packs->db);
 }
 
-/* Keep those of the `n` pieces whose files the shard serves, and return their
- * number. During a move of slots, the rows of other files are incomplete, and
- * those of frozen slots must not change any more. */
-static size_t keep_served(struct backup_packs *packs, size_t n)
+/* Keep those of the `n` pieces whose files are complete, and return their
+ * number. After a restore, the source of a move sends the changes to the
+ * target. A target that has had the last chunk needs copies of its own. */
+static size_t keep_complete(struct backup_packs *packs, size_t n)
 {
+    const struct meta_db *db = packs->db;
     size_t n_left = 0;
 
     for (size_t i = 0; i < n; i++) {
-        enum meta_slot_state state =
-            meta_slots_state(&packs->db->slots, packs->pieces[i].ino);
-
-        if (state == META_SLOT_SERVED) {
+        if (db->move_phase == GABION__SLOT_PHASE__SLOTS_IMPORTED ||
+            meta_slots_state(&db->slots, packs->pieces[i].ino) !=
+                META_SLOT_AWAY) {
             packs->pieces[n_left++] = packs->pieces[i];
         }
-        packs->missed->n_lost += state == META_SLOT_FROZEN;
     }
     return n_left;
 }
@@ -232,7 +231,7 @@ static int copy_object(struct backup_packs *packs,
         rc = meta_read_small_pieces(reader, &after, PORTION, packs->pieces, &n);
         if (rc == 0 && n > 0) {
             after = packs->pieces[n - 1];
-            rc = copy_portion(packs, keep_served(packs, n));
+            rc = copy_portion(packs, keep_complete(packs, n));
         }
     }
     return rc;

@@ -18,9 +18,7 @@ struct backup_packs;
 
 /* Extents that stay in their packs because they could not be read. */
 struct backup_packs_missed {
-    /* Blocks are damaged or have been deleted, or the slot is being handed
-     * over. A later snapshot may do better. */
-    uint64_t n_lost;
+    uint64_t n_lost;        /* blocks are damaged or have been deleted */
     uint64_t n_unavailable; /* nodes are down, or have no key */
 };
 
