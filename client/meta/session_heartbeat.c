@@ -79,28 +79,37 @@ static void log_reachability(struct session_shard *shard,
     shard->is_unresponsive = is_unresponsive;
 }
 
-/* Report which inodes the mount has, so that the shard need not keep other
- * orphans for it. Those of all shards count, because this one may have received
- * slots that the mount does not know of yet. */
-static Gabion__CoarseSet *list_known(const struct session *session,
-                                     uint32_t index)
-{
-    struct session_shard *shard = &session->shards[index];
+/* The inodes that the mount has. A shard need not keep other orphans for it.
+ * Each shard gets those of all shards, because it may have received slots that
+ * the mount does not know of yet. */
+struct known {
+    bool is_listed;
+    struct coarse_set set;
+    Gabion__CoarseSet message; /* refers to `set` */
+};
 
-    if (!shard->wants_known || session->config.list_known == NULL) {
+/* Listing visits every inode, so a round of heartbeats does it only once. */
+static Gabion__CoarseSet *list_known(const struct session *session,
+                                     struct known *known)
+{
+    if (session->config.list_known == NULL) {
         return NULL;
     }
-    session->config.list_known(session->config.context, &shard->known);
-    gabion__coarse_set__init(&shard->known_message);
-    shard->known_message.key = shard->known.keys;
-    shard->known_message.n_key = shard->known.n_keys;
-    shard->known_message.shift = shard->known.shift;
-    return &shard->known_message;
+    if (!known->is_listed) {
+        session->config.list_known(session->config.context, &known->set);
+        gabion__coarse_set__init(&known->message);
+        known->message.key = known->set.keys;
+        known->message.n_key = known->set.n_keys;
+        known->message.shift = known->set.shift;
+        known->is_listed = true;
+    }
+    return &known->message;
 }
 
 static void fill_beat(const struct session *session,
                       uint64_t number,
                       uint32_t index,
+                      struct known *known,
                       struct meta_heartbeat *beat)
 {
     struct session_shard *shard = &session->shards[index];
@@ -110,7 +119,7 @@ static void fill_beat(const struct session *session,
         shard->beat_number = number;
         shard->orphans_seen = 0;
         shard->n_held = 0;
-        shard->wants_known = false;
+        shard->wants_known = true;
     }
     forget_closed(session, shard);
     gabion__heartbeat_request__init(&beat->request);
@@ -120,7 +129,8 @@ static void fill_beat(const struct session *session,
     beat->request.orphans_seen = shard->orphans_seen;
     beat->request.held = shard->held;
     beat->request.n_held = shard->n_held;
-    beat->request.known = list_known(session, index);
+    beat->request.known =
+        shard->wants_known ? list_known(session, known) : NULL;
     beat->may_combine = shard->may_combine;
     if (index == 0 && session->config.report != NULL) {
         beat->request.report =
@@ -192,7 +202,6 @@ static void end_beat(const struct session *session,
                      struct session_shard *shard,
                      Gabion__HeartbeatReply *reply)
 {
-    coarse_set_close(&shard->known);
     shard->may_combine = reply != NULL && reply->map_version != 0;
     shard->wants_known = reply != NULL && reply->wants_known;
     if (reply == NULL) {
@@ -212,14 +221,16 @@ void session_send_heartbeats(struct session *session,
                              int *rcs)
 {
     struct meta_heartbeat beats[SHARDS_MAX];
+    struct known known = { .is_listed = false };
     int64_t sent_ms = clock_boot_ms();
 
     (void)pthread_mutex_lock(&session->beat_lock);
     for (size_t i = 0; i < n; i++) {
-        fill_beat(session, number, shards[i], &beats[i]);
+        fill_beat(session, number, shards[i], &known, &beats[i]);
     }
     meta_client_heartbeat(session->config.meta, beats, n,
                           clock_mono_ms() + BEAT_MS);
+    coarse_set_close(&known.set);
     for (size_t i = 0; i < n; i++) {
         struct session_shard *shard = &session->shards[shards[i]];
 

@@ -63,11 +63,9 @@ struct session_shard {
     uint64_t orphans_seen; /* highest orphan number processed */
     uint64_t *held;        /* owned: unlinked inodes reported as open */
     size_t n_held;
-    bool is_unresponsive;    /* the last heartbeat got no reply */
-    bool may_combine;        /* see struct meta_heartbeat */
-    bool wants_known;        /* as of the last reply */
-    struct coarse_set known; /* during a heartbeat: the inodes to report */
-    Gabion__CoarseSet known_message; /* refers to `known` */
+    bool is_unresponsive; /* the last heartbeat got no reply */
+    bool may_combine;     /* see struct meta_heartbeat */
+    bool wants_known;     /* the next heartbeat reports the inodes */
 };
 
 /* Storage for the list of abandoned ops that an op reports to its shard.

@@ -189,7 +189,7 @@ static int add(struct sessions *sessions, uint64_t id, bool is_new)
     struct session session = { .id = id,
                                .heard_ms = sessions->mono_ms(),
                                .active_ms = sessions->mono_ms(),
-                               .is_complete = true };
+                               .is_requested = true };
     int rc;
 
     if (!is_new) {

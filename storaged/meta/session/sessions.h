@@ -21,9 +21,10 @@
  * those as the session's *known* inodes. A session is *quiet* if it has made no
  * read or op for a third of the expiry, so that no such reply is in flight. A
  * quiet session, and one in its grace period, keeps only the orphans that it
- * knows. The record is incomplete if the mount has had replies from an earlier
- * leader or under an earlier session. Until the mount has reported the inodes
- * that it has, the session then keeps all orphans. */
+ * knows. The record lacks what the mount has learned from an earlier leader,
+ * from another shard or under an earlier session. So a session keeps all
+ * orphans until its mount has reported the inodes that it has. Mounts of
+ * release 92a8e1c never do that. */
 #pragma once
 
 #include <stdbool.h>
@@ -44,8 +45,9 @@ MUST_CHECK int sessions_new(int64_t expiry_ms,
                             struct sessions **ret_sessions);
 void sessions_free(struct sessions *sessions); /* NULL is allowed */
 
-/* Add a live session: one that may know any inode, or a new one that knows none
- * yet. Errors: -ENOMEM; -EEXIST it already exists */
+/* Add a live session: one that may still use earlier leases, or a new one,
+ * whose first heartbeat may have the report for sessions_complete_known().
+ * Errors: -ENOMEM; -EEXIST it already exists */
 MUST_CHECK int sessions_add(struct sessions *sessions, uint64_t id);
 MUST_CHECK int sessions_add_new(struct sessions *sessions, uint64_t id);
 

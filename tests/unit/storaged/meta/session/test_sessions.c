@@ -200,6 +200,7 @@ START_TEST(a_quiet_session_keeps_only_the_orphans_that_it_knows)
     uint64_t id;
 
     ck_assert_int_eq(sessions_add_new(sessions, 1), 0);
+    sessions_complete_known(sessions, 1, NULL, 0, 0);
     sessions_disclose(sessions, 1, 10);
     ck_assert_msg(!allows(1, 11), "a reply may be in flight");
     now_ms += EXPIRY_MS / 2;
@@ -216,6 +217,20 @@ START_TEST(a_quiet_session_keeps_only_the_orphans_that_it_knows)
     ck_assert(!allows(3, 12));
     sessions_forget_known(sessions);
     ck_assert(!allows(1, 11));
+}
+END_TEST
+
+/* A mount of release 92a8e1c never reports, and does not name the session that
+ * it has lost. */
+START_TEST(a_new_session_keeps_the_files_that_its_mount_had_open_before)
+{
+    const uint64_t open_ino = 10;
+
+    ck_assert_int_eq(sessions_add_new(sessions, 2), 0);
+    now_ms += EXPIRY_MS / 2;
+    ck_assert(!allows(1, open_ino) && sessions_must_see_orphans(sessions, 2));
+    sessions_complete_known(sessions, 2, &open_ino, 1, 0);
+    ck_assert(!allows(1, open_ino) && allows(2, 11));
 }
 END_TEST
 
@@ -274,6 +289,8 @@ int main(void)
     tcase_add_test(tcase, only_its_own_client_ends_a_grace_period_early);
     tcase_add_test(tcase, a_session_with_many_recent_ops_is_a_writer);
     tcase_add_test(tcase, a_quiet_session_keeps_only_the_orphans_that_it_knows);
+    tcase_add_test(
+        tcase, a_new_session_keeps_the_files_that_its_mount_had_open_before);
     tcase_add_loop_test(
         tcase, a_session_with_a_past_keeps_all_orphans_until_it_has_reported, 0,
         2);
