@@ -1,10 +1,10 @@
 /* Returns the free pages of a database to the filesystem, while it is in use.
  *
- * New databases have auto_vacuum=INCREMENTAL, so a short transaction can move
- * their last pages into free ones. Databases of earlier releases lack that, and
- * get it by one VACUUM, whose duration is proportional to their content. Both
- * are ordinary transactions, so they are atomic and change no row. The file
- * shrinks at the next complete checkpoint. */
+ * Databases have auto_vacuum=INCREMENTAL from their creation or page_convert(),
+ * so a short transaction can move their last pages into free ones. A database
+ * that lacks it gets it by one VACUUM, whose duration is proportional to its
+ * content. Both are ordinary transactions, so they are atomic and change no
+ * row. The file shrinks at the next complete checkpoint. */
 #pragma once
 
 #include <stdbool.h>

@@ -128,10 +128,12 @@ static int restamp(const char *path)
     return rc != 0 ? rc : stamp_file(path, true);
 }
 
-/* Write the content of `path` to `copy`, leaving room for trailers. */
+/* Write the content of `path` to `copy`, leaving room for trailers. The copy
+ * gets auto_vacuum, which saves it a rebuild in service (free_pages.h). */
 static int vacuum_into(const char *path, const char *copy)
 {
-    char *vacuum = sqlite3_mprintf("VACUUM INTO %Q", copy);
+    char *vacuum =
+        sqlite3_mprintf("PRAGMA auto_vacuum=INCREMENTAL; VACUUM INTO %Q", copy);
     int reserved = PAGE_TRAILER_SIZE;
     struct meta_sql sql = { 0 };
     int rc = vacuum != NULL ? open_unchecked(path, &sql) : -ENOMEM;

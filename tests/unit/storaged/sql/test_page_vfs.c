@@ -363,6 +363,18 @@ START_TEST(conversion_keeps_the_content_and_protects_it)
 }
 END_TEST
 
+START_TEST(a_converted_database_can_shrink_in_steps)
+{
+    int64_t mode = 0;
+
+    create_without_trailers();
+    ck_assert_int_eq(page_convert(path, false), 0);
+    open_writer(NULL);
+    ck_assert_int_eq(meta_sql_integer(&writer, "PRAGMA auto_vacuum", &mode), 0);
+    ck_assert_int_eq(mode, 2); /* INCREMENTAL */
+}
+END_TEST
+
 START_TEST(conversion_refuses_a_corrupt_database)
 {
     if (_i == 0) {
@@ -401,6 +413,7 @@ int main(void)
     tcase_add_test(tcase, a_reader_in_another_process_holds_up_checkpoints);
     tcase_add_loop_test(tcase, conversion_keeps_the_content_and_protects_it, 0,
                         2);
+    tcase_add_test(tcase, a_converted_database_can_shrink_in_steps);
     tcase_add_loop_test(tcase, conversion_refuses_a_corrupt_database, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
