@@ -13,6 +13,7 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/cluster_slots.h"
+#include "proto/legacy_map.h"
 
 #define POLL_NS 200000000
 
@@ -376,7 +377,9 @@ struct summary {
     uint64_t n_inodes; /* in those */
     uint64_t largest;  /* inodes of the largest shard afterwards */
     unsigned largest_slot;
-    bool is_change; /* of the map */
+    bool is_change;        /* of the map */
+    bool admits_legacy;    /* release 92a8e1c can use the cluster afterwards */
+    struct errmsg refusal; /* why it cannot */
 };
 
 static struct summary summarize(const struct cluster_map *map,
@@ -399,6 +402,9 @@ static struct summary summarize(const struct cluster_map *map,
             summary.n_inodes += target->inodes[slot];
         }
     }
+    summary.admits_legacy =
+        legacy_map_check_slots(target->shards, target->n_shards,
+                               &summary.refusal) == 0;
     return summary;
 }
 
@@ -445,16 +451,22 @@ int shards_change(const struct invocation *invocation, struct errmsg *msg)
     if (!arguments->json) {
         print_summary(invocation, &target, &summary);
     }
+    if (!arguments->json && !summary.admits_legacy) {
+        (void)fprintf(invocation->file,
+                      "Older mounts and commands will be refused: %s.\n",
+                      summary.refusal.text);
+    }
     if (!arguments->dry_run && !arguments->no_wait) {
         rc = await_moves(invocation,
                          invocation->map->version + summary.is_change,
                          arguments->json ? NULL : invocation->file);
     }
     if (rc == 0 && arguments->json) {
-        json_print(json_pack("{s:o, s:o, s:o}", "shards",
+        json_print(json_pack("{s:o, s:o, s:o, s:b}", "shards",
                              json_uint(target.n_shards), "moved_slots",
                              json_uint(summary.n_slots), "moved_inodes",
-                             json_uint(summary.n_inodes)),
+                             json_uint(summary.n_inodes), "admits_92a8e1c",
+                             summary.admits_legacy),
                    invocation->file);
     }
     return rc;

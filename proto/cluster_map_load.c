@@ -5,7 +5,7 @@
  *   policy = ec:4+2             or copies:N; ec:4+2 by default
  *   unit = 256K                 bytes of a full block
  *   min_write = 5               k+1 by default
- *   shards = 16                 metadata shards, 1..64; never changed
+ *   shards = 16                 metadata shards, 1..128, at first
  *   replicas = 5                per shard, odd; 2m+1 by default, if there are
  *                               enough nodes
  *   dead_after = 10min          this key, the next ones and `policy` can change

@@ -31,6 +31,7 @@ proto_sources = files(
   'join_address.c',
   'key_client.c',
   'leader_call.c',
+  'legacy_map.c',
   'map_follow.c',
   'renewal.c',
   'shard_plan.c',

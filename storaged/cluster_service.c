@@ -8,6 +8,7 @@
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster.pb-c.h"
 #include "proto/cluster_client.h"
+#include "proto/legacy_map.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */
 
@@ -81,17 +82,9 @@ static void reply_with_map(struct rpc_request *rpc,
     const Gabion__GetMapRequest *request =
         (const Gabion__GetMapRequest *)rpc_request_message(rpc);
     Gabion__ClusterMap *message = NULL;
+    struct errmsg msg = { "" };
     Gabion__GetMapReply reply;
 
-    if (map->has_slot_table && !request->follows_slots) {
-        struct errmsg msg;
-
-        errmsg_set(&msg, "the metadata shards of this cluster have been "
-                         "rearranged, which this release cannot follow; "
-                         "upgrade the client");
-        refuse(rpc, EPROTONOSUPPORT, &msg);
-        return;
-    }
     gabion__get_map_reply__init(&reply);
     if (request->known < map->version) {
         message = cluster_map_encode(map);
@@ -100,8 +93,11 @@ static void reply_with_map(struct rpc_request *rpc,
             return;
         }
         hide_clients(rpc, message);
+        reply.error =
+            request->follows_slots ? 0 : -legacy_map_convert(message, &msg);
     }
-    reply.map = message;
+    reply.detail = msg.text;
+    reply.map = reply.error == 0 ? message : NULL;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
     gabion__cluster_map__free_unpacked(message, NULL);
 }

@@ -3,9 +3,11 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdbool.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "proto/cluster_slots.h"
+#include "proto/legacy_map.h"
 
 /* The least weight of a slot, in inodes. */
 #define EMPTY_WEIGHT 64u
@@ -13,138 +15,143 @@
 #define NO_SHARD SHARDS_MAX
 
 struct plan {
-    uint8_t *shards; /* borrowed: by slot */
+    const uint64_t *inodes; /* borrowed: by slot */
+    const uint8_t *shards;  /* borrowed: the current shard of each slot */
     size_t n_shards;
+    uint64_t empty; /* the weight of an empty slot */
     uint64_t weights[METADATA_SLOTS];
-    bool is_fixed[METADATA_SLOTS];
-    uint64_t loads[SHARDS_MAX];
-    bool is_exhausted[SHARDS_MAX]; /* it has no slot worth moving */
-    uint64_t share;                /* the load that each shard should have */
+    uint64_t total;                  /* of `weights` */
+    unsigned bounds[SHARDS_MAX + 1]; /* range i ends before bounds[i + 1] */
+    bool has_shard[SHARDS_MAX];      /* by range */
+    bool has_range[SHARDS_MAX];      /* by shard */
 };
 
 /* A slot cannot be divided. One that exceeds a share fills a shard, and the
  * rest is shared among the others: its weight is cut until it equals a share.
  */
-static void weigh(struct plan *plan, const uint64_t *inodes)
+static void weigh(struct plan *plan)
 {
-    uint64_t total = 0;
+    uint64_t n_inodes = 0;
+    uint64_t share = UINT64_MAX;
     uint64_t previous;
-    uint64_t empty;
 
     for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-        total += inodes[slot];
+        n_inodes += plan->inodes[slot];
     }
-    empty = EMPTY_WEIGHT + total / METADATA_SLOTS / 8;
-    plan->share = UINT64_MAX;
+    plan->empty = EMPTY_WEIGHT + n_inodes / METADATA_SLOTS / 8;
     do {
-        previous = plan->share;
-        total = 0;
+        previous = share;
+        plan->total = 0;
         for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-            plan->weights[slot] = MIN(inodes[slot] + empty, previous);
-            total += plan->weights[slot];
+            plan->weights[slot] =
+                MIN(plan->inodes[slot] + plan->empty, previous);
+            plan->total += plan->weights[slot];
         }
-        plan->share = total / plan->n_shards;
-    } while (plan->share < previous);
-    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
-        plan->loads[plan->shards[slot]] += plan->weights[slot];
-    }
+        share = plan->total / plan->n_shards;
+    } while (share < previous);
 }
 
-/* The heaviest movable slot of the shard that weighs at most `limit`, or
- * METADATA_SLOTS. Of equal ones the last, so that ranges stay together. */
-static unsigned find_slot(const struct plan *plan, size_t shard, uint64_t limit)
+/* Cut the slots into a range for each shard. A range ends where its weight is
+ * nearest to an equal share of the weight that is left. */
+static void cut_ranges(struct plan *plan)
 {
-    unsigned best = METADATA_SLOTS;
+    uint64_t left = plan->total;
+    unsigned slot = 0;
 
-    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
-        if (plan->shards[slot] == shard && !plan->is_fixed[slot] &&
-            plan->weights[slot] <= limit &&
-            (best == METADATA_SLOTS ||
-             plan->weights[slot] >= plan->weights[best])) {
-            best = slot;
-        }
+    for (size_t range = 0; range < plan->n_shards; range++) {
+        size_t n_later = plan->n_shards - range - 1;
+        uint64_t share = left / (n_later + 1);
+        uint64_t load = 0;
+
+        do {
+            load += plan->weights[slot++];
+        } while (slot < METADATA_SLOTS - n_later &&
+                 load + plan->weights[slot] / 2 <= share);
+        left -= load;
+        plan->bounds[range + 1] = slot;
     }
-    return best;
+    assert(slot == METADATA_SLOTS);
 }
 
-/* A slot that fills most of a shard stays, and the lighter ones leave. Slot 0
- * cannot leave, so if it is such a slot, all others of its shard may. */
-static void fix_heavy_slots(struct plan *plan)
+/* A range and a shard that could serve it. */
+struct match {
+    size_t range;
+    size_t shard;
+    uint64_t kept; /* the weight that the shard already has in the range */
+};
+
+/* Replace `best` if the range has a better match with a shard without range. */
+static void match_range(const struct plan *plan,
+                        size_t range,
+                        struct match *best)
 {
+    uint64_t kept[SHARDS_MAX] = { 0 };
+
+    for (unsigned slot = plan->bounds[range]; slot < plan->bounds[range + 1];
+         slot++) {
+        kept[plan->shards[slot]] += plan->inodes[slot] + plan->empty;
+    }
     for (size_t shard = 0; shard < plan->n_shards; shard++) {
-        unsigned slot = find_slot(plan, shard, UINT64_MAX);
-        bool has_fixed =
-            shard == plan->shards[0] && plan->weights[0] > plan->share / 2;
-
-        if (slot < METADATA_SLOTS && !has_fixed) {
-            plan->is_fixed[slot] = plan->weights[slot] > plan->share / 2;
+        if (!plan->has_range[shard] &&
+            (best->shard == NO_SHARD || kept[shard] > best->kept)) {
+            *best = (struct match){ range, shard, kept[shard] };
         }
     }
 }
 
-/* Move slots until one of the two shards has about its share. Returns whether
- * any has moved. */
-static bool transfer(struct plan *plan, size_t from, size_t to)
+/* Give each range to a shard, the pair that keeps the most in place first. The
+ * first range has slot 0, which cannot move. */
+static void assign_ranges(struct plan *plan, uint8_t ret_shards[METADATA_SLOTS])
 {
-    uint64_t *loads = plan->loads;
-    bool has_moved = false;
+    struct match best = { .range = 0, .shard = plan->shards[0] };
 
-    while (loads[from] > plan->share && loads[to] < plan->share) {
-        uint64_t wanted =
-            MIN(loads[from] - plan->share, plan->share - loads[to]);
-        unsigned slot = find_slot(plan, from, wanted);
+    while (best.shard != NO_SHARD) {
+        unsigned first = plan->bounds[best.range];
 
-        if (slot == METADATA_SLOTS && !has_moved) {
-            /* Any slot that is lighter than the gap narrows it. */
-            slot = find_slot(plan, from, loads[from] - loads[to] - 1);
+        memset(&ret_shards[first], (int)best.shard,
+               plan->bounds[best.range + 1] - first);
+        plan->has_shard[best.range] = true;
+        plan->has_range[best.shard] = true;
+        best.shard = NO_SHARD;
+        for (size_t range = 0; range < plan->n_shards; range++) {
+            if (!plan->has_shard[range]) {
+                match_range(plan, range, &best);
+            }
         }
-        if (slot == METADATA_SLOTS) {
-            break;
-        }
-        plan->shards[slot] = (uint8_t)to;
-        plan->is_fixed[slot] = true;
-        loads[from] -= plan->weights[slot];
-        loads[to] += plan->weights[slot];
-        has_moved = true;
     }
-    return has_moved;
 }
 
-/* The heaviest shard that can give, and the lightest one. Returns false if they
- * are close enough to their share. */
-static bool find_pair(const struct plan *plan, size_t *ret_from, size_t *ret_to)
+/* The weight of the heaviest shard, if `shards` had the shard of each slot. */
+static uint64_t find_peak(const struct plan *plan, const uint8_t *shards)
 {
-    const uint64_t *loads = plan->loads;
-    size_t from = NO_SHARD;
-    size_t to = 0;
+    uint64_t loads[SHARDS_MAX] = { 0 };
+    uint64_t peak = 0;
 
-    for (size_t i = 0; i < plan->n_shards; i++) {
-        if (!plan->is_exhausted[i] &&
-            (from == NO_SHARD || loads[i] > loads[from])) {
-            from = i;
-        }
-        to = loads[i] < loads[to] ? i : to;
+    for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
+        loads[shards[slot]] += plan->weights[slot];
+        peak = MAX(peak, loads[shards[slot]]);
     }
-    *ret_from = from;
-    *ret_to = to;
-    return from != NO_SHARD && (loads[from] > plan->share + plan->share / 10 ||
-                                loads[to] < plan->share - plan->share / 10);
+    return peak;
 }
 
 void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
                        size_t n_shards,
                        uint8_t shards[METADATA_SLOTS])
 {
-    struct plan plan = { .n_shards = n_shards, .is_fixed = { true } };
-    size_t from;
-    size_t to;
+    struct plan plan = { .inodes = inodes,
+                         .shards = shards,
+                         .n_shards = n_shards };
+    uint8_t planned[METADATA_SLOTS] = { 0 };
+    uint64_t peak;
 
     assert(n_shards > 0 && n_shards <= SHARDS_MAX);
-    plan.shards = shards;
-    weigh(&plan, inodes);
-    fix_heavy_slots(&plan);
-    while (find_pair(&plan, &from, &to)) {
-        plan.is_exhausted[from] = !transfer(&plan, from, to);
+    weigh(&plan);
+    cut_ranges(&plan);
+    assign_ranges(&plan, planned);
+    peak = find_peak(&plan, planned);
+    if (!legacy_map_has_ranges(shards, n_shards) ||
+        find_peak(&plan, shards) > peak + peak / 10) {
+        memcpy(shards, planned, sizeof planned);
     }
 }
 

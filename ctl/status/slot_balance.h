@@ -14,9 +14,11 @@
 #define SLOT_BALANCE_EXCESS 131072u
 
 /* Change `shards`, the shard of each slot, so that `n_shards` shards have about
- * equal numbers of inodes. `inodes` are those of each slot. Empty slots count a
- * little, so that they are spread too. Few slots move, each at most once, and
- * none if all shards are within a tenth of their share. Slot 0 stays. */
+ * equal numbers of inodes, each in one range of at least one slot, as release
+ * 92a8e1c needs them. `inodes` are those of each slot. Empty slots count a
+ * little, so that they are spread too. Each range goes to a shard that has much
+ * of it already, and slot 0 stays. Existing ranges are kept unless the largest
+ * exceeds the largest new one by a tenth. */
 void slot_balance_plan(const uint64_t inodes[METADATA_SLOTS],
                        size_t n_shards,
                        uint8_t shards[METADATA_SLOTS]);

@@ -2,7 +2,7 @@
 # A cluster that the previous release has written is upgraded, doubles its shards
 # (16 to 32 in the long form) and has its small files packed, under a verified load
 # while nodes are killed. No call fails and nothing is lost. A mount of the previous
-# release holds up the growth, and cannot mount afterwards.
+# release holds up the growth, and works again afterwards.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
@@ -77,6 +77,25 @@ kill_a_node() {
     check_loads "after node $node was killed"
 }
 
+# Change moved and packed files, and create new ones, in the slots of most shards.
+change_files() {
+    local dir
+    for dir in "$mnt"/kept/[0-7]; do
+        mkdir -p "$dir/new/deep"
+        head -c 300000 /dev/urandom >"$dir/new/deep/large"
+        echo more >>"$dir/deep/2"
+        mv "$dir/deep/3" "$dir/new/renamed"
+        ln "$dir/deep/4" "$dir/new/link"
+        rm "$dir/deep/5"
+        # shellcheck disable=SC2016 # the inner shell expands $0
+        flock "$dir/deep/6" sh -c '! flock -n "$0" true' "$other/kept/${dir##*/}/deep/6" ||
+            fail "two mounts have the same lock"
+    done
+    mv "$mnt/kept/0/new" "$mnt/kept/1/deep/"
+    sync "$mnt"
+    fingerprint "$mnt/kept" >"$work/kept"
+}
+
 with "$old" up --shards "$N_SHARDS"
 with "$old" mount "$mnt" "$MOUNT_OPTIONS"
 write_files
@@ -121,7 +140,20 @@ cluster umount "$other"
 remount
 check_files "a new mount"
 python3 "$here/failover_check.py" "$mnt/load" "$work/journal" || fail "writes are missing"
+
+echo "a mount of the previous release after the growth"
+cluster umount "$mnt"
+# A node refuses it until its own copy of the map has no move left.
+wait_until 120 with "$old" mount "$mnt" "$MOUNT_OPTIONS" || fail "the previous release cannot mount"
+cluster mount "$other" "$MOUNT_OPTIONS" >/dev/null
+check_files "an old mount after the growth"
+change_files
+fingerprint "$other/kept" | diff "$work/kept" - || fail "a new mount sees other files than the old one"
+with "$old" umount "$mnt"
+cluster umount "$other"
+cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
 wait_whole "after the growth"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
-[ "$old" = "$build" ] ||
-    expect_error "upgrade the client" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$other"
+
+gabion shards move 1-1023 0 --dry-run >"$work/said"
+grep -q "will be refused" "$work/said" || fail "no warning about shards without slots: $(cat "$work/said")"

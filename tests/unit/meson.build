@@ -98,6 +98,7 @@ unit_tests = {
   'fusefs/ops/test_inflight.c': [],
   'proto/test_block_client.c': [],
   'proto/test_cluster_map.c': [],
+  'proto/test_legacy_map.c': [],
   'proto/test_cluster_space.c': [],
   'proto/test_failure_domain.c': [],
   'proto/test_ino.c': [],

@@ -2,7 +2,9 @@
  * that advances the map by one version. */
 #include <errno.h>
 
+#include "proto/legacy_map.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/apply/apply_slots.h"
 
 /* Read the stored map. Errors: -ENOENT none; -EBADMSG; -ENOMEM */
 static int get_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
@@ -82,5 +84,18 @@ int apply_set_map(struct apply *apply, const Gabion__SetMap *op)
     }
     gabion__cluster_map__free_unpacked(map, NULL);
     gabion__cluster_map__free_unpacked(next, NULL);
+    return rc;
+}
+
+int apply_check_legacy_mount(struct apply *apply)
+{
+    Gabion__ClusterMap *map;
+    int rc = get_map(apply->db, &map);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = map->slots != NULL ? legacy_map_check(map, NULL) : 0;
+    gabion__cluster_map__free_unpacked(map, NULL);
     return rc;
 }

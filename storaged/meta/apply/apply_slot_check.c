@@ -98,6 +98,27 @@ static int check_create(struct apply *apply, const Gabion__Create *op)
     return parent.lease == apply->op->session ? 0 : refusal;
 }
 
+/* Release 92a8e1c sends no version, so a mount that was cut off while slots
+ * moved looks like one with the current map. Without exclusive leases it defers
+ * no op, and a misrouted one fails before the program sees it succeed. */
+static int check_take_lease(const struct apply *apply)
+{
+    bool may_be_outdated =
+        apply->op->slots_version == 0 && apply->db->moved != 0;
+
+    return may_be_outdated || check_new_lease(apply) != 0 ? -EBUSY : 0;
+}
+
+/* A mount of release 92a8e1c may have fetched the map just before slots began
+ * to move. Only such a mount requests a session with shares and no nonce. */
+static int check_open_session(struct apply *apply,
+                              const Gabion__OpenSession *op)
+{
+    return apply->op->session == 0 && op->takes_shares && op->nonce == 0
+               ? apply_check_legacy_mount(apply)
+               : 0;
+}
+
 int apply_check_slots(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
@@ -116,7 +137,9 @@ int apply_check_slots(struct apply *apply)
     case GABION__OP__BODY_REMOVE: /* the coordinator could not plan them */
         return meta_db_owns(apply->db, home) ? 0 : -ENOENT;
     case GABION__OP__BODY_TAKE_LEASE:
-        return check_new_lease(apply) == 0 ? 0 : -EBUSY;
+        return check_take_lease(apply);
+    case GABION__OP__BODY_OPEN_SESSION:
+        return check_open_session(apply, op->open_session);
     case GABION__OP__BODY_RESERVE_INODES:
         return apply->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN
                    ? -EINPROGRESS

@@ -8,8 +8,12 @@
 MUST_CHECK int apply_move_slots(struct apply *apply,
                                 const Gabion__MoveSlots *op);
 
+/* Check that the stored map, if any, admits a mount of release 92a8e1c
+ * (apply_map.c). Errors: -EPROTONOSUPPORT it does not; -ENOMEM */
+MUST_CHECK int apply_check_legacy_mount(struct apply *apply);
+
 /* Check that no move keeps a client's op from this shard (apply_slot_check.c).
  * Errors: -EBADSLT the op belongs to another shard, or the client's map is
- * outdated; -EINPROGRESS it must wait for the move; -EBUSY a lease is refused
- */
+ * outdated; -EINPROGRESS it must wait for the move; -EBUSY a lease is refused;
+ * those of apply_check_legacy_mount() */
 MUST_CHECK int apply_check_slots(struct apply *apply);

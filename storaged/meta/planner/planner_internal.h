@@ -22,6 +22,7 @@ struct planner {
     /* map version that needs no further placement changes */
     uint64_t placed_version;
     size_t polled; /* which replica of a move's destination to query next */
+    uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
 
     pthread_mutex_t lock;    /* guards what follows */

@@ -34,8 +34,8 @@ static int check_mount(const Gabion__MountInfo *mount, struct errmsg *msg)
     }
     errmsg_set(msg,
                "the mount on %s runs release 92a8e1c, which cannot follow "
-               "slots to other shards: upgrade and remount it ('gabion mounts' "
-               "lists all mounts)",
+               "slots to other shards: unmount it until they have moved, or "
+               "upgrade it ('gabion mounts' lists all mounts)",
                mount->host);
     return -EBUSY;
 }
@@ -57,9 +57,6 @@ int planner_slots_check_mounts(struct planner *planner,
     ProtobufCMessage *reply;
     int rc;
 
-    if (map->slots_version > 0) {
-        return 0; /* such a mount has not been able to get a map since then */
-    }
     request.cluster = map->id;
     if (leader_call_run(&call, &reply) != 0) {
         errmsg_set(msg, "cannot list the mounts");
@@ -103,14 +100,18 @@ static int edit_finish(struct planner *planner,
     return slot_change_finish_move(map, move->number);
 }
 
-/* A mount may have fetched the map just before it got a slot table, so the
- * mounts are checked again. */
+/* A mount of release 92a8e1c may have opened its session just before the map
+ * got the target, so the mounts are checked again. Shard 0 opens no such
+ * session from then on (apply_slot_check.c), so a move that directly follows
+ * another needs no check. */
 static int64_t begin_move(struct planner *planner,
                           const struct cluster_map *map)
 {
     struct errmsg msg = { "" };
     uint64_t n_dropped;
-    int rc = planner_slots_check_mounts(planner, map, &msg);
+    int rc = map->version == planner->moved_version
+                 ? 0
+                 : planner_slots_check_mounts(planner, map, &msg);
 
     if (rc == 0) {
         rc = planner_change(planner, edit_begin, NULL, &msg);
@@ -164,6 +165,7 @@ static void finish_move(struct planner *planner, const struct cluster_map *map)
         log_info("slots moved move=%" PRIu64 " from=%" PRIu32 " to=%" PRIu32,
                  move->number, move->from, move->to);
         planner->polled = 0;
+        planner->moved_version = map->version + 1;
     }
 }
 

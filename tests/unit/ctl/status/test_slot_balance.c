@@ -2,7 +2,9 @@
 
 #include <check.h>
 
+#include "common/mix64.h"
 #include "ctl/status/slot_balance.h"
+#include "proto/legacy_map.h"
 #include "tests/run_suite.h"
 
 #define N(table) ((int)(sizeof(table) / sizeof *(table)))
@@ -25,6 +27,7 @@ static void plan(size_t n_old, size_t n_new)
     memcpy(after, before, sizeof after);
     slot_balance_plan(inodes, n_new, after);
     ck_assert_uint_eq(after[0], 0);
+    ck_assert(legacy_map_has_ranges(after, n_new));
 }
 
 static size_t count_moved(void)
@@ -59,21 +62,51 @@ static uint64_t count_inodes(size_t shard)
 
 static const struct {
     size_t n_old, n_new;
-} growths[] = { { 1, 2 }, { 16, 17 }, { 16, 32 }, { 3, 7 }, { 1, SHARDS_MAX } };
+    size_t n_moved_max; /* slots */
+} growths[] = { { 1, 2, 512 },
+                { 16, 17, 280 },
+                { 16, 32, 512 },
+                { 3, 7, 586 },
+                { 1, SHARDS_MAX, 1016 } };
 
-START_TEST(new_shards_get_their_share_and_nothing_else_moves)
+START_TEST(each_shard_gets_an_equal_range_and_few_slots_move)
 {
     size_t n_new = growths[_i].n_new;
     size_t share = METADATA_SLOTS / n_new;
-    size_t n_added = 0;
 
     plan(growths[_i].n_old, n_new);
     for (size_t shard = 0; shard < n_new; shard++) {
-        ck_assert_uint_ge(count_slots(shard), share - share / 10 - 1);
-        ck_assert_uint_le(count_slots(shard), share + share / 10 + 1);
-        n_added += shard >= growths[_i].n_old ? count_slots(shard) : 0;
+        ck_assert_uint_ge(count_slots(shard), share);
+        ck_assert_uint_le(count_slots(shard), share + 1);
     }
-    ck_assert_uint_eq(count_moved(), n_added);
+    ck_assert_uint_le(count_moved(), growths[_i].n_moved_max);
+}
+END_TEST
+
+START_TEST(a_split_range_is_joined_again)
+{
+    plan(16, 16);
+    after[100] = 5;
+    slot_balance_plan(inodes, 16, after);
+    ck_assert_uint_eq(count_moved(), 0);
+}
+END_TEST
+
+/* A few large slots anywhere, the first and the last included. */
+START_TEST(any_inodes_give_ranges_that_a_second_plan_keeps)
+{
+    uint64_t seed = (uint64_t)_i + 1;
+    size_t n_new = 2 + mix64(seed) % (SHARDS_MAX - 1);
+
+    inodes[_i % 2 == 0 ? 0 : METADATA_SLOTS - 1] = 1000000;
+    for (int i = 0; i < _i * _i; i++) {
+        seed = mix64(seed + 1);
+        inodes[seed % METADATA_SLOTS] = seed >> (36 + seed % 23);
+    }
+    plan(2, n_new);
+    memcpy(before, after, sizeof before);
+    slot_balance_plan(inodes, n_new, after);
+    ck_assert_uint_eq(count_moved(), 0);
 }
 END_TEST
 
@@ -149,8 +182,11 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase,
-                        new_shards_get_their_share_and_nothing_else_moves, 0,
+                        each_shard_gets_an_equal_range_and_few_slots_move, 0,
                         N(growths));
+    tcase_add_test(tcase, a_split_range_is_joined_again);
+    tcase_add_loop_test(tcase, any_inodes_give_ranges_that_a_second_plan_keeps,
+                        0, 30);
     tcase_add_test(tcase, a_nearly_even_cluster_stays_as_it_is);
     tcase_add_test(tcase, a_tree_in_one_shard_is_divided);
     tcase_add_test(tcase, a_huge_slot_leaves_the_other_shards_even);

@@ -167,6 +167,43 @@ START_TEST(only_shard_0_keeps_the_map)
 }
 END_TEST
 
+/* Request a session number as a mount does; the errno of the result. */
+static int open_mount(uint64_t nonce)
+{
+    Gabion__OpenSession body;
+    Gabion__Op op = GABION__OP__INIT;
+
+    gabion__open_session__init(&body);
+    body.takes_shares = true;
+    body.nonce = nonce;
+    op.sequence = 1;
+    op.body_case = GABION__OP__BODY_OPEN_SESSION;
+    op.open_session = &body;
+    return meta_fixture_apply(&f, &op)->error;
+}
+
+static void advance_map(void)
+{
+    first->version++;
+    ck_assert_int_eq(set_map(first->version - 1, first), 0);
+}
+
+/* It may have fetched the map before the slots got their targets. */
+START_TEST(a_legacy_mount_gets_no_session_while_slots_move)
+{
+    ck_assert_int_eq(open_mount(0), 0);
+    first->has_slot_table = true;
+    first->slot_target[63] = 1;
+    advance_map();
+    ck_assert_int_eq(open_mount(0), EPROTONOSUPPORT);
+    ck_assert_int_eq(open_mount(7), 0);
+    first->slot_shard[63] = 1;
+    first->slots_version = 1;
+    advance_map();
+    ck_assert_int_eq(open_mount(0), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_map");
@@ -179,6 +216,7 @@ int main(void)
     tcase_add_test(tcase, the_map_of_another_cluster_is_refused);
     tcase_add_test(tcase, mounts_cannot_change_the_map);
     tcase_add_test(tcase, only_shard_0_keeps_the_map);
+    tcase_add_test(tcase, a_legacy_mount_gets_no_session_while_slots_move);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -586,6 +586,28 @@ START_TEST(outdated_client_gets_no_lease_and_no_inode_numbers)
 }
 END_TEST
 
+/* Release 92a8e1c sends no version, so its map may be outdated. */
+START_TEST(legacy_client_gets_inode_numbers_but_no_lease_after_a_move)
+{
+    Gabion__TakeLease take = GABION__TAKE_LEASE__INIT;
+    Gabion__ReserveInodes numbers = GABION__RESERVE_INODES__INIT;
+
+    first->next_ino = ino_sequence(first->next_ino);
+    take.ino = meta_fixture_directory(first, META_ROOT_INO, "staying");
+    numbers.count = 1;
+    begin_move(0, 1);
+    run_until(0, PHASE(FROZEN));
+    run_until(0, PHASE(IDLE));
+    ck_assert_int_eq(
+        meta_fixture_run(first, GABION__OP__BODY_TAKE_LEASE, &take)->error,
+        EBUSY);
+    ck_assert_int_eq(
+        meta_fixture_run(first, GABION__OP__BODY_RESERVE_INODES, &numbers)
+            ->error,
+        0);
+}
+END_TEST
+
 START_TEST(locks_and_open_files_keep_their_sessions)
 {
     struct meta_fixture *target = &shards[1];
@@ -666,6 +688,8 @@ int main(void)
     tcase_add_loop_test(tcase, freeze_waits_for_leases_and_none_is_granted, 0,
                         2);
     tcase_add_test(tcase, outdated_client_gets_no_lease_and_no_inode_numbers);
+    tcase_add_test(tcase,
+                   legacy_client_gets_inode_numbers_but_no_lease_after_a_move);
     tcase_add_test(tcase, locks_and_open_files_keep_their_sessions);
     tcase_add_loop_test(tcase, malformed_steps_change_nothing, 0, 3);
     suite_add_tcase(suite, tcase);
