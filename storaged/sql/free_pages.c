@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <libgen.h>
+#include <string.h>
 #include <sys/statvfs.h>
 
 #include "common/clock.h"
@@ -83,11 +83,15 @@ static bool has_room(const char *path, uint64_t content_size)
 static bool has_temporary_room(sqlite3 *handle, uint64_t content_size)
 {
     char *name = NULL;
-    bool has = sqlite3_file_control(handle, "main", SQLITE_FCNTL_TEMPFILENAME,
-                                    (void *)&name) == SQLITE_OK &&
-               name != NULL && name[0] != '\0' &&
-               has_room(dirname(name), content_size);
+    int code = sqlite3_file_control(handle, "main", SQLITE_FCNTL_TEMPFILENAME,
+                                    (void *)&name);
+    char *slash = code == SQLITE_OK && name != NULL ? strrchr(name, '/') : NULL;
+    bool has = false;
 
+    if (slash != NULL) {
+        slash[1] = '\0';
+        has = has_room(name, content_size);
+    }
     sqlite3_free(name);
     return has;
 }
