@@ -30,7 +30,6 @@
         ARG("grpc.enable_retries", 0), ARG("grpc.enable_channelz", 0), \
         ARG("grpc.per_message_compression", 0),                        \
         ARG("grpc.per_message_decompression", 0),                      \
-        ARG("grpc.keepalive_permit_without_calls", 1),                 \
         ARG("grpc.http2.max_pings_without_data", 0)
 
 /* A peer that does not reply to pings for four seconds counts as down. The
@@ -64,15 +63,16 @@
 static grpc_arg control_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
+    ARG("grpc.keepalive_permit_without_calls", 1),
     ARG("grpc.max_reconnect_backoff_ms", 150),
 };
 
-/* An unused connection would cost its node memory, and a ping every two
- * seconds. */
+/* This channel pings only during calls, because most are unused for long. It
+ * stays connected: gRPC's client_idle_timeout_ms works only once per channel.
+ */
 static grpc_arg data_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
-    ARG("grpc.client_idle_timeout_ms", 15000),
     ARG("grpc.max_reconnect_backoff_ms", 1000),
     ARG("grpc.http2.max_frame_size", DATA_FRAME_SIZE),
 };
@@ -85,6 +85,7 @@ static grpc_arg server_args[] = {
     ARG("grpc.http2.max_ping_strikes", 0),
     ARG("grpc.http2.min_ping_interval_without_data_ms", 500),
     ARG("grpc.max_concurrent_streams", 128),
+    ARG("grpc.keepalive_permit_without_calls", 1),
     ARG("grpc.keepalive_time_ms", 10000),
     ARG("grpc.keepalive_timeout_ms", 5000),
 };

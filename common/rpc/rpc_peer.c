@@ -42,17 +42,16 @@ static int open_channels(const struct identity *identity,
     return channels != NULL ? 0 : -ENOMEM;
 }
 
-/* Whether both channels are connected, or that for data has been and has closed
- * for lack of use. Those that are not connected start connecting. */
+/* Whether both channels are connected. Those that are not start connecting. */
 static bool are_connected(const struct rpc_channels *channels)
 {
-    grpc_connectivity_state control =
-        grpc_channel_check_connectivity_state(channels->lanes[RPC_CONTROL], 1);
-    grpc_connectivity_state data =
-        grpc_channel_check_connectivity_state(channels->lanes[RPC_DATA], 1);
+    bool is_ready = true;
 
-    return control == GRPC_CHANNEL_READY &&
-           (data == GRPC_CHANNEL_READY || data == GRPC_CHANNEL_IDLE);
+    for (size_t i = 0; i < 2; i++) {
+        is_ready &= grpc_channel_check_connectivity_state(
+                        channels->lanes[i], 1) == GRPC_CHANNEL_READY;
+    }
+    return is_ready;
 }
 
 struct rpc_channels *rpc_peer_take_channels(struct rpc_peer *peer)
