@@ -56,7 +56,7 @@ static void remove_database(void)
 static const char *const wrongs[] = {
     "object WHERE live <> (SELECT coalesce(sum(length), 0) FROM extent AS e"
     " WHERE e.session = object.session AND e.serial = object.serial)",
-    "extent AS e WHERE data IS NULL AND NOT EXISTS (SELECT 1 FROM object AS o"
+    "extent AS e WHERE session <> 0 AND NOT EXISTS (SELECT 1 FROM object AS o"
     " WHERE o.session = e.session AND o.serial = e.serial)",
     "extent AS a JOIN extent AS b ON a.ino = b.ino AND b.offset > a.offset AND"
     " b.offset < a.offset + a.length",

@@ -171,7 +171,8 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_COMMIT_WRITES:
         return has_cuts(op->commit_writes) || has_compressed(op->commit_writes);
     case GABION__OP__BODY_SET_ATTR:
-        return policy_is_compressed(op->set_attr->policy);
+        return (op->set_attr->valid & VALID_POLICY) != 0 &&
+               policy_is_compressed(op->set_attr->policy);
     case GABION__OP__BODY_CREATE_DRAFT:
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:

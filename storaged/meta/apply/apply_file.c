@@ -16,15 +16,6 @@
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
-/* SetAttr.valid */
-#define VALID_MODE   1u
-#define VALID_UID    2u
-#define VALID_GID    4u
-#define VALID_SIZE   8u
-#define VALID_ATIME  16u
-#define VALID_MTIME  32u
-#define VALID_POLICY 64u
-#define VALID_ALL    127u
 /* The attributes that a commit may set. */
 #define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)
 
