@@ -32,8 +32,10 @@
         ARG("grpc.per_message_decompression", 0),                      \
         ARG("grpc.http2.max_pings_without_data", 0)
 
-/* A peer that does not reply to pings for four seconds counts as down. The
- * minimum backoff is also the time limit of a connection attempt. */
+/* A peer that does not reply to pings for four seconds counts as down. Pings
+ * are sent only during calls, because most connections are idle. These stay
+ * open: gRPC's client_idle_timeout_ms works only once per channel. The minimum
+ * backoff is also the time limit of a connection attempt. */
 #define ARGS_CLIENT                                                        \
     ARGS_COMMON,                                                           \
         ARG("grpc.max_receive_message_length", (int)RPC_MESSAGE_SIZE_MAX), \
@@ -63,13 +65,9 @@
 static grpc_arg control_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
-    ARG("grpc.keepalive_permit_without_calls", 1),
     ARG("grpc.max_reconnect_backoff_ms", 150),
 };
 
-/* This channel pings only during calls, because most are unused for long. It
- * stays connected: gRPC's client_idle_timeout_ms works only once per channel.
- */
 static grpc_arg data_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
