@@ -13,6 +13,8 @@
 n_sessions=${2:-1000}
 generator=${GENERATOR:-$build/tests/bench/bench_sessions}
 PER_PROCESS=50
+AT_ONCE=4
+starting=()
 SETTLE_S=${SETTLE_S:-40}
 MEASURE_S=${MEASURE_S:-15}
 
@@ -61,6 +63,20 @@ is_ready() {
     test -s "$work/ready.$1"
 }
 
+# slow_local_timers PID: the timers of 1,000 clients would need three processors. Let those
+# expire late that only look for local work. What the clients send stays the same.
+slow_local_timers() {
+    local task name
+    for task in "/proc/$1/task/"*; do
+        read -r name 2>/dev/null <"$task/comm" || continue
+        case $name in
+        rpc-idle | lease-recall | lease-trim | map-watch | meta-* | data-writeback)
+            echo 3000000000 >"/proc/${task##*/}/timerslack_ns"
+            ;;
+        esac
+    done
+}
+
 ulimit -n "$(ulimit -Hn)"
 cluster up "${@:3}" >/dev/null
 [ -z "${3:-}" ] || export GABION_IDENTITY=$work/cluster/identities/admin.pem
@@ -74,7 +90,15 @@ for ((i = 0; i < n_sessions; i += PER_PROCESS)); do
     "$generator" "127.0.0.1:$((port + 1))" $((n_sessions - i < PER_PROCESS ? n_sessions - i : PER_PROCESS)) \
         "user$i" ${GABION_IDENTITY:+"$GABION_IDENTITY"} <"$work/input" >"$work/ready.$i" 2>"$work/log.$i" 3>&- &
     loads+=($!)
-    wait_until 600 is_ready $i $! || fail "the clients do not get ready"
+    starting[i]=$!
+    if [ ${#starting[@]} -eq $AT_ONCE ] || [ $((i + PER_PROCESS)) -ge "$n_sessions" ]; then
+        for first in "${!starting[@]}"; do
+            wait_until 600 is_ready "$first" "${starting[first]}" || fail "the clients do not get ready"
+            slow_local_timers "${starting[first]}"
+        done
+        starting=()
+        echo "${#loads[@]} processes are ready after $SECONDS s"
+    fi
 done
 sleep "$SETTLE_S"
 measure "$n_sessions idle sessions" "$MEASURE_S"
