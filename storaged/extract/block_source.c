@@ -310,8 +310,7 @@ int block_source_get(struct block_source *source,
                      uint32_t offset,
                      uint32_t length,
                      uint8_t *target,
-                     uint32_t *ret_length,
-                     uint32_t *ret_block_size)
+                     struct block_read *ret_read)
 {
     struct index_row row;
     struct record record;
@@ -329,15 +328,16 @@ int block_source_get(struct block_source *source,
     if (block_key_compare(&record.key, key) != 0 || offset >= record.length) {
         return -EBADMSG;
     }
-    *ret_block_size = record.length;
-    *ret_length =
+    ret_read->block_size = record.length;
+    ret_read->length =
         length < record.length - offset ? length : record.length - offset;
-    end = (offset + *ret_length + CHECKSUM_UNIT - 1) & ~(CHECKSUM_UNIT - 1);
+    end =
+        (offset + ret_read->length + CHECKSUM_UNIT - 1) & ~(CHECKSUM_UNIT - 1);
     end = end < record.length ? end : record.length;
     rc = read_units(source, place_offset(row.place), &record, offset,
                     end - offset);
     if (rc == 0) {
-        memcpy(target, source->buf, *ret_length);
+        memcpy(target, source->buf, ret_read->length);
     }
     return rc;
 }

@@ -23,6 +23,11 @@ MUST_CHECK int block_source_open(const char *dir,
                                  struct errmsg *msg);
 void block_source_close(struct block_source *source); /* NULL is allowed */
 
+struct block_read {
+    uint32_t length; /* of the bytes that were read */
+    uint32_t block_size;
+};
+
 /* Read and verify up to `length` bytes of a block from `offset`, a multiple of
  * CHECKSUM_UNIT. The read is short at the block's end.
  * Errors: -ENOENT the block is not in this directory; -EBADMSG it is damaged,
@@ -32,8 +37,7 @@ MUST_CHECK int block_source_get(struct block_source *source,
                                 uint32_t offset,
                                 uint32_t length,
                                 uint8_t *target,
-                                uint32_t *ret_length,
-                                uint32_t *ret_block_size);
+                                struct block_read *ret_read);
 
 /* Start readahead for a block_source_get() with the same arguments, so that
  * several disks can read in parallel. */

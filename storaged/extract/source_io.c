@@ -18,11 +18,13 @@ static int get(struct source_io *io, struct block_op *op)
     int rc = -ENOENT;
 
     for (size_t i = 0; i < io->n_sources; i++) {
-        int one_rc = block_source_get(
-            io->sources[i], &op->key, op->offset, op->length, op->target,
-            &op->result_length, &op->result_block_size);
+        struct block_read read;
+        int one_rc = block_source_get(io->sources[i], &op->key, op->offset,
+                                      op->length, op->target, &read);
 
         if (one_rc == 0) {
+            op->result_length = read.length;
+            op->result_block_size = read.block_size;
             return 0;
         }
         if (one_rc != -ENOENT) {

@@ -74,20 +74,18 @@ static void check_block(struct block_source *source, uint32_t index)
     struct block_key key = fixture_key(5, 0, index);
     uint8_t expected[LENGTH];
     uint8_t bytes[LENGTH];
-    uint32_t length = 0;
-    uint32_t size = 0;
+    struct block_read read = { 0 };
 
     fixture_fill(&key, 0, LENGTH, expected);
-    ck_assert_int_eq(
-        block_source_get(source, &key, 0, LENGTH, bytes, &length, &size), 0);
-    ck_assert_uint_eq(length, LENGTH);
+    ck_assert_int_eq(block_source_get(source, &key, 0, LENGTH, bytes, &read),
+                     0);
+    ck_assert_uint_eq(read.length, LENGTH);
     ck_assert_mem_eq(bytes, expected, LENGTH);
     ck_assert_int_eq(
-        block_source_get(source, &key, 16384, LENGTH, bytes, &length, &size),
-        0);
-    ck_assert_uint_eq(length, LENGTH - 16384);
-    ck_assert_uint_eq(size, LENGTH);
-    ck_assert_mem_eq(bytes, expected + 16384, length);
+        block_source_get(source, &key, 16384, LENGTH, bytes, &read), 0);
+    ck_assert_uint_eq(read.length, LENGTH - 16384);
+    ck_assert_uint_eq(read.block_size, LENGTH);
+    ck_assert_mem_eq(bytes, expected + 16384, read.length);
 }
 
 START_TEST(blocks_are_found_by_the_index)
@@ -95,16 +93,15 @@ START_TEST(blocks_are_found_by_the_index)
     struct block_key other = fixture_key(6, 0, 0);
     struct block_source *source;
     uint8_t byte;
-    uint32_t length;
-    uint32_t size;
+    struct block_read read = { 0 };
 
     fill();
     source = open_source();
     ck_assert_uint_eq(block_source_count(source), 3);
     check_block(source, 0);
     check_block(source, 2);
-    ck_assert_int_eq(
-        block_source_get(source, &other, 0, 1, &byte, &length, &size), -ENOENT);
+    ck_assert_int_eq(block_source_get(source, &other, 0, 1, &byte, &read),
+                     -ENOENT);
     block_source_close(source);
     ck_assert_int_ne(access(copy, F_OK), 0);
 }
@@ -154,8 +151,7 @@ START_TEST(damage_is_never_handed_out)
     struct block_key key = fixture_key(5, 0, 0);
     struct block_source *source;
     uint8_t bytes[LENGTH];
-    uint32_t length;
-    uint32_t size;
+    struct block_read read = { 0 };
     char path[128];
     FILE *file;
 
@@ -167,12 +163,10 @@ START_TEST(damage_is_never_handed_out)
     ck_assert_uint_eq(fwrite("rot", 1, 3, file), 3);
     ck_assert_int_eq(fclose(file), 0);
     source = open_source();
-    ck_assert_int_eq(
-        block_source_get(source, &key, 0, LENGTH, bytes, &length, &size),
-        -EBADMSG);
+    ck_assert_int_eq(block_source_get(source, &key, 0, LENGTH, bytes, &read),
+                     -EBADMSG);
     /* Its first unit is sound. */
-    ck_assert_int_eq(
-        block_source_get(source, &key, 0, 4096, bytes, &length, &size), 0);
+    ck_assert_int_eq(block_source_get(source, &key, 0, 4096, bytes, &read), 0);
     check_block(source, 1);
     block_source_close(source);
 }
