@@ -472,6 +472,7 @@ START_TEST(compression_needs_the_migration)
 
     op.body_case = GABION__OP__BODY_SET_ATTR;
     op.set_attr = &set;
+    set.valid = 64; /* the policy */
     set.policy = policy_pack(4, 2);
     ck_assert_uint_eq(apply_feature_level(&op), FEATURE_LEVEL_BASE);
     set.policy |= POLICY_COMPRESSED;
