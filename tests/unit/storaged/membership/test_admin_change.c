@@ -274,7 +274,8 @@ static int set_shards(uint32_t n_shards, uint8_t target[METADATA_SLOTS])
     Gabion__SetShards change = GABION__SET_SHARDS__INIT;
 
     change.n_shards = n_shards;
-    change.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target };
+    change.slot_shard.len = METADATA_SLOTS;
+    change.slot_shard.data = target;
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_SHARDS;
     request.shards = &change;
     return apply(&request);
