@@ -23,6 +23,11 @@ def record(writer, number, size):
     return HEADER.pack(writer, number, size).ljust(size, bytes([65 + writer]))
 
 
+def describe_tear(offset, found, expected):
+    n = len(os.path.commonprefix([found, expected]))
+    return f"torn record at {offset}: {n} of {len(expected)} bytes, then {found[n:n + 16].hex()}"
+
+
 def check_records(data, sizes):
     n_seen = [0, 0]
     offset = 0
@@ -30,7 +35,8 @@ def check_records(data, sizes):
         writer = data[offset]
         assert writer < 2 and n_seen[writer] < len(sizes), f"no record at {offset}"
         expected = record(writer, n_seen[writer], sizes[n_seen[writer]])
-        assert data[offset:offset + len(expected)] == expected, f"torn record at {offset}"
+        found = data[offset:offset + len(expected)]
+        assert found == expected, describe_tear(offset, found, expected)
         n_seen[writer] += 1
         offset += len(expected)
     assert n_seen == [len(sizes)] * 2, f"{n_seen} records"
