@@ -42,6 +42,12 @@ def check_records(data, sizes):
     assert n_seen == [len(sizes)] * 2, f"{n_seen} records"
 
 
+def read_to_end(fd, size):
+    """A read that coincides with an invalidation may end at the previous size, and the next one
+    is correct (docs/consistency.md)."""
+    return b"".join(iter(lambda: os.read(fd, size), b""))
+
+
 def append_on_both(paths, open_file, sizes, write=os.write):
     """The writers start each record together, so that they compete for each one."""
     together = threading.Barrier(2, timeout=60)
@@ -57,7 +63,7 @@ def append_on_both(paths, open_file, sizes, write=os.write):
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(append, range(2), [open_file(path) for path in paths]))
     for fd in readers:
-        check_records(os.pread(fd, 3 * sum(sizes), 0), sizes)
+        check_records(read_to_end(fd, 3 * sum(sizes)), sizes)
         os.close(fd)
 
 
