@@ -18,15 +18,23 @@ int64_t worker_due_ms_locked(const struct worker *worker)
                : worker->earliest_ms;
 }
 
+static void advance_timer_locked(struct worker *worker, int64_t due_ms)
+{
+    if (due_ms < worker->timer_ms) {
+        __atomic_store_n(&worker->timer_ms, due_ms, __ATOMIC_SEQ_CST);
+    }
+}
+
 void worker_step_locked(struct worker *worker)
 {
     int64_t delay_ms;
 
+    __atomic_store_n(&worker->timer_ms, INT64_MAX, __ATOMIC_SEQ_CST);
     __atomic_store_n(&worker->is_up_to_date, true, __ATOMIC_SEQ_CST);
     (void)pthread_mutex_unlock(worker->lock);
     delay_ms = worker->step(worker->context);
     (void)pthread_mutex_lock(worker->lock);
-    worker->timer_ms = deadline_after(delay_ms);
+    advance_timer_locked(worker, deadline_after(delay_ms));
     worker->earliest_ms = deadline_after(worker->pause_ms);
 }
 
@@ -54,6 +62,15 @@ static void *run(void *context)
     return NULL;
 }
 
+static void notify_locked(struct worker *worker)
+{
+    if (is_shared(worker)) {
+        shared_worker_notify_locked(worker);
+    } else {
+        (void)pthread_cond_signal(&worker->changed);
+    }
+}
+
 /* Ask for a step or a stop, and tell the thread that waits for that. */
 static void request(struct worker *worker, bool is_stop)
 {
@@ -63,11 +80,7 @@ static void request(struct worker *worker, bool is_stop)
     } else {
         __atomic_store_n(&worker->is_up_to_date, false, __ATOMIC_SEQ_CST);
     }
-    if (is_shared(worker)) {
-        shared_worker_notify_locked(worker);
-    } else {
-        (void)pthread_cond_signal(&worker->changed);
-    }
+    notify_locked(worker);
     (void)pthread_mutex_unlock(worker->lock);
 }
 
@@ -118,6 +131,19 @@ void worker_wake(struct worker *worker)
 {
     if (__atomic_load_n(&worker->is_up_to_date, __ATOMIC_SEQ_CST)) {
         request(worker, false);
+    }
+}
+
+/* The timer is 0 until the first step begins. */
+void worker_wake_in(struct worker *worker, int64_t delay_ms)
+{
+    int64_t due_ms = deadline_after(delay_ms);
+
+    if (due_ms < __atomic_load_n(&worker->timer_ms, __ATOMIC_SEQ_CST)) {
+        (void)pthread_mutex_lock(worker->lock);
+        advance_timer_locked(worker, due_ms);
+        notify_locked(worker);
+        (void)pthread_mutex_unlock(worker->lock);
     }
 }
 

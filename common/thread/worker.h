@@ -1,10 +1,10 @@
 /* A background job whose step function is called whenever it is woken or its
  * timer expires. It runs on a thread of its own, or on shared threads.
  *
- * Embed a zeroed `struct worker` in the object that it serves. worker_wake()
- * and worker_stop() may be called before worker_start() and after
- * worker_stop(), and there is nothing to free. The thread inherits the signal
- * mask of the thread that starts it. */
+ * Embed a zeroed `struct worker` in the object that it serves. worker_wake(),
+ * worker_wake_in() and worker_stop() may be called before worker_start() and
+ * after worker_stop(), and there is nothing to free. The thread inherits the
+ * signal mask of the thread that starts it. */
 #pragma once
 
 #include <pthread.h>
@@ -15,7 +15,7 @@
 #include "common/err.h"
 #include "common/thread/job_local.h"
 
-/* Returned by a step: run again only after worker_wake(). */
+/* Returned by a step: run again only when woken. */
 #define WORKER_NO_TIMER INT64_C(-1)
 
 /* Do one step of work, with no lock of the worker held. Returns the delay in
@@ -35,7 +35,7 @@ struct worker {
     bool is_up_to_date;    /* atomic: no wake-up since the last step began */
     bool is_stopping;      /* atomic */
     int64_t earliest_ms;   /* the end of the pause */
-    int64_t timer_ms;      /* when to run without a wake-up */
+    int64_t timer_ms;      /* atomic: when to run without a wake-up */
 
     /* On a thread of its own. */
     pthread_t thread;
@@ -81,6 +81,11 @@ void worker_stop(struct worker *worker);
 /* Request a step that begins after this call. Requests are coalesced. Cheap and
  * thread-safe; the caller may hold any lock. */
 void worker_wake(struct worker *worker);
+
+/* As worker_wake(), but the step may begin up to `delay_ms` later. A worker
+ * that handles its work periodically can thus stop its timer while it has none:
+ * whatever adds work calls this, which wakes no thread if the timer is set. */
+void worker_wake_in(struct worker *worker, int64_t delay_ms);
 
 /* Whether a stop has been requested. Thread-safe. */
 bool worker_is_stopping(const struct worker *worker);

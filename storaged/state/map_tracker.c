@@ -245,6 +245,7 @@ void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
 
 void map_tracker_wait(struct map_tracker *tracker, struct map_wait *wait)
 {
+    int64_t left_ms = wait->deadline_ms - clock_mono_ms();
     struct cluster_map *map = NULL;
 
     (void)pthread_mutex_lock(&tracker->lock);
@@ -261,7 +262,7 @@ void map_tracker_wait(struct map_tracker *tracker, struct map_wait *wait)
         wait->done(wait, map);
         cluster_map_unref(map);
     } else {
-        worker_wake(&tracker->publisher); /* its deadline may be the earliest */
+        worker_wake_in(&tracker->publisher, left_ms > 0 ? left_ms : 0);
     }
 }
 

@@ -108,12 +108,33 @@ START_TEST(a_wake_up_overrides_the_timer_but_not_the_pause)
 }
 END_TEST
 
+START_TEST(the_earliest_of_delayed_wake_ups_causes_a_step)
+{
+    struct probe probe = { .delay_ms = WORKER_NO_TIMER };
+    int64_t before_ms = clock_mono_ms();
+
+    start(&probe, _i, 0);
+    worker_wake_in(&probe.worker, INT32_MAX);
+    worker_wake_in(&probe.worker, 20);
+    worker_wake_in(&probe.worker, INT32_MAX);
+    next_step(&probe);
+    ck_assert_int_ge(clock_mono_ms(), before_ms + 20);
+    (void)sem_post(&probe.go);
+    (void)usleep(20000); /* the worker is probably asleep now */
+    worker_wake_in(&probe.worker, 1);
+    wait_for(&probe.entered);
+    stop(&probe);
+    ck_assert_uint_eq(probe.n_steps, 3);
+}
+END_TEST
+
 START_TEST(a_worker_that_is_not_running_can_be_woken_and_stopped)
 {
     struct worker unused = { 0 };
     struct probe probe = { .delay_ms = WORKER_NO_TIMER };
 
     worker_wake(&unused);
+    worker_wake_in(&unused, 0);
     ck_assert(!worker_is_stopping(&unused));
     worker_stop(&unused);
     ck_assert(worker_is_stopping(&unused));
@@ -232,6 +253,8 @@ int main(void)
     tcase_add_loop_test(tcase, the_timer_causes_a_step_after_its_delay, OWN,
                         SHARED + 1);
     tcase_add_loop_test(tcase, a_wake_up_overrides_the_timer_but_not_the_pause,
+                        OWN, SHARED + 1);
+    tcase_add_loop_test(tcase, the_earliest_of_delayed_wake_ups_causes_a_step,
                         OWN, SHARED + 1);
     tcase_add_loop_test(tcase,
                         a_worker_that_is_not_running_can_be_woken_and_stopped,
