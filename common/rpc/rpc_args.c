@@ -75,6 +75,9 @@ static grpc_arg data_args[] = {
     ARG("grpc.http2.max_frame_size", DATA_FRAME_SIZE),
 };
 
+/* A server's keepalive only frees the connections of peers that have vanished.
+ * gRPC also sends its pings for measuring the bandwidth at most twice in that
+ * period. With a short one, pings cost more than all calls of idle mounts. */
 static grpc_arg server_args[] = {
     ARGS_COMMON,
     ARG("grpc.max_receive_message_length", (int)RPC_STREAM_FRAME_MAX),
@@ -84,7 +87,7 @@ static grpc_arg server_args[] = {
     ARG("grpc.http2.min_ping_interval_without_data_ms", 500),
     ARG("grpc.max_concurrent_streams", 128),
     ARG("grpc.keepalive_permit_without_calls", 1),
-    ARG("grpc.keepalive_time_ms", 10000),
+    ARG("grpc.keepalive_time_ms", 60000),
     ARG("grpc.keepalive_timeout_ms", 5000),
 };
 
