@@ -153,6 +153,14 @@ static int flush_deferred(void *context, uint64_t ino)
                     : leases_flush(client->leases);
 }
 
+/* session_config.deferred */
+static void deferred(void *context)
+{
+    struct client *client = context;
+
+    leases_op_deferred(client->leases);
+}
+
 /* session_config.refused */
 static void refused(void *context, const Gabion__Op *op, int rc)
 {
@@ -340,6 +348,7 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .host = host,
         .is_open = is_open,
         .is_referenced = is_referenced,
+        .deferred = deferred,
         .refused = refused,
         .arrived = arrived,
         .flush_deferred = flush_deferred,

@@ -24,8 +24,7 @@ struct map_follow {
     uint32_t self;          /* a node to skip; 0: none */
     bool waits_long;        /* may change between steps */
 
-    /* Called several times a second; returns true to cancel the request in
-     * flight. */
+    /* Returns true to cancel the request: see rpc_call_long_poll(). */
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 

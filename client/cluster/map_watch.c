@@ -84,7 +84,10 @@ static bool should_abort(void *context)
 void map_watch_announce(struct map_watch *watch, uint64_t version)
 {
     (void)pthread_mutex_lock(&watch->lock);
-    watch->announced = version > watch->announced ? version : watch->announced;
+    if (version > watch->announced) {
+        watch->announced = version;
+        rpc_client_check_long_polls(watch->rpc);
+    }
     watch->announced_until_ms = clock_mono_ms() + ANNOUNCED_MS;
     (void)pthread_mutex_unlock(&watch->lock);
 }
@@ -172,6 +175,7 @@ void map_watch_sync(struct map_watch *watch)
     n_requests = watch->n_requests;
     if (now_ms >= watch->confirm_ms) {
         watch->n_waiting++;
+        rpc_client_check_long_polls(watch->rpc);
         while (watch->last_replied <= n_requests && !is_stopping(watch) &&
                clock_cond_wait(&watch->replied, &watch->lock,
                                now_ms + CONFIRM_MS)) {
@@ -258,6 +262,7 @@ void map_watch_free(struct map_watch *watch)
         return;
     }
     worker_request_stop(&watch->worker);
+    rpc_client_check_long_polls(watch->rpc);
     (void)pthread_mutex_lock(&watch->lock);
     (void)pthread_cond_broadcast(&watch->replied);
     (void)pthread_mutex_unlock(&watch->lock);

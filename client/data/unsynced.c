@@ -101,6 +101,16 @@ int unsynced_add(struct unsynced *list, uint64_t ino, struct log_object *object)
     return rc;
 }
 
+bool unsynced_is_empty(struct unsynced *list)
+{
+    bool is_empty;
+
+    (void)pthread_mutex_lock(&list->lock);
+    is_empty = list->count == 0;
+    (void)pthread_mutex_unlock(&list->lock);
+    return is_empty;
+}
+
 static struct entry *find_locked(struct unsynced *list,
                                  uint64_t ino,
                                  const struct log_object *object)

@@ -5,6 +5,7 @@
  * are keyed by inode number. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,6 +26,8 @@ void unsynced_free(struct unsynced *list);
 MUST_CHECK int unsynced_add(struct unsynced *list,
                             uint64_t ino,
                             struct log_object *object);
+
+bool unsynced_is_empty(struct unsynced *list);
 
 /* Record that `ino` shares extents of the file `source`, so that syncing either
  * file syncs the unsynced objects of `source`. Errors: -ENOMEM */

@@ -112,6 +112,7 @@ static void link_dirty(struct file *file)
 {
     file->dirty_since_ms = clock_mono_ms();
     TAILQ_INSERT_TAIL(&file->store->dirty, file, dirty_link);
+    worker_wake_in(&file->store->writeback, FILE_STORE_TICK_MS);
 }
 
 void file_set_dirty_locked(struct file *file)

@@ -84,6 +84,9 @@ void file_store_session_lost(struct file_store *store);
  * no crash can leave the inode with a name. */
 void file_store_discard(struct file_store *store, uint64_t ino);
 
+/* Whether any data is not yet committed, or not yet durable. */
+bool file_store_has_unsaved(struct file_store *store);
+
 /* Current memory use and read cache counters. */
 struct file_store_stats {
     uint64_t write_bytes; /* size of the buffers of data not yet stored */

@@ -120,6 +120,9 @@ struct policy_env {
     struct policy_env *next;
 };
 
+/* How often `writeback` runs while data is dirty or not yet durable. */
+#define FILE_STORE_TICK_MS 250
+
 struct file_store {
     struct file_store_config config;
     struct log_env env;            /* of the configured policy */

@@ -17,8 +17,6 @@
 #define WRITEBACK_DEFAULT_MS 1000
 #define UNSYNCED_MS_MAX      500
 
-#define TICK_MS 250
-
 /* Minimum interval between messages about background failures. */
 #define LOG_PERIOD_MS 10000
 
@@ -162,6 +160,17 @@ static void log_failure(struct log_limit *limit, const char *what, int rc)
     }
 }
 
+/* A file's objects are listed as unsynced before the file becomes clean. */
+bool file_store_has_unsaved(struct file_store *store)
+{
+    bool has_dirty;
+
+    (void)pthread_mutex_lock(&store->lock);
+    has_dirty = !TAILQ_EMPTY(&store->dirty);
+    (void)pthread_mutex_unlock(&store->lock);
+    return has_dirty || !unsynced_is_empty(store->unsynced);
+}
+
 /* A worker_step: commit the data that is due, and sync committed blocks. */
 static int64_t write_back(void *context)
 {
@@ -180,7 +189,7 @@ static int64_t write_back(void *context)
     if (rc != 0) {
         log_failure(&store->sync_limit, "cannot make data durable", rc);
     }
-    return TICK_MS;
+    return file_store_has_unsaved(store) ? FILE_STORE_TICK_MS : WORKER_NO_TIMER;
 }
 
 void file_store_expedite(struct file_store *store, struct file *file)

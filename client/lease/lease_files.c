@@ -175,6 +175,7 @@ static int add(struct leases *leases, uint64_t ino)
     }
     touch_locked(files, known != NULL ? known : added);
     (void)pthread_mutex_unlock(&leases->lock);
+    lease_trim_schedule(leases);
     if (known != NULL) {
         inode_put(added->inode);
         free(added);
@@ -381,7 +382,7 @@ void lease_files_recalled(struct leases *leases, uint64_t ino)
     }
 }
 
-void lease_files_trim(struct leases *leases)
+bool lease_files_trim(struct leases *leases)
 {
     int64_t now_ms = clock_mono_ms();
 
@@ -397,7 +398,7 @@ void lease_files_trim(struct leases *leases)
         }
         (void)pthread_mutex_unlock(&leases->lock);
         if (ino == 0) {
-            return;
+            return oldest != NULL;
         }
         release_idle(leases, meta_client_shard(leases->config.meta, ino),
                      now_ms - IDLE_MIN_MS);

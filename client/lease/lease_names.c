@@ -80,6 +80,7 @@ int lease_names_load(struct leases *leases, const struct lease_grant *grant)
 
     if (rc == 0) {
         rc = own_directory(leases, grant, first);
+        lease_trim_schedule(leases);
     }
     dir_page_unref(first);
     return rc;
@@ -108,6 +109,7 @@ int leases_resolve(struct leases *leases,
     leased_dirs_lock(leases->dirs);
     leased_dirs_add_page(leases->dirs, &scan, page->reply);
     leased_dirs_unlock(leases->dirs);
+    lease_trim_schedule(leases);
     dir_page_unref(page);
     return leases_find(leases, parent, name, ret_ino);
 }

@@ -8,7 +8,7 @@
 
 #include "client/lease/leases_internal.h"
 
-/* Interval between checks for surplus leases. */
+/* Interval between checks for surplus leases, while there can be any. */
 #define TRIM_MS 250
 
 /* How long a directory must be idle to be released along with a recalled one.
@@ -210,8 +210,14 @@ static int64_t trim(void *context)
 
     make_room(leases);
     release_old_spares(leases);
-    lease_files_trim(leases);
-    return TRIM_MS;
+    return lease_files_trim(leases) || lease_spares_exist(leases)
+               ? TRIM_MS
+               : WORKER_NO_TIMER;
+}
+
+void lease_trim_schedule(struct leases *leases)
+{
+    worker_wake_in(&leases->trimmer, TRIM_MS);
 }
 
 int lease_trim_start(struct leases *leases)

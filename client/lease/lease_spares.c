@@ -119,6 +119,7 @@ void lease_spares_put(struct leases *leases, const struct lease_grant *grant)
         *spare = (struct lease_spare){ *grant, clock_mono_ms() + SPARE_MS };
     }
     (void)pthread_mutex_unlock(&leases->lock);
+    lease_trim_schedule(leases);
 }
 
 bool lease_spares_take(struct leases *leases,
@@ -135,6 +136,18 @@ bool lease_spares_take(struct leases *leases,
     }
     (void)pthread_mutex_unlock(&leases->lock);
     return spare != NULL;
+}
+
+bool lease_spares_exist(struct leases *leases)
+{
+    bool exist = false;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    for (size_t i = 0; i < LEASE_SPARES && !exist; i++) {
+        exist = leases->spares[i].grant.attr.ino != 0;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return exist;
 }
 
 size_t lease_spares_list(struct leases *leases,

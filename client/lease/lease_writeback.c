@@ -14,7 +14,8 @@
 #include "client/lease/leases_internal.h"
 
 /* Number of deferred ops that triggers a round before
- * leases_config.writeback_ms has passed; and the polling interval. */
+ * leases_config.writeback_ms has passed; and the polling interval while there
+ * are any. */
 #define OPS_MANY 2048u
 #define TICK_MS  250
 
@@ -64,6 +65,9 @@ static int64_t write_back(void *context)
     struct leases *leases = context;
     uint32_t shard;
 
+    if (leases->was_clean) { /* at most a tick ago */
+        leases->flushed_ms = clock_mono_ms() - TICK_MS;
+    }
     if (begin_round(leases, &shard)) {
         int rc = leases_flush_shard(leases, shard);
 
@@ -75,10 +79,17 @@ static int64_t write_back(void *context)
         if (shard == UINT32_MAX) {
             leases->flushed_ms = clock_mono_ms();
         }
-    } else if (session_n_deferred(leases->config.session) == 0) {
-        leases->flushed_ms = clock_mono_ms();
     }
-    return TICK_MS;
+    leases->was_clean = session_n_deferred(leases->config.session) == 0;
+    return leases->was_clean ? WORKER_NO_TIMER : TICK_MS;
+}
+
+void leases_op_deferred(struct leases *leases)
+{
+    if (leases != NULL) {
+        worker_wake_in(&leases->writeback, TICK_MS);
+        lease_trim_schedule(leases); /* the op may have added a name */
+    }
 }
 
 /* A worker_step: flush to the reachable shards while another is unreachable. If

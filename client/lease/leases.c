@@ -265,6 +265,7 @@ static void note_name_locked(struct leases *leases,
     } else if (leased_dirs_put(leases->dirs, parent, name, &what) != 0) {
         leases_forget_locked(leases, parent);
     }
+    lease_trim_schedule(leases);
 }
 
 void leases_note_name(struct leases *leases,
@@ -437,6 +438,7 @@ void leases_stop(struct leases *leases)
     (void)pthread_mutex_unlock(&leases->lock);
     /* No thread may begin new work while another is being joined. */
     each_worker(leases, worker_request_stop);
+    meta_client_check_polls(leases->config.meta);
     each_worker(leases, worker_stop);
 }
 

@@ -102,6 +102,9 @@ void leases_release_locks(struct leases *leases, uint64_t ino);
 /* The session_config.lost callback: drop all leases. */
 void leases_session_lost(struct leases *leases);
 
+/* The session_config.deferred callback: schedule the writeback. */
+void leases_op_deferred(struct leases *leases);
+
 /* The session_config.refused callback: the shard has rejected a deferred op, so
  * drop the local state that depends on it. */
 void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc);

@@ -85,6 +85,7 @@ struct leases {
     struct leased_dirs *dirs; /* owned */
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
+    bool was_clean;     /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
 
@@ -242,6 +243,10 @@ bool lease_watch_shard(struct leases *leases, uint32_t shard);
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_trim_start(struct leases *leases);
 
+/* Call after adding names, a spare lease or a file lease. The caller may hold
+ * any lock. */
+void lease_trim_schedule(struct leases *leases);
+
 /* lease_files.c --------------------------------------------------------------
  */
 
@@ -249,8 +254,8 @@ MUST_CHECK int lease_trim_start(struct leases *leases);
  * of its shard: the other mount probably accesses those files next. */
 void lease_files_recalled(struct leases *leases, uint64_t ino);
 
-/* Release the file leases that are idle. */
-void lease_files_trim(struct leases *leases);
+/* Release the file leases that are idle. Returns whether any are left. */
+bool lease_files_trim(struct leases *leases);
 
 /* Free the table. */
 void lease_files_close(struct leases *leases);
@@ -270,6 +275,8 @@ void lease_spares_put(struct leases *leases, const struct lease_grant *grant);
 bool lease_spares_take(struct leases *leases,
                        uint64_t ino,
                        struct lease_grant *ret_grant);
+
+bool lease_spares_exist(struct leases *leases);
 
 /* List the shard's spare leases that are due for release at `now_ms`. Returns
  * their number. */

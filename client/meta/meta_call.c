@@ -12,8 +12,8 @@
 /* Timeout of one attempt, so that an interrupted request does not block its
  * process for the whole timeout. */
 #define ATTEMPT_MS    5000
-#define POLL_SLICE_MS 200 /* polling interval during a long poll */
 #define SLICE_MS      50  /* polling interval during an attempt */
+#define HELD_SLICE_MS 250 /* the same with meta_call.is_held */
 #define PAUSE_MIN_MS  10
 #define PAUSE_MAX_MS  200
 #define PAUSE_STEP_MS 50 /* polling interval during a pause */
@@ -57,24 +57,14 @@ struct retry_state {
 
 /* ------------------------------------------------------------- one attempt */
 
-static void finished(struct rpc_call *rpc)
+static struct rpc_call make_rpc(const struct meta_call *call,
+                                int64_t deadline_ms)
 {
-    (void)rpc; /* callers poll is_finished */
-}
-
-static void start(struct rpc_queue *queue,
-                  const struct meta_call *call,
-                  const struct shard_target *target,
-                  int64_t deadline_ms,
-                  struct rpc_call *ret_rpc)
-{
-    *ret_rpc = (struct rpc_call){ .method = call->method,
-                                  .lane = RPC_CONTROL,
-                                  .request = call->request,
-                                  .reply_type = call->reply_type,
-                                  .deadline_ms = deadline_ms,
-                                  .done = finished };
-    rpc_call_start(queue, target->peer, ret_rpc);
+    return (struct rpc_call){ .method = call->method,
+                              .lane = RPC_CONTROL,
+                              .request = call->request,
+                              .reply_type = call->reply_type,
+                              .deadline_ms = deadline_ms };
 }
 
 /* Errno that a shard sends: positive, in the kernel's range. */
@@ -144,32 +134,57 @@ struct outcome {
     bool at_once;               /* see conclude() */
 };
 
-/* Wait for the reply. Returns false if the caller of a long poll has cancelled
- * it. */
-static bool await_reply(struct meta_caller *caller,
-                        const struct meta_poll *poll,
-                        const struct shard_target *target,
-                        int64_t attempt_timeout_ms,
-                        struct rpc_call *rpc)
+static void run_rpc(struct meta_caller *caller,
+                    const struct meta_call *call,
+                    const struct shard_target *target,
+                    int64_t timeout_ms,
+                    struct rpc_call *rpc)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
-    int64_t slice_ms = poll != NULL ? POLL_SLICE_MS : SLICE_MS;
-    bool is_cancelled = false;
-    bool is_aborted = false;
+    int64_t slice_ms = call->is_held ? HELD_SLICE_MS : SLICE_MS;
 
+    rpc_call_start(queue, target->peer, rpc);
     while (!rpc->is_finished) {
         (void)rpc_queue_wait(queue, clock_mono_ms() + slice_ms);
-        if (rpc->is_finished || is_cancelled) {
-            continue;
-        }
-        is_aborted = poll != NULL && poll->should_abort(poll->context);
-        if (is_aborted ||
-            shard_routes_is_stuck(caller->routes, target, attempt_timeout_ms)) {
+        if (!rpc->is_finished &&
+            shard_routes_is_stuck(caller->routes, target, timeout_ms)) {
             rpc_call_cancel(rpc);
-            is_cancelled = true;
         }
     }
-    return !is_aborted;
+}
+
+/* An attempt of a long poll. */
+struct poll_attempt {
+    const struct meta_poll *poll;      /* borrowed */
+    struct shard_routes *routes;       /* borrowed */
+    const struct shard_target *target; /* borrowed */
+    int64_t timeout_ms;
+};
+
+/* rpc_should_abort */
+static bool is_poll_over(void *context)
+{
+    const struct poll_attempt *attempt = context;
+
+    return attempt->poll->should_abort(attempt->poll->context) ||
+           shard_routes_is_stuck(attempt->routes, attempt->target,
+                                 attempt->timeout_ms);
+}
+
+/* Returns false if the caller has cancelled the poll. */
+static bool run_poll(struct meta_caller *caller,
+                     const struct meta_poll *poll,
+                     const struct shard_target *target,
+                     int64_t timeout_ms,
+                     struct rpc_call *rpc)
+{
+    struct poll_attempt attempt = { poll, caller->routes, target,
+                                    timeout_ms + poll->wait_ms };
+
+    rpc->deadline_ms = target->picked_ms + attempt.timeout_ms;
+    rpc->rc = rpc_call_long_poll(caller->rpc, target->peer, rpc, is_poll_over,
+                                 &attempt);
+    return rpc->rc == 0 || !poll->should_abort(poll->context);
 }
 
 static int attempt(struct meta_caller *caller,
@@ -188,12 +203,11 @@ static int attempt(struct meta_caller *caller,
     }
     shard_routes_pick(caller->routes, call->shard, target);
     call->attempts++;
-    if (call->poll != NULL) {
-        attempt_timeout_ms += call->poll->wait_ms;
-        deadline_ms = target->picked_ms + attempt_timeout_ms;
-    }
-    start(queue, call, target, deadline_ms, &rpc);
-    if (!await_reply(caller, call->poll, target, attempt_timeout_ms, &rpc)) {
+    rpc = make_rpc(call, deadline_ms);
+    if (call->poll == NULL) {
+        run_rpc(caller, call, target, attempt_timeout_ms, &rpc);
+    } else if (!run_poll(caller, call->poll, target, attempt_timeout_ms,
+                         &rpc)) {
         rpc_call_clear(&rpc);
         return -ECANCELED;
     }
@@ -359,7 +373,8 @@ static void run_round(struct meta_caller *caller,
         if (!shot->is_done) {
             shard_routes_pick(caller->routes, shot->call.shard, &shot->target);
             shot->call.attempts++;
-            start(queue, &shot->call, &shot->target, deadline_ms, &shot->rpc);
+            shot->rpc = make_rpc(&shot->call, deadline_ms);
+            rpc_call_start(queue, shot->target.peer, &shot->rpc);
             n_running++;
         }
     }

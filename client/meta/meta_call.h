@@ -47,6 +47,7 @@ struct meta_call {
     int64_t deadline_ms; /* overrides timeout_ms and hard; 0: use those of the
                             meta_caller */
     unsigned attempts;   /* result: how often the request was sent */
+    bool is_held;        /* the leader usually delays its reply */
     const struct meta_poll *poll; /* borrowed; NULL unless it is a long poll */
 };
 

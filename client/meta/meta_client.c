@@ -576,6 +576,11 @@ int meta_client_list_by_name(struct meta_client *client,
     return 0;
 }
 
+void meta_client_check_polls(struct meta_client *client)
+{
+    rpc_client_check_long_polls(client->caller.rpc);
+}
+
 int meta_client_await_recall(struct meta_client *client,
                              uint32_t shard,
                              uint64_t session,
@@ -615,6 +620,7 @@ int meta_client_renew_leases(struct meta_client *client,
         .request = &request.base,
         .reply_type = &gabion__renew_shares_reply__descriptor,
         .deadline_ms = clock_mono_ms() + SHARED_LEASE_TERM_MS,
+        .is_held = query->wait_ms > 0,
     };
     ProtobufCMessage *message;
     int rc;

@@ -167,10 +167,14 @@ MUST_CHECK int meta_client_find_lock(struct meta_client *client,
 /* A request that the leader holds for up to `wait_ms`. */
 struct meta_poll {
     uint32_t wait_ms;
-    /* Called several times a second; returns true to cancel the request. */
+    /* Returns true to cancel the request. It is called on any thread, at least
+     * every two seconds and after meta_client_check_polls(). */
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 };
+
+/* Call this after a change for which a meta_poll.should_abort returns true. */
+void meta_client_check_polls(struct meta_client *client);
 
 /* Wait until the shard recalls an exclusive lease that the session holds, or
  * the poll times out. Additional error: -ECANCELED */

@@ -122,6 +122,9 @@ static void insert_locked(struct session *session,
     }
     shard->n_deferred++;
     count_concerns_locked(session, deferred, true);
+    if (session->config.deferred != NULL) {
+        session->config.deferred(session->config.context);
+    }
 }
 
 void session_queue_take_locked(struct session *session,

@@ -21,13 +21,13 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
 
-/* A queue with its own cq is used by one thread. A queue on a server's cq is
- * used by any thread, so its list of calls in flight is locked. */
+/* A queue with its own cq is used by one thread, except that another may cancel
+ * a call. A queue on a server's cq is used by any thread. */
 struct rpc_queue {
     struct rpc_client *client; /* borrowed */
     grpc_completion_queue *cq; /* owned, borrowed if is_shared */
     bool is_shared;            /* cq is a server's, whose poller waits */
-    pthread_mutex_t lock;      /* guards in_flight if is_shared */
+    pthread_mutex_t lock;      /* guards in_flight */
     pthread_cond_t idle;       /* with lock: n_busy fell to 0 */
     size_t n_busy;             /* under lock: calls that have not ended */
     LIST_HEAD(, rpc_call_impl) in_flight; /* borrowed */
@@ -159,20 +159,6 @@ static void start_batch(struct rpc_call_impl *impl)
     (void)error;
 }
 
-static void lock_shared(struct rpc_queue *queue)
-{
-    if (queue->is_shared) {
-        (void)pthread_mutex_lock(&queue->lock);
-    }
-}
-
-static void unlock_shared(struct rpc_queue *queue)
-{
-    if (queue->is_shared) {
-        (void)pthread_mutex_unlock(&queue->lock);
-    }
-}
-
 static void run_event(struct rpc_event *event, bool is_ok);
 
 static int try_start(struct rpc_queue *queue,
@@ -207,11 +193,11 @@ static int try_start(struct rpc_queue *queue,
     call->impl = impl;
     /* Hold the lock until the batch has started: the callback cannot run before
      * then, and after it the owner may free the call. */
-    lock_shared(queue);
+    (void)pthread_mutex_lock(&queue->lock);
     queue->n_busy++;
     LIST_INSERT_HEAD(&queue->in_flight, impl, link);
     start_batch(impl);
-    unlock_shared(queue);
+    (void)pthread_mutex_unlock(&queue->lock);
     return 0;
 }
 
@@ -254,6 +240,19 @@ void rpc_call_cancel(struct rpc_call *call)
         impl->is_cancelled = true;
         (void)grpc_call_cancel(impl->grpc, NULL);
     }
+}
+
+void rpc_queue_cancel(struct rpc_queue *queue, struct rpc_call *call)
+{
+    struct rpc_call_impl *impl;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    LIST_FOREACH (impl, &queue->in_flight, link) {
+        if (impl->call == call) {
+            rpc_call_cancel(call);
+        }
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 /* -------------------------------------------------------- finishing a call */
@@ -347,12 +346,12 @@ static void run_done(struct rpc_call *call)
 /* The call's last access to the queue, which may be freed afterwards. */
 static void leave_queue(struct rpc_queue *queue)
 {
-    lock_shared(queue);
+    (void)pthread_mutex_lock(&queue->lock);
     queue->n_busy--;
     if (queue->is_shared && queue->n_busy == 0) {
         (void)pthread_cond_broadcast(&queue->idle);
     }
-    unlock_shared(queue);
+    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 static void finish(struct rpc_call_impl *impl)
@@ -360,9 +359,9 @@ static void finish(struct rpc_call_impl *impl)
     struct rpc_queue *queue = impl->queue;
     struct rpc_call *call = impl->call;
 
-    lock_shared(queue);
+    (void)pthread_mutex_lock(&queue->lock);
     LIST_REMOVE(impl, link);
-    unlock_shared(queue);
+    (void)pthread_mutex_unlock(&queue->lock);
     rpc_peer_record_status(impl->peer, impl->status);
     call->rc = status_error(impl);
     if (call->rc == 0) {

@@ -23,11 +23,13 @@
 #define POLL_PERIOD_MS 50
 #define BRIEF_POLL_MS  2
 #define RECONNECT_MS   1000
+#define LONG_POLLS_MS  2000
 
 struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
     grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
     struct worker poller;
+    struct rpc_long_polls long_polls;
     grpc_completion_queue *server_cq; /* borrowed; may be NULL */
     struct metric_table *calls;       /* owned */
     uint64_t waits; /* atomic: threads in rpc_queue_wait() now (low half) and
@@ -65,7 +67,10 @@ static bool is_reconnecting(const struct rpc_client *client)
  * Calls to an unreachable peer are the exception: they fail without polling,
  * and a connection attempt times out unless it is polled. For RECONNECT_MS
  * after such a call the worker polls continuously, unless a caller is
- * waiting. */
+ * waiting.
+ *
+ * The thread of a long poll always waits, so the worker then only checks
+ * whether to abort it. */
 static int64_t poll_when_idle(void *context)
 {
     struct rpc_client *client = context;
@@ -74,6 +79,9 @@ static int64_t poll_when_idle(void *context)
     bool is_unpolled = (uint32_t)waits == 0;
     int64_t left_ms;
 
+    if (rpc_long_polls_check(&client->long_polls)) {
+        return LONG_POLLS_MS;
+    }
     if (is_unpolled && is_reconnecting(client)) {
         poll_until(client, next_ms);
     } else if (is_unpolled && waits == client->last_waits) {
@@ -104,6 +112,23 @@ static void stop_poller(struct rpc_client *client)
 bool rpc_client_polls(const struct rpc_client *client)
 {
     return client->idle != NULL;
+}
+
+struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client)
+{
+    return &client->long_polls;
+}
+
+void rpc_client_check_long_polls(struct rpc_client *client)
+{
+    if (client != NULL) {
+        worker_wake(&client->poller);
+    }
+}
+
+void rpc_client_long_poll_ended(struct rpc_client *client)
+{
+    worker_wake_in(&client->poller, POLL_PERIOD_MS);
 }
 
 void rpc_client_set_server_cq(struct rpc_client *client,
@@ -148,6 +173,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     }
     rpc_grpc_ref();
     (void)pthread_mutex_init(&client->lock, NULL);
+    (void)pthread_mutex_init(&client->long_polls.lock, NULL);
     if (metric_table_new(&client->calls) != 0 ||
         (polls && start_poller(client) != 0)) {
         rpc_client_free(client);
@@ -209,6 +235,7 @@ void rpc_client_free(struct rpc_client *client)
         rpc_peer_free(peer);
     }
     stop_poller(client);
+    (void)pthread_mutex_destroy(&client->long_polls.lock);
     (void)pthread_mutex_destroy(&client->lock);
     job_local_close(&client->thread_queue);
     rpc_grpc_unref();

@@ -169,11 +169,16 @@ MUST_CHECK int rpc_call_sync(struct rpc_client *client,
                              struct rpc_call *call);
 
 /* Like rpc_call_sync(), for a call that the peer holds for a long time. `done`
- * must be NULL. `should_abort` is called several times a second, and cancels
- * the call by returning true. See also rpc_server_run_long_polls(). */
+ * must be NULL. `should_abort` cancels the call by returning true. It is called
+ * after rpc_client_check_long_polls() and at least every two seconds, on any
+ * thread, and must not block. See also rpc_server_run_long_polls(). */
 typedef bool rpc_should_abort(void *context);
 MUST_CHECK int rpc_call_long_poll(struct rpc_client *client,
                                   struct rpc_peer *peer,
                                   struct rpc_call *call,
                                   rpc_should_abort *should_abort,
                                   void *context);
+
+/* Have `should_abort` of each long poll called soon. Call it after a change
+ * that may end one. The caller may hold any lock. NULL is allowed. */
+void rpc_client_check_long_polls(struct rpc_client *client);

@@ -1,7 +1,9 @@
 /* Client internals, private to the rpc_* modules. */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
+#include <sys/queue.h>
 
 #include "common/rpc/rpc_client.h"
 
@@ -12,6 +14,24 @@ bool rpc_client_polls(const struct rpc_client *client);
 /* Between these two calls the calling thread polls on behalf of all threads. */
 void rpc_client_begin_wait(struct rpc_client *client);
 void rpc_client_end_wait(struct rpc_client *client);
+
+/* The long polls that the client's own thread checks: see rpc_long_poll.c. */
+struct rpc_long_polls {
+    pthread_mutex_t lock; /* guards `list`; held during should_abort() */
+    LIST_HEAD(, rpc_long_poll) list; /* borrowed */
+};
+
+struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client);
+
+/* Cancel the long polls that should be aborted. Returns whether there is any
+ * long poll. */
+bool rpc_long_polls_check(struct rpc_long_polls *polls);
+
+/* Report that the list has become empty, so that no thread may be polling. */
+void rpc_client_long_poll_ended(struct rpc_client *client);
+
+/* As rpc_call_cancel(), from any thread. The call may have finished. */
+void rpc_queue_cancel(struct rpc_queue *queue, struct rpc_call *call);
 
 /* Count the client's queues. */
 void rpc_client_add_queue(struct rpc_client *client);

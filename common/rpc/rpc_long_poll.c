@@ -3,7 +3,11 @@
  * Of the threads that wait inside gRPC, one polls the sockets for all. A thread
  * that always waits there gets that role most of the time, and must then wake
  * the server's poller for each request. In a process with a server, a long poll
- * therefore runs on the server's queue, and its thread waits outside gRPC. */
+ * therefore runs on the server's queue, and its thread waits outside gRPC.
+ *
+ * A mount has several long polls at all times, and is mostly idle. In a client
+ * with a thread of its own they therefore sleep until they end, and that thread
+ * checks for all of them whether to abort. */
 #include <errno.h>
 #include <pthread.h>
 
@@ -12,8 +16,16 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
 
-/* How often a wait checks for cancellation. */
+/* How often a long poll checks whether to abort, if no other thread does. */
 #define SLICE_MS 200
+
+struct rpc_long_poll {
+    struct rpc_queue *queue; /* borrowed */
+    struct rpc_call *call;   /* borrowed */
+    rpc_should_abort *should_abort;
+    void *context; /* borrowed, for should_abort */
+    LIST_ENTRY(rpc_long_poll) link;
+};
 
 struct waiter {
     pthread_mutex_t lock;
@@ -72,27 +84,78 @@ static int run_on_server(struct rpc_client *client,
     return rc != 0 ? rc : call->rc;
 }
 
+static void check(const struct rpc_long_poll *poll)
+{
+    if (poll->should_abort(poll->context)) {
+        rpc_queue_cancel(poll->queue, poll->call);
+    }
+}
+
+bool rpc_long_polls_check(struct rpc_long_polls *polls)
+{
+    const struct rpc_long_poll *poll;
+    bool has_any;
+
+    (void)pthread_mutex_lock(&polls->lock);
+    LIST_FOREACH (poll, &polls->list, link) {
+        check(poll);
+    }
+    has_any = !LIST_EMPTY(&polls->list);
+    (void)pthread_mutex_unlock(&polls->lock);
+    return has_any;
+}
+
+/* The first check covers changes from before the poll was listed. */
+static void wait_listed(struct rpc_client *client, struct rpc_long_poll *poll)
+{
+    struct rpc_long_polls *polls = rpc_client_long_polls(client);
+
+    (void)pthread_mutex_lock(&polls->lock);
+    LIST_INSERT_HEAD(&polls->list, poll, link);
+    check(poll);
+    (void)pthread_mutex_unlock(&polls->lock);
+    while (!poll->call->is_finished) {
+        (void)rpc_queue_wait(poll->queue, INT64_MAX);
+    }
+    (void)pthread_mutex_lock(&polls->lock);
+    LIST_REMOVE(poll, link);
+    if (LIST_EMPTY(&polls->list)) {
+        rpc_client_long_poll_ended(client);
+    }
+    (void)pthread_mutex_unlock(&polls->lock);
+}
+
+static void wait_in_slices(const struct rpc_long_poll *poll)
+{
+    while (!poll->call->is_finished) {
+        if (rpc_queue_wait(poll->queue, clock_mono_ms() + SLICE_MS) != 0) {
+            check(poll);
+        }
+    }
+}
+
 int rpc_call_long_poll(struct rpc_client *client,
                        struct rpc_peer *peer,
                        struct rpc_call *call,
                        rpc_should_abort *should_abort,
                        void *context)
 {
-    struct rpc_queue *queue;
+    struct rpc_long_poll poll = { .call = call,
+                                  .should_abort = should_abort,
+                                  .context = context };
 
     if (rpc_client_server_cq(client) != NULL) {
         return run_on_server(client, peer, call, should_abort, context);
     }
-    queue = rpc_client_thread_queue(client);
-    if (queue == NULL) {
+    poll.queue = rpc_client_thread_queue(client);
+    if (poll.queue == NULL) {
         return -ENOMEM;
     }
-    rpc_call_start(queue, peer, call);
-    while (!call->is_finished) {
-        if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&
-            should_abort(context)) {
-            rpc_call_cancel(call);
-        }
+    rpc_call_start(poll.queue, peer, call);
+    if (rpc_client_polls(client)) {
+        wait_listed(client, &poll);
+    } else {
+        wait_in_slices(&poll);
     }
     return call->rc;
 }

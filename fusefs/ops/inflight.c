@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/thread/worker.h"
 
-/* How often the watchdog checks callers. */
+/* How often the watchdog checks callers, while there are requests. */
 #define TICK_MS 100
 
 struct entry {
@@ -115,6 +115,7 @@ int inflight_add(struct inflight *table, const struct inflight_request *request)
     table->newest = entry;
     table->n_entries++;
     (void)pthread_mutex_unlock(&table->lock);
+    worker_wake_in(&table->watchdog, TICK_MS);
     added = entry;
     return 0;
 }
@@ -319,10 +320,12 @@ static int64_t check_callers(void *context)
 {
     struct inflight *table = context;
     struct suspect *suspects = NULL;
+    int64_t delay_ms = WORKER_NO_TIMER;
     size_t n = 0;
 
     (void)pthread_mutex_lock(&table->lock);
     if (table->n_entries > 0) {
+        delay_ms = TICK_MS;
         suspects = calloc(table->n_entries, sizeof *suspects);
         n = suspects != NULL ? list_suspects_locked(table, suspects) : 0;
     }
@@ -333,7 +336,7 @@ static int64_t check_callers(void *context)
         }
     }
     free(suspects);
-    return TICK_MS;
+    return delay_ms;
 }
 
 /* --------------------------------------------------------------- life cycle */

@@ -123,6 +123,12 @@ static void alive(void *context, int64_t until_ms)
     (void)until_ms; /* the fake's sessions live for milliseconds */
 }
 
+static void deferred(void *context)
+{
+    (void)context;
+    leases_op_deferred(leases);
+}
+
 static void refused(void *context, const Gabion__Op *op, int rc)
 {
     (void)context;
@@ -154,6 +160,7 @@ void set_up(void)
     struct meta_client_config config = { .timeout_ms = timeout_ms };
     struct session_config session_config = { .host = "test",
                                              .is_open = is_open,
+                                             .deferred = deferred,
                                              .refused = refused,
                                              .arrived = arrived,
                                              .flush_deferred = flush_deferred,

@@ -400,6 +400,43 @@ START_TEST(a_long_poll_gets_its_reply_or_is_aborted)
 }
 END_TEST
 
+/* More than the periodic checks can reach before a call times out. */
+#define N_CHECKS 20u
+
+static unsigned n_checks;
+
+/* Each check requests the next one. */
+static bool abort_after_requested_checks(void *context)
+{
+    (void)context;
+    rpc_client_check_long_polls(client);
+    return ++n_checks >= N_CHECKS;
+}
+
+static bool abort_after_a_second(void *context)
+{
+    static int64_t first_ms;
+
+    (void)context;
+    first_ms = n_checks == 0 ? clock_mono_ms() : first_ms;
+    if (clock_mono_ms() - first_ms >= 1000) {
+        return true;
+    }
+    n_checks++;
+    return false;
+}
+
+START_TEST(a_long_poll_is_checked_on_request_and_otherwise_rarely)
+{
+    n_checks = 0;
+    ck_assert_int_eq(long_poll(ORDER_HOLD, abort_after_a_second), -ECANCELED);
+    ck_assert_uint_le(n_checks, 2);
+    n_checks = 0;
+    ck_assert_int_eq(long_poll(ORDER_HOLD, abort_after_requested_checks),
+                     -ECANCELED);
+}
+END_TEST
+
 START_TEST(a_post_that_cannot_start_is_told_at_once)
 {
     struct rpc_queue *shared;
@@ -550,6 +587,7 @@ static Suite *suite(void)
     tcase_add_test(tc, a_poller_runs_what_any_thread_posts);
     tcase_add_test(tc, freeing_a_pollers_queue_ends_its_calls);
     tcase_add_loop_test(tc, a_long_poll_gets_its_reply_or_is_aborted, 0, 2);
+    tcase_add_test(tc, a_long_poll_is_checked_on_request_and_otherwise_rarely);
     tcase_add_test(tc, a_post_that_cannot_start_is_told_at_once);
     tcase_add_test(tc, a_port_in_use_is_told);
     tcase_add_test(tc, bad_arguments_are_EINVAL);
