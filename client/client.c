@@ -144,6 +144,17 @@ static bool is_evicted(void *context, uint64_t number)
            __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED);
 }
 
+/* session_config.is_at_rest */
+static bool is_at_rest(void *context)
+{
+    struct client *client = context;
+
+    return lease_renewer_is_idle(client->renewer) && client->locks != NULL &&
+           !file_locks_any_held(client->locks) &&
+           !file_store_has_unsaved(client->files) &&
+           session_n_deferred(client->session) == 0;
+}
+
 /* session_config.flush_deferred */
 static int flush_deferred(void *context, uint64_t ino)
 {
@@ -362,6 +373,7 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .is_fenced = is_fenced,
         .report = report,
         .is_evicted = is_evicted,
+        .is_at_rest = is_at_rest,
         .context = client,
         .ops_max = &client->ops_max,
     };

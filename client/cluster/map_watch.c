@@ -23,8 +23,9 @@
 /* How long map_watch_refresh() waits for each node. */
 #define REFRESH_MS 300
 
-/* How long the watch relies on map_watch_announce() after a call. */
-#define ANNOUNCED_MS 5000
+/* How long the watch relies on map_watch_announce() after a call: longer
+ * than the time between heartbeats. */
+#define ANNOUNCED_MS 7000
 
 /* How often the identity is checked for a change or a due renewal. */
 #define IDENTITY_MS 1000

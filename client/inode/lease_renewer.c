@@ -217,6 +217,20 @@ void lease_renewer_attach(struct lease_renewer *renewer,
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
+bool lease_renewer_is_idle(struct lease_renewer *renewer)
+{
+    bool is_idle = true;
+
+    (void)pthread_mutex_lock(&renewer->lock);
+    for (uint32_t i = 0; i < SHARDS_MAX && is_idle; i++) {
+        const struct watch *watch = &renewer->watches[i];
+
+        is_idle = watch->session == 0 || watch->state == STATE_IDLE;
+    }
+    (void)pthread_mutex_unlock(&renewer->lock);
+    return is_idle;
+}
+
 void lease_renewer_session_lost(struct lease_renewer *renewer)
 {
     (void)pthread_mutex_lock(&renewer->lock);

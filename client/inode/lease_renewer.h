@@ -44,6 +44,9 @@ void lease_renewer_attach(struct lease_renewer *renewer,
                           uint64_t session,
                           int64_t since_ms);
 
+/* Whether the session is idle at every shard that it is attached to. */
+bool lease_renewer_is_idle(struct lease_renewer *renewer);
+
 /* The session_config.lost callback: stop renewing until the next attach. */
 void lease_renewer_session_lost(struct lease_renewer *renewer);
 

@@ -376,6 +376,19 @@ int file_locks_check(struct file_locks *locks,
     return __atomic_load_n(&holder->is_lost, __ATOMIC_ACQUIRE) ? -EIO : rc;
 }
 
+bool file_locks_any_held(struct file_locks *locks)
+{
+    bool is_held;
+
+    (void)pthread_mutex_lock(&locks->lock);
+    is_held = locks->held.n_entries > 0;
+    HASH_TABLE_FOR_EACH (link, &locks->own) {
+        is_held |= HASH_ENTRY(link, struct leased_file, link)->ranges != NULL;
+    }
+    (void)pthread_mutex_unlock(&locks->lock);
+    return is_held;
+}
+
 int file_locks_new(const struct file_locks_config *config,
                    struct file_locks **ret_locks)
 {

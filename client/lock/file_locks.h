@@ -144,6 +144,9 @@ void file_locks_close(struct file_locks *locks,
  * file. Errors: those of session_submit(); -ENOMEM, -EAGAIN */
 MUST_CHECK int file_locks_recalled(struct file_locks *locks, uint64_t ino);
 
+/* Whether any process may hold a lock. */
+bool file_locks_any_held(struct file_locks *locks);
+
 /* Mark all locks as lost because the session is lost. */
 void file_locks_session_lost(struct file_locks *locks);
 

@@ -84,6 +84,9 @@ struct session_config {
     /* Whether an administrator has evicted session `number`. The worker calls
      * this before each heartbeat. May be NULL. */
     bool (*is_evicted)(void *context, uint64_t number);
+    /* Whether the mount is idle and would lose nothing with its session. It
+     * then sends fewer heartbeats. May be NULL. */
+    bool (*is_at_rest)(void *context);
     void *context; /* borrowed, for all callbacks */
     /* Borrowed, atomic: the cluster's limit on this client's calls per second;
      * 0: unlimited. Also limits the deferred ops per shard, so that flushing

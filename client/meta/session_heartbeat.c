@@ -12,7 +12,8 @@
 
 #include "client/meta/session_impl.h"
 
-#define BEATS_PER_EXPIRY 5
+#define BEATS_PER_EXPIRY         5
+#define BEATS_PER_EXPIRY_AT_REST 3
 
 /* A heartbeat reply with this many orphans indicates that more are waiting. */
 #define ORPHANS_MANY 512u
@@ -138,12 +139,19 @@ static void fill_beat(const struct session *session,
     }
 }
 
+static int64_t beat_period_ms(const struct session_shard *shard)
+{
+    int64_t n = shard->is_at_rest ? BEATS_PER_EXPIRY_AT_REST : BEATS_PER_EXPIRY;
+
+    return MAX(shard->expiry_ms / n, 1);
+}
+
 /* The time until the next regular heartbeat. Those to all shards coincide, so
  * that they can share RPCs. Those of different sessions do not. */
 static int64_t regular_pause_ms(const struct session_shard *shard,
                                 int64_t now_ms)
 {
-    int64_t period_ms = MAX(shard->expiry_ms / BEATS_PER_EXPIRY, 1);
+    int64_t period_ms = beat_period_ms(shard);
     int64_t phase_ms = (int64_t)(mix64(shard->number) % (uint64_t)period_ms);
 
     return period_ms - (now_ms + phase_ms) % period_ms;
@@ -153,7 +161,8 @@ static int64_t regular_pause_ms(const struct session_shard *shard,
 static void set_next_beat(struct session *session,
                           struct session_shard *shard,
                           const struct meta_heartbeat *beat,
-                          int64_t sent_ms)
+                          int64_t sent_ms,
+                          bool is_at_rest)
 {
     int64_t now_ms = clock_mono_ms();
     int64_t pause_ms = RETRY_MS;
@@ -166,6 +175,7 @@ static void set_next_beat(struct session *session,
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
         shard->n_writers = beat->reply->n_writers;
+        shard->is_at_rest = is_at_rest;
         pause_ms = regular_pause_ms(shard, now_ms);
         if (beat->reply->n_orphan >= ORPHANS_MANY) {
             pause_ms = 0;
@@ -222,6 +232,8 @@ void session_send_heartbeats(struct session *session,
 {
     struct meta_heartbeat beats[SHARDS_MAX];
     struct known known = { .is_listed = false };
+    bool is_at_rest = session->config.is_at_rest != NULL &&
+                      session->config.is_at_rest(session->config.context);
     int64_t sent_ms = clock_boot_ms();
 
     (void)pthread_mutex_lock(&session->beat_lock);
@@ -236,7 +248,7 @@ void session_send_heartbeats(struct session *session,
 
         rcs[i] = beats[i].rc;
         log_reachability(shard, shards[i], rcs[i]);
-        set_next_beat(session, shard, &beats[i], sent_ms);
+        set_next_beat(session, shard, &beats[i], sent_ms, is_at_rest);
         end_beat(session, shard, rcs[i] == 0 ? beats[i].reply : NULL);
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
@@ -246,7 +258,7 @@ void session_send_heartbeats(struct session *session,
 int64_t session_overdue_ms_locked(const struct session_shard *shard)
 {
     int64_t heard_ms = shard->alive_until_ms - session_valid_until(shard, 0);
-    int64_t due_ms = heard_ms + shard->expiry_ms / BEATS_PER_EXPIRY;
+    int64_t due_ms = heard_ms + beat_period_ms(shard);
     int64_t now_ms = clock_boot_ms();
 
     return shard->number != 0 && now_ms > due_ms ? now_ms - due_ms : 0;

@@ -48,6 +48,7 @@ struct session_shard {
     uint32_t feature_level; /* see session_feature_level() */
     uint32_t n_writers;     /* see session_n_writers() */
     int64_t next_beat_ms;   /* when the worker next serves this shard */
+    bool is_at_rest;        /* as of the last heartbeat: see session_config */
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */

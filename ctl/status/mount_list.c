@@ -10,7 +10,7 @@
 #include "ctl/util/size_text.h"
 #include "proto/leader_call.h"
 
-/* Two heartbeats are overdue. */
+/* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u
 
 /* Replace the control characters of ASCII, and those of Latin-1 in UTF-8. */

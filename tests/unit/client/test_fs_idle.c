@@ -18,6 +18,9 @@
 /* Twice the time between heartbeats. */
 #define WINDOW_MS 6000
 
+/* Has three rounds of heartbeats, but only two of a client that is at rest. */
+#define REST_WINDOW_MS 9500
+
 static struct node_world world;
 
 static void keep_waiting(int64_t since_ms)
@@ -93,6 +96,21 @@ static void await_idle(const struct fs_caller *caller)
     } while (clock_mono_ms() - quiet_since_ms < WINDOW_MS);
 }
 
+static void await_fewer_heartbeats(const struct fs_caller *caller)
+{
+    int64_t since_ms = clock_mono_ms();
+    int64_t few_since_ms = since_ms;
+    uint64_t n = count_heartbeats(caller);
+
+    do {
+        keep_waiting(since_ms);
+        if (count_heartbeats(caller) > n + UINT64_C(2) * N_NODES) {
+            n = count_heartbeats(caller);
+            few_since_ms = clock_mono_ms();
+        }
+    } while (clock_mono_ms() - few_since_ms < REST_WINDOW_MS);
+}
+
 static void await_freed(uint64_t ino)
 {
     int64_t since_ms = clock_mono_ms();
@@ -143,6 +161,7 @@ START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
     expect_file(&b, "kept", "kept");
     file = open_file(&b, find(&b, "held"), O_RDONLY);
     await_idle(&b);
+    await_fewer_heartbeats(&b);
 
     unknown = make_file("unknown", "unknown");
     OK(fs_unlink(a.client, dir, "held"));

@@ -5,6 +5,8 @@
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
+#include "client/client.h"
+
 static void bind_thread(void *context)
 {
     bound_wait = context;
@@ -46,7 +48,9 @@ START_TEST(the_next_lock_holder_sees_what_was_written)
     first = open_file(&a, make_file("f", "old"), O_RDWR);
     second = open_file(&b, find(&b, "f"), O_RDWR);
     expect_text(second, "old");
+    ck_assert(!file_locks_any_held(a.client->locks));
     OK(try_lock(a, first, lock));
+    ck_assert(file_locks_any_held(a.client->locks));
     FAILS(try_lock(b, second, lock), EBUSY);
     OK(fs_getlk(second, &(struct fs_lock){ .type = F_RDLCK }, &conflict));
     ck_assert_int_eq(conflict.type, F_WRLCK);
