@@ -18,7 +18,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/buf.h"
 #include "common/log.h"
+#include "common/thread/cpu_load.h"
 
 #include "client/client.h"
 #include "client/fs.h"
@@ -26,6 +28,10 @@
 #define N_SMALL_FILES 8u
 #define LARGE_SIZE    (64u << 10)
 #define N_NEIGHBORS   8u
+
+/* See await_spare_cpu(). */
+#define LOOK_MS   100
+#define LOOKS_MAX 2
 
 struct user {
     struct fs_caller caller;
@@ -133,6 +139,15 @@ static void connect_user(const struct client_config *config, struct user *user)
     require(rc, msg.text);
 }
 
+/* A client that has just worked renews leases for ten more seconds, so clients
+ * that start at full speed overload a small machine until sessions expire. */
+static void await_spare_cpu(void)
+{
+    for (int i = 0; i < LOOKS_MAX && cpu_load_is_saturated(); i++) {
+        (void)usleep(LOOK_MS * 1000);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct client_config config = { .seeds = argv + 1,
@@ -153,8 +168,10 @@ int main(int argc, char **argv)
                     stderr);
         return 2;
     }
+    buf_tune_malloc();
     memset(content, 'x', sizeof content);
     for (size_t i = 0; i < n; i++) {
+        await_spare_cpu();
         connect_user(&config, &users[i]);
         work(&users[i], argv[3], i);
     }
@@ -163,12 +180,14 @@ int main(int argc, char **argv)
     while (getchar() != EOF) {
     }
     for (size_t i = 0; i < n; i++) {
-        read_file(&users[i], "large", LARGE_SIZE);
         require(__atomic_load_n(&users[i].caller.client->n_lost,
                                 __ATOMIC_RELAXED) == 0
                     ? 0
                     : -ESTALE,
                 "a session has expired");
+    }
+    for (size_t i = 0; i < n; i++) {
+        read_file(&users[i], "large", LARGE_SIZE);
     }
     _Exit(0); /* the sessions expire */
 }

@@ -13,10 +13,16 @@
 n_sessions=${2:-1000}
 generator=${GENERATOR:-$build/tests/bench/bench_sessions}
 PER_PROCESS=50
-AT_ONCE=4
-starting=()
-SETTLE_S=${SETTLE_S:-40}
-MEASURE_S=${MEASURE_S:-15}
+SETTLE_S=${SETTLE_S:-20}
+MEASURE_S=${MEASURE_S:-30}
+
+# ticks_of PID...
+ticks_of() {
+    local pid
+    for pid in "$@"; do
+        sed 's/.*) //' "/proc/$pid/stat"
+    done | awk '{ sum += $12 + $13 } END { print sum + 0 }'
+}
 
 # One line per node: its ticks, its resident KiB, and the RPCs that it has served.
 sample() {
@@ -24,7 +30,7 @@ sample() {
     for node in $(node_ids); do
         pid=$(cat "$work/cluster/node$node/pid")
         curl -sf "http://127.0.0.1:$((port + node + 10000))/metrics" >"$work/metrics.$1.$node"
-        echo "$(sed 's/.*) //' "/proc/$pid/stat" | awk '{ print $12 + $13 }')" \
+        echo "$(ticks_of "$pid")" \
             "$(awk '/^VmRSS/ { print $2 }' "/proc/$pid/status")" \
             "$(awk '/^gabion_rpc_served_seconds_count/ { n += $2 } END { print n }' "$work/metrics.$1.$node")"
     done >"$work/sample.$1"
@@ -59,22 +65,8 @@ list_methods() {
 
 # is_ready INDEX PID
 is_ready() {
-    ! has_ended "$2" || fail "$(cat "$work/log.$1")"
+    ! has_ended "$2" || fail "$(tail "$work/log.$1")"
     test -s "$work/ready.$1"
-}
-
-# slow_local_timers PID: the timers of 1,000 clients would need three processors. Let those
-# expire late that only look for local work. What the clients send stays the same.
-slow_local_timers() {
-    local task name
-    for task in "/proc/$1/task/"*; do
-        read -r name 2>/dev/null <"$task/comm" || continue
-        case $name in
-        rpc-idle | lease-recall | lease-trim | map-watch | meta-* | data-writeback)
-            echo 3000000000 >"/proc/${task##*/}/timerslack_ns"
-            ;;
-        esac
-    done
 }
 
 ulimit -n "$(ulimit -Hn)"
@@ -87,24 +79,24 @@ measure "no session" 3
 mkfifo "$work/input"
 exec 3<>"$work/input"
 for ((i = 0; i < n_sessions; i += PER_PROCESS)); do
-    "$generator" "127.0.0.1:$((port + 1))" $((n_sessions - i < PER_PROCESS ? n_sessions - i : PER_PROCESS)) \
+    # Each process stands for other machines, and so has session markers of its own.
+    XDG_STATE_HOME=$work/state.$i "$generator" "127.0.0.1:$((port + 1))" $((n_sessions - i < PER_PROCESS ? n_sessions - i : PER_PROCESS)) \
         "user$i" ${GABION_IDENTITY:+"$GABION_IDENTITY"} <"$work/input" >"$work/ready.$i" 2>"$work/log.$i" 3>&- &
     loads+=($!)
-    starting[i]=$!
-    if [ ${#starting[@]} -eq $AT_ONCE ] || [ $((i + PER_PROCESS)) -ge "$n_sessions" ]; then
-        for first in "${!starting[@]}"; do
-            wait_until 600 is_ready "$first" "${starting[first]}" || fail "the clients do not get ready"
-            slow_local_timers "${starting[first]}"
-        done
-        starting=()
-        echo "${#loads[@]} processes are ready after $SECONDS s"
-    fi
+    wait_until 600 is_ready "$i" $! || fail "the clients do not get ready"
+    echo "${#loads[@]} processes are ready after $SECONDS s;" \
+        "CPU ticks: clients $(ticks_of "${loads[@]}"), nodes $(ticks)"
 done
 sleep "$SETTLE_S"
+client_ticks=$(ticks_of "${loads[@]}")
 measure "$n_sessions idle sessions" "$MEASURE_S"
 list_methods
+echo "all clients: $((($(ticks_of "${loads[@]}") - client_ticks) * 100 / $(getconf CLK_TCK) / MEASURE_S)) % of a core"
+! grep -h -m 3 "session expired" "$work"/cluster/node*/log || fail "sessions have expired"
+echo "no session has expired"
 exec 3>&-
 for pid in "${loads[@]}"; do
     wait "$pid" || fail "$(grep -h ^bench_sessions "$work"/log.*)"
 done
 loads=()
+echo "all clients have read their files again"
