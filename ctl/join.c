@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -17,7 +18,8 @@
 #include "proto/join_address.h"
 
 /* The cluster may have to elect a leader first. */
-#define CALL_MS 20000
+#define CALL_MS  20000
+#define PAUSE_MS 200
 
 int join_make_token(const char *authority,
                     uint32_t node,
@@ -60,6 +62,24 @@ struct attempt {
     struct key_request *key; /* owned */
 };
 
+/* The host has just completed a handshake, but a connection attempt of gRPC may
+ * take only a second, which a busy machine can exceed. */
+static int call_until_connected(struct rpc_client *rpc,
+                                struct rpc_peer *peer,
+                                struct rpc_call *call)
+{
+    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    int rc = rpc_call_sync(rpc, peer, call);
+
+    while (rc == -EHOSTUNREACH &&
+           clock_mono_ms() + PAUSE_MS < call->deadline_ms) {
+        rpc_call_clear(call);
+        (void)nanosleep(&pause, NULL);
+        rc = rpc_call_sync(rpc, peer, call);
+    }
+    return rc;
+}
+
 /* Send the join request. `rpc` trusts the cluster's authority. The caller frees
  * `*ret_reply`. Errors: those of the call and of the reply */
 static int send_request(struct rpc_client *rpc,
@@ -87,7 +107,7 @@ static int send_request(struct rpc_client *rpc,
     request.offset = attempt->offset;
     request.certificate = strdup(key_request_text(attempt->key));
     rc = request.token != NULL && request.certificate != NULL
-             ? rpc_call_sync(rpc, peer, &call)
+             ? call_until_connected(rpc, peer, &call)
              : -ENOMEM;
     free(request.token);
     free(request.certificate);

@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -163,6 +165,39 @@ START_TEST(a_token_gives_an_identity_once)
     be_refused(token, -EEXIST, "has been used");
     make_token("ours.pem", 2, later);
     ck_assert_msg(join(later, &msg) == 0, "%s", msg.text);
+}
+END_TEST
+
+/* A bit for each of the next connections to the join port: it fails. Atomic. */
+static unsigned failing_connections;
+
+/* Replaces libc's function. Both address families have the port in one place.
+ */
+int connect(int fd, __CONST_SOCKADDR_ARG addr, socklen_t len)
+{
+    if (ntohs(addr.__sockaddr_in__->sin_port) == 27701) {
+        unsigned bits = __atomic_load_n(&failing_connections, __ATOMIC_SEQ_CST);
+
+        __atomic_store_n(&failing_connections, bits >> 1, __ATOMIC_SEQ_CST);
+        if ((bits & 1) != 0) {
+            errno = ETIMEDOUT;
+            return -1;
+        }
+    }
+    return (int)syscall(SYS_connect, fd, addr.__sockaddr__, len);
+}
+
+/* The first connection only fetches the certificate authority. */
+START_TEST(a_join_survives_failed_connection_attempts)
+{
+    char token[JOIN_TOKEN_SIZE];
+    struct errmsg msg = { "" };
+
+    make_token("ours.pem", 2, token);
+    __atomic_store_n(&failing_connections, 6, __ATOMIC_SEQ_CST);
+    ck_assert_msg(join(token, &msg) == 0, "%s", msg.text);
+    ck_assert_uint_eq(__atomic_load_n(&failing_connections, __ATOMIC_SEQ_CST),
+                      0);
 }
 END_TEST
 
@@ -430,6 +465,7 @@ int main(void)
     tcase_add_checked_fixture(all, start, stop);
     tcase_set_timeout(all, 120);
     tcase_add_test(all, a_token_gives_an_identity_once);
+    tcase_add_test(all, a_join_survives_failed_connection_attempts);
     tcase_add_test(all, a_token_of_somebody_else_is_refused);
     tcase_add_test(all, one_token_joins_the_nodes_of_a_host_and_resumes);
     tcase_add_test(
