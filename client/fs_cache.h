@@ -18,9 +18,9 @@ struct fs_cache_hooks {
     /* Write back and drop the pages of a file from `offset` on, or the listing
      * of a directory. Also drop the attributes. May block. */
     void (*invalidate_data)(void *context, uint64_t ino, uint64_t offset);
-    /* Drop the references to the inode unless it is in use, without waiting for
-     * any request. Errors: any, if that is not supported */
-    int (*prune)(void *context, uint64_t ino);
+    /* Drop the references to the inodes that are not in use, without waiting
+     * for any request. Errors: any, if that is not supported */
+    int (*prune)(void *context, const uint64_t *inos, size_t n);
     void *context; /* borrowed until fs_cache_detach() */
 };
 

@@ -400,10 +400,10 @@ void inode_file_unpin(struct inode *inode);
 
 /* ----------------------------------------------------------------- orphans */
 
-/* Callback that requests the kernel to forget the inode if it is unused,
+/* Callback that requests the kernel to forget the inodes that are unused,
  * without waiting for any kernel request. Errors: any, if the kernel does not
  * support pruning */
-typedef int inode_prune(void *context, uint64_t ino);
+typedef int inode_prune(void *context, const uint64_t *inos, size_t n);
 
 /* Set the prune callback. Pass NULL when the kernel connection ends; no
  * callback is running on return. */

@@ -169,7 +169,9 @@ void inode_lookups_drop_locked(struct inode *inode, uint64_t n);
 
 /* Call the prune callback without the table's lock. Returns whether the kernel
  * has accepted the request. */
-bool inode_prune_from_kernel(struct inode_table *table, uint64_t ino);
+bool inode_prune_from_kernel(struct inode_table *table,
+                             const uint64_t *inos,
+                             size_t n);
 
 /* inode_orphan.c ------------------------------------------------------------
  */

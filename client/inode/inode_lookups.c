@@ -2,8 +2,8 @@
  *
  * The kernel keeps an inode until its own memory is short, and the table must
  * keep it as long. A walk through a large tree would so fill this process.
- * Above the limit, each lookup therefore asks the kernel to forget the inode
- * that was looked up longest ago. That has no effect on an inode in use, and on
+ * Above the limit, a lookup therefore asks the kernel to forget the inodes that
+ * were looked up longest ago. That has no effect on an inode in use, and on
  * kernels before Linux 6.18. */
 #include <sys/param.h>
 
@@ -12,6 +12,11 @@
 /* Forgetting a file drops its cached pages, so files with more are spared.
  * Their inodes are small beside those pages. */
 #define PAGES_SIZE_SPARED (UINT64_C(256) << 10)
+
+/* Inodes are pruned in batches, so that the kernel forgets many with one
+ * request. A batch is at most this share of the limit. */
+#define BATCH_MAX   256u
+#define BATCH_SHARE 64u
 
 void inode_table_set_prune(struct inode_table *table,
                            inode_prune *prune,
@@ -23,13 +28,15 @@ void inode_table_set_prune(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->prune_lock);
 }
 
-bool inode_prune_from_kernel(struct inode_table *table, uint64_t ino)
+bool inode_prune_from_kernel(struct inode_table *table,
+                             const uint64_t *inos,
+                             size_t n)
 {
     bool is_pruned;
 
     (void)pthread_mutex_lock(&table->prune_lock);
-    is_pruned =
-        table->prune != NULL && table->prune(table->prune_context, ino) == 0;
+    is_pruned = table->prune != NULL &&
+                table->prune(table->prune_context, inos, n) == 0;
     (void)pthread_mutex_unlock(&table->prune_lock);
     return is_pruned;
 }
@@ -50,24 +57,32 @@ static void unlist_locked(struct inode *inode)
     }
 }
 
-/* The inode that the kernel should forget; 0: none. */
-static uint64_t take_surplus_locked(struct inode_table *table)
+/* Take the inodes that the kernel should forget, and return their number. */
+static size_t take_surplus_locked(struct inode_table *table,
+                                  uint64_t ret_inos[BATCH_MAX])
 {
-    struct inode *oldest = TAILQ_FIRST(&table->recent);
+    size_t n_taken = table->n_recent > table->recent_max
+                         ? MIN(table->recent_max / BATCH_SHARE + 1, BATCH_MAX)
+                         : 0;
+    size_t n = 0;
 
-    if (table->n_recent <= table->recent_max) {
-        return 0;
+    for (size_t i = 0; i < n_taken; i++) {
+        struct inode *oldest = TAILQ_FIRST(&table->recent);
+
+        unlist_locked(oldest);
+        if (!oldest->pages.is_cached ||
+            oldest->attr.size <= PAGES_SIZE_SPARED) {
+            ret_inos[n++] = oldest->ino;
+        }
     }
-    unlist_locked(oldest);
-    return oldest->pages.is_cached && oldest->attr.size > PAGES_SIZE_SPARED
-               ? 0
-               : oldest->ino;
+    return n;
 }
 
 void inode_lookup_add(struct inode *inode)
 {
     struct inode_table *table = inode->table;
-    uint64_t surplus;
+    uint64_t surplus[BATCH_MAX];
+    size_t n_surplus;
 
     (void)pthread_mutex_lock(&table->lock);
     inode->lookups++;
@@ -75,10 +90,10 @@ void inode_lookup_add(struct inode *inode)
     TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
     table->n_recent++;
     inode->is_recent = true;
-    surplus = take_surplus_locked(table);
+    n_surplus = take_surplus_locked(table, surplus);
     (void)pthread_mutex_unlock(&table->lock);
-    if (surplus != 0) {
-        (void)inode_prune_from_kernel(table, surplus);
+    if (n_surplus > 0) {
+        (void)inode_prune_from_kernel(table, surplus, n_surplus);
     }
 }
 

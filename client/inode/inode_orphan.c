@@ -81,8 +81,8 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
 
 bool inode_orphaned(struct inode_table *table, uint64_t ino)
 {
-    bool is_pruned =
-        inode_is_referenced(table, ino) && inode_prune_from_kernel(table, ino);
+    bool is_pruned = inode_is_referenced(table, ino) &&
+                     inode_prune_from_kernel(table, &ino, 1);
     struct inode *inode;
     bool is_held;
 

@@ -5,6 +5,7 @@
 #include <sched.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -14,14 +15,13 @@
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
 
-/* FUSE_NOTIFY_PRUNE of Linux 6.18, for one node. */
+/* FUSE_NOTIFY_PRUNE of Linux 6.18. The node ids follow it. */
 #define NOTIFY_PRUNE 9
 struct prune_message {
     struct fuse_out_header header;
     uint32_t count;
     uint32_t padding;
     uint64_t spare;
-    uint64_t node;
 };
 
 /* A libfuse thread serves each request before it reads the next. */
@@ -181,15 +181,18 @@ void channel_reply(int fd, uint64_t unique, int rc)
     (void)n; /* it fails if the request has ended meanwhile */
 }
 
-int channel_prune(int fd, uint64_t node)
+int channel_prune(int fd, const uint64_t *nodes, size_t n)
 {
-    const struct prune_message message = {
-        .header = { .len = sizeof message, .error = NOTIFY_PRUNE },
-        .count = 1,
-        .node = node,
+    struct prune_message message = {
+        .header = { .len = (uint32_t)(sizeof message + n * sizeof *nodes),
+                    .error = NOTIFY_PRUNE },
+        .count = (uint32_t)n,
     };
+    const struct iovec parts[] = { { &message, sizeof message },
+                                   { (void *)(uintptr_t)nodes,
+                                     n * sizeof *nodes } };
 
-    return write(fd, &message, sizeof message) >= 0 ? 0 : -errno;
+    return writev(fd, parts, 2) >= 0 ? 0 : -errno;
 }
 
 /* The node that a request concerns besides that of its header, or 0. */

@@ -44,11 +44,11 @@ ssize_t channel_writev(struct channel *channel,
 /* Reply to a request with 0 or a negative errno, bypassing libfuse. */
 void channel_reply(int fd, uint64_t unique, int rc);
 
-/* Request that the kernel drop the node's unused directory entries, and so
- * forget it unless it is in use. Takes no directory lock, unlike the
+/* Request that the kernel drop the nodes' unused directory entries, and so
+ * forget those that are not in use. Takes no directory lock, unlike the
  * notifications that libfuse offers. Errors: -EINVAL Linux before 6.18; those
  * of write(2) */
-int channel_prune(int fd, uint64_t node);
+int channel_prune(int fd, const uint64_t *nodes, size_t n);
 
 /* Whether the request that the calling thread read last (a write, truncation or
  * open) requires the filesystem to clear set-user-ID, set-group-ID (if the

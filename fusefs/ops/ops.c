@@ -3,6 +3,7 @@
 #include "fusefs/ops/ops.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "fusefs/ops/inflight.h"
@@ -180,12 +181,21 @@ static void invalidate_data(void *context, uint64_t ino, uint64_t offset)
     (void)notify(context, ino, (off_t)offset);
 }
 
-static int prune(void *context, uint64_t ino)
+static int prune(void *context, const uint64_t *inos, size_t n)
 {
     const struct ops_context *ops = context;
+    uint64_t *nodes = calloc(n, sizeof *nodes);
+    int rc;
 
-    return channel_prune(fuse_session_fd(ops->session),
-                         ops_node(ops->client, ino));
+    if (nodes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        nodes[i] = ops_node(ops->client, inos[i]);
+    }
+    rc = channel_prune(fuse_session_fd(ops->session), nodes, n);
+    free(nodes);
+    return rc;
 }
 
 int ops_attach_cache(struct ops_context *context)

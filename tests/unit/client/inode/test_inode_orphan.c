@@ -13,11 +13,13 @@
 static struct inode_table *table;
 static int prune_rc;
 static uint64_t last_pruned;
+static unsigned n_prunes;
 
-static int prune(void *context, uint64_t ino)
+static int prune(void *context, const uint64_t *inos, size_t n)
 {
     (void)context;
-    last_pruned = ino;
+    last_pruned = inos[n - 1];
+    n_prunes++;
     return prune_rc;
 }
 
@@ -25,6 +27,7 @@ static void set_up(void)
 {
     prune_rc = 0;
     last_pruned = 0;
+    n_prunes = 0;
     ck_assert_int_eq(inode_table_new(1000, 4, &table), 0);
     inode_table_set_prune(table, prune, NULL);
 }
@@ -138,6 +141,18 @@ START_TEST(the_kernel_is_asked_to_forget_the_least_recent_inodes)
 }
 END_TEST
 
+START_TEST(surplus_inodes_are_pruned_in_batches)
+{
+    inode_table_limit_lookups(table, 6400);
+    for (uint64_t ino = 1; ino <= 7400; ino++) {
+        make_orphan(ino, S_IFREG, 0, false);
+    }
+    ck_assert_uint_le(n_prunes, 10);
+    ck_assert_uint_ge(last_pruned, 1000);
+    ck_assert_uint_le(last_pruned, 1100);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("inode_orphan");
@@ -150,6 +165,7 @@ int main(void)
     tcase_add_test(tcase, only_the_latest_doubtful_orphans_are_held);
     tcase_add_test(tcase,
                    the_kernel_is_asked_to_forget_the_least_recent_inodes);
+    tcase_add_test(tcase, surplus_inodes_are_pruned_in_batches);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
