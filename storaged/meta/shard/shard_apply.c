@@ -1,11 +1,13 @@
 /* The apply thread: applies committed entries to the database, completes the
  * requests and reads that wait for them, and reports role changes in order. */
 #include <errno.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/array.h"
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "storaged/meta/apply/apply.h"
@@ -19,6 +21,9 @@
  * transaction and a thread wakeup cost more than a small entry. */
 #define GATHER_MS    100
 #define GATHER_BYTES (1u << 20)
+
+/* See yield_if_unhurried(). */
+#define YIELDING_MS 50
 
 /* An entry that is being applied. */
 struct applied {
@@ -160,9 +165,26 @@ static bool takes_digest(const Gabion__Batch *batch)
     return false;
 }
 
+/* A follower's batch takes milliseconds, during which a thread that a request
+ * waits for may be queued on this processor. Yielding can cost a time slice on
+ * a busy machine, so it ends once the batch has taken long. */
+static void yield_if_unhurried(struct shard *shard)
+{
+    bool is_unhurried;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    is_unhurried = !shard->leads && shard->committed_bytes < GATHER_BYTES &&
+                   clock_mono_ms() - shard->applying_since_ms < YIELDING_MS;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (is_unhurried) {
+        (void)sched_yield();
+    }
+}
+
 /* Apply the first `*ret_n` of `n` entries in one transaction. It ends after an
  * entry with a TakeDigest op, so that every replica commits that very state. */
-static int apply_some(struct meta_db *db,
+static int apply_some(struct shard *shard,
+                      struct meta_db *db,
                       struct applied *applied,
                       size_t n,
                       size_t *ret_n)
@@ -173,6 +195,7 @@ static int apply_some(struct meta_db *db,
         return rc;
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
+        yield_if_unhurried(shard);
         rc = decode(&applied[i]);
         if (rc == 0) {
             rc = apply_entry(db, applied[i].entry.index, applied[i].batch,
@@ -287,7 +310,7 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
     int rc = 0;
 
     for (size_t i = 0, n_done = 0; rc == 0 && i < n; i += n_done) {
-        rc = apply_some(db, applied + i, n - i, &n_done);
+        rc = apply_some(shard, db, applied + i, n - i, &n_done);
         if (rc == 0) {
             finish(shard, applied + i, n_done);
         }
@@ -375,6 +398,7 @@ void shard_apply(struct pool_task *task)
     struct shard *shard = CONTAINER_OF(task, struct shard, apply_task);
     struct meta_db *db = shard_hold(shard);
 
+    shard->applying_since_ms = clock_mono_ms();
     tell_roles(shard);
     if (db != NULL) {
         meta_db_observe(db, &shard->config.observer);

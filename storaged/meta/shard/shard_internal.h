@@ -80,9 +80,11 @@ struct shard {
     struct pool_task apply_task;      /* applies committed entries */
     struct pool_task checkpoint_task; /* checkpoints and snapshots */
     struct pool_task install_task;    /* fetches a copy */
-    uint64_t
-        reported_term;   /* apply thread only: term last passed to config.led */
-    bool reported_leads; /* apply thread only: role last passed to config.led */
+    /* Used by the apply thread only. */
+    uint64_t reported_term;    /* term last passed to config.led */
+    bool reported_leads;       /* role last passed to config.led */
+    int64_t applying_since_ms; /* when this run of the task began */
+
     /* atomic; set under store_lock: no new hold on the database is allowed */
     bool is_wanted;
     atomic_bool is_suspended; /* apply_task leaves the database alone */
