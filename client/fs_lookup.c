@@ -201,14 +201,18 @@ static int query_name(struct lookup *lookup)
     struct client *client = lookup->client;
     inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__Attr attr;
-    bool is_shared;
+    bool is_shared = false;
     int rc;
 
     if (lookup->inode != NULL) {
         return 0;
     }
-    rc = meta_client_find_name(client->meta, lookup->parent, lookup->name,
-                               &attr, &is_shared);
+    rc = leases_query(client->leases, lookup->parent, lookup->name, &attr);
+    if (rc == -EREMOTE) {
+        stamp = inode_table_now(client->inodes);
+        rc = meta_client_find_name(client->meta, lookup->parent, lookup->name,
+                                   &attr, &is_shared);
+    }
     if (rc == 0) {
         lookup->is_directory = S_ISDIR(attr.mode);
         rc = set_inode(lookup, attr.ino, stamp, is_shared);

@@ -1,14 +1,13 @@
-/* Fetching the names of leased directories: the first page with the lease, and
- * one more whenever a name is not known. That name would have cost an RPC
- * anyway, so a short stay in a large directory fetches little, and a long one
- * needs one RPC per page. */
+/* Fetching the names of leased directories. The first page comes with the
+ * lease. Other names are looked up one by one, until that has cost about as
+ * much as the remaining pages would. A short stay in a large directory
+ * therefore does not depend on its size, and a long one needs a few RPCs per
+ * page. */
 #include <errno.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "client/lease/leases_internal.h"
-
-/* The most that ReadDir returns. */
-#define PAGE_ENTRIES 4096u
 
 /* The request first sends the ops that are deferred for the directory. During a
  * recursive removal, the listing is usually cached. */
@@ -28,7 +27,7 @@ static int get_page(const struct leases *leases,
     }
     query.ino = ino;
     query.after = after;
-    query.limit = PAGE_ENTRIES;
+    query.limit = LEASED_PAGE_NAMES;
     rc = meta_client_read_dir(leases->config.meta, &query, &reply);
     return rc != 0 ? rc : dir_page_new(&query, reply, 0, ret_page);
 }
@@ -100,7 +99,8 @@ int leases_resolve(struct leases *leases,
         return rc;
     }
     leased_dirs_lock(leases->dirs);
-    has_more = leased_dirs_plan_scan(leases->dirs, parent, &scan);
+    has_more = leased_dirs_should_scan(leases->dirs, parent) &&
+               leased_dirs_plan_scan(leases->dirs, parent, &scan);
     leased_dirs_unlock(leases->dirs);
     rc = has_more ? get_page(leases, parent, scan.after, &page) : -EREMOTE;
     if (rc != 0) {
@@ -112,6 +112,64 @@ int leases_resolve(struct leases *leases,
     lease_trim_schedule(leases);
     dir_page_unref(page);
     return leases_find(leases, parent, name, ret_ino);
+}
+
+/* Keep the answer, and return what the mount now knows about the name.
+ * Errors: -ENOENT; -EREMOTE the answer is out of date */
+static int add_answer(struct leases *leases,
+                      uint64_t parent,
+                      uint64_t version,
+                      struct name_answer *answer)
+{
+    struct leased_name what = { .ino = 0 };
+    int rc = -EREMOTE;
+
+    leased_dirs_lock(leases->dirs);
+    if (leased_dirs_add_answer(leases->dirs, parent, version, answer)) {
+        rc = leased_dirs_find(leases->dirs, parent, answer->name, &what);
+    }
+    leased_dirs_unlock(leases->dirs);
+    return what.ino == answer->what.ino && leases_are_valid(leases) ? rc
+                                                                    : -EREMOTE;
+}
+
+/* The shard need not have the directory's deferred ops for this. The names that
+ * they add are in the table, and one that they remove leads to an inode with a
+ * deferred op. */
+int leases_query(struct leases *leases,
+                 uint64_t parent,
+                 const char *name,
+                 Gabion__Attr *ret_attr)
+{
+    struct name_answer answer = { .lease = 0 };
+    uint64_t version;
+    inode_stamp stamp;
+    int rc;
+
+    if (!leases_are_valid(leases)) {
+        return -EREMOTE;
+    }
+    leased_dirs_lock(leases->dirs);
+    version = leased_dirs_version(leases->dirs, parent);
+    leased_dirs_unlock(leases->dirs);
+    if (version == 0) {
+        return -EREMOTE;
+    }
+    stamp = inode_table_now(leases->config.inodes);
+    (void)snprintf(answer.name, sizeof answer.name, "%s", name);
+    rc = meta_client_peek_name(leases->config.meta, parent, name, ret_attr,
+                               answer.next);
+    if (rc != 0 && rc != -ENOENT) {
+        return file_error_is_transient(rc) ? rc : -EREMOTE;
+    }
+    if (rc == 0) {
+        if (!inode_is_untouched(leases->config.inodes, ret_attr->ino, stamp)) {
+            return -EREMOTE;
+        }
+        answer.what =
+            (struct leased_name){ ret_attr->ino, ret_attr->mode & S_IFMT };
+    }
+    return add_answer(leases, parent, version, &answer);
 }
 
 uint64_t leases_note_stat(struct leases *leases,
@@ -130,12 +188,16 @@ uint64_t leases_note_stat(struct leases *leases,
 
 int leases_prepare(struct leases *leases, uint64_t parent, const char *name)
 {
+    Gabion__Attr attr;
     uint64_t ino;
     int rc = leases_find(leases, parent, name, &ino);
 
     if (rc == -EREMOTE) {
         (void)leases_acquire_early(leases, parent);
         rc = leases_resolve(leases, parent, name, &ino);
+    }
+    if (rc == -EREMOTE) {
+        rc = leases_query(leases, parent, name, &attr);
     }
     return rc == -ENOENT ? 0 : rc;
 }

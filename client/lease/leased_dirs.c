@@ -28,6 +28,9 @@
 #define NEAR_RUN     2u
 #define COOKIES_NEAR 64u
 
+/* A scan starts after this many single lookups for each page that it needs. */
+#define LOOKUPS_PER_PAGE 2u
+
 struct leased_dir;
 
 struct entry {
@@ -49,6 +52,8 @@ struct leased_dir {
     uint64_t loaded; /* cookies: see leased_dirs.h */
     uint64_t scanned;
     uint64_t n_initial; /* names at the shard when the lease was taken */
+    uint64_t n_answers; /* to single lookups */
+    uint64_t n_absent;  /* those that found no name */
     struct name_filter filter;
     uint64_t version;       /* changes when a name is removed */
     uint64_t first_version; /* when the lease was taken */
@@ -63,6 +68,7 @@ struct leased_dirs {
     TAILQ_HEAD(, leased_dir) by_age; /* owned, oldest first */
     size_t filters_size;             /* bytes of all filters */
     uint64_t last_version;
+    struct name_answers answers; /* by leased_dir.first_version */
 };
 
 /* ------------------------------------------------------------------ tables */
@@ -243,7 +249,8 @@ int leased_dirs_find(const struct leased_dirs *dirs,
         return dir->scanned == COOKIE_END &&
                        !name_filter_may_have(&dir->filter, name)
                    ? -ENOENT
-                   : -EREMOTE;
+                   : name_answers_find(&dirs->answers, dir->first_version, name,
+                                       ret_name);
     }
     *ret_name = entry->what;
     return 0;
@@ -297,6 +304,7 @@ void leased_dirs_unlink(struct leased_dirs *dirs,
 
     if (dir != NULL) {
         dir->version = ++dirs->last_version;
+        name_answers_remove(&dirs->answers, dir->first_version, name);
     }
     if (entry != NULL) {
         remove_entry(dirs, entry);
@@ -322,7 +330,53 @@ uint64_t leased_dirs_note_stat(struct leased_dirs *dirs,
     return dir->n_near >= NEAR_RUN ? entry->cookie : 0;
 }
 
+/* ---------------------------------------------------------- single lookups */
+
+uint64_t leased_dirs_version(const struct leased_dirs *dirs, uint64_t ino)
+{
+    const struct leased_dir *dir = find_dir(dirs, ino);
+
+    return dir != NULL ? dir->version : 0;
+}
+
+bool leased_dirs_add_answer(struct leased_dirs *dirs,
+                            uint64_t ino,
+                            uint64_t version,
+                            struct name_answer *answer)
+{
+    struct leased_dir *dir = find_dir(dirs, ino);
+    bool is_absent = answer->what.ino == 0;
+
+    if (dir == NULL ||
+        version < (is_absent ? dir->first_version : dir->version)) {
+        return false;
+    }
+    dir->n_answers++;
+    dir->n_absent += is_absent;
+    answer->lease = dir->first_version;
+    name_answers_add(&dirs->answers, answer);
+    return true;
+}
+
 /* ---------------------------------------------------------------- scanning */
+
+static uint64_t lookups_worth(uint64_t n_names)
+{
+    return n_names / LEASED_PAGE_NAMES * LOOKUPS_PER_PAGE;
+}
+
+/* Pages for the filter spare only the lookups of names that do not exist. */
+bool leased_dirs_should_scan(const struct leased_dirs *dirs, uint64_t ino)
+{
+    const struct leased_dir *dir = find_dir(dirs, ino);
+
+    if (dir == NULL) {
+        return false;
+    }
+    return dir->n_names < LEASED_DIR_NAMES_MAX
+               ? dir->n_answers >= lookups_worth(dir->n_initial)
+               : dir->n_absent >= lookups_worth(dir->n_initial);
+}
 
 bool leased_dirs_plan_scan(const struct leased_dirs *dirs,
                            uint64_t ino,

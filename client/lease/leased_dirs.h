@@ -13,7 +13,8 @@
  *
  * Names created under the lease are always in the table. So once the scan has
  * reached the end, a name that is in neither place does not exist. When
- * removals make room, loading continues.
+ * removals make room, loading continues. Other names are looked up one by one,
+ * and the latest answers are kept (name_answers.h).
  *
  * In-memory only: no function waits for the network. */
 #pragma once
@@ -25,19 +26,18 @@
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
+#include "client/lease/name_answers.h"
+
 /* Limit on the total number of names in all directories. */
 #define LEASED_NAMES_MAX 262144u
+
+/* The names in a page of a scan: the most that ReadDir returns. */
+#define LEASED_PAGE_NAMES 4096u
 
 /* A directory with this many names in the table loads no more. */
 #define LEASED_DIR_NAMES_MAX (LEASED_NAMES_MAX / 2)
 
 struct leased_dirs;
-
-/* The inode that a name refers to. */
-struct leased_name {
-    uint64_t ino;
-    uint32_t type; /* S_IFMT bits */
-};
 
 /* Errors: -ENOMEM */
 MUST_CHECK int leased_dirs_new(struct leased_dirs **ret_dirs);
@@ -127,6 +127,21 @@ bool leased_dirs_plan_scan(const struct leased_dirs *dirs,
 void leased_dirs_add_page(struct leased_dirs *dirs,
                           const struct leased_scan *scan,
                           const Gabion__ReadDirReply *page);
+
+/* Whether single lookups have cost so much that the next page is worth it. */
+bool leased_dirs_should_scan(const struct leased_dirs *dirs, uint64_t ino);
+
+/* The value to pass to leased_dirs_add_answer() for a lookup that starts now; 0
+ * if the directory is not in the table. */
+uint64_t leased_dirs_version(const struct leased_dirs *dirs, uint64_t ino);
+
+/* Add the shard's answer to a lookup. It must reflect the removals made before
+ * `version` was read; names that were added need not be in it. Returns false if
+ * it may be out of date. Sets `answer->lease`. */
+bool leased_dirs_add_answer(struct leased_dirs *dirs,
+                            uint64_t ino,
+                            uint64_t version,
+                            struct name_answer *answer);
 
 /* Record that the attributes of a name's inode are needed. Returns the name's
  * cookie if the previous such names came shortly before it in the listing, and

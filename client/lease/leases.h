@@ -144,12 +144,20 @@ MUST_CHECK int leases_find(struct leases *leases,
                            uint64_t *ret_ino);
 
 /* As leases_find(). If the directory is leased but the name is not known, fetch
- * another page of its names first.
+ * another page of its names first if that pays off.
  * Additional errors: those that file_error_is_transient() matches */
 MUST_CHECK int leases_resolve(struct leases *leases,
                               uint64_t parent,
                               const char *name,
                               uint64_t *ret_ino);
+
+/* Look up a name of a leased directory at its shard, without waiting for
+ * deferred ops, so that a change of the name can be deferred. The attributes
+ * are as for meta_client_find_name(). Errors: those of leases_resolve() */
+MUST_CHECK int leases_query(struct leases *leases,
+                            uint64_t parent,
+                            const char *name,
+                            Gabion__Attr *ret_attr);
 
 /* Call before changing a name: lease its directory if that is likely to pay
  * off, and resolve the name. Errors: those of leases_resolve(), except -ENOENT

@@ -12,5 +12,6 @@ client_sources += files(
   'lease_writeback.c',
   'leased_dirs.c',
   'leases.c',
+  'name_answers.c',
   'name_filter.c',
 )

@@ -4,6 +4,7 @@ client_sources += files(
   'inspect_queue.c',
   'meta_call.c',
   'meta_client.c',
+  'meta_scatter.c',
   'node_heartbeat.c',
   'sequence_window.c',
   'session.c',

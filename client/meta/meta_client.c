@@ -1,6 +1,7 @@
 #include "client/meta/meta_client.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,10 +11,7 @@
 #include "proto/validate.h"
 #include "proto/wire.h"
 
-#include "client/meta/meta_call.h"
-#include "client/meta/node_heartbeat.h"
-
-#define STATS_MS 2000 /* df(1) does not wait for longer */
+#include "client/meta/meta_client_internal.h"
 
 #define RECALL_MS                                               \
     1500 /* how long a poll for recalls searches for the leader \
@@ -22,13 +20,6 @@
 /* Maximum number of attempts of a lookup whose inode is removed before its
  * attributes can be fetched. */
 #define LOOKUPS_MAX 10u
-
-struct meta_client {
-    struct meta_caller caller;
-    uint64_t cluster; /* its id */
-    meta_attach attach;
-    void *context; /* borrowed, for attach */
-};
 
 int meta_client_new(const struct meta_client_config *config,
                     struct meta_client **ret_client)
@@ -138,16 +129,17 @@ static void *field_of(ProtobufCMessage *request,
     return field != NULL ? (char *)request + field->offset : (void *)unused;
 }
 
-/* Send a read request to the inode's shard, after attaching the session. Sets
+/* Send a read request to the shard, after attaching the session for `ino`. Sets
  * the request's cluster, shard and, if it has one, session. */
 static int read_once(struct meta_client *client,
+                     uint32_t shard,
                      uint64_t ino,
                      const char *method,
                      ProtobufCMessage *request,
                      const ProtobufCMessageDescriptor *reply_type,
                      void **ret_reply)
 {
-    struct meta_call call = { .shard = meta_client_shard(client, ino),
+    struct meta_call call = { .shard = shard,
                               .method = method,
                               .request = request,
                               .reply_type = reply_type };
@@ -180,7 +172,8 @@ static int read_shard(struct meta_client *client,
     do {
         uint64_t version = meta_client_slots_version(client);
 
-        rc = read_once(client, ino, method, request, reply_type, ret_reply);
+        rc = read_once(client, meta_client_shard(client, ino), ino, method,
+                       request, reply_type, ret_reply);
         if (rc != -EBADSLT) {
             return rc;
         }
@@ -247,6 +240,45 @@ int meta_client_find_name(struct meta_client *client,
     *ret_shared = reply->is_shared;
     protobuf_c_message_free_unpacked(message, NULL);
     return 0;
+}
+
+int meta_client_peek_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          char ret_next[NAME_LENGTH_MAX + 1])
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    const Gabion__AttrReply *reply;
+    void *message;
+    int rc;
+
+    request.parent = parent;
+    request.name = wire_text(name);
+    request.wants_next = true;
+    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
+    rc = read_once(client, meta_client_shard(client, parent), 0,
+                   "/gabion.Meta/Lookup", &request.base,
+                   &gabion__attr_reply__descriptor, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = message;
+    if (reply->attr != NULL ? !is_attr_sane(reply->attr)
+                            : reply->next_name.len > NAME_LENGTH_MAX) {
+        return reject(message);
+    }
+    if (reply->attr != NULL) {
+        copy_attr(reply->attr, ret_attr);
+    } else {
+        (void)snprintf(
+            ret_next, NAME_LENGTH_MAX + 1, "%.*s", (int)reply->next_name.len,
+            reply->next_name.len > 0 ? (const char *)reply->next_name.data
+                                     : "");
+        rc = -ENOENT;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
 }
 
 bool meta_client_attr_is_partial(const struct meta_client *client,
@@ -536,15 +568,18 @@ int meta_client_inspect(struct meta_client *client,
                         size_t n,
                         Gabion__InspectReply **ret_reply)
 {
+    static const char method[] = "/gabion.Meta/Inspect";
+    const ProtobufCMessageDescriptor *type = &gabion__inspect_reply__descriptor;
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    uint64_t ino = queries[0]->ino;
     void *reply;
     int rc;
 
     request.query = queries;
     request.n_query = n;
-    rc = (n > 1 ? read_once : read_shard)(
-        client, queries[0]->ino, "/gabion.Meta/Inspect", &request.base,
-        &gabion__inspect_reply__descriptor, &reply);
+    rc = n > 1 ? read_once(client, meta_client_shard(client, ino), ino, method,
+                           &request.base, type, &reply)
+               : read_shard(client, ino, method, &request.base, type, &reply);
     if (rc != 0) {
         return rc;
     }
@@ -631,112 +666,6 @@ int meta_client_renew_leases(struct meta_client *client,
         *ret_reply = (Gabion__RenewSharesReply *)message;
     }
     return rc;
-}
-
-/* ---------------------------------------------------------- all the shards */
-
-/* Returns the first error. */
-static int count_shards(struct meta_client *client,
-                        uint32_t first,
-                        size_t n,
-                        int64_t deadline_ms,
-                        uint64_t *ret_counts)
-{
-    Gabion__ShardStatsRequest requests[SHARDS_MAX];
-    struct meta_scatter_call shots[SHARDS_MAX];
-    int rc = 0;
-
-    memset(shots, 0, n * sizeof shots[0]);
-    for (size_t i = 0; i < n; i++) {
-        gabion__shard_stats_request__init(&requests[i]);
-        requests[i].cluster = client->cluster;
-        requests[i].shard = first + (uint32_t)i;
-        shots[i].call.shard = requests[i].shard;
-        shots[i].call.method = "/gabion.Meta/ShardStats";
-        shots[i].call.request = &requests[i].base;
-        shots[i].call.reply_type = &gabion__shard_stats_reply__descriptor;
-    }
-    meta_call_scatter(&client->caller, shots, n, deadline_ms);
-    for (size_t i = 0; i < n; i++) {
-        rc = rc == 0 ? shots[i].rc : rc;
-        ret_counts[i] = META_COUNT_UNKNOWN;
-        if (shots[i].reply != NULL) {
-            ret_counts[i] =
-                ((Gabion__ShardStatsReply *)shots[i].reply)->n_inodes;
-            protobuf_c_message_free_unpacked(shots[i].reply, NULL);
-        }
-    }
-    return rc;
-}
-
-void meta_client_count_shards(struct meta_client *client,
-                              uint32_t first,
-                              size_t n,
-                              int64_t deadline_ms,
-                              uint64_t *ret_counts)
-{
-    (void)count_shards(client, first, n, deadline_ms, ret_counts);
-}
-
-int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
-{
-    size_t n = meta_client_n_shards(client);
-    uint64_t counts[SHARDS_MAX];
-    int rc = count_shards(client, 0, n, clock_mono_ms() + STATS_MS, counts);
-
-    *ret_n = 0;
-    for (size_t i = 0; i < n; i++) {
-        *ret_n += counts[i] != META_COUNT_UNKNOWN ? counts[i] : 0;
-    }
-    return rc;
-}
-
-/* Send the heartbeats whose `rc` is -EAGAIN, each in an RPC of its own. */
-static void send_singly(struct meta_client *client,
-                        struct meta_heartbeat *beats,
-                        size_t n,
-                        int64_t deadline_ms)
-{
-    struct meta_scatter_call shots[SHARDS_MAX];
-    struct meta_heartbeat *left[SHARDS_MAX];
-    size_t n_left = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        if (beats[i].rc == -EAGAIN) {
-            left[n_left] = &beats[i];
-            shots[n_left++] = (struct meta_scatter_call){
-                .call = { .shard = beats[i].request.shard,
-                          .method = "/gabion.Meta/Heartbeat",
-                          .request = &beats[i].request.base,
-                          .reply_type = &gabion__heartbeat_reply__descriptor },
-            };
-        }
-    }
-    if (n_left > 0) {
-        meta_call_scatter(&client->caller, shots, n_left, deadline_ms);
-    }
-    for (size_t i = 0; i < n_left; i++) {
-        left[i]->rc = shots[i].rc;
-        left[i]->reply = (Gabion__HeartbeatReply *)shots[i].reply;
-    }
-}
-
-void meta_client_heartbeat(struct meta_client *client,
-                           struct meta_heartbeat *beats,
-                           size_t n,
-                           int64_t deadline_ms)
-{
-    bool may_combine = n > 1;
-
-    for (size_t i = 0; i < n; i++) {
-        beats[i].request.cluster = client->cluster;
-        beats[i].rc = -EAGAIN;
-        may_combine = may_combine && beats[i].may_combine;
-    }
-    if (may_combine) {
-        node_heartbeat_send(&client->caller, beats, n, deadline_ms);
-    }
-    send_singly(client, beats, n, deadline_ms);
 }
 
 /* ----------------------------------------------------------------- changes */

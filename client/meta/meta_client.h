@@ -22,6 +22,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/validate.h"
 
 struct meta_client;
 
@@ -49,8 +50,9 @@ MUST_CHECK int meta_client_set_map(struct meta_client *client,
 
 /* Set a callback that runs before each read of an inode from its shard. It
  * returns the reading session in `*ret_session`; if it fails, the read fails
- * with its error. No call may be in progress while it is set. `attach` may be
- * NULL; `context` is borrowed. */
+ * with its error. `ino` is 0 if the read need not see deferred ops. No call may
+ * be in progress while it is set. `attach` may be NULL; `context` is borrowed.
+ */
 typedef int (*meta_attach)(void *context,
                            uint32_t shard,
                            uint64_t ino,
@@ -124,6 +126,16 @@ MUST_CHECK int meta_client_find_name(struct meta_client *client,
 bool meta_client_attr_is_partial(const struct meta_client *client,
                                  uint64_t parent,
                                  const Gabion__Attr *attr);
+
+/* As meta_client_find_name(), for a directory that the session has leased. It
+ * does not wait for deferred ops. No name exists between `name` and `ret_next`,
+ * which is empty if none follows. Additional error: -EBADSLT the slot has moved
+ */
+MUST_CHECK int meta_client_peek_name(struct meta_client *client,
+                                     uint64_t parent,
+                                     const char *name,
+                                     Gabion__Attr *ret_attr,
+                                     char ret_next[NAME_LENGTH_MAX + 1]);
 
 /* Read at most `limit` entries whose cookies are above `after`. Entries for
  * inodes in other shards have no attributes. Older nodes do not return the

@@ -400,7 +400,7 @@ static int attach_to_read(void *context,
     if (session->config.reading != NULL) {
         session->config.reading(session->config.context, index);
     }
-    if (rc == 0 && session_has_deferred(session, ino)) {
+    if (rc == 0 && ino != 0 && session_has_deferred(session, ino)) {
         rc = session->config.flush_deferred(session->config.context, ino);
     }
     if (rc == 0) {

@@ -15,6 +15,23 @@ def fill(directory, first, n):
         os.close(os.open(f"{directory}/{name}", os.O_WRONLY | os.O_CREAT | os.O_EXCL))
 
 
+def churn(directory, n):
+    """Remove or rename names all over a directory of fill(), and create them again."""
+    for i in range(0, int(n), int(n) // 60):
+        path = f"{directory}/{hashlib.sha1(str(i).encode()).hexdigest()[:16]}"
+        if i % 5 == 4:
+            os.rename(path, path + ".old")
+        else:
+            os.unlink(path)
+        assert not os.path.exists(path), path
+        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
+
+
+def add_dated(directory, n):
+    for i in range(int(n)):
+        os.close(os.open(f"{directory}/2026-01-01.{i:04}", os.O_WRONLY | os.O_CREAT | os.O_EXCL))
+
+
 def deliver(maildir, n):
     for i in range(int(n)):
         with open(f"{maildir}/tmp/{i}", "x", encoding="ascii") as file:
@@ -28,4 +45,4 @@ def move(source, target):
         os.rename(f"{source}/{name}", f"{target}/{name}")
 
 
-{"fill": fill, "deliver": deliver, "move": move}[sys.argv[1]](*sys.argv[2:])
+{"fill": fill, "churn": churn, "add_dated": add_dated, "deliver": deliver, "move": move}[sys.argv[1]](*sys.argv[2:])

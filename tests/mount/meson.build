@@ -16,8 +16,8 @@ mount_tests = {
   'extract': 10, 'wiped': 10, 'cold': 10, 'page_cache': 10, 'pages': 10, 'identities': 10,
   'wire': 10, 'bounds': 10, 'space': 10, 'samba': 10, 'monitoring': 10, 'dashboard_http': 10,
   'placement': 10, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5,
-  'large_file': 10, 'unmount': 5, 'hostname': 5, 'handles': 5, 'packed': 35,
-  'shards': 30, 'moved_files': 45,
+  'large_file': 10, 'large_directory': 10, 'unmount': 5, 'hostname': 5, 'handles': 5,
+  'packed': 35, 'shards': 30, 'moved_files': 45,
 }
 foreach name, seconds : mount_tests
   test(name, files(name + '.sh'), args: [meson.project_build_root()],

@@ -104,6 +104,30 @@ static bool is_name(const ProtobufCBinaryData *name, const char *text)
            memcmp(name->data, text, name->len) == 0;
 }
 
+/* Report the name that follows a missing one. A transaction might add one in
+ * between. Errors: -ENOENT the reply remains that error */
+static int set_next_name(struct meta_reader *reader,
+                         const Gabion__LookupRequest *request,
+                         Gabion__AttrReply *reply)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_check_inode(reader, request->parent);
+
+    if (rc != 0) {
+        return rc == -EINPROGRESS ? -ENOENT : rc;
+    }
+    row = meta_reader_statement(reader, READ_NEXT_NAME,
+                                (int64_t[]){ (int64_t)request->parent }, 1);
+    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = meta_reader_copy_bytes(&reply->next_name, row, 0);
+    (void)sqlite3_reset(row);
+    return rc;
+}
+
 /* The slow path: missing names, "." and "..", remote inodes, leases and locks.
  */
 static int lookup_in_transaction(struct meta_reader *reader,
@@ -124,7 +148,12 @@ static int lookup_in_transaction(struct meta_reader *reader,
     if (rc == 0 && is_name(&request->name, "..")) {
         rc = get_parent(reader, &inode);
     } else if (rc == 0 && !is_name(&request->name, ".")) {
+        bool wants_next = request->wants_next && inode.lease != 0;
+
         rc = lookup_entry(reader, request, &inode);
+        if (rc == -ENOENT && wants_next) {
+            return set_next_name(reader, request, reply);
+        }
     }
     return rc != 0 ? rc : set_found(&reply->attr, &inode, request->session);
 }

@@ -22,6 +22,7 @@ enum reader_statement {
     READ_INODE,
     READ_LOOKUP,
     READ_ENTRY,
+    READ_NEXT_NAME,
     READ_DIR,
     READ_DIR_PLUS,
     READ_SYMLINK,

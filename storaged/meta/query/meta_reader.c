@@ -20,6 +20,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                     " WHERE d.parent = ?1 AND d.name = ?2)",
     [READ_ENTRY] = "SELECT ino, type FROM dentry"
                    " WHERE parent = ?1 AND name = ?2",
+    [READ_NEXT_NAME] = "SELECT name FROM dentry WHERE parent = ?1"
+                       " AND name > ?2 ORDER BY name LIMIT 1",
     [READ_DIR] = "SELECT name, ino, cookie, type FROM dentry"
                  " INDEXED BY dentry_cookie"
                  " WHERE parent = ?1 AND cookie > ?2 ORDER BY cookie LIMIT ?3",

@@ -212,6 +212,48 @@ START_TEST(a_late_page_undoes_no_change)
 }
 END_TEST
 
+static bool answer(uint64_t version,
+                   const char *name,
+                   uint64_t ino,
+                   const char *next)
+{
+    struct name_answer reply = { .what = { ino, S_IFREG } };
+
+    (void)snprintf(reply.name, sizeof reply.name, "%s", name);
+    (void)snprintf(reply.next, sizeof reply.next, "%s", next);
+    return leased_dirs_add_answer(dirs, 1, version, &reply);
+}
+
+START_TEST(answers_follow_own_changes_and_end_with_the_lease)
+{
+    uint64_t version;
+
+    ck_assert_int_eq(leased_dirs_add_unscanned(dirs, 1, 100000), 0);
+    version = leased_dirs_version(dirs, 1);
+    ck_assert(answer(version, "10", 77, "10"));
+    ck_assert(answer(version, "20", 0, "30"));
+    ck_assert(answer(version, "90", 0, ""));
+    ck_assert_uint_eq(find(1, "10"), 77);
+    ck_assert_uint_eq(count_found(11, 19, -EREMOTE), 9);
+    ck_assert_uint_eq(count_found(20, 29, -ENOENT), 10);
+    ck_assert_uint_eq(count_found(30, 89, -EREMOTE), 60);
+    ck_assert_uint_eq(count_found(90, 99, -ENOENT), 10);
+
+    put(1, "25", 78);
+    ck_assert_uint_eq(find(1, "25"), 78);
+    put(1, "10", 79);
+    ck_assert_uint_eq(find(1, "10"), 79);
+    leased_dirs_unlink(dirs, 1, "10");
+    ck_assert_uint_eq(count_found(10, 10, -ENOENT), 1);
+    ck_assert(!answer(version, "10", 77, "10")); /* from before the removal */
+
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_int_eq(leased_dirs_add_unscanned(dirs, 1, 100000), 0);
+    ck_assert(!answer(version, "20", 0, "30"));
+    ck_assert_uint_eq(count_found(10, 99, -EREMOTE), 90);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("own_dirs");
@@ -225,6 +267,7 @@ int main(void)
     tcase_add_test(
         tcase, a_huge_directory_is_known_in_part_and_loaded_as_it_is_emptied);
     tcase_add_test(tcase, a_late_page_undoes_no_change);
+    tcase_add_test(tcase, answers_follow_own_changes_and_end_with_the_lease);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

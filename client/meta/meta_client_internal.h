@@ -1,0 +1,12 @@
+/* Shared by the files that implement meta_client.h. */
+#pragma once
+
+#include "client/meta/meta_call.h"
+#include "client/meta/meta_client.h"
+
+struct meta_client {
+    struct meta_caller caller;
+    uint64_t cluster; /* its id */
+    meta_attach attach;
+    void *context; /* borrowed, for attach */
+};
