@@ -43,12 +43,12 @@ struct session_shard {
     struct ino_range spare; /* used after `numbers` */
     bool is_refilling;      /* a thread is fetching a range */
     bool wants_refill;      /* the worker should fetch a range */
+    bool is_at_rest;        /* as of the last heartbeat: see session_config */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
     uint32_t feature_level; /* see session_feature_level() */
     uint32_t n_writers;     /* see session_n_writers() */
     int64_t next_beat_ms;   /* when the worker next serves this shard */
-    bool is_at_rest;        /* as of the last heartbeat: see session_config */
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */
