@@ -48,9 +48,7 @@ START_TEST(the_next_lock_holder_sees_what_was_written)
     first = open_file(&a, make_file("f", "old"), O_RDWR);
     second = open_file(&b, find(&b, "f"), O_RDWR);
     expect_text(second, "old");
-    ck_assert(!file_locks_any_held(a.client->locks));
     OK(try_lock(a, first, lock));
-    ck_assert(file_locks_any_held(a.client->locks));
     FAILS(try_lock(b, second, lock), EBUSY);
     OK(fs_getlk(second, &(struct fs_lock){ .type = F_RDLCK }, &conflict));
     ck_assert_int_eq(conflict.type, F_WRLCK);
@@ -100,11 +98,31 @@ START_TEST(flock_lasts_until_close_and_allows_appends)
 }
 END_TEST
 
+/* With leases, the later rounds are granted locally. */
+START_TEST(a_client_knows_whether_it_holds_a_lock)
+{
+    const struct fs_lock lock = { .type = F_WRLCK, .is_flock = true };
+    const struct fs_lock unlock = { .type = F_UNLCK, .is_flock = true };
+    struct fs_file *file;
+
+    (void)begin(_i);
+    file = open_file(&a, make_file("f", ""), O_RDWR);
+    for (int i = 0; i < 8; i++) {
+        OK(try_lock(a, file, lock));
+        ck_assert(file_locks_any_held(a.client->locks));
+        OK(try_lock(a, file, unlock));
+    }
+    OK(fs_close(file, NULL, NULL));
+    ck_assert(!file_locks_any_held(a.client->locks));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         the_next_lock_holder_sees_what_was_written,
         flock_lasts_until_close_and_allows_appends,
+        a_client_knows_whether_it_holds_a_lock,
         NULL,
     };
     Suite *suite = suite_create("fs_lock");
