@@ -13,7 +13,7 @@ on_disk=1
 
 n=${2:-100000} layout=${3:-tree} rounds=${4:-5}
 operations=("${@:5}")
-[ $# -ge 5 ] || operations=(stat list read remove create)
+[ $# -ge 5 ] || operations=(stat list read remove create add)
 count=$((n / 10))
 MOUNT_OPTIONS=dir_placement=auto${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 top_work=$work first_port=$port
@@ -23,6 +23,8 @@ use() {
     size=$1
     work=${KEEP:-$top_work}/$layout.$size mnt=$top_work/mnt.$size port=$((first_port + (size == n ? 0 : 16)))
     mkdir -p "$work" "$mnt"
+    [ -e "$work/port" ] || echo "$port" >"$work/port"
+    port=$(cat "$work/port")
 }
 
 # files OPERATION COUNT SEED
@@ -66,6 +68,7 @@ for size in "$n" $((10 * n)); do
         echo "$size files: peak of the mount that wrote them $(cluster pids | tail -n 1 | peak_mib) MiB"
     fi
     wait_healthy "$size files"
+    gabion config set scrub_period 0 >/dev/null # a daily job, which would fall into one round
 done
 sleep "${SETTLE_S:-30}"
 

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """One operation on the numbered files of scale.sh. Prints how many files it handled.
 
-  scale_files.py create|stat|list|read|remove tree|flat DIRECTORY TOTAL COUNT SEED
+  scale_files.py create|add|stat|list|read|remove tree|flat DIRECTORY TOTAL COUNT SEED
 
 list reads all directories. The others pick COUNT of the TOTAL files at random: in a tree whole
 directories, as programs that walk trees do. create can pick all, or those that remove has picked.
+add creates COUNT / 5 further files with consecutive names.
 """
 import os
 import random
@@ -72,10 +73,15 @@ def main():
     if operation == "list":
         print(count_files("."))
         return
-    function = {"create": create, "stat": stat, "read": read, "remove": remove}[operation]
-    numbers = sample(layout, total, count, seed)
-    for number in numbers:
-        function(path_of(layout, number), number)
+    if operation == "add":
+        numbers = range(count // 5)
+        for number in numbers:
+            create(f"{os.path.dirname(path_of(layout, 0))}/{seed}.{number}", number)
+    else:
+        function = {"create": create, "stat": stat, "read": read, "remove": remove}[operation]
+        numbers = sample(layout, total, count, seed)
+        for number in numbers:
+            function(path_of(layout, number), number)
     os.fsync(os.open(".", os.O_RDONLY))
     print(len(numbers))
 
