@@ -29,9 +29,10 @@
  * per this many bytes of cache_size: four times its maximum inline size. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* Cached listings and paths may use these fractions of cache_size, in addition
- * to it. */
+/* Cached listings, layouts and paths may use these fractions of cache_size, in
+ * addition to it. */
 #define LISTINGS_PART 4
+#define LAYOUTS_PART  16u
 #define PATHS_PART    16
 
 /* session_config.is_open */
@@ -438,7 +439,7 @@ static int make_tables(struct client *client)
     }
     if (rc == 0) {
         rc = layout_cache_new(client->inodes, client->listings,
-                              &client->layouts);
+                              cache_size / LAYOUTS_PART, &client->layouts);
     }
     if (rc == 0) {
         rc = path_cache_new(client->inodes, cache_size / PATHS_PART,

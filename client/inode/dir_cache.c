@@ -361,16 +361,17 @@ static bool is_not_directory(const Gabion__DirEntry *entry)
     return !S_ISDIR(entry->mode);
 }
 
-static size_t list_around(const Gabion__ReadDirReply *reply,
+static size_t list_around(const struct dir_page *page,
                           uint64_t ino,
                           entry_filter *is_wanted,
                           size_t max,
                           uint64_t *ret_inos)
 {
+    const Gabion__ReadDirReply *reply = page->reply;
     size_t at = 0;
     size_t n = 0;
 
-    while (at < reply->n_entry && reply->entry[at]->ino != ino) {
+    while (at < reply->n_entry && page->inos[at] != ino) {
         at++;
     }
     for (size_t i = 1; at < reply->n_entry && i < reply->n_entry && n < max;
@@ -397,7 +398,7 @@ static size_t find_around(struct dir_cache *cache,
     (void)pthread_mutex_lock(&cache->lock);
     cached = find_locked(cache, directory);
     for (size_t i = 0; cached != NULL && i < cached->n_pages && n == 0; i++) {
-        n = list_around(cached->pages[i]->reply, ino, is_wanted, max, ret_inos);
+        n = list_around(cached->pages[i], ino, is_wanted, max, ret_inos);
     }
     (void)pthread_mutex_unlock(&cache->lock);
     return n;

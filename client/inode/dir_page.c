@@ -28,17 +28,22 @@ int dir_page_new(const Gabion__ReadDirRequest *query,
 {
     struct dir_page *page =
         calloc(1, sizeof *page + reply->n_entry * sizeof(Gabion__DirEntry *));
+    uint64_t *inos = calloc(reply->n_entry + 1, sizeof *inos);
 
-    if (page == NULL) {
+    if (page == NULL || inos == NULL) {
+        free(page);
+        free(inos);
         gabion__read_dir_reply__free_unpacked(reply, NULL);
         return -ENOMEM;
     }
     page->reply = reply;
     page->after = query->after;
     page->request_stamp = request_stamp;
+    page->inos = inos;
     page->refs = 1;
     for (size_t i = 0; i < reply->n_entry; i++) {
         page->by_name[i] = reply->entry[i];
+        inos[i] = reply->entry[i]->ino;
     }
     qsort(page->by_name, reply->n_entry, sizeof(Gabion__DirEntry *),
           compare_names);
@@ -64,6 +69,7 @@ void dir_page_unref(struct dir_page *page)
             free(attrs);
         }
         gabion__read_dir_reply__free_unpacked(page->reply, NULL);
+        free(page->inos);
         free(page);
     }
 }

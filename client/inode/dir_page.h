@@ -21,11 +21,12 @@ struct dir_page_attrs {
 };
 
 struct dir_page {
-    Gabion__ReadDirReply *reply;       /* owned */
-    uint64_t after;                    /* cookie before the first entry */
-    inode_stamp request_stamp;         /* stamp taken before the request */
-    struct dir_page_attrs *others;     /* owned, atomic */
-    unsigned refs;                     /* atomic */
+    Gabion__ReadDirReply *reply;   /* owned */
+    uint64_t after;                /* cookie before the first entry */
+    inode_stamp request_stamp;     /* stamp taken before the request */
+    struct dir_page_attrs *others; /* owned, atomic */
+    uint64_t *inos;                /* owned: of the entries, for searching */
+    unsigned refs;                 /* atomic */
     const Gabion__DirEntry *by_name[]; /* borrowed: all, for dir_page_find() */
 };
 

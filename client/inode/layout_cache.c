@@ -3,24 +3,50 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/queue.h>
 
+#include "common/hash_table.h"
 #include "proto/ino.h"
 
+/* Approximate memory of a layout besides its encoded size. */
+#define LAYOUT_SIZE 640u
+
 /* Enough for eight programs. */
-#define KEPT_MAX ((size_t)8 * LAYOUTS_ALSO_MAX)
+#define TAKEN_MAX ((size_t)8 * LAYOUTS_ALSO_MAX)
+
+/* A prefetched layout costs one credit. One that is used earns CREDIT_USED.
+ * While the cache has room, an unused one may still be used later, so each
+ * request earns as many as cost a fraction of it. */
+#define CREDIT_MAX     TAKEN_MAX
+#define CREDIT_USED    3u
+#define CREDIT_REQUEST 16u
+
+struct entry {
+    struct hash_link link;
+    TAILQ_ENTRY(entry) by_age;      /* in `unused` or `taken` */
+    Gabion__GetLayoutReply *layout; /* owned; NULL: it has been taken */
+    size_t size;                    /* of `layout` */
+};
+
+TAILQ_HEAD(entry_list, entry);
 
 struct layout_cache {
     struct inode_table *inodes;    /* borrowed */
     struct dir_cache *directories; /* borrowed */
-    pthread_mutex_t lock;          /* guards what follows */
-    size_t credit;                 /* budget for prefetches that go unused */
-    size_t next;                   /* place of the oldest */
-    uint64_t inos[KEPT_MAX]; /* of the layouts, also when they are taken */
-    Gabion__GetLayoutReply *layouts[KEPT_MAX]; /* owned, or NULL */
+    size_t size_max;
+    pthread_mutex_t lock; /* guards what follows */
+    size_t credit;
+    struct hash_table by_ino; /* the entries of both lists */
+    struct entry_list unused; /* owned; the oldest first */
+    struct entry_list taken;  /* owned: files not to prefetch again yet */
+    size_t size;              /* of `unused` */
+    size_t n_taken;
 };
 
 int layout_cache_new(struct inode_table *inodes,
                      struct dir_cache *directories,
+                     size_t size_max,
                      struct layout_cache **ret_ahead)
 {
     struct layout_cache *ahead = calloc(1, sizeof *ahead);
@@ -30,10 +56,38 @@ int layout_cache_new(struct inode_table *inodes,
     }
     ahead->inodes = inodes;
     ahead->directories = directories;
+    ahead->size_max = size_max;
     ahead->credit = LAYOUTS_ALSO_MAX;
+    TAILQ_INIT(&ahead->unused);
+    TAILQ_INIT(&ahead->taken);
     (void)pthread_mutex_init(&ahead->lock, NULL);
     *ret_ahead = ahead;
     return 0;
+}
+
+static void drop_oldest_locked(struct layout_cache *ahead,
+                               struct entry_list *list)
+{
+    struct entry *entry = TAILQ_FIRST(list);
+
+    TAILQ_REMOVE(list, entry, by_age);
+    hash_table_remove(&ahead->by_ino, &entry->link);
+    ahead->size -= entry->size;
+    ahead->n_taken -= entry->layout == NULL;
+    gabion__get_layout_reply__free_unpacked(entry->layout, NULL);
+    free(entry);
+}
+
+static void shrink_locked(struct layout_cache *ahead,
+                          size_t size,
+                          size_t n_taken)
+{
+    while (ahead->size > size) {
+        drop_oldest_locked(ahead, &ahead->unused);
+    }
+    while (ahead->n_taken > n_taken) {
+        drop_oldest_locked(ahead, &ahead->taken);
+    }
 }
 
 void layout_cache_free(struct layout_cache *ahead)
@@ -41,22 +95,16 @@ void layout_cache_free(struct layout_cache *ahead)
     if (ahead == NULL) {
         return;
     }
-    for (size_t i = 0; i < KEPT_MAX; i++) {
-        gabion__get_layout_reply__free_unpacked(ahead->layouts[i], NULL);
-    }
+    shrink_locked(ahead, 0, 0);
+    hash_table_close(&ahead->by_ino);
     (void)pthread_mutex_destroy(&ahead->lock);
     free(ahead);
 }
 
-/* KEPT_MAX: it has none. */
-static size_t place_of_locked(const struct layout_cache *ahead, uint64_t ino)
+static struct entry *find_locked(const struct layout_cache *ahead, uint64_t ino)
 {
-    size_t place = 0;
-
-    while (place < KEPT_MAX && ahead->inos[place] != ino) {
-        place++;
-    }
-    return place;
+    return HASH_ENTRY(hash_table_find(&ahead->by_ino, hash_u64(ino)),
+                      struct entry, link);
 }
 
 static bool is_current(const struct layout_cache *ahead,
@@ -72,25 +120,43 @@ static bool is_current(const struct layout_cache *ahead,
     return is;
 }
 
+static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
+                                           uint64_t ino)
+{
+    struct entry *entry = find_locked(ahead, ino);
+    Gabion__GetLayoutReply *layout = entry != NULL ? entry->layout : NULL;
+
+    if (layout != NULL) {
+        TAILQ_REMOVE(&ahead->unused, entry, by_age);
+        TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
+        ahead->size -= entry->size;
+        ahead->n_taken++;
+        entry->layout = NULL;
+        entry->size = 0;
+        ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
+        shrink_locked(ahead, ahead->size_max, TAKEN_MAX);
+    }
+    return layout;
+}
+
+/* If one layout is outdated, its neighbours probably are, and they would keep
+ * newer ones from being prefetched. */
 Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
                                           uint64_t ino)
 {
-    Gabion__GetLayoutReply *layout = NULL;
-    size_t place;
+    Gabion__GetLayoutReply *layout;
 
     (void)pthread_mutex_lock(&ahead->lock);
-    place = place_of_locked(ahead, ino);
-    if (place < KEPT_MAX && ahead->layouts[place] != NULL) {
-        layout = ahead->layouts[place];
-        ahead->layouts[place] = NULL;
-        ahead->credit += ahead->credit < KEPT_MAX ? 3 : 0;
-    }
+    layout = take_locked(ahead, ino);
     (void)pthread_mutex_unlock(&ahead->lock);
-    if (layout != NULL && !is_current(ahead, layout)) {
-        gabion__get_layout_reply__free_unpacked(layout, NULL);
-        return NULL;
+    if (layout == NULL || is_current(ahead, layout)) {
+        return layout;
     }
-    return layout;
+    gabion__get_layout_reply__free_unpacked(layout, NULL);
+    (void)pthread_mutex_lock(&ahead->lock);
+    shrink_locked(ahead, 0, TAKEN_MAX);
+    (void)pthread_mutex_unlock(&ahead->lock);
+    return NULL;
 }
 
 /* Leave out of `inos` those that have been opened before, unless they are
@@ -127,10 +193,12 @@ size_t layout_cache_choose(struct layout_cache *ahead,
 
     n = drop_opened(ahead, ret_inos, n);
     (void)pthread_mutex_lock(&ahead->lock);
-    ahead->credit += ahead->credit == 0;
+    ahead->credit =
+        MAX(ahead->credit,
+            ahead->size < ahead->size_max / 4 * 3 ? CREDIT_REQUEST : 1);
     for (size_t i = 0; i < n && ahead->credit > 0; i++) {
         if (ino_slot(ret_inos[i]) == ino_slot(ino) &&
-            place_of_locked(ahead, ret_inos[i]) == KEPT_MAX) {
+            find_locked(ahead, ret_inos[i]) == NULL) {
             ret_inos[n_chosen++] = ret_inos[i];
             ahead->credit--;
         }
@@ -139,19 +207,26 @@ size_t layout_cache_choose(struct layout_cache *ahead,
     return n_chosen;
 }
 
-/* Returns the evicted layout, or NULL. */
-static Gabion__GetLayoutReply *keep(struct layout_cache *ahead,
-                                    Gabion__GetLayoutReply *layout)
+/* Returns false if the layout still belongs to the caller. */
+static bool keep(struct layout_cache *ahead,
+                 Gabion__GetLayoutReply *layout,
+                 size_t encoded_size)
 {
-    Gabion__GetLayoutReply *oldest;
+    uint64_t ino = layout->attr->ino;
+    struct entry *entry;
 
     (void)pthread_mutex_lock(&ahead->lock);
-    oldest = ahead->layouts[ahead->next];
-    ahead->layouts[ahead->next] = layout;
-    ahead->inos[ahead->next] = layout->attr->ino;
-    ahead->next = (ahead->next + 1) % KEPT_MAX;
+    entry = find_locked(ahead, ino) == NULL ? calloc(1, sizeof *entry) : NULL;
+    if (entry != NULL) {
+        entry->layout = layout;
+        entry->size = LAYOUT_SIZE + encoded_size;
+        shrink_locked(ahead, ahead->size_max, TAKEN_MAX);
+        hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(ino));
+        TAILQ_INSERT_TAIL(&ahead->unused, entry, by_age);
+        ahead->size += entry->size;
+    }
     (void)pthread_mutex_unlock(&ahead->lock);
-    return oldest;
+    return entry != NULL;
 }
 
 void layout_cache_put(struct layout_cache *ahead,
@@ -161,11 +236,11 @@ void layout_cache_put(struct layout_cache *ahead,
         Gabion__GetLayoutReply *layout = gabion__get_layout_reply__unpack(
             NULL, reply->also[i].len, reply->also[i].data);
 
-        if (layout != NULL && layout->error == 0 && layout->attr != NULL &&
-            layout->attr->size <= INT64_MAX && layout->end &&
-            validate_layout_reply(layout, NULL) == 0) {
-            layout = keep(ahead, layout);
+        if (layout == NULL || layout->error != 0 || layout->attr == NULL ||
+            layout->attr->size > INT64_MAX || !layout->end ||
+            validate_layout_reply(layout, NULL) != 0 ||
+            !keep(ahead, layout, reply->also[i].len)) {
+            gabion__get_layout_reply__free_unpacked(layout, NULL);
         }
-        gabion__get_layout_reply__free_unpacked(layout, NULL);
     }
 }

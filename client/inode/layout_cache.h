@@ -7,6 +7,7 @@
  * Thread-safe. */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -18,9 +19,11 @@
 
 struct layout_cache;
 
-/* `inodes` and `directories` are borrowed. Errors: -ENOMEM */
+/* `inodes` and `directories` are borrowed. The layouts take about `size_max`
+ * bytes at most. Errors: -ENOMEM */
 MUST_CHECK int layout_cache_new(struct inode_table *inodes,
                                 struct dir_cache *directories,
+                                size_t size_max,
                                 struct layout_cache **ret_ahead);
 void layout_cache_free(struct layout_cache *ahead); /* NULL is allowed */
 

@@ -6,6 +6,7 @@ cold.py stat TOP DIRS FILES SIZE   stat(2) all files, in the order of their name
 cold.py read TOP DIRS FILES SIZE   open, read and close them likewise
 """
 import os
+import random
 import sys
 
 def names(top, n_dirs, n_files):
@@ -35,8 +36,11 @@ def read(directory, name, size):
 
 
 def main():
-    do = {"make": make, "stat": look, "read": read}[sys.argv[1]]
-    for directory, name in names(sys.argv[2], int(sys.argv[3]), int(sys.argv[4])):
+    do = {"make": make, "stat": look, "read": read, "shuffle": read}[sys.argv[1]]
+    files = list(names(sys.argv[2], int(sys.argv[3]), int(sys.argv[4])))
+    if sys.argv[1] == "shuffle":
+        random.Random(1).shuffle(files)
+    for directory, name in files:
         do(directory, name, int(sys.argv[5]))
 
 
