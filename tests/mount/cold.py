@@ -4,6 +4,7 @@
 cold.py make TOP DIRS FILES SIZE   DIRS directories with FILES files of SIZE bytes each
 cold.py stat TOP DIRS FILES SIZE   stat(2) all files, in the order of their names
 cold.py read TOP DIRS FILES SIZE   open, read and close them likewise
+cold.py shuffle TOP DIRS FILES SIZE   read them in random order
 """
 import os
 import random

@@ -78,7 +78,7 @@ remount
 count "read" $((total / 4)) cold read tree 4096
 count "read again" $((total / 8)) cold read tree 4096
 remount
-count "read in random order" $((total / 4)) cold shuffle tree 4096
+count "read in random order" $((total / 6)) cold shuffle tree 4096
 remount
 count "read larger ones" $((total * 3 / 4)) cold read larger 24576
 
