@@ -45,4 +45,5 @@ def move(source, target):
         os.rename(f"{source}/{name}", f"{target}/{name}")
 
 
-{"fill": fill, "churn": churn, "add_dated": add_dated, "deliver": deliver, "move": move}[sys.argv[1]](*sys.argv[2:])
+ACTIONS = {"fill": fill, "churn": churn, "add_dated": add_dated, "deliver": deliver, "move": move}
+ACTIONS[sys.argv[1]](*sys.argv[2:])

@@ -101,6 +101,14 @@ END_TEST
 
 /* ----------------------------------------------------- a front end's cache */
 
+static int ignore_inodes(void *context, const uint64_t *inos, size_t n)
+{
+    (void)context;
+    (void)inos;
+    (void)n;
+    return 0;
+}
+
 static int ignore_inode(void *context, uint64_t ino)
 {
     (void)context;
@@ -124,7 +132,7 @@ START_TEST(cached_pages_are_invalidated_by_a_remote_write)
 {
     static int invalidation;
     const struct fs_cache_hooks hooks = { ignore_inode, note_invalidation,
-                                          ignore_inode, &invalidation };
+                                          ignore_inodes, &invalidation };
     const struct fs_io io = { .size = 3, .is_cached = true };
     struct fs_file *reader;
     struct fs_file *writer;
