@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """One operation on the numbered files of scale.sh. Prints how many files it handled.
 
-  scale_files.py create|add|stat|list|read|remove tree|flat DIRECTORY TOTAL COUNT SEED
+  scale_files.py create|add|stat|list|read|remove tree|flat DIRECTORY TOTAL COUNT SEED [SIZE]
 
 list reads all directories. The others pick COUNT of the TOTAL files at random: in a tree whole
 directories, as programs that walk trees do. create can pick all, or those that remove has picked.
@@ -12,7 +12,7 @@ import random
 import sys
 
 PER_DIRECTORY = 100
-SIZE = 200
+SIZE = int(sys.argv[7]) if len(sys.argv) > 7 else 200
 
 
 def path_of(layout, number):
@@ -68,7 +68,7 @@ def count_files(directory):
 
 def main():
     operation, layout, directory = sys.argv[1:4]
-    total, count, seed = map(int, sys.argv[4:])
+    total, count, seed = map(int, sys.argv[4:7])
     os.chdir(directory)
     if operation == "list":
         print(count_files("."))

@@ -14,7 +14,7 @@ stream_mib=$(sized 16 128)
 
 # files OPERATION MOUNT-NUMBER
 files() {
-    python3 "$top/tests/bench/scale_files.py" "$1" tree "$mnt$2/$2" 0 "$n_files" "$n_files" 16000 >/dev/null
+    python3 "$top/tests/bench/scale_files.py" "$1" tree "$mnt$2/$2" "$n_files" "$n_files" 0 16000 >/dev/null
 }
 
 metadata_mib() {
