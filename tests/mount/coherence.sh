@@ -88,7 +88,7 @@ sync_mount() {
 freeze_mount() {
     sync_mount "$1"
     sleep 2 # bytes reach the nodes within a second
-    kill -STOP "$(pid_of "$1")"
+    pause_processes "$(pid_of "$1")"
     phase "$apart$period" together
     sleep 20
     kill -CONT "$(pid_of "$1")"

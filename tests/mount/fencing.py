@@ -7,6 +7,8 @@ import os
 import signal
 import sys
 
+from pausing import pause
+
 OLD = b"o" * 40000
 NEW = b"n" * 50000
 RECORD = b"r" * 900000
@@ -80,7 +82,7 @@ def expired(here, there, pid):
     os.close(create(f"{here}/log"))
     log = os.open(f"{here}/log", os.O_WRONLY | os.O_APPEND)
     os.write(log, RECORD)
-    send(signal.SIGSTOP, [pid])
+    pause([pid])
     try:
         for name, lock, _ in cases:
             fd = os.open(f"{there}/{name}", os.O_RDWR)
@@ -120,7 +122,7 @@ def timeout(here, there, *pids):
     os.write(fd, b"old old")
     os.fsync(fd)
     os.pwrite(fd, b"new", 0)
-    send(signal.SIGSTOP, pids)
+    pause(pids)
     try:
         os.pwrite(fd, b"new", 4)
         os.fsync(fd)

@@ -129,7 +129,7 @@ run_round() {
     pid=$(cat "$work/cluster/node$old/pid")
     echo "$round: leader $old is cut off: $*"
     look_at "$old"
-    [ $# -eq 1 ] || kill -STOP "$pid"
+    [ $# -eq 1 ] || pause_processes "$pid"
     cut_off "$1" "$old"
     wait_until 60 another_leads "$old" || fail "$round: no other leader"
     # The majority takes writes, and who reaches all sees them.

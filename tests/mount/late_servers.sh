@@ -58,7 +58,7 @@ wait_until 60 test ! -e "$work/pid" || fail "the client has not exited"
 echo "no quorum at first, and another mount command is faster"
 for id in 2 3; do cluster kill $id; done
 start_mount quorum
-kill -STOP "$(cat "$work/pid")"
+pause_processes "$(cat "$work/pid")"
 start_nodes 2
 timeout 60 "$fusefs" "$node:/" "$mnt" -o "$options"
 kill -CONT "$(cat "$work/pid")"

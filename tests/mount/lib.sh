@@ -79,6 +79,20 @@ has_ended() {
     ! grep -qs '^State:.[^ZX]' /proc/"$1"/task/*/status
 }
 
+has_stopped() {
+    ! grep -qs '^State:.[^TZX]' /proc/"$1"/task/*/status
+}
+
+# pause_processes PID...: SIGSTOP, and wait for the threads, which go on until one of them has
+# taken the signal. One that waits in the kernel does not stop, but does nothing either.
+pause_processes() {
+    local pid
+    kill -STOP "$@"
+    for pid in "$@"; do
+        wait_until 3 has_stopped "$pid" || true
+    done
+}
+
 cleanup() {
     local rc=$? pid daemons
     set +e

@@ -112,7 +112,7 @@ flock -n "$mnt/file" true || fail "a dead mount's lock is in the way of the next
 
 echo "a mount is thought dead"
 hold "$other"
-kill -STOP "$(cat "$work"/cluster/mounts/*other)"
+pause_processes "$(cat "$work"/cluster/mounts/*other)"
 wait_until 60 flock -n "$mnt/file" true || fail "a mount that does not answer keeps its locks"
 kill -CONT "$(cat "$work"/cluster/mounts/*other)"
 ! let_go || fail "written under a lock that was lost"

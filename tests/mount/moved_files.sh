@@ -85,7 +85,7 @@ cluster umount "$mnt"
 cluster mount "$mnt" "$MOUNT_OPTIONS,leases=no" >/dev/null
 mount=$(mount_pid)
 find "$mnt/kept" -ls >/dev/null
-kill -STOP "$mount" # the handover waits for its shared leases
+pause_processes "$mount" # the handover waits for its shared leases
 gabion shards move 1-1023 2 --no-wait >/dev/null
 wait_until 120 has_some "meta WHERE key = 'slots' AND (instr(value, x'02') OR NOT instr(value, x'01'))
     AND (SELECT value FROM meta WHERE key = 'shard') = 1" || fail "the slots are not frozen"

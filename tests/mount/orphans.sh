@@ -74,11 +74,11 @@ rm "$mnt/before"
 sync "$mnt"
 # A call is in flight when the pause begins, and the pause is longer than its timeout.
 mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
-kill -STOP "${nodes[@]}"
+pause_processes "${nodes[@]}"
 cat "$mnt/there/bound" >"$work/called" 2>"$work/load.caller" &
 loads+=($! "$pid") # after a failure the mount cannot end otherwise
 sleep 0.5
-kill -STOP "$pid"
+pause_processes "$pid"
 kill -CONT "${nodes[@]}"
 wait_until 60 is_logged "session expired" || fail "the session does not expire"
 rm "$other/during"

@@ -57,7 +57,7 @@ cmp "$work/data" "$mnt/one"
 
 echo "a frozen node costs a moment, not the mount"
 pid=$(cat "$work/cluster/node3/pid")
-kill -STOP "$pid"
+pause_processes "$pid"
 cp "$work/data" "$mnt/frozen" || { kill -CONT "$pid"; fail "write with a frozen node"; }
 cmp "$work/data" "$mnt/frozen" || { kill -CONT "$pid"; fail "read with a frozen node"; }
 kill -CONT "$pid"
@@ -69,7 +69,7 @@ mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
 python3 "$here/hold.py" "$mnt/held" &
 loads=($!)
 wait_until 60 test -s "$mnt/held" || fail "nothing is mapped"
-kill -STOP "${nodes[@]}"
+pause_processes "${nodes[@]}"
 pid=$(mount_pid)
 kill -TERM "$pid"
 wait_until 60 grep -q "mount is busy, detaching it" "$work/cluster/mount.log" || fail "it is not being unmounted"

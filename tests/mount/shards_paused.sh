@@ -25,7 +25,7 @@ mv "$dir/a" "$dir/renamed"
 rm "$dir/b"
 
 mount=$(mount_pid)
-kill -STOP "$mount"
+pause_processes "$mount"
 gabion shards move "$slot" $((slot < 512)) >/dev/null
 kill -CONT "$mount"
 sync "$dir" || fail "the changes are lost"

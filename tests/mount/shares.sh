@@ -16,7 +16,7 @@ fi
 
 echo old >"$other/file"
 [ "$(cat "$mnt/file")" = old ] || fail "the file is not seen"
-kill -STOP "$reader"
+pause_processes "$reader"
 rc=0
 echo newer | timeout 60 tee "$other/file" >/dev/null || rc=$?
 kill -CONT "$reader"

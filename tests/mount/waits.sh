@@ -62,7 +62,7 @@ wait_healthy "after three nodes were stopped"
 ls -l "$mnt" >/dev/null
 step dirty
 wait_until 60 grep -q written "$work/dirty.out" || fail "nothing is written"
-kill -STOP "${nodes[@]}"
+pause_processes "${nodes[@]}"
 step direct
 python3 "$program" tick "$mnt/d51/f" 2>"$work/load.tick" &
 survivor=$!
