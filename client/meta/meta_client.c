@@ -129,24 +129,19 @@ static void *field_of(ProtobufCMessage *request,
     return field != NULL ? (char *)request + field->offset : (void *)unused;
 }
 
-/* Send a read request to the shard, after attaching the session for `ino`. Sets
+/* Send a read request to its shard, after attaching the session for `ino`. Sets
  * the request's cluster, shard and, if it has one, session. */
 static int read_once(struct meta_client *client,
-                     uint32_t shard,
                      uint64_t ino,
-                     const char *method,
+                     struct meta_call call,
                      ProtobufCMessage *request,
-                     const ProtobufCMessageDescriptor *reply_type,
                      void **ret_reply)
 {
-    struct meta_call call = { .shard = shard,
-                              .method = method,
-                              .request = request,
-                              .reply_type = reply_type };
     ProtobufCMessage *reply = NULL;
     uint64_t unused;
     int rc = 0;
 
+    call.request = request;
     *(uint64_t *)field_of(request, "cluster", &unused) = client->cluster;
     *(uint32_t *)field_of(request, "shard", &unused) = call.shard;
     if (client->attach != NULL) {
@@ -171,9 +166,11 @@ static int read_shard(struct meta_client *client,
 
     do {
         uint64_t version = meta_client_slots_version(client);
+        const struct meta_call call = { .shard = meta_client_shard(client, ino),
+                                        .method = method,
+                                        .reply_type = reply_type };
 
-        rc = read_once(client, meta_client_shard(client, ino), ino, method,
-                       request, reply_type, ret_reply);
+        rc = read_once(client, ino, call, request, ret_reply);
         if (rc != -EBADSLT) {
             return rc;
         }
@@ -249,6 +246,10 @@ int meta_client_peek_name(struct meta_client *client,
                           char ret_next[NAME_LENGTH_MAX + 1])
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    const struct meta_call call = { .shard = meta_client_shard(client, parent),
+                                    .method = "/gabion.Meta/Lookup",
+                                    .reply_type =
+                                        &gabion__attr_reply__descriptor };
     const Gabion__AttrReply *reply;
     void *message;
     int rc;
@@ -257,9 +258,7 @@ int meta_client_peek_name(struct meta_client *client,
     request.name = wire_text(name);
     request.wants_next = true;
     (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
-    rc = read_once(client, meta_client_shard(client, parent), 0,
-                   "/gabion.Meta/Lookup", &request.base,
-                   &gabion__attr_reply__descriptor, &message);
+    rc = read_once(client, 0, call, &request.base, &message);
     if (rc != 0) {
         return rc;
     }
@@ -568,18 +567,20 @@ int meta_client_inspect(struct meta_client *client,
                         size_t n,
                         Gabion__InspectReply **ret_reply)
 {
-    static const char method[] = "/gabion.Meta/Inspect";
-    const ProtobufCMessageDescriptor *type = &gabion__inspect_reply__descriptor;
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     uint64_t ino = queries[0]->ino;
+    const struct meta_call call = { .shard = meta_client_shard(client, ino),
+                                    .method = "/gabion.Meta/Inspect",
+                                    .reply_type =
+                                        &gabion__inspect_reply__descriptor };
     void *reply;
     int rc;
 
     request.query = queries;
     request.n_query = n;
-    rc = n > 1 ? read_once(client, meta_client_shard(client, ino), ino, method,
-                           &request.base, type, &reply)
-               : read_shard(client, ino, method, &request.base, type, &reply);
+    rc = n > 1 ? read_once(client, ino, call, &request.base, &reply)
+               : read_shard(client, ino, call.method, &request.base,
+                            call.reply_type, &reply);
     if (rc != 0) {
         return rc;
     }
