@@ -288,11 +288,21 @@ START_TEST(who_waits_gets_the_lock_when_it_is_free)
     }
     ck_assert_int_eq(set(10, FILE_LOCK_SHARED, &holder), -EBUSY);
     ck_assert_int_eq(set(1, FILE_LOCK_NONE, &holder), 0);
-    for (unsigned i = 0; i < 3; i++) {
-        ck_assert_int_eq(end_wait(&waiters[i]), 0);
-        ck_assert_uint_eq(get_owner(), 10 + i);
-        ck_assert(i == 2 || !is_done(&waiters[i + 1]));
-        file_locks_close(locks, INO, &waiters[i].holder, false);
+    /* A later waiter wins if the lock becomes free during its attempt. */
+    for (int n = 1; n <= 3; n++) {
+        int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+        uint64_t who;
+
+        while ((who = get_owner()) == 0) {
+            ck_assert_int_lt(clock_mono_ms(), end_ms);
+            pause_a_moment();
+        }
+        ck_assert(who >= 10 && who < 13);
+        ck_assert_int_eq(end_wait(&waiters[who - 10]), 0);
+        ck_assert_int_eq(is_done(&waiters[0]) + is_done(&waiters[1]) +
+                             is_done(&waiters[2]),
+                         n);
+        file_locks_close(locks, INO, &waiters[who - 10].holder, false);
     }
 }
 END_TEST
