@@ -1,8 +1,8 @@
 /* Fetching the names of leased directories. The first page comes with the
- * lease. Other names are looked up one by one, until that has cost about as
- * much as the remaining pages would. A short stay in a large directory
- * therefore does not depend on its size, and a long one needs a few RPCs per
- * page. */
+ * lease. Other names are looked up one by one, until their number is in
+ * proportion to the directory's size; then the other pages are fetched. The
+ * cost of a few changes therefore does not depend on that size, and many
+ * changes need a few RPCs per page. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
