@@ -13,9 +13,11 @@
  * Their inodes are small beside those pages. */
 #define PAGES_SIZE_SPARED (UINT64_C(256) << 10)
 
-/* Inodes are pruned in batches, so that the kernel forgets many with one
- * request. A batch is at most this share of the limit. */
-#define BATCH_MAX   256u
+/* Inodes are pruned in large batches, because the kernel discards the
+ * attributes of new inodes in every reply that was pending during an eviction
+ * (evict_ctr in fs/fuse/inode.c). A batch is at most this share of the limit.
+ */
+#define BATCH_MAX   4096u
 #define BATCH_SHARE 64u
 
 void inode_table_set_prune(struct inode_table *table,

@@ -17,7 +17,8 @@
 
 /* A prefetched layout costs one credit. One that is used earns CREDIT_USED.
  * While the cache has room, an unused one may still be used later, so each
- * request earns as many as cost a fraction of it. */
+ * request also earns CREDIT_REQUEST. That many layouts add little to its cost.
+ */
 #define CREDIT_MAX     TAKEN_MAX
 #define CREDIT_USED    3u
 #define CREDIT_REQUEST 16u
