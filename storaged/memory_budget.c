@@ -57,7 +57,7 @@ int memory_budget_start(struct memory_budget *budget, uint64_t total)
     int rc = page_cache_install(memory_budget_for_pages(total, 0, 0));
 
     *budget = (struct memory_budget){ .total = total };
-    lease_quota_set(total / 12);
+    lease_quota_set(total / 10);
     return rc != 0 ? rc
                    : worker_start_shared(&budget->worker, "memory", check,
                                          budget, 0);

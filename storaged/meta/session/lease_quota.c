@@ -14,9 +14,11 @@ void lease_quota_set(uint64_t bytes)
     n_leases_max = bytes / LEASE_SIZE;
 }
 
-bool lease_quota_allows(size_t n_own)
+bool lease_quota_allows(size_t n_own, unsigned percent)
 {
-    return n_leases < n_leases_max || n_own * n_shards < n_leases_max;
+    uint64_t n_max = n_leases_max / 100 * percent;
+
+    return n_leases < n_max || n_own * n_shards < n_max;
 }
 
 void lease_quota_add(size_t n_own)

@@ -12,8 +12,9 @@
 /* Let the leases occupy about `bytes`. The default is no limit. */
 void lease_quota_set(uint64_t bytes);
 
-/* Whether a shard that has `n_own` leases may grant another. */
-bool lease_quota_allows(size_t n_own);
+/* Whether a shard that has `n_own` leases may grant another within `percent`
+ * of the limit. */
+bool lease_quota_allows(size_t n_own, unsigned percent);
 
 /* A shard has granted a lease, or freed one, and now has `n_own`. */
 void lease_quota_add(size_t n_own);

@@ -164,12 +164,12 @@ static struct share *find_share_locked(
     return NULL;
 }
 
-/* NULL when out of memory. */
 static size_t count_shares_locked(const struct shared_leases *shared_leases)
 {
     return shared_leases->by_ino.n_entries + shared_leases->by_holder.n_entries;
 }
 
+/* NULL when out of memory. */
 static struct share *add_share_locked(struct shared_leases *shared_leases,
                                       struct holder *holder,
                                       uint64_t ino)
@@ -581,15 +581,24 @@ uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases)
 
 /* ---------------------------------------------------------------- granting */
 
+/* The percentage of a limit at which shares are recalled. */
+#define RECALL_PERCENT 80u
+
+static bool is_below(size_t n, size_t limit, unsigned percent)
+{
+    return n * 100 < limit * percent;
+}
+
 /* The holder with the most shares. The previous choice stands for as long as
- * it has not released them, which saves a search for each refused lease. */
+ * it has not released them, which saves a search for each further lease. */
 static struct holder *choose_victim_locked(struct shared_leases *shared_leases,
                                            struct holder *requester)
 {
     struct holder *largest =
         find_holder_locked(shared_leases, shared_leases->evicted);
 
-    if (requester->n_shares >= SHARED_LEASES_PER_SESSION_MAX) {
+    if (!is_below(requester->n_shares, SHARED_LEASES_PER_SESSION_MAX,
+                  RECALL_PERCENT)) {
         return requester;
     }
     if (largest != NULL && largest->all > largest->ended) {
@@ -621,12 +630,14 @@ static void make_room_locked(struct shared_leases *shared_leases,
 }
 
 static bool has_room_locked(const struct shared_leases *shared_leases,
-                            const struct holder *holder)
+                            const struct holder *holder,
+                            unsigned percent)
 {
     size_t n = count_shares_locked(shared_leases);
 
-    return holder->n_shares < SHARED_LEASES_PER_SESSION_MAX &&
-           n < SHARED_LEASES_MAX && lease_quota_allows(n);
+    return is_below(holder->n_shares, SHARED_LEASES_PER_SESSION_MAX, percent) &&
+           is_below(n, SHARED_LEASES_MAX, percent) &&
+           lease_quota_allows(n, percent);
 }
 
 static bool grant_locked(struct shared_leases *shared_leases,
@@ -644,10 +655,12 @@ static bool grant_locked(struct shared_leases *shared_leases,
         return false;
     }
     share = find_share_locked(shared_leases, holder, ino);
-    if (share == NULL && has_room_locked(shared_leases, holder)) {
-        share = add_share_locked(shared_leases, holder, ino);
-    } else if (share == NULL) {
+    if (share == NULL &&
+        !has_room_locked(shared_leases, holder, RECALL_PERCENT)) {
         make_room_locked(shared_leases, holder);
+    }
+    if (share == NULL && has_room_locked(shared_leases, holder, 100)) {
+        share = add_share_locked(shared_leases, holder, ino);
     }
     if (share != NULL) {
         share->granted = holder->last;

@@ -31,10 +31,11 @@
 #include "proto/validate.h"
 
 /* Maximum leases of one session, and of all sessions. Beyond these, and beyond
- * lease_quota.h, nothing is granted, and all leases of the session that holds
- * the most are recalled. */
-#define SHARED_LEASES_PER_SESSION_MAX 131072u
-#define SHARED_LEASES_MAX             524288u
+ * lease_quota.h, nothing is granted. At four fifths of a limit, all leases of
+ * the session that holds the most are recalled. The rest is for the leases that
+ * are granted until it has released them. */
+#define SHARED_LEASES_PER_SESSION_MAX 163840u
+#define SHARED_LEASES_MAX             655360u
 
 struct shared_leases;
 

@@ -266,8 +266,24 @@ START_TEST(who_does_not_give_back_keeps_nobody_out)
     }
     now_ms += SHARED_LEASE_TERM_MS;
     ck_assert(shared_leases_renew(shared_leases, WRITER));
-    ck_assert(!grant(WRITER, INO));
     ck_assert(grant(WRITER, INO));
+}
+END_TEST
+
+START_TEST(a_holder_that_releases_in_time_is_never_refused)
+{
+    unsigned n_recalls = 0;
+
+    for (uint64_t i = 1; i < 3 * (uint64_t)SHARED_LEASES_PER_SESSION_MAX; i++) {
+        if (!grant(READER, FAR_INO + i)) {
+            ck_abort_msg("refused");
+        }
+        if (i % 10000 == 0) {
+            heed(READER);
+            n_recalls += recalled.is_all;
+        }
+    }
+    ck_assert_uint_eq(n_recalls, 3);
 }
 END_TEST
 
@@ -403,6 +419,7 @@ int main(void)
     tcase_add_test(tcase, many_recalls_become_one_of_all);
     tcase_add_test(tcase, who_has_too_many_must_give_all_back);
     tcase_add_test(tcase, who_does_not_give_back_keeps_nobody_out);
+    tcase_add_test(tcase, a_holder_that_releases_in_time_is_never_refused);
     tcase_add_test(tcase,
                    an_idle_session_delays_no_change_and_learns_of_it_later);
     tcase_add_test(tcase, a_change_of_all_inodes_waits_for_all_holders);
