@@ -14,6 +14,10 @@
 #define MOVE_MS         10
 #define MOVE_ROUNDS_MAX 32u
 
+/* The largest content that is rebuilt although its pages could be moved. That
+ * takes a few seconds. */
+#define REBUILD_SIZE_MAX (UINT64_C(256) << 20)
+
 #define AUTO_VACUUM_INCREMENTAL 2
 
 struct usage {
@@ -121,13 +125,16 @@ static int rebuild(struct meta_sql *sql, uint64_t content_size)
     return rc;
 }
 
-/* A small rest of a large file is rebuilt, because that is faster than moving
- * pages, and also fills partly empty ones. */
-static bool prefers_rebuild(const struct usage *usage)
+/* Moving a page searches the list of free pages, so moving all of them takes
+ * quadratic time. The rest of a mostly free file is rebuilt instead, which also
+ * fills partly empty pages. */
+static bool should_rebuild(const struct usage *usage,
+                           const struct free_pages_policy *policy)
 {
-    return !usage->is_incremental ||
-           (usage->content_size <= FREE_PAGES_SMALL &&
-            usage->free_size > 4 * usage->content_size);
+    return usage->content_size <= policy->rebuild_size_max &&
+           (!usage->is_incremental ||
+            (usage->content_size <= REBUILD_SIZE_MAX &&
+             usage->free_size > 2 * usage->content_size));
 }
 
 /* The size of free pages that justifies the work. */
@@ -154,12 +161,10 @@ int free_pages_release(struct meta_sql *sql,
         return rc;
     }
     *ret_result = FREE_PAGES_DEFERRED;
-    if (!prefers_rebuild(&usage)) {
+    rc = should_rebuild(&usage, policy) ? rebuild(sql, usage.content_size)
+                                        : -ENOSPC;
+    if (rc == -ENOSPC && usage.is_incremental) {
         rc = move_pages(sql);
-    } else if (usage.content_size <= policy->rebuild_size_max) {
-        rc = rebuild(sql, usage.content_size);
-    } else {
-        return 0;
     }
     if (rc == 0) {
         *ret_result = FREE_PAGES_RELEASED;

@@ -2,9 +2,10 @@
  *
  * Databases have auto_vacuum=INCREMENTAL from their creation or page_convert(),
  * so a short transaction can move their last pages into free ones. A database
- * that lacks it gets it by one VACUUM, whose duration is proportional to its
- * content. Both are ordinary transactions, so they are atomic and change no
- * row. The file shrinks at the next complete checkpoint. */
+ * that lacks it, or is mostly free, gets one VACUUM, whose duration is
+ * proportional to its content. Both are ordinary transactions, so they are
+ * atomic and change no row. The file shrinks at the next complete checkpoint.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -3,12 +3,17 @@
  * replica does so on its own, because no row changes. */
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 #include "storaged/meta/shard/shard_internal.h"
 
-/* Between two transactions that release pages, for the shard's other work. */
-#define PAUSE_MS 10
+/* The pause after a transaction that releases pages is this many times its
+ * duration, within limits, so that the node's other work is not slowed. */
+#define PAUSE_FACTOR 15
+#define PAUSE_MIN_MS 10
+#define PAUSE_MAX_MS 1000
 
 #define SLACK_PERCENT 5u
 #define WAL_SIZE_KEPT (256 << 10)
@@ -58,7 +63,9 @@ static enum free_pages_result release_pages(struct shard *shard,
 /* Take one step, and schedule the next. */
 static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
 {
+    int64_t begin_ms = clock_mono_ms();
     enum free_pages_result result = release_pages(shard, db, leads);
+    int64_t pause_ms = PAUSE_FACTOR * (clock_mono_ms() - begin_ms);
     bool is_truncated = false;
     int rc = 0;
 
@@ -73,7 +80,8 @@ static int shrink_database(struct shard *shard, struct meta_db *db, bool leads)
     shard->shrink.is_done &= result == FREE_PAGES_NONE && is_truncated;
     (void)pthread_mutex_unlock(&shard->lock);
     if (result == FREE_PAGES_RELEASED) {
-        pool_task_post_later(&shard->checkpoint_task, PAUSE_MS);
+        pool_task_post_later(&shard->checkpoint_task,
+                             MIN(PAUSE_MIN_MS + pause_ms, PAUSE_MAX_MS));
     }
     return rc == -ENOSPC ? 0 : rc; /* the WAL still has the pages */
 }

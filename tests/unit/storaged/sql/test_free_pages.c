@@ -347,6 +347,27 @@ START_TEST(the_policy_keeps_slack_and_defers_a_long_rebuild)
 }
 END_TEST
 
+/* The content is too large to be rebuilt in memory. */
+START_TEST(a_mostly_free_file_shrinks_in_one_step_if_there_is_room)
+{
+    const struct free_pages_policy policy = { 0, UINT64_MAX };
+    enum free_pages_result result;
+
+    prepare(&shapes[0]);
+    run("CREATE TABLE large AS SELECT zeroblob(9000000) AS v;"
+        "CREATE TABLE gone AS SELECT zeroblob(30000000) AS v; DROP TABLE gone");
+    are_other_disks_full = true;
+    ck_assert_int_eq(free_pages_release(&sql, &policy, &result), 0);
+    ck_assert_int_eq(result, FREE_PAGES_RELEASED);
+    ck_assert_int_gt(query("PRAGMA freelist_count"), 0);
+    are_other_disks_full = false;
+    ck_assert_int_eq(free_pages_release(&sql, &policy, &result), 0);
+    ck_assert_int_eq(query("PRAGMA freelist_count"), 0);
+    run(CHECKPOINT);
+    check_intact(400);
+}
+END_TEST
+
 /* With auto_vacuum, a new table displaces a page, which SQLite reads again. */
 START_TEST(a_table_can_displace_a_page_that_was_never_written)
 {
@@ -371,6 +392,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_power_failure_while_shrinking_is_no_damage, 0,
                         N_SHAPES);
     tcase_add_test(tcase, a_file_that_was_cut_short_is_still_damaged);
+    tcase_add_test(tcase,
+                   a_mostly_free_file_shrinks_in_one_step_if_there_is_room);
     tcase_add_test(tcase, the_policy_keeps_slack_and_defers_a_long_rebuild);
     tcase_add_test(tcase, a_table_can_displace_a_page_that_was_never_written);
     suite_add_tcase(suite, tcase);
