@@ -34,6 +34,29 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 
+/* A migration must succeed on a full disk, so it indexes little more than 1 MB.
+ */
+#define REINDEXED_ENTRIES_MAX "4000"
+
+/* Add the other columns of a directory entry to the index of cookies. A listing
+ * then reads consecutive pages of the index, instead of one page of the table
+ * for each name. A larger shard keeps its index, which is only slower. */
+static int widen_cookie_index(struct meta_db *db)
+{
+    int64_t is_large = 0;
+    int rc = meta_sql_integer(&db->writer,
+                              "SELECT EXISTS (SELECT 1 FROM dentry"
+                              " LIMIT 1 OFFSET " REINDEXED_ENTRIES_MAX ")",
+                              &is_large);
+
+    return rc != 0 || is_large != 0
+               ? rc
+               : meta_sql_exec(&db->writer,
+                               "DROP INDEX dentry_cookie;"
+                               "CREATE INDEX dentry_cookie"
+                               " ON dentry(parent, cookie, ino, type)");
+}
+
 int meta_migrate_read_level(struct meta_sql *sql, uint32_t *ret_level)
 {
     int64_t format = 0;
@@ -81,6 +104,9 @@ int meta_migrate(struct meta_db *db, uint32_t feature_level)
     for (uint32_t next = meta_db_feature_level(db) + 1;
          rc == 0 && next <= feature_level; next++) {
         rc = meta_sql_exec(&db->writer, migrations[next]);
+        if (rc == 0 && next == FEATURE_LEVEL_WHOLE_FILES) {
+            rc = widen_cookie_index(db);
+        }
     }
     if (rc == 0) {
         rc = meta_migrate_load_level(db);

@@ -10,6 +10,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/sql/meta_create.h"
 #include "tests/lib/meta_fixture.h"
@@ -76,6 +77,46 @@ START_TEST(a_rollback_restores_the_old_format)
     check_level(FEATURE_LEVEL_BASE);
     ck_assert_int_eq(migrate(FEATURE_LEVEL_MAX), 0);
     check_level(FEATURE_LEVEL_MAX);
+}
+END_TEST
+
+static int64_t n_indexed_columns(void)
+{
+    return meta_fixture_query(
+        &f, "SELECT count(*) FROM pragma_index_xinfo('dentry_cookie')");
+}
+
+START_TEST(the_index_of_cookies_gets_all_columns_of_an_entry)
+{
+    (void)meta_fixture_file(&f, META_ROOT_INO, "file");
+    ck_assert_int_eq(migrate(FEATURE_LEVEL_MAX), 0);
+    ck_assert_int_eq(
+        n_indexed_columns(),
+        meta_fixture_query(&f,
+                           "SELECT count(*) FROM pragma_table_info('dentry')"));
+}
+END_TEST
+
+START_TEST(a_large_shard_keeps_its_index_of_cookies)
+{
+    struct meta_sql *sql = &f.db->writer;
+    int64_t n_columns = 0;
+
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(
+        meta_sql_exec(sql,
+                      "WITH n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n"
+                      " WHERE i < 4000)"
+                      " INSERT INTO dentry SELECT 1, i, 1, 0, i FROM n"),
+        0);
+    ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_MAX), 0);
+    ck_assert_int_eq(
+        meta_sql_integer(
+            sql, "SELECT count(*) FROM pragma_index_xinfo('dentry_cookie')",
+            &n_columns),
+        0);
+    meta_db_rollback(f.db);
+    ck_assert_int_eq(n_columns, n_indexed_columns());
 }
 END_TEST
 
@@ -199,6 +240,8 @@ int main(void)
     tcase_add_test(tcase, a_migration_keeps_the_files_and_survives_reopening);
     tcase_add_test(tcase, repeated_lower_and_unknown_levels_change_nothing);
     tcase_add_test(tcase, a_rollback_restores_the_old_format);
+    tcase_add_test(tcase, the_index_of_cookies_gets_all_columns_of_an_entry);
+    tcase_add_test(tcase, a_large_shard_keeps_its_index_of_cookies);
     tcase_add_test(tcase, older_replicas_stop_at_a_migration);
     tcase_add_test(tcase, a_client_cannot_migrate);
     tcase_add_test(tcase, a_released_database_is_migrated_wholly_or_not_at_all);
