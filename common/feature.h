@@ -13,5 +13,8 @@
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
 
+/* The Raft log has a redo log. */
+#define FEATURE_LEVEL_REDO_LOG FEATURE_LEVEL_WHOLE_FILES
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_WHOLE_FILES

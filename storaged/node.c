@@ -9,6 +9,7 @@
  *   blocks/                block_store.h
  *   meta                   a directory, or a link to one: meta_dir.h
  *   meta/raft.db           raft_log.h: the log of all replicas
+ *   meta/raft.db-redo      redo_log.h: its latest entries
  *   meta/shard-N.db        meta_db.h: one for each replica
  */
 #include "storaged/node.h"

@@ -279,7 +279,7 @@ static void print_summary(const struct extract *extract)
     if (is_older_than_blocks(extract)) {
         (void)fputs("found blocks but no files: the metadata is too old. Check "
                     "that all files\nof DIR/meta were copied, including those "
-                    "that end in -wal.\n",
+                    "that end in -wal and -redo.\n",
                     extract->report);
     }
     if (copy->n_incomplete + copy->n_missing > 0) {

@@ -8,6 +8,7 @@
 
 #include "common/fd_io.h"
 #include "storaged/sql/page_seal.h"
+#include "storaged/sql/redo_log.h"
 
 #define BUF_SIZE (1u << 20)
 
@@ -67,6 +68,12 @@ int file_copy_database(const char *from, const char *to)
     if (rc == 0) {
         rc = copy_beside(from, to, "-wal");
     }
+    if (rc == 0) {
+        /* Without a seal, a replay uses the intact records and warns about the
+         * others. That includes those after a read error here. */
+        rc = copy_beside(from, to, REDO_LOG_SUFFIX);
+        rc = rc == -EIO ? 0 : rc;
+    }
     return rc != 0 ? rc : copy_beside(from, to, PAGE_SEAL_SUFFIX);
 }
 
@@ -89,7 +96,11 @@ void file_copy_remove(const char *path)
 
 void file_copy_remove_log(const char *path)
 {
-    static const char *const suffixes[] = { "-wal", "-shm", "-journal",
+    static const char *const suffixes[] = { "-wal",
+                                            "-shm",
+                                            "-journal",
+                                            REDO_LOG_SUFFIX,
+                                            REDO_LOG_SEAL_SUFFIX,
                                             PAGE_SEAL_SUFFIX };
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {

@@ -4,7 +4,7 @@
 
 #include "common/err.h"
 
-/* Copy the SQLite database `from`, with its write-ahead log, to `to`.
+/* Copy the SQLite database `from`, with its logs, to `to`.
  * Errors: -ENOENT `from` does not exist; those of open(2), read(2) and
  *         write(2) */
 MUST_CHECK int file_copy_database(const char *from, const char *to);

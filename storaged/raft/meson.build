@@ -7,6 +7,7 @@ storaged_sources += files(
   'raft_lag.c',
   'raft_log.c',
   'raft_log_load.c',
+  'raft_log_turn.c',
   'raft_members.c',
   'raft_memory.c',
   'raft_message.c',

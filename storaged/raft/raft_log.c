@@ -1,4 +1,5 @@
-/* Opening and writing. Loading is in raft_log_load.c. */
+/* Opening, and writing rows. raft_log_turn.c makes them durable, and
+ * raft_log_load.c reads them. */
 #include "storaged/raft/raft_log.h"
 
 #include <assert.h>
@@ -11,21 +12,14 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "common/log.h"
 #include "storaged/raft/raft_log_internal.h"
 #include "storaged/raft/raft_members.h"
-#include "storaged/sql/free_pages.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/wal_vfs.h"
 
-#define LOG_FORMAT         1
 #define LOG_APPLICATION_ID 0x4761624c /* "GabL" */
 #define LOG_CACHE_KIB      8192u
-
-/* The checkpoint threshold, in frames (a page and a 24-byte header). It leaves
- * room for the last transaction within the file's preallocated size. */
-#define WAL_PAGES_MAX ((int)(WAL_VFS_SIZE / 4120u) * 9 / 10)
 
 _Static_assert(WAL_VFS_SIZE == 16777216,
                "raft_log_open() limits the WAL to it");
@@ -69,6 +63,8 @@ static const char *const statements[LOG_STATEMENTS_N] = {
     [LOG_SNAPSHOT_GET] = "SELECT idx, term, members_idx, checksum, members"
                          " FROM snapshot WHERE grp = ?1",
     [LOG_SNAPSHOT_DELETE] = "DELETE FROM snapshot WHERE grp = ?1",
+    [LOG_META_PUT] = "INSERT OR REPLACE INTO meta"
+                     " VALUES ('format', ?1), ('redo_salt', ?2)",
 };
 
 int64_t log_row_checksum(const int64_t values[],
@@ -91,7 +87,7 @@ int raft_log_create(const char *path, uint64_t cluster, struct errmsg *msg)
     char *sql = sqlite3_mprintf(
         "PRAGMA application_id=%d; %s"
         "INSERT INTO meta VALUES ('format', %d), ('cluster', %lld)",
-        LOG_APPLICATION_ID, schema, LOG_FORMAT, (long long)cluster);
+        LOG_APPLICATION_ID, schema, LOG_FORMAT_BASE, (long long)cluster);
     int rc;
 
     if (sql == NULL) {
@@ -131,17 +127,17 @@ static int check_store(struct raft_log *log,
         rc = meta_sql_integer(
             &log->sql, "SELECT value FROM meta WHERE key = 'cluster'", &found);
     }
-    if (rc == 0 && application == LOG_APPLICATION_ID && format == LOG_FORMAT) {
+    if (rc == 0 && format >= LOG_FORMAT_BASE && format <= LOG_FORMAT_REDO) {
         rc = meta_sql_errno(sqlite3_exec(log->sql.handle,
                                          "PRAGMA quick_check(1)",
                                          quick_check_row, &is_good, NULL));
     }
-    if (rc == 0 && format > LOG_FORMAT) {
+    if (rc == 0 && format > LOG_FORMAT_REDO) {
         errmsg_set(msg,
                    "%s has format %" PRId64
                    ", but this program supports format %d: use the version of "
                    "Gabion that wrote it, or a newer one",
-                   path, format, LOG_FORMAT);
+                   path, format, LOG_FORMAT_REDO);
         return -EINVAL;
     }
     if (rc == 0 && is_good && (uint64_t)found != cluster) {
@@ -207,7 +203,10 @@ int raft_log_open(const char *path,
     if (log == NULL) {
         return -ENOMEM;
     }
-    rc = meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg);
+    log->path = strdup(path);
+    rc = log->path != NULL
+             ? meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg)
+             : -ENOMEM;
     if (rc == 0) {
         rc = meta_sql_exec(&log->sql, "PRAGMA synchronous=FULL;"
                                       "PRAGMA journal_size_limit=16777216;"
@@ -219,7 +218,11 @@ int raft_log_open(const char *path,
     if (rc == 0) {
         rc = meta_sql_prepare(&log->sql, statements, LOG_STATEMENTS_N);
     }
+    if (rc == 0) {
+        rc = log_replay(log);
+    }
     if (rc != 0) {
+        log->failed = true;
         if (msg != NULL && msg->text[0] == '\0') {
             errmsg_set(msg, "cannot open the Raft log %s: %s", path,
                        err_text(rc));
@@ -238,92 +241,13 @@ void raft_log_close(struct raft_log *log)
     if (log == NULL) {
         return;
     }
+    log_close_redo(log);
     meta_sql_close(&log->sql);
+    free(log->path);
     free(log);
 }
 
-/* -------------------------------------------------------------------- turns */
-
-/* Any write error fails the log until it is reopened. Returns `rc`. */
-static int fail(struct raft_log *log, int rc)
-{
-    if (rc != 0 && !log->failed) {
-        log->failed = true;
-        log_error("Raft log failed error=\"%s\"", err_text(rc));
-    }
-    return rc;
-}
-
-int raft_log_begin(struct raft_log *log)
-{
-    assert(!log->in_transaction);
-    if (log->failed) {
-        return -EIO;
-    }
-    log->in_transaction = true;
-    return fail(log, meta_sql_run(log_statement(log, LOG_BEGIN)));
-}
-
-int raft_log_commit(struct raft_log *log)
-{
-    assert(log->in_transaction);
-    if (log->failed) {
-        return -EIO;
-    }
-    log->in_transaction = false;
-    return fail(log, meta_sql_run(log_statement(log, LOG_COMMIT)));
-}
-
-static int checkpoint(struct raft_log *log)
-{
-    int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
-                                         SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
-
-    if (code != SQLITE_OK) {
-        return meta_sql_fail(log->sql.handle, code);
-    }
-    log->wal_pages = 0;
-    log->has_released = false;
-    return 0;
-}
-
-int raft_log_checkpoint(struct raft_log *log)
-{
-    assert(!log->in_transaction || log->failed);
-    if (log->failed) {
-        return -EIO;
-    }
-    return log->wal_pages < WAL_PAGES_MAX ? 0 : fail(log, checkpoint(log));
-}
-
-bool raft_log_can_shrink(const struct raft_log *log)
-{
-    return log->may_shrink && !log->failed;
-}
-
-/* A busy group's log halves at each snapshot and then grows again, so as many
- * free pages as used ones are kept. */
-int raft_log_shrink(struct raft_log *log)
-{
-    static const struct free_pages_policy policy = { 100, FREE_PAGES_SMALL };
-    enum free_pages_result result;
-    int rc;
-
-    assert(!log->in_transaction || log->failed);
-    rc = log->failed
-             ? -EIO
-             : fail(log, free_pages_release(&log->sql, &policy, &result));
-    if (rc != 0) {
-        return rc;
-    }
-    if (result == FREE_PAGES_RELEASED) {
-        log->has_released = true;
-        return raft_log_checkpoint(log);
-    }
-    log->may_shrink = false;
-    rc = log->has_released ? checkpoint(log) : 0;
-    return rc == -ENOSPC ? 0 : fail(log, rc); /* the WAL still has the pages */
-}
+/* --------------------------------------------------------------------- rows */
 
 static int run_with(struct raft_log *log,
                     enum log_statement which,
@@ -382,10 +306,10 @@ static int get_next(struct raft_log *log, uint32_t group, uint64_t *ret_next)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int append(struct raft_log *log,
-                  uint32_t group,
-                  const struct log_entry *entries,
-                  size_t n)
+int log_append(struct raft_log *log,
+               uint32_t group,
+               const struct log_entry *entries,
+               size_t n)
 {
     uint64_t next = 0;
     int rc = get_next(log, group, &next);
@@ -448,7 +372,7 @@ static int write_parts(struct raft_log *log,
         rc = run_with(log, LOG_ENTRY_DELETE_FROM, group, write->from);
     }
     if (rc == 0 && write->n_entries > 0) {
-        rc = append(log, group, write->entries, write->n_entries);
+        rc = log_append(log, group, write->entries, write->n_entries);
     }
     if (rc == 0 && write->snapshot != NULL) {
         uint64_t drop_to =
@@ -467,8 +391,9 @@ int raft_log_write(struct raft_log *log,
                    uint32_t group,
                    const struct raft_write *write)
 {
-    assert(log->in_transaction);
-    return log->failed ? -EIO : fail(log, write_parts(log, group, write));
+    assert(log->in_turn);
+    log_record(log, group, write);
+    return log->failed ? -EIO : log_fail(log, write_parts(log, group, write));
 }
 
 int raft_log_add(struct raft_log *log,
@@ -480,29 +405,31 @@ int raft_log_add(struct raft_log *log,
     int64_t id = 0;
     int rc;
 
-    assert(log->in_transaction && saved->snapshot.index == 0);
+    assert(log->in_turn && saved->snapshot.index == 0);
+    log_record(log, group, NULL);
     if (log->failed) {
         return -EIO;
     }
     rc = get_number(log, LOG_REPLICA_GET, group, &id);
     if (rc != -ENOENT) {
-        return fail(log, rc == 0 ? -EEXIST : rc);
+        return log_fail(log, rc == 0 ? -EEXIST : rc);
     }
     rc = put_replica(log, LOG_REPLICA_INSERT, row);
     if (rc == 0 && saved->n_entries > 0) {
-        rc = append(log, group, saved->entries, saved->n_entries);
+        rc = log_append(log, group, saved->entries, saved->n_entries);
     }
-    return fail(log, rc);
+    return log_fail(log, rc);
 }
 
 int raft_log_remove(struct raft_log *log, uint32_t group)
 {
     int rc;
 
-    assert(log->in_transaction);
+    assert(log->in_turn);
     if (log->failed) {
         return -EIO;
     }
+    log_record(log, group, NULL);
     log->may_shrink = true;
     rc = run_with(log, LOG_ENTRY_DELETE_FROM, group, 0);
     if (rc == 0) {
@@ -511,7 +438,7 @@ int raft_log_remove(struct raft_log *log, uint32_t group)
     if (rc == 0) {
         rc = run_with(log, LOG_REPLICA_DELETE, group, 0);
     }
-    return fail(log, rc);
+    return log_fail(log, rc);
 }
 
 int raft_log_renumber(struct raft_log *log,
@@ -523,7 +450,8 @@ int raft_log_renumber(struct raft_log *log,
     int64_t id = 0;
     int rc;
 
-    assert(log->in_transaction);
+    assert(log->in_turn);
+    log_record(log, group, NULL);
     rc = log->failed ? -EIO : get_number(log, LOG_REPLICA_GET, group, &id);
     if (rc == 0) {
         rc = run_with(log, LOG_REPLICA_DELETE, group, 0);
@@ -531,5 +459,5 @@ int raft_log_renumber(struct raft_log *log,
     if (rc == 0) {
         rc = put_replica(log, LOG_REPLICA_INSERT, row);
     }
-    return rc == -ENOENT ? rc : fail(log, rc);
+    return rc == -ENOENT ? rc : log_fail(log, rc);
 }

@@ -1,8 +1,11 @@
 /* The durable log of all Raft groups of a node: one SQLite database.
  *
- * The writes of all groups are batched into a *turn*: one atomic transaction
- * and one sync. Anything that depends on a turn's writes (messages that carry a
- * vote, PERSISTED events) must wait until raft_log_commit() has returned 0.
+ * The writes of all groups are batched into a *turn*, which is atomic and takes
+ * one sync. A turn that only appends a few entries is one record of the redo
+ * log (redo_log.h), if that is allowed. Any other turn commits the database,
+ * together with the recorded turns before it. Anything that depends on a turn's
+ * writes (messages that carry a vote, PERSISTED events) must wait until
+ * raft_log_commit() has returned 0.
  *
  * Every error is fatal: it is logged, and all later calls except
  * raft_log_close() return -EIO. The node must then stop its replicas and
@@ -37,7 +40,15 @@ MUST_CHECK int raft_log_open(const char *path,
                              struct raft_log **ret_log,
                              struct errmsg *msg);
 
-/* Close the log, discarding uncommitted writes. NULL is allowed. */
+/* Let turns use a redo log from now on, which raises the format to 2. */
+void raft_log_allow_redo(struct raft_log *log);
+
+/* Whether the log has failed. That can also follow from an error of a read,
+ * after which SQLite rolls back the open transaction. */
+bool raft_log_has_failed(struct raft_log *log);
+
+/* Close the log, discarding the writes of an unfinished turn. NULL is allowed.
+ */
 void raft_log_close(struct raft_log *log);
 
 /* Return the groups that have a replica in the log, in ascending order. The
@@ -103,6 +114,13 @@ MUST_CHECK int raft_log_write(struct raft_log *log,
 /* Commit the turn and sync. With -EIO it is unknown whether the turn is on
  * disk. */
 MUST_CHECK int raft_log_commit(struct raft_log *log);
+
+/* Whether the database lacks turns that the redo log has. */
+bool raft_log_can_flush(const struct raft_log *log);
+
+/* Commit those turns to the database, where scrubs verify them. Must not be
+ * called during a turn. */
+MUST_CHECK int raft_log_flush(struct raft_log *log);
 
 /* Checkpoint SQLite's write-ahead log when it has grown, so that commits need
  * not. Call after the result of a commit has been reported. */

@@ -13,7 +13,7 @@ int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
     sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_ALL);
     uint32_t *groups = NULL;
     size_t n = 0;
-    int rc = log->failed ? -EIO : meta_sql_row(statement);
+    int rc = raft_log_has_failed(log) ? -EIO : meta_sql_row(statement);
 
     while (rc == 0) {
         int64_t group = sqlite3_column_int64(statement, 0);
@@ -175,7 +175,7 @@ int raft_log_read(struct raft_log *log,
     struct log_entry stored = { 0 };
     int rc;
 
-    if (log->failed || log->in_transaction) {
+    if (raft_log_has_failed(log) || log->in_turn) {
         return -EIO;
     }
     meta_sql_bind(
@@ -200,7 +200,7 @@ static int load_group(struct raft_log *log,
     struct errmsg why = { "" };
     int rc;
 
-    if (log->failed || log->in_transaction) {
+    if (raft_log_has_failed(log) || log->in_turn) {
         return -EIO;
     }
     rc = load_replica(log, group, &saved, &why);

@@ -20,6 +20,7 @@
  * If the log itself fails, all replicas fail. */
 #pragma once
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -98,6 +99,8 @@ struct raft_node_config {
      * wait to be applied; 0: RAFT_NODE_MEMORY */
     uint64_t memory;
     unsigned quiet_ms; /* see raft_machine.quiet; 0: RAFT_NODE_QUIET_MS */
+    /* borrowed: the cluster's feature level; NULL: FEATURE_LEVEL_BASE */
+    const atomic_uint *feature_level;
 
     /* Send messages to another node in order; they may be dropped. The messages
      * are borrowed and fit one frame: at most RAFT_FRAME_MESSAGES_MAX, with at

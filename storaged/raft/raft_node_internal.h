@@ -76,6 +76,7 @@ struct log_writer {
     bool has_batch; /* the log thread owns `turn` */
     struct log_batch batch;
     int64_t shrink_ms; /* log thread only: earliest time to shrink the log */
+    int64_t flush_ms;  /* log thread only: when to flush it; 0: not needed */
     struct metric_calls syncs; /* atomic: turns that have written */
 };
 

@@ -41,11 +41,7 @@ static int load_locked(struct raft_node *node,
     if (rc == 0) {
         rc = raft_log_commit(log);
     }
-    if (rc != 0) {
-        node_notify_log_failed(node);
-        return rc;
-    }
-    return raft_log_load_outline(log, group, ret_saved, msg);
+    return rc != 0 ? rc : raft_log_load_outline(log, group, ret_saved, msg);
 }
 
 /* Load the group's saved state. If the log has none, store `first`, unless that
@@ -60,6 +56,9 @@ static int load(struct raft_node *node,
 
     (void)pthread_mutex_lock(&node->log_lock);
     rc = load_locked(node, group, first, ret_saved, msg);
+    if (node->log != NULL && raft_log_has_failed(node->log)) {
+        node_notify_log_failed(node);
+    }
     (void)pthread_mutex_unlock(&node->log_lock);
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot load group %" PRIu32 " from the Raft log: %s",

@@ -6,10 +6,14 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "storaged/raft/raft_node_internal.h"
 
 /* Between two steps of shrinking the log, which delay commits. */
 #define SHRINK_PAUSE_MS 100
+
+/* How long a turn may be in the redo log only. */
+#define FLUSH_DELAY_MS 10000
 
 /* ------------------------------------------------------------------ gathering
  */
@@ -213,6 +217,10 @@ static void do_turn(struct raft_node *node)
     int64_t begin_ns = clock_mono_ns();
 
     (void)pthread_mutex_lock(&node->log_lock);
+    if (node->log != NULL && node->config.feature_level != NULL &&
+        atomic_load(node->config.feature_level) >= FEATURE_LEVEL_REDO_LOG) {
+        raft_log_allow_redo(node->log);
+    }
     writer->batch.rc = write_turn(node->log, &writer->batch);
     (void)pthread_mutex_unlock(&node->log_lock);
     if (has_writes(&writer->batch)) {
@@ -252,10 +260,34 @@ static int64_t shrink_log(struct raft_node *node)
     return can_shrink ? SHRINK_PAUSE_MS : WORKER_NO_TIMER;
 }
 
+/* Returns the delay until the next flush, as a worker_step does. */
+static int64_t flush_log(struct raft_node *node)
+{
+    struct log_writer *writer = &node->writer;
+    int64_t now_ms = clock_mono_ms();
+
+    (void)pthread_mutex_lock(&node->log_lock);
+    if (node->log == NULL || !raft_log_can_flush(node->log)) {
+        writer->flush_ms = 0;
+    } else if (writer->flush_ms == 0) {
+        writer->flush_ms = now_ms + FLUSH_DELAY_MS;
+    } else if (now_ms >= writer->flush_ms) {
+        writer->flush_ms = 0;
+        if (raft_log_flush(node->log) != 0 ||
+            raft_log_checkpoint(node->log) != 0) {
+            node_notify_log_failed(node);
+        }
+    }
+    (void)pthread_mutex_unlock(&node->log_lock);
+    return writer->flush_ms != 0 ? writer->flush_ms - now_ms : WORKER_NO_TIMER;
+}
+
 /* worker_step */
 static int64_t write_pending_turn(void *context)
 {
     struct raft_node *node = context;
+    int64_t shrink_delay_ms;
+    int64_t flush_delay_ms;
     bool has_batch;
 
     (void)pthread_mutex_lock(&node->writer.lock);
@@ -264,7 +296,10 @@ static int64_t write_pending_turn(void *context)
     if (has_batch) {
         do_turn(node);
     }
-    return shrink_log(node);
+    shrink_delay_ms = shrink_log(node);
+    flush_delay_ms = flush_log(node);
+    return shrink_delay_ms != WORKER_NO_TIMER ? shrink_delay_ms
+                                              : flush_delay_ms;
 }
 
 void writer_submit(struct raft_node *node)

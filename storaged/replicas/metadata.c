@@ -318,6 +318,8 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
                                        .node = metadata->config.node,
                                        .trailing = metadata->config.trailing,
                                        .memory = metadata->config.raft_memory,
+                                       .feature_level =
+                                           &metadata->feature_level,
                                        .send = send_messages,
                                        .context = metadata };
     struct raft_node *raft = NULL;
@@ -463,6 +465,7 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
     metadata->map = cluster_map_ref(map);
     (void)pthread_mutex_unlock(&metadata->lock);
     cluster_map_unref(old);
+    atomic_store(&metadata->feature_level, map->feature_level);
     txn_runner_set_map(metadata->txns, map);
     rc = raft_peers_set_map(metadata->peers, map);
     if (rc != 0) {

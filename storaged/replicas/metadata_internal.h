@@ -61,6 +61,7 @@ struct metadata {
     bool is_started;          /* `peers` and `reads` are started */
     struct rpc_method methods[METADATA_METHODS_MAX];
     size_t n_methods;
+    atomic_uint feature_level; /* of the newest map */
 
     pthread_mutex_t lock;    /* guards what follows */
     struct cluster_map *map; /* counted reference: the newest map */

@@ -10,10 +10,12 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "storaged/raft/raft_log.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_seal.h"
+#include "storaged/sql/redo_log.h"
 #include "storaged/state/state_file.h"
 
 #define SHARDS "meta/shard-*.db"
@@ -176,14 +178,31 @@ static int set_aside(const char *data, const char *log)
     int rc = find(data, SHARDS, 0, &shards);
 
     if (rc == 0) {
-        rc = find(data, DB_FILES_LOG "{,-wal," PAGE_SEAL_SUFFIX "}", GLOB_BRACE,
-                  &remains);
+        rc = find(data,
+                  DB_FILES_LOG "{,-wal," PAGE_SEAL_SUFFIX "," REDO_LOG_SUFFIX
+                               "}",
+                  GLOB_BRACE, &remains);
     }
     if (rc == 0 && shards.gl_pathc + remains.gl_pathc > 0) {
         rc = move_all(data, log, &shards);
     }
     globfree(&remains);
     globfree(&shards);
+    return rc;
+}
+
+/* Verify the pages, and the redo log by replaying it. Other reasons why the log
+ * cannot be opened are reported when the node opens it.
+ * Errors: those of page_scrub_closed() */
+static int verify_log(const char *path, uint64_t cluster)
+{
+    struct raft_log *log = NULL;
+    int rc = page_scrub_closed(path);
+
+    if (rc == 0 && raft_log_open(path, cluster, &log, NULL) == -EBADMSG) {
+        rc = -EBADMSG;
+    }
+    raft_log_close(log);
     return rc;
 }
 
@@ -199,7 +218,7 @@ int db_files_check_log(const char *data,
     if (asprintf(&log, "%s/" DB_FILES_LOG, data) < 0) {
         return -ENOMEM;
     }
-    rc = page_scrub_closed(log);
+    rc = verify_log(log, map->id);
     if (rc == -EBADMSG && is_needed(superblock, map, node)) {
         errmsg_set(msg,
                    "%s is damaged, and a shard has too few other replicas to "

@@ -12,5 +12,6 @@ storaged_sources += files(
   'page_shm.c',
   'page_vfs.c',
   'page_watch.c',
+  'redo_log.c',
   'wal_vfs.c',
 )

@@ -11,10 +11,16 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
+#include "storaged/sql/redo_log.h"
 
 /* The files of a database. The seal is last, so that a partly removed database
  * cannot be used. */
-static const char *const suffixes[] = { "", "-journal", "-wal", "-shm",
+static const char *const suffixes[] = { "",
+                                        "-journal",
+                                        "-wal",
+                                        "-shm",
+                                        REDO_LOG_SUFFIX,
+                                        REDO_LOG_SEAL_SUFFIX,
                                         PAGE_SEAL_SUFFIX };
 
 void meta_create_remove(const char *path)

@@ -46,7 +46,8 @@ struct cache {
     size_t extra_size;
     /* false: the database is in memory, and its pages stay pinned */
     bool is_purgeable;
-    _Atomic uint64_t oldest; /* used_at of the first unpinned, or NO_PAGE */
+    _Atomic uint64_t oldest;    /* used_at of the first unpinned, or NO_PAGE */
+    _Atomic size_t pinned_size; /* of the pinned pages, if purgeable */
 
     pthread_mutex_t lock; /* guards what follows; taken after pool.lock */
     struct hash_table pages;
@@ -96,6 +97,10 @@ static void unlock_cache(struct cache *cache)
     atomic_store_explicit(&cache->oldest,
                           first != NULL ? first->used_at : NO_PAGE,
                           memory_order_relaxed);
+    atomic_store_explicit(
+        &cache->pinned_size,
+        cache->is_purgeable ? cache->n_pinned * cache->content_size : 0,
+        memory_order_relaxed);
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
@@ -167,6 +172,14 @@ static void free_from_locked(struct cache *cache,
     }
 }
 
+/* Free the pages from `number` on, by looking each one up. */
+static void free_numbers_locked(struct cache *cache, unsigned number)
+{
+    for (uint64_t next = number; next <= cache->number_max; next++) {
+        free_page(take_locked(cache, find_locked(cache, (unsigned)next)));
+    }
+}
+
 /* ---------------------------------------------------------------- the limit */
 
 /* Take the least recently used page of all caches; NULL if all are pinned. The
@@ -233,6 +246,19 @@ void page_cache_set_limit(uint64_t limit)
 uint64_t page_cache_size(void)
 {
     return atomic_load(&pool.size);
+}
+
+uint64_t page_cache_pinned_size(void)
+{
+    const struct cache *cache;
+    uint64_t size = 0;
+
+    (void)pthread_mutex_lock(&pool.lock);
+    LIST_FOREACH (cache, &pool.caches, link) {
+        size += atomic_load_explicit(&cache->pinned_size, memory_order_relaxed);
+    }
+    (void)pthread_mutex_unlock(&pool.lock);
+    return size;
 }
 
 /* -------------------------------------------------------- SQLite's methods */
@@ -372,8 +398,12 @@ static void cache_truncate(sqlite3_pcache *handle, unsigned number)
     struct cache *cache = lock_cache(handle);
 
     if (number <= cache->number_max) {
-        free_from_locked(cache, &cache->pinned, number);
-        free_from_locked(cache, &cache->unpinned, number);
+        if (cache->number_max - number < cache->pages.n_entries) {
+            free_numbers_locked(cache, number);
+        } else {
+            free_from_locked(cache, &cache->pinned, number);
+            free_from_locked(cache, &cache->unpinned, number);
+        }
         cache->number_max = number > 0 ? number - 1 : 0;
         cache->second_max = MIN(cache->second_max, cache->number_max);
     }

@@ -28,3 +28,7 @@ void page_cache_set_limit(uint64_t limit);
 
 /* Bytes in all cached pages. */
 uint64_t page_cache_size(void);
+
+/* Bytes in the pages of database files that SQLite is using. Most of them have
+ * been changed by open transactions. */
+uint64_t page_cache_pinned_size(void);

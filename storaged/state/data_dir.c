@@ -16,7 +16,7 @@
 #define RWX_OK (R_OK | W_OK | X_OK)
 
 /* A SQLite database and its auxiliary files. */
-#define DATABASE ".db?(-wal|-shm|-journal|-seal)"
+#define DATABASE ".db?(-wal|-shm|-journal|-seal|-redo|-redo-seal)"
 
 /* The node's files. A directory comes before its content, and the segment files
  * come last. Files that are only ever replaced need not be writable. */

@@ -26,6 +26,9 @@ RESTARTS_MAX = 4
 # This file holds no data, and every start writes it again. It needs no repair before that.
 LOCK_FILE = "lock"
 
+# These matter only after a crash, and only for the writes of the seconds before it.
+REDO_SUFFIXES = ("-redo", "-redo-seal")
+
 
 @dataclass(frozen=True)
 class Case:
@@ -81,8 +84,9 @@ class Trial:
         if self._case.state == "running":
             node.signal(signal.SIGSTOP)
         else:
-            # A clean stop would empty the write-ahead logs.
-            await node.stop(signal.SIGKILL if self._case.kind.endswith("-wal") else signal.SIGTERM)
+            # A clean stop would empty the write-ahead logs and the redo log.
+            is_log = self._case.kind.endswith(("-wal", *REDO_SUFFIXES))
+            await node.stop(signal.SIGKILL if is_log else signal.SIGTERM)
         paths = damage.files_by_kind(node.data).get(self._case.kind, [])
         self._random.shuffle(paths)
         damaged = None
@@ -147,7 +151,7 @@ class Trial:
                 or await self._cluster.admin.fsck_problem())
 
     async def _file_problem(self, node: Node, path: Path, witness: Node) -> str | None:
-        if path.suffix == ".seg" or path.name == LOCK_FILE:
+        if path.suffix == ".seg" or path.name == LOCK_FILE or path.name.endswith(REDO_SUFFIXES):
             return None
         if path.name.endswith((".db", ".db-wal")):
             database = path.with_suffix(".db")

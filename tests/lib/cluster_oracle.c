@@ -54,11 +54,14 @@ static const char *const rules[] = {
                 " WHERE " META_IS_DIRECTORY("n.type") ") SELECT ino FROM tree)",
 };
 
-static int copy_shard(struct meta_sql *sql, const struct meta_db *db)
+static int copy_shard(struct meta_sql *sql, struct meta_db *db)
 {
     char *attach = sqlite3_mprintf("ATTACH %Q AS shard; BEGIN", db->path);
-    int rc = attach != NULL ? meta_sql_exec(sql, attach) : -ENOMEM;
+    int rc = attach != NULL ? meta_db_flush(db) : -ENOMEM;
 
+    if (rc == 0) {
+        rc = meta_sql_exec(sql, attach);
+    }
     sqlite3_free(attach);
     if (rc == 0) {
         rc = meta_sql_exec(sql, copy);

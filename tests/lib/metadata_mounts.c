@@ -100,7 +100,26 @@ static sqlite3 *open_database(const struct metadata_world *world,
     (void)snprintf(path, sizeof path, "%s/node%u/shard-%u.db", world->dir, node,
                    shard);
     ck_assert_int_eq(sqlite3_open(path, &db), SQLITE_OK);
+    (void)sqlite3_busy_timeout(db, 10000);
     return db;
+}
+
+/* Any read makes a running replica commit what it has deferred. */
+static void flush_replica(struct metadata_world *world,
+                          uint32_t node,
+                          uint32_t shard)
+{
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    ProtobufCMessage *reply;
+
+    request.cluster = WORLD_CLUSTER;
+    request.shard = shard;
+    if (world->nodes[node].server != NULL &&
+        metadata_world_call(
+            world, node, "/gabion.Meta/ShardStats", &request.base,
+            &gabion__shard_stats_reply__descriptor, &reply) == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
 }
 
 int64_t query(struct metadata_world *world,
@@ -108,10 +127,12 @@ int64_t query(struct metadata_world *world,
               uint32_t shard,
               const char *sql)
 {
-    sqlite3 *db = open_database(world, node, shard);
+    sqlite3 *db;
     sqlite3_stmt *row;
     int64_t value = 0;
 
+    flush_replica(world, node, shard);
+    db = open_database(world, node, shard);
     ck_assert_int_eq(sqlite3_prepare_v2(db, sql, -1, &row, NULL), SQLITE_OK);
     if (sqlite3_step(row) == SQLITE_ROW) {
         value = sqlite3_column_int64(row, 0);

@@ -10,11 +10,13 @@
                                         how the objects of files are stored: K+M[,zstd]
     inventory.py stored CLUSTER-FOLDER INODE
                                         bytes in the blocks of a file's objects"""
+import functools
 import glob
 import os
 import sqlite3
 import struct
 import sys
+import time
 
 INDEX_KEY = struct.Struct(">QQII")
 REPLICAS = 5  # 2m + 1
@@ -25,8 +27,15 @@ def rows(path, query):
         return db.execute(query).fetchall()
 
 
+@functools.cache
+def wait_for_commits():
+    """A replica defers its commit for up to a second."""
+    time.sleep(1.5)
+
+
 def newest_shards(cluster):
     """For each shard the database that has applied most."""
+    wait_for_commits()
     newest = {}
     for path in glob.glob(f"{cluster}/node*/data/meta/shard-*.db"):
         applied = rows(path, "SELECT applied FROM counter")[0][0]

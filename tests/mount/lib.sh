@@ -22,6 +22,8 @@ mnt=$work/mnt
 mkdir "$mnt"
 chmod 711 "$work" # for tests as other users
 
+export PYTHONDONTWRITEBYTECODE=1 # helpers import each other
+
 # Tests start python3 hundreds of times, and a version manager's wrapper takes four
 # times as long as the system's interpreter.
 if [ -x /usr/bin/python3 ]; then

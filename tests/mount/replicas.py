@@ -18,6 +18,8 @@ import sys
 import tempfile
 import time
 
+from inventory import wait_for_commits
+
 
 def databases(cluster):
     """shard -> {node: path}"""
@@ -53,6 +55,7 @@ def lagging(state, wanted):
 def wait_caught_up(cluster, seconds):
     end = time.monotonic() + seconds
     wanted = {}
+    wait_for_commits()
     for (shard, _), index in all_applied(cluster).items():
         wanted[shard] = max(wanted.get(shard, 0), index or 0)
     while behind := lagging(all_applied(cluster), wanted):
@@ -75,7 +78,7 @@ def wait_settled(cluster, seconds):
             last = None
         elif state != last:
             last, since = state, time.monotonic()
-        elif time.monotonic() - since > 1:
+        elif time.monotonic() - since > 1.5:
             return 0
         time.sleep(0.3)
     print(f"not settled: {state}")

@@ -15,6 +15,7 @@ storaged_sources += files(
   'meta_restore.c',
   'meta_rewrite.c',
   'meta_schema.c',
+  'meta_transaction.c',
   'meta_xattr.c',
   'meta_session_rows.c',
   'recent_objects.c',

@@ -70,8 +70,7 @@ static int open_source(struct meta_copy *copy, struct meta_db *db)
     int64_t applied = 0;
     int64_t page_size = 0;
     int64_t n_pages = 0;
-    int rc =
-        meta_sql_open(db->path, NULL, SOURCE_CACHE_KIB, &copy->source, NULL);
+    int rc = meta_db_connect(db, SOURCE_CACHE_KIB, &copy->source);
 
     meta_db_pin(db);
     copy->db = db;

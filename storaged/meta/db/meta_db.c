@@ -1,4 +1,4 @@
-/* Opening, transactions, syncing and checkpoints.
+/* Opening, syncing and checkpoints.
  *
  * Three connections share the database file. The *writer* appends each commit
  * to the WAL with one write (wal_vfs.h). The *checkpointer* copies the WAL to
@@ -206,8 +206,7 @@ static int load_txns(struct meta_db *db)
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Reload the in-memory state from the last commit. */
-static int load_memory(struct meta_db *db)
+int meta_db_load(struct meta_db *db)
 {
     int rc = load_counters(db);
 
@@ -277,7 +276,7 @@ static int open_writer(struct meta_db *db, uint64_t cluster, struct errmsg *msg)
     rc = meta_sql_prepare(&db->writer, meta_statement_texts,
                           META_BASE_STATEMENTS);
     if (rc == 0) {
-        rc = load_memory(db);
+        rc = meta_db_load(db);
     }
     if (rc != 0) {
         errmsg_set(msg, "cannot use the metadata database %s: %s", db->path,
@@ -483,70 +482,24 @@ uint64_t meta_db_next_session(const struct meta_db *db)
     return db->counters.next_session;
 }
 
-int meta_db_begin(struct meta_db *db)
+int meta_db_connect(struct meta_db *db,
+                    unsigned cache_kib,
+                    struct meta_sql *ret_sql)
 {
-    int rc;
+    int rc = meta_db_flush(db);
 
-    assert(!db->in_transaction);
-    (void)pthread_mutex_lock(&db->writer_lock);
-    (void)atomic_fetch_add(&db->n_begun, 1);
-    rc = meta_sql_run(meta_db_statement(db, META_BEGIN));
-    if (rc != 0) {
-        (void)pthread_mutex_unlock(&db->writer_lock);
-        return rc;
-    }
-    db->in_transaction = true;
-    return 0;
-}
-
-int meta_db_commit(struct meta_db *db)
-{
-    const struct meta_counters *counters = &db->counters;
-    int rc;
-
-    assert(db->in_transaction);
-    rc = meta_db_run(
-        db, META_COUNTERS_PUT,
-        (int64_t[]){
-            (int64_t)counters->applied, (int64_t)counters->next_sequence,
-            (int64_t)counters->next_session, (int64_t)counters->next_orphan,
-            (int64_t)counters->n_inodes, (int64_t)counters->n_objects,
-            (int64_t)counters->gone_below, (int64_t)counters->next_txn,
-            (int64_t)counters->next_mark, (int64_t)counters->layout,
-            (int64_t)counters->pass, (int64_t)counters->next_object },
-        12);
-    if (rc == 0) {
-        rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
-    }
-    if (rc == 0) {
-        meta_locks_after_commit(&db->locks);
-        db->in_transaction = false;
-        (void)pthread_mutex_unlock(&db->writer_lock);
-    }
-    return rc;
-}
-
-void meta_db_rollback(struct meta_db *db)
-{
-    assert(db->in_transaction);
-    /* After some errors SQLite has already rolled back. */
-    if (sqlite3_get_autocommit(db->writer.handle) == 0) {
-        int rc = meta_sql_run(meta_db_statement(db, META_ROLLBACK));
-
-        (void)rc; /* logged; the file is as before in any case */
-    }
-    if (load_memory(db) != 0) {
-        log_error("metadata database not readable after rollback file=%s",
-                  db->path);
-    }
-    db->in_transaction = false;
-    (void)pthread_mutex_unlock(&db->writer_lock);
+    return rc != 0 ? rc
+                   : meta_sql_open(db->path, NULL, cache_kib, ret_sql, NULL);
 }
 
 int meta_db_sync(struct meta_db *db)
 {
+    int rc = meta_db_flush(db);
     int code;
 
+    if (rc != 0) {
+        return rc;
+    }
     (void)pthread_mutex_lock(&db->sync_lock);
     code = db->wal->pMethods->xSync(db->wal, SQLITE_SYNC_NORMAL);
     (void)pthread_mutex_unlock(&db->sync_lock);
@@ -595,7 +548,10 @@ static int reset_wal(struct meta_db *db, int mode, bool *ret_is_reset)
         return rc;
     }
     (void)pthread_mutex_lock(&db->writer_lock);
-    rc = checkpoint(db, mode, ret_is_reset);
+    rc = meta_db_flush_locked(db);
+    if (rc == 0) {
+        rc = checkpoint(db, mode, ret_is_reset);
+    }
     if (rc == 0 && *ret_is_reset) {
         atomic_store(&db->wal_pages, 0);
     }
@@ -634,8 +590,11 @@ int meta_db_release_pages(struct meta_db *db,
     int rc;
 
     (void)pthread_mutex_lock(&db->writer_lock);
-    (void)atomic_fetch_add(&db->n_begun, 1);
-    rc = free_pages_release(&db->writer, policy, ret_result);
+    rc = meta_db_flush_locked(db);
+    if (rc == 0) {
+        (void)atomic_fetch_add(&db->n_begun, 1);
+        rc = free_pages_release(&db->writer, policy, ret_result);
+    }
     (void)pthread_mutex_unlock(&db->writer_lock);
     return rc;
 }

@@ -112,6 +112,23 @@ MUST_CHECK int meta_db_begin(struct meta_db *db);
 MUST_CHECK int meta_db_commit(struct meta_db *db);
 void meta_db_rollback(struct meta_db *db);
 
+/* End the transaction like meta_db_commit(), but possibly defer its commit and
+ * combine it with later ones. Readers do not see it until meta_db_flush(), and
+ * a crash, or the rollback of a later transaction, undoes it. */
+MUST_CHECK int meta_db_commit_lazily(struct meta_db *db);
+
+/* The time (clock_mono_ms()) at which the writer should call meta_db_flush(),
+ * or 0 if no commit is deferred. */
+int64_t meta_db_flush_due_ms(const struct meta_db *db);
+
+/* Commit what has been deferred. Any thread that is not in a transaction; it
+ * may wait for the writer's. All functions that sync or checkpoint the
+ * database, or open a connection to it, do this first. Closing it does not.
+ *
+ * Errors: -EREMCHG deferred transactions have been lost. The replica must stop,
+ *         and the database must be reopened. */
+MUST_CHECK int meta_db_flush(struct meta_db *db);
+
 /* Make all earlier commits durable (fdatasync of the WAL). Any thread, also
  * while another thread commits. Errors: -EIO, -ENOSPC: the replica must stop.
  */

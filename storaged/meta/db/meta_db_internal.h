@@ -292,10 +292,18 @@ struct meta_txn {
 
 struct meta_inode;
 
+/* The state of deferred commits: see meta_transaction.c. It changes under
+ * writer_lock, except that any thread resets `n_unread`. */
+struct meta_deferral {
+    _Atomic int64_t due_ms; /* of the deferred commit; 0: there is none */
+    atomic_bool is_lost;    /* deferred transactions have been rolled back */
+    atomic_uint n_unread;   /* transactions since the last flush */
+};
+
 struct meta_db {
     char *path; /* owned */
     struct meta_shard_id id;
-    struct meta_sql writer;    /* the writer's thread only */
+    struct meta_sql writer;    /* the writer's thread, or a flush */
     bool in_transaction;       /* the writer's thread only */
     atomic_uint feature_level; /* see meta_migrate.h */
     struct meta_counters counters;
@@ -315,9 +323,10 @@ struct meta_db {
     /* borrowed: the op being applied; NULL: the observer is not called */
     const Gabion__Op *observed;
 
-    /* Held by a transaction from BEGIN to its end, and by a checkpoint during
-     * its final phase. Taken before sync_lock. */
+    /* Held from meta_db_begin() to the transaction's end, by a flush, and by a
+     * checkpoint during its final phase. Taken before sync_lock. */
     pthread_mutex_t writer_lock;
+    struct meta_deferral deferral;
     struct meta_sql checkpointer; /* the checkpoint's thread only */
     atomic_uint_least64_t wal_pages;
     atomic_uint_least64_t n_begun; /* counts and numbers the transactions */
@@ -399,3 +408,15 @@ MUST_CHECK int meta_schema_check(struct meta_sql *sql,
 
 /* Notify the observer that the op being applied changes the inode. */
 void meta_db_notify_change(const struct meta_db *db, uint64_t ino);
+
+/* Reload the in-memory state from the last commit. Errors: those of SQLite */
+MUST_CHECK int meta_db_load(struct meta_db *db);
+
+/* meta_db_flush(), for a caller that holds writer_lock. */
+MUST_CHECK int meta_db_flush_locked(struct meta_db *db);
+
+/* Flush, and open a further connection to the database.
+ * Errors: those of meta_db_flush() and meta_sql_open() */
+MUST_CHECK int meta_db_connect(struct meta_db *db,
+                               unsigned cache_kib,
+                               struct meta_sql *ret_sql);

@@ -133,7 +133,7 @@ int meta_digest_new(struct meta_db *db, struct meta_digest **ret_digest)
     }
     digest->db = db;
     meta_db_pin(db);
-    rc = meta_sql_open(db->path, NULL, CACHE_KIB, &digest->sql, NULL);
+    rc = meta_db_connect(db, CACHE_KIB, &digest->sql);
     if (rc == 0) {
         rc = meta_sql_exec(&digest->sql, "BEGIN");
     }

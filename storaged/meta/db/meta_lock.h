@@ -3,8 +3,8 @@
  * A prepared part holds its locks until it is finished. A request that
  * conflicts with a lock fails with EINPROGRESS and is retried. Nothing blocks
  * on a lock, so there is no deadlock. The locks are stored in a database table
- * and mirrored in memory, because every op checks them. Writer's thread only,
- * except for reading `epoch` in struct meta_locks.
+ * and mirrored in memory, because every op checks them. The writer's lock is
+ * held, except for reading `epoch` in struct meta_locks.
  *
  * In memory a name is identified by its hash. Two names in one directory with
  * equal hashes are locked together, identically on all replicas. */

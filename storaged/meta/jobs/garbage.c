@@ -17,6 +17,9 @@
 #include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/query/meta_read.h"
 
+/* Most changes wake the collector. One pass serves all of this period. */
+#define GATHER_MS 250
+
 #define CALL_DEADLINE_MS 10000
 /* How often to check for a stop while calls are in flight. */
 #define CALL_WAIT_MS 100
@@ -628,5 +631,5 @@ void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
 
 void garbage_wake(struct garbage *garbage)
 {
-    worker_wake(&garbage->worker);
+    worker_wake_in(&garbage->worker, GATHER_MS);
 }

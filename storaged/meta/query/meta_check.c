@@ -70,6 +70,8 @@ static const char *const rules[] = {
     " d.parent, d.cookie, i.next_cookie)"
     " FROM dentry d JOIN inode i ON i.ino = d.parent"
     " WHERE d.cookie >= i.next_cookie",
+    "SELECT printf('directory %d: cookie %d is used more than once', parent,"
+    " cookie) FROM dentry GROUP BY parent, cookie HAVING count(*) > 1",
 
     /* nlink and size are what is counted. */
     "SELECT printf('inode %d: nlink %d, names %d', i.ino, i.nlink,"
@@ -414,7 +416,7 @@ int meta_check(struct meta_db *db,
     struct check check = { .is_stopping = is_stopping,
                            .context = context,
                            .findings = ret_findings };
-    int rc = meta_sql_open(db->path, NULL, CACHE_KIB, &check.sql, NULL);
+    int rc = meta_db_connect(db, CACHE_KIB, &check.sql);
 
     memset(ret_findings, 0, sizeof *ret_findings);
     meta_db_pin(db);

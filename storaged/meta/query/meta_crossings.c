@@ -155,12 +155,15 @@ static int add_intents(struct meta_crossings *crossings)
 }
 
 /* All statements see the same state of the shard. */
-static int make(struct meta_crossings *crossings, const struct meta_db *db)
+static int make(struct meta_crossings *crossings, struct meta_db *db)
 {
     sqlite3 *handle = crossings->sql.handle;
     char *attach = sqlite3_mprintf("ATTACH %Q AS shard; BEGIN", db->path);
     int rc = attach != NULL ? run(crossings, tables) : -ENOMEM;
 
+    if (rc == 0) {
+        rc = meta_db_flush(db);
+    }
     if (rc == 0) {
         rc = run(crossings, attach);
     }

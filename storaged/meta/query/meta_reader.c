@@ -190,7 +190,7 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
         return -ENOMEM;
     }
     reader->db = db;
-    rc = meta_sql_open(db->path, NULL, READER_CACHE_KIB, &reader->sql, NULL);
+    rc = meta_db_connect(db, READER_CACHE_KIB, &reader->sql);
     if (rc == 0) {
         rc = meta_sql_prepare(&reader->sql, reader_texts, READ_BASE_STATEMENTS);
     }

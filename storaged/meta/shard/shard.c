@@ -27,7 +27,7 @@ static void cancel_tasks(struct shard *shard)
  * database, so they are cancelled again once it is closed. */
 static void close_store(struct shard *shard)
 {
-    shard_store_close(shard);
+    (void)shard_store_close(shard);
     cancel_tasks(shard);
 }
 
@@ -45,7 +45,7 @@ static int machine_start(void *context,
     } else {
         cancel_tasks(shard);
         shard_drop_queues(shard);
-        shard_store_close(shard);
+        (void)shard_store_close(shard);
         rc = shard_repair_open(shard, shard->expected, msg);
     }
     if (rc == -EUCLEAN) {

@@ -207,7 +207,7 @@ static int apply_some(struct shard *shard,
     }
     *ret_n = n;
     if (rc == 0) {
-        rc = meta_db_commit(db);
+        rc = meta_db_commit_lazily(db);
     }
     if (rc != 0) {
         meta_db_rollback(db);
@@ -393,6 +393,24 @@ static void tell_roles(struct shard *shard)
     }
 }
 
+/* Make the deferred commit if it is due, or run again when it is. */
+static void flush_in_time(struct shard *shard, struct meta_db *db)
+{
+    int64_t due_ms = meta_db_flush_due_ms(db);
+    int64_t delay_ms = due_ms - clock_mono_ms();
+
+    if (due_ms == 0) {
+        return;
+    }
+    if (delay_ms > 0) {
+        pool_task_post_later(&shard->apply_task, delay_ms);
+    } else if (meta_db_flush(db) != 0) {
+        shard_fail(shard, "cannot commit applied entries to the database");
+    } else if (wants_keeping(shard)) {
+        pool_task_post(&shard->checkpoint_task);
+    }
+}
+
 void shard_apply(struct pool_task *task)
 {
     struct shard *shard = CONTAINER_OF(task, struct shard, apply_task);
@@ -409,18 +427,33 @@ void shard_apply(struct pool_task *task)
                 break;
             }
         }
+        flush_in_time(shard, db);
         shard_release(shard);
     }
     shard_end_reads(take_reads(shard), 0);
     shard_propose(shard);
 }
 
-/* Queue the read if its commit index has not been applied yet. */
+static bool has_deferred_commit(struct shard *shard)
+{
+    const struct meta_db *db = shard_hold(shard);
+    bool has = db != NULL && meta_db_flush_due_ms(db) != 0;
+
+    if (db != NULL) {
+        shard_release(shard);
+    }
+    return has;
+}
+
+/* Queue the read if its commit index has not been applied yet. A read that
+ * needs a flush also runs on the apply thread, so that no poller waits for the
+ * writer. */
 static bool wait_for_applying(struct shard *shard, struct shard_read *read)
 {
     bool waits;
 
-    if (read->check.index <= shard_applied(shard)) {
+    if (read->check.index <= shard_applied(shard) &&
+        !has_deferred_commit(shard)) {
         return false;
     }
     (void)pthread_mutex_lock(&shard->lock);

@@ -155,8 +155,9 @@ void shard_fail(struct shard *shard, const char *why);
 MUST_CHECK int shard_store_open(struct shard *shard, struct errmsg *msg);
 
 /* Wait until no thread holds the database, and close it. It may already be
- * closed. */
-void shard_store_close(struct shard *shard);
+ * closed. Errors: those of meta_db_flush(); it is closed nevertheless, and has
+ * applied less than shard_applied() */
+int shard_store_close(struct shard *shard);
 
 /* Whether enough has been applied since the last snapshot. */
 bool shard_is_snapshot_due_locked(const struct shard *shard);

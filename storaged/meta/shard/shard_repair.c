@@ -83,7 +83,7 @@ int shard_repair_open(struct shard *shard,
         rc = open_checked(shard, applied_min, msg);
     }
     if (rc != 0 || shard_is_damaged(shard)) {
-        shard_store_close(shard);
+        (void)shard_store_close(shard);
     }
     if (!shard_is_damaged(shard)) {
         return rc;

@@ -53,10 +53,11 @@ int shard_store_open(struct shard *shard, struct errmsg *msg)
     return 0;
 }
 
-void shard_store_close(struct shard *shard)
+int shard_store_close(struct shard *shard)
 {
     struct reader_pool *readers;
     struct meta_db *db;
+    int rc;
 
     (void)pthread_mutex_lock(&shard->store_lock);
     __atomic_store_n(&shard->is_wanted, true, __ATOMIC_RELAXED);
@@ -71,8 +72,10 @@ void shard_store_close(struct shard *shard)
     if (db != NULL && shard->config.host->copies != NULL) {
         copy_source_remove(shard->config.host->copies, shard->config.id.shard);
     }
+    rc = db != NULL ? meta_db_flush(db) : 0;
     reader_pool_free(readers);
     meta_db_close(db);
+    return rc;
 }
 
 /* -------------------------------------------------------------- holding */
@@ -108,12 +111,16 @@ bool shard_must_release(struct shard *shard)
 
 int shard_reader_take(struct shard *shard, struct meta_reader **ret_reader)
 {
+    struct meta_db *db = shard_hold(shard);
     int rc;
 
-    if (shard_hold(shard) == NULL) {
+    if (db == NULL) {
         return -EREMCHG;
     }
-    rc = reader_pool_take(shard->readers, ret_reader);
+    rc = meta_db_flush(db);
+    if (rc == 0) {
+        rc = reader_pool_take(shard->readers, ret_reader);
+    }
     if (rc != 0) {
         shard_release(shard);
     }
@@ -274,10 +281,9 @@ static int replace(struct shard *shard,
                    const char *copy,
                    struct errmsg *msg)
 {
-    int rc = 0;
+    int rc = shard_store_close(shard);
 
-    shard_store_close(shard);
-    if (has_applied(shard, index)) {
+    if (rc != 0 || has_applied(shard, index)) {
         meta_create_remove(copy);
     } else {
         rc = meta_replace(shard->config.path, copy, NULL, msg);

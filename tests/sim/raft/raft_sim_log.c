@@ -21,6 +21,9 @@ void sim_log_open(struct sim_world *world)
          raft_log_open(path, SIM_CLUSTER, &world->log, NULL) != 0)) {
         abort();
     }
+    if (path != NULL) {
+        raft_log_allow_redo(world->log);
+    }
 }
 
 void sim_log_close(struct sim_world *world)

@@ -15,6 +15,7 @@
 
 #include "common/clock.h"
 #include "storaged/raft/raft_group.h"
+#include "storaged/sql/meta_create.h"
 #include "tests/run_suite.h"
 #include "tests/sim/raft/raft_plants.h"
 #include "tests/sim/raft/raft_sim.h"
@@ -80,9 +81,7 @@ END_TEST
 START_TEST(real_logs_hold_the_same)
 {
     char directory[] = "/dev/shm/gabion-raftsim-XXXXXX";
-    static const char *const suffixes[] = { "", "-wal", "-shm", "-journal" };
     char path[64];
-    char file[96];
 
     if (mkdtemp(directory) == NULL) {
         return; /* no such place here */
@@ -95,10 +94,7 @@ START_TEST(real_logs_hold_the_same)
         options.log_path = path;
         options.faults_ms = 6000;
         sim_run(&options, &result);
-        for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
-            (void)snprintf(file, sizeof file, "%s%s", path, suffixes[i]);
-            (void)unlink(file);
-        }
+        meta_create_remove(path);
         ck_assert_msg(result.violation[0] == '\0', "%s", result.violation);
     }
     ck_assert_int_eq(rmdir(directory), 0);

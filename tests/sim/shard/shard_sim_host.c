@@ -63,6 +63,15 @@ void pool_task_post(struct pool_task *task)
     }
 }
 
+/* The shard's clock runs fast, because a task that waits for it is posted again
+ * and again. So a commit is deferred for 50 simulated milliseconds. */
+int64_t __wrap_clock_mono_ms(void);
+
+int64_t __wrap_clock_mono_ms(void)
+{
+    return sim_world != NULL ? 1 + 20 * (int64_t)sim_world->now : 1;
+}
+
 /* Any task may be late here. */
 void pool_task_post_later(struct pool_task *task, int64_t ms)
 {
@@ -407,7 +416,7 @@ static void answer_early(struct served *served)
     batch.n_op = served->submit->n_op;
     batch.op = served->submit->op;
     if (db != NULL) {
-        if (meta_db_begin(db) != 0 ||
+        if (meta_db_flush(db) != 0 || meta_db_begin(db) != 0 ||
             __real_apply_entry(db, UINT64_MAX >> 2, &batch, &results) != 0) {
             abort();
         }

@@ -296,7 +296,8 @@ static int fetch(void *context,
 
     (void)msg;
     meta_create_remove(path);
-    if (source == NULL || sqlite3_open(path, &to) != SQLITE_OK) {
+    if (source == NULL || meta_db_flush(source->shard->db) != 0 ||
+        sqlite3_open(path, &to) != SQLITE_OK) {
         abort();
     }
     backup = sqlite3_backup_init(to, "main", source->shard->db->writer.handle,

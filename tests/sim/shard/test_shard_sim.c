@@ -130,12 +130,12 @@ START_TEST(no_seed_violates_anything)
 {
     uint64_t n = number_from("SHARD_SIM_SEEDS", _i >= 2 ? 6 : 12);
     uint64_t first = number_from("SHARD_SIM_FIRST", 1);
-    int64_t end_ms = clock_mono_ms() +
+    int64_t end_ms = clock_mono_ns() / 1000000 +
                      (int64_t)number_from("SHARD_SIM_SECONDS", 86400) * 1000;
     struct sim_result sum = { .n_events = 0 };
     uint64_t done = 0;
 
-    while (done < n && clock_mono_ms() < end_ms) {
+    while (done < n && clock_mono_ns() / 1000000 < end_ms) {
         struct sim_options options =
             options_of(_i >= 2 ? 2 * (first + done) : first + done);
         struct sim_result result;

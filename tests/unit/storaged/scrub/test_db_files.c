@@ -1,6 +1,7 @@
 /* A damaged Raft log: noticed while the node runs, handled when it starts. */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -104,6 +105,31 @@ START_TEST(a_damaged_log_moves_aside_with_the_shards)
     ck_assert_int_eq(access(path, F_OK), -1);
     file_damage_run("cd %s/meta && test ! -e shard-0.db -a ! -e raft.db-seal"
                     " -a -e damaged-*/shard-0.db",
+                    data_dir(0));
+}
+END_TEST
+
+START_TEST(a_log_that_has_lost_a_recorded_turn_moves_aside)
+{
+    struct log_entry entry = {
+        .index = 1, .term = 1, .kind = ENTRY_NOOP, .data = buf_new(8)
+    };
+    const struct raft_write write = { .entries = &entry, .n_entries = 1 };
+
+    ck_assert_ptr_nonnull(entry.data);
+    memset(entry.data->data, 0, entry.data->size);
+    raft_log_allow_redo(raft_log);
+    add_replica(2);
+    ck_assert_int_eq(raft_log_begin(raft_log), 0);
+    ck_assert_int_eq(raft_log_write(raft_log, 2, &write), 0);
+    ck_assert_int_eq(raft_log_commit(raft_log), 0);
+    buf_unref(entry.data);
+    ck_assert_int_eq(raft_log_begin(raft_log), 0); /* no flush at the close */
+    close_log();
+    file_damage_run("truncate -s 0 %s-redo", path);
+    ck_assert_int_eq(check(), 0);
+    file_damage_run("cd %s/meta && test ! -e raft.db -a ! -e raft.db-redo"
+                    " -a ! -e raft.db-redo-seal -a -e damaged-*/shard-0.db",
                     data_dir(0));
 }
 END_TEST
@@ -256,6 +282,7 @@ int main(void)
     tcase_add_test(tcase, an_intact_log_stays);
     tcase_add_loop_test(tcase, a_damaged_log_moves_aside_with_the_shards, 0,
                         N_DAMAGES);
+    tcase_add_test(tcase, a_log_that_has_lost_a_recorded_turn_moves_aside);
     tcase_add_test(tcase, a_damaged_log_stays_if_no_others_can_replace_it);
     tcase_add_loop_test(tcase, damage_to_the_open_log_calls_for_a_restart, 0,
                         N_DAMAGES);

@@ -63,6 +63,8 @@ static const struct {
     { "UPDATE dentry SET parent = 4 WHERE name = CAST('link' AS BLOB)",
       "inode 4: has entries" },
     { "UPDATE inode SET next_cookie = 1 WHERE ino = 2", "directory 2: cookie" },
+    { "DROP INDEX dentry_cookie; UPDATE dentry SET cookie = 1 WHERE parent = 2",
+      "cookie 1 is used more than once" },
     { "UPDATE inode SET policy = 17 * 256 WHERE ino = 2", "inode 2: policy" },
     { "UPDATE inode SET nlink = 1 WHERE ino = 4", "inode 4: nlink 1, names 2" },
     { "UPDATE inode SET nlink = 2 WHERE ino = 2",

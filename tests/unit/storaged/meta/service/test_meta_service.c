@@ -487,6 +487,7 @@ START_TEST(the_database_is_checked_on_request)
     free_reply(reply);
 
     ck_assert_int_eq(sqlite3_open(fixture.path, &sqlite), SQLITE_OK);
+    (void)sqlite3_busy_timeout(sqlite, 10000);
     ck_assert_int_eq(sqlite3_exec(sqlite,
                                   "UPDATE inode SET n_xattrs = 5 WHERE ino > 1",
                                   NULL, NULL, NULL),
@@ -539,6 +540,7 @@ START_TEST(what_leads_to_other_shards_is_listed_on_request)
     (void)snprintf(sql, sizeof sql, "UPDATE inode SET nlink = 2 WHERE ino = %d",
                    (int)ino);
     ck_assert_int_eq(sqlite3_open(fixture.path, &sqlite), SQLITE_OK);
+    (void)sqlite3_busy_timeout(sqlite, 10000);
     ck_assert_int_eq(sqlite3_exec(sqlite, sql, NULL, NULL, NULL), SQLITE_OK);
     (void)sqlite3_close(sqlite);
     for (uint64_t listing = 7; listing < 9; listing++) {

@@ -52,8 +52,9 @@ START_TEST(a_long_wal_is_checkpointed)
     world.wal_pages_max = 50;
     shard_world_start(&world);
     session = shard_world_session(&world);
-    for (unsigned i = 0; i < 200; i++) {
+    for (unsigned i = 0; i < 200; i++) { /* each read forces a commit */
         (void)shard_world_reserve(&world, session, 2 + i, 1);
+        ck_assert_uint_eq(shard_world_lookup(&world, "missing"), 0);
     }
     while (stats().checkpoints == 0) {
         look_again(deadline_ms);

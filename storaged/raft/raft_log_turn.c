@@ -1,0 +1,326 @@
+/* Making turns durable, in the redo log or in the database, and keeping the
+ * database's files small.
+ *
+ * Every turn changes the rows at once. While the redo log has records, SQLite's
+ * transaction stays open between turns, and loads read from it. A record is a
+ * sequence of entries, each a struct entry_header followed by the data. */
+#include <assert.h>
+#include <endian.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "storaged/raft/raft_log_internal.h"
+#include "storaged/sql/free_pages.h"
+#include "storaged/sql/page_scrub.h"
+#include "storaged/sql/wal_vfs.h"
+
+/* The checkpoint threshold, in frames. It leaves room for the transaction of a
+ * full redo log within the file's preallocated size. */
+#define WAL_PAGES_MAX \
+    ((int)((WAL_VFS_SIZE - REDO_LOG_SIZE * 3 / 2) / WAL_FRAME_SIZE))
+
+#define REDO_RETRY_MS 60000
+
+/* Little-endian, without padding. */
+struct entry_header {
+    uint64_t index;
+    uint64_t term;
+    uint32_t group;
+    uint32_t kind;
+    uint64_t size;
+};
+
+int log_fail(struct raft_log *log, int rc)
+{
+    if (rc != 0 && !log->failed) {
+        log->failed = true;
+        log_error("Raft log failed error=\"%s\"", err_text(rc));
+    }
+    return rc;
+}
+
+bool raft_log_has_failed(struct raft_log *log)
+{
+    if (log->in_transaction && sqlite3_get_autocommit(log->sql.handle) != 0) {
+        (void)log_fail(log, -EIO);
+    }
+    return log->failed;
+}
+
+/* ------------------------------------------------------------- transactions */
+
+static int begin_transaction(struct raft_log *log)
+{
+    int rc =
+        log->in_transaction ? 0 : meta_sql_run(log_statement(log, LOG_BEGIN));
+
+    log->in_transaction = rc == 0;
+    return rc;
+}
+
+/* Open the redo log if it is wanted, and again if its files are gone. Returns
+ * whether it has been opened. Without it, turns are only slower. */
+static bool open_redo(struct raft_log *log)
+{
+    int rc;
+
+    if (!log->may_open_redo || clock_mono_ms() < log->redo_retry_ms ||
+        (log->redo != NULL &&
+         (!log->is_salt_used || redo_log_is_in_place(log->redo)))) {
+        return false;
+    }
+    redo_log_close(log->redo);
+    log->redo = NULL;
+    rc = redo_log_open(log->path, &log->redo);
+    if (rc != 0) {
+        log_warn("cannot open the redo log, metadata changes are slower "
+                 "file=%s" REDO_LOG_SUFFIX " error=\"%s\"",
+                 log->path, err_text(rc));
+        log->redo_retry_ms = clock_mono_ms() + REDO_RETRY_MS;
+    }
+    return rc == 0;
+}
+
+/* The salt is 0 while the redo log is not in use. */
+static int put_new_salt(struct raft_log *log)
+{
+    sqlite3_stmt *statement = log_statement(log, LOG_META_PUT);
+    uint64_t random;
+
+    if (getrandom(&random, sizeof random, 0) != sizeof random) {
+        return -EIO;
+    }
+    log->salt = log->redo != NULL ? random | 1 : 0;
+    meta_sql_bind(statement, (int64_t[]){ LOG_FORMAT_REDO, (int64_t)log->salt },
+                  2);
+    return meta_sql_run(statement);
+}
+
+/* Commit the database, which voids the redo log's records. */
+static int commit_transaction(struct raft_log *log)
+{
+    int rc = 0;
+
+    if (open_redo(log) || log->is_salt_used) {
+        rc = put_new_salt(log);
+    }
+    if (rc == 0) {
+        rc = meta_sql_run(log_statement(log, LOG_COMMIT));
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    log->in_transaction = false;
+    log->is_salt_used = false;
+    if (log->redo != NULL) {
+        redo_log_restart(log->redo, log->salt);
+    }
+    return 0;
+}
+
+bool raft_log_can_flush(const struct raft_log *log)
+{
+    return log->in_transaction && !log->failed;
+}
+
+int raft_log_flush(struct raft_log *log)
+{
+    assert(!log->in_turn || log->failed);
+    if (raft_log_has_failed(log)) {
+        return -EIO;
+    }
+    return log->in_transaction ? log_fail(log, commit_transaction(log)) : 0;
+}
+
+void log_close_redo(struct raft_log *log)
+{
+    redo_log_close(log->redo);
+    log->redo = NULL;
+    log->may_open_redo = false;
+    if (log->salt != 0 && !log->in_turn && !raft_log_has_failed(log) &&
+        begin_transaction(log) == 0) {
+        log->is_salt_used = true;
+        (void)commit_transaction(log); /* or else the next start replays */
+    }
+}
+
+/* -------------------------------------------------------------------- turns */
+
+void raft_log_allow_redo(struct raft_log *log)
+{
+    log->may_open_redo = true;
+}
+
+int raft_log_begin(struct raft_log *log)
+{
+    assert(!log->in_turn);
+    if (raft_log_has_failed(log)) {
+        return -EIO;
+    }
+    log->in_turn = true;
+    log->is_recorded = log->redo != NULL;
+    log->has_writes = false;
+    return log_fail(log, begin_transaction(log));
+}
+
+void log_record(struct raft_log *log,
+                uint32_t group,
+                const struct raft_write *write)
+{
+    if (write == NULL || write->has_vote || write->from != 0 ||
+        write->snapshot != NULL) {
+        log->is_recorded = false;
+        return;
+    }
+    for (size_t i = 0; i < write->n_entries && log->is_recorded; i++) {
+        const struct log_entry *entry = &write->entries[i];
+        struct entry_header header = { htole64(entry->index),
+                                       htole64(entry->term), htole32(group),
+                                       htole32(entry->kind),
+                                       htole64(entry->data->size) };
+
+        log->has_writes = true;
+        log->is_recorded =
+            redo_log_add(log->redo, &header, sizeof header) &&
+            redo_log_add(log->redo, entry->data->data, entry->data->size);
+    }
+}
+
+int raft_log_commit(struct raft_log *log)
+{
+    assert(log->in_turn);
+    if (log->failed) {
+        return -EIO;
+    }
+    log->in_turn = false;
+    if (!log->is_recorded || !log->has_writes) {
+        return log_fail(log, commit_transaction(log));
+    }
+    log->is_salt_used = true;
+    return log_fail(log, redo_log_commit(log->redo));
+}
+
+/* ---------------------------------------------------------------- replaying */
+
+/* Append the entry at the start of `*data`, and advance past it. */
+static int replay_entry(struct raft_log *log,
+                        const uint8_t **data,
+                        size_t *size)
+{
+    struct entry_header header;
+    struct log_entry entry;
+    size_t data_size;
+    int rc;
+
+    if (*size < sizeof header) {
+        return -EBADMSG;
+    }
+    memcpy(&header, *data, sizeof header);
+    if (le64toh(header.size) > *size - sizeof header) {
+        return -EBADMSG;
+    }
+    data_size = (size_t)le64toh(header.size);
+    entry = (struct log_entry){ .index = le64toh(header.index),
+                                .term = le64toh(header.term),
+                                .kind = (enum entry_kind)le32toh(header.kind),
+                                .data = buf_new(data_size) };
+    if (entry.data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(entry.data->data, *data + sizeof header, data_size);
+    *data += sizeof header + data_size;
+    *size -= sizeof header + data_size;
+    rc = log_append(log, le32toh(header.group), &entry, 1);
+    buf_unref(entry.data);
+    return rc == -EINVAL ? -EBADMSG : rc;
+}
+
+/* redo_record_cb */
+static int replay_record(void *context, const uint8_t *data, size_t size)
+{
+    struct raft_log *log = context;
+    int rc = begin_transaction(log);
+
+    while (rc == 0 && size > 0) {
+        rc = replay_entry(log, &data, &size);
+    }
+    return rc;
+}
+
+int log_replay(struct raft_log *log)
+{
+    int64_t salt = 0;
+    int rc = meta_sql_integer(&log->sql,
+                              "SELECT coalesce((SELECT value FROM meta"
+                              " WHERE key = 'redo_salt'), 0)",
+                              &salt);
+
+    if (rc != 0 || salt == 0) {
+        return rc;
+    }
+    log->salt = (uint64_t)salt;
+    log->is_salt_used = true;
+    rc = redo_log_replay(log->path, log->salt, replay_record, log);
+    if (rc == -EBADMSG) {
+        (void)page_scrub_mark_damaged(
+            log->path, "its redo log is damaged, missing or an older copy");
+    }
+    return rc;
+}
+
+/* --------------------------------------------------- checkpoints, shrinking */
+
+static int checkpoint(struct raft_log *log)
+{
+    int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
+                                         SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
+
+    if (code != SQLITE_OK) {
+        return meta_sql_fail(log->sql.handle, code);
+    }
+    log->wal_pages = 0;
+    log->has_released = false;
+    return 0;
+}
+
+int raft_log_checkpoint(struct raft_log *log)
+{
+    assert(!log->in_turn || log->failed);
+    if (log->failed) {
+        return -EIO;
+    }
+    return log->in_transaction || log->wal_pages < WAL_PAGES_MAX
+               ? 0
+               : log_fail(log, checkpoint(log));
+}
+
+bool raft_log_can_shrink(const struct raft_log *log)
+{
+    return log->may_shrink && !log->failed;
+}
+
+/* A busy group's log halves at each snapshot and then grows again, so as many
+ * free pages as used ones are kept. */
+int raft_log_shrink(struct raft_log *log)
+{
+    static const struct free_pages_policy policy = { 100, FREE_PAGES_SMALL };
+    enum free_pages_result result;
+    int rc = raft_log_flush(log);
+
+    if (rc == 0) {
+        rc = log_fail(log, free_pages_release(&log->sql, &policy, &result));
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (result == FREE_PAGES_RELEASED) {
+        log->has_released = true;
+        return raft_log_checkpoint(log);
+    }
+    log->may_shrink = false;
+    rc = log->has_released ? checkpoint(log) : 0;
+    return rc == -ENOSPC ? 0 : log_fail(log, rc); /* the WAL keeps the pages */
+}
