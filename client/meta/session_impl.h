@@ -75,8 +75,8 @@ struct given_up {
     uint64_t sequences[SEQUENCE_WINDOW_SIZE];
 };
 
-/* Number of hash buckets for counting deferred ops per inode. */
-#define SESSION_DEFERRED_SLOTS 4096u
+/* Number of counters in session.deferred_counts. */
+#define SESSION_DEFERRED_SLOTS 65536u
 
 /* Maximum number of ops in one message. */
 #define SESSION_MESSAGE_OPS 256u
@@ -134,8 +134,8 @@ struct session {
     int renewal_rc;      /* result of the last renewal */
     uint64_t n_lost;     /* see session_n_lost() */
     uint64_t last_order; /* see session_last_deferred() */
-    uint32_t deferred_counts[SESSION_DEFERRED_SLOTS]; /* deferred ops, by hash
-                                              of the affected inodes */
+    /* A counting Bloom filter of the inodes that deferred ops affect. */
+    uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
 };
 
 /* session.c -----------------------------------------------------------------

@@ -14,9 +14,18 @@
 
 /* --------------------------------------------------------------- concerned */
 
-static uint32_t *concern_of(struct session *session, uint64_t ino)
+/* An inode has this many counters, each chosen by 16 bits of its hash. A false
+ * positive makes a read wait for write-back. With 2,000 inodes in the queues,
+ * that happens to one other inode in 5,000. */
+#define N_PROBES 4u
+
+_Static_assert(SESSION_DEFERRED_SLOTS == UINT16_MAX + 1, "see concern_of()");
+
+static uint32_t *concern_of(struct session *session,
+                            uint64_t ino,
+                            unsigned probe)
 {
-    return &session->deferred_counts[mix64(ino) % SESSION_DEFERRED_SLOTS];
+    return &session->deferred_counts[(uint16_t)(mix64(ino) >> 16 * probe)];
 }
 
 static void count_concerns_locked(struct session *session,
@@ -24,10 +33,21 @@ static void count_concerns_locked(struct session *session,
                                   bool comes)
 {
     for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
-        if (deferred->inos[i] != 0) {
-            *concern_of(session, deferred->inos[i]) += comes ? 1 : UINT32_MAX;
+        for (unsigned j = 0; j < N_PROBES && deferred->inos[i] != 0; j++) {
+            *concern_of(session, deferred->inos[i], j) +=
+                comes ? 1 : UINT32_MAX;
         }
     }
+}
+
+static bool may_have_deferred_locked(struct session *session, uint64_t ino)
+{
+    bool may_have = true;
+
+    for (unsigned i = 0; i < N_PROBES && may_have; i++) {
+        may_have = *concern_of(session, ino, i) != 0;
+    }
+    return may_have;
 }
 
 bool session_has_deferred(struct session *session, uint64_t ino)
@@ -35,7 +55,7 @@ bool session_has_deferred(struct session *session, uint64_t ino)
     bool defers;
 
     (void)pthread_mutex_lock(&session->lock);
-    defers = *concern_of(session, ino) != 0;
+    defers = may_have_deferred_locked(session, ino);
     (void)pthread_mutex_unlock(&session->lock);
     return defers;
 }
@@ -346,7 +366,7 @@ uint64_t session_last_deferred_on(struct session *session,
     uint64_t found = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    if (*concern_of(session, ino) != 0) {
+    if (may_have_deferred_locked(session, ino)) {
         index = session_loan_queue_locked(session, index);
         next = TAILQ_FIRST(&session->shards[index].queue);
     }
@@ -371,7 +391,7 @@ bool session_defers_mtime(struct session *session, uint64_t ino)
     const struct deferred *next = NULL;
 
     (void)pthread_mutex_lock(&session->lock);
-    if (*concern_of(session, ino) != 0) {
+    if (may_have_deferred_locked(session, ino)) {
         index = session_loan_queue_locked(session, index);
         next = TAILQ_FIRST(&session->shards[index].queue);
     }

@@ -179,6 +179,23 @@ static void check_applied(const uint64_t *inos, size_t n)
     (void)pthread_mutex_unlock(&fake.lock);
 }
 
+/* Reading such an inode would wait for the write-back of the others. */
+START_TEST(other_inodes_rarely_count_as_deferred)
+{
+    unsigned n_false = 0;
+
+    connect_to_fake(1, 10000);
+    for (uint64_t ino = 2; ino < 2002; ino++) {
+        ck_assert_int_eq(defer(ino), 0);
+    }
+    for (uint64_t ino = 2002; ino < 12002; ino++) {
+        n_false += session_has_deferred(session, ino);
+    }
+    ck_assert_uint_lt(n_false, 20);
+    ck_assert(session_has_deferred(session, 2001));
+}
+END_TEST
+
 START_TEST(deferred_ops_go_in_order_when_they_must)
 {
     connect_to_fake(1, 5000);
@@ -576,6 +593,7 @@ int main(void)
 
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, NULL, tear_down);
+    tcase_add_test(tcase, other_inodes_rarely_count_as_deferred);
     tcase_add_test(tcase, deferred_ops_go_in_order_when_they_must);
     tcase_add_test(tcase, an_op_comes_after_those_that_concern_its_inode);
     tcase_add_test(tcase, a_flush_ends_where_it_was_told_to);
