@@ -448,6 +448,8 @@ int page_cache_install(uint64_t limit)
     };
 
     page_cache_set_limit(limit);
+    /* SQLite's own statistics take one global lock for each allocation. */
+    (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
     return sqlite3_config(SQLITE_CONFIG_PCACHE2, &methods) == SQLITE_OK
                ? 0
                : -EBUSY;
