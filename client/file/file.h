@@ -241,8 +241,8 @@ MUST_CHECK int file_allocate(struct file *file,
                              unsigned how);
 
 /* copy_file_range(2) by sharing extents; falls back to copying bytes where
- * they cannot be shared, as between shards or policies. Errors as file_read()
- * and file_write(). */
+ * they cannot be shared, as between policies, and for small files. Errors as
+ * file_read() and file_write(). */
 MUST_CHECK int file_clone(struct file *source,
                           uint64_t source_offset,
                           struct file *file,

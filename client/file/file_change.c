@@ -285,16 +285,23 @@ int file_defer_allocate(struct file *file,
 
 /* -------------------------------------------------------------------- clone */
 
-/* Whether copying the file's bytes is cheaper than sharing its extents: they
- * are in memory, or few enough to be. */
-static bool is_small(struct file *file)
+/* Files of this size are cloned even if that has to wait for write-back. */
+#define ALWAYS_CLONED_SIZE (2u << 20)
+
+/* Whether copying the file's bytes from `offset` is cheaper than sharing its
+ * extents. A copy is written back with other files. A clone waits for up to
+ * three commits, and so for the write-back of all files before it. cp ends with
+ * a call at the end of the file. */
+static bool is_cheap_to_copy(struct file *file, uint64_t offset)
 {
-    bool small;
+    uint64_t pending = write_memory_used(file->store->memory);
+    uint64_t size;
 
     (void)pthread_mutex_lock(&file->lock);
-    small = file->attr_known && file_size_locked(file) <= FILE_INLINE_MAX;
+    size = file->attr_known ? file_size_locked(file) : UINT64_MAX;
     (void)pthread_mutex_unlock(&file->lock);
-    return small;
+    return size < BORROW_LENGTH_MIN || size <= offset ||
+           (size < ALWAYS_CLONED_SIZE && 2 * size < pending);
 }
 
 static int copy_bytes(struct file *source,
@@ -457,7 +464,8 @@ int file_clone(struct file *source,
     }
     length = MIN(length, FILE_SIZE_MAX - source_offset);
     length = MIN(length, FILE_SIZE_MAX - offset);
-    if (can_share(source, source_offset, file, length) && !is_small(source) &&
+    if (can_share(source, source_offset, file, length) &&
+        !is_cheap_to_copy(source, source_offset) &&
         !may_have_data(file, offset, length)) {
         rc = share_extents(source, source_offset, file, offset, length,
                            ret_length);

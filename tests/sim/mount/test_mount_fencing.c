@@ -20,7 +20,7 @@
 #include "tests/sim/mount/thread_sim.h"
 
 #define SMALL 300u    /* inline */
-#define LARGE 120000u /* in an object */
+#define LARGE 270000u /* in an object, and worth a clone */
 
 #define COUNT(array) ((int)(sizeof(array) / sizeof((array)[0])))
 

@@ -101,6 +101,42 @@ START_TEST(a_late_flush_does_not_move_an_mtime_that_was_set)
 }
 END_TEST
 
+static const struct {
+    size_t size;
+    size_t pending; /* in another file */
+    uint64_t n_clones;
+} clone_costs[] = {
+    { 200000, 0, 0 },
+    { 300000, 0, 1 },
+    { 300000, 900000, 0 },
+    { 2 * MIB, 900000, 1 },
+};
+
+START_TEST(a_file_is_copied_if_a_clone_would_take_longer)
+{
+    struct file *source = create_file(INO);
+    struct file *file = create_file(INO + 1);
+    struct file *other = create_file(INO + 2);
+    size_t size = clone_costs[_i].size;
+    uint64_t done;
+
+    ck_assert_int_eq(write_at(source, 0, size), 0);
+    ck_assert_int_eq(file_fsync(source), 0);
+    if (clone_costs[_i].pending > 0) {
+        ck_assert_int_eq(write_at(other, 0, clone_costs[_i].pending), 0);
+    }
+    ck_assert_int_eq(file_clone(source, 0, file, 0, INT64_MAX, &done), 0);
+    ck_assert_int_eq(file_clone(source, size, file, size, INT64_MAX, &done), 0);
+    ck_assert_uint_eq(counts_now().n_clones, clone_costs[_i].n_clones);
+    ck_assert(reads_back(file, 0, size));
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(file_flush(other), 0);
+    file_put(source);
+    file_put(file);
+    file_put(other);
+}
+END_TEST
+
 START_TEST(a_clone_shares_or_copies)
 {
     struct file *source = create_file(INO);
@@ -274,6 +310,8 @@ static void add_changing(Suite *suite)
     tcase_add_test(tcase, holes_are_told_apart_from_data);
     tcase_add_test(tcase, a_late_flush_does_not_move_an_mtime_that_was_set);
     tcase_add_loop_test(tcase, a_clone_shares_or_copies, 0, 3);
+    tcase_add_loop_test(tcase, a_file_is_copied_if_a_clone_would_take_longer, 0,
+                        sizeof clone_costs / sizeof clone_costs[0]);
     tcase_add_loop_test(tcase, fsync_of_a_clone_syncs_the_blocks_that_it_shares,
                         0, 2);
 }
