@@ -248,6 +248,9 @@ int fs_copy_range(const struct fs_caller *caller,
         return rc;
     }
     rc = fs_check_locks(source);
+    if (rc == 0) { /* as a read does, in case the bytes are copied */
+        rc = fs_attr_get(source->client, source->inode, &attr);
+    }
     if (rc == 0) {
         /* file_clone() must know whether it replaces data. */
         rc = fs_attr_get(target->client, target->inode, &attr);

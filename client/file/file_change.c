@@ -290,8 +290,8 @@ int file_defer_allocate(struct file *file,
 
 /* Whether copying the file's bytes from `offset` is cheaper than sharing its
  * extents. A copy is written back with other files. A clone waits for up to
- * three commits, and so for the write-back of all files before it. cp ends with
- * a call at the end of the file. */
+ * three commits, and so for the write-back of all files before it. Nothing is
+ * left to share in the last call of cp, at the end of the file. */
 static bool is_cheap_to_copy(struct file *file, uint64_t offset)
 {
     uint64_t pending = write_memory_used(file->store->memory);

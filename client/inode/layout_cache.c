@@ -17,7 +17,7 @@
 
 /* A prefetched layout costs one credit. One that is used earns CREDIT_USED.
  * While the cache has room, an unused one may still be used later, so each
- * request also earns CREDIT_REQUEST. That many layouts add little to its cost.
+ * request also earns CREDIT_REQUEST. That many layouts hardly slow a request.
  */
 #define CREDIT_MAX     TAKEN_MAX
 #define CREDIT_USED    3u

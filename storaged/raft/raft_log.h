@@ -7,7 +7,7 @@
  * writes (messages that carry a vote, PERSISTED events) must wait until
  * raft_log_commit() has returned 0.
  *
- * Every error is fatal: it is logged, and all later calls except
+ * Every write error is fatal: it is logged, and all later calls except
  * raft_log_close() return -EIO. The node must then stop its replicas and
  * restart them from the disk. Nothing is retried, because the disk's content is
  * unknown after a failed sync.

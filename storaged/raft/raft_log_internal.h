@@ -95,6 +95,6 @@ void log_record(struct raft_log *log,
                 uint32_t group,
                 const struct raft_write *write);
 
-/* Apply the redo log to a log that has just been opened. This writes nothing,
+/* Apply the redo log to a log that has just been opened. This commits nothing,
  * so it works on a full disk. Errors: those of redo_log_replay() */
 MUST_CHECK int log_replay(struct raft_log *log);

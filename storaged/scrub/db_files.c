@@ -192,7 +192,8 @@ static int set_aside(const char *data, const char *log)
 }
 
 /* Verify the pages, and the redo log by replaying it. Other reasons why the log
- * cannot be opened are reported when the node opens it.
+ * cannot be opened are reported when the node opens it. This precedes the
+ * creation of a missing seal, so deleting the seals makes it accept damage.
  * Errors: those of page_scrub_closed() */
 static int verify_log(const char *path, uint64_t cluster)
 {

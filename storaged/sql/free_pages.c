@@ -15,8 +15,8 @@
 #define MOVE_ROUNDS_MAX 32u
 
 /* The largest content that is rebuilt although its pages could be moved. That
- * takes a few seconds. */
-#define REBUILD_SIZE_MAX (UINT64_C(256) << 20)
+ * takes about a second, during which a new leader could apply nothing. */
+#define REBUILD_SIZE_MAX (UINT64_C(64) << 20)
 
 #define AUTO_VACUUM_INCREMENTAL 2
 

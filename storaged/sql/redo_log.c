@@ -302,8 +302,9 @@ static int check_complete(const char *path,
         return is_short || (seal.salt == salt && seal.n_frames > n) ? -EBADMSG
                                                                     : 0;
     }
-    if (rc != -ENOENT || !is_short) {
-        return rc == -ENOENT ? 0 : rc;
+    rc = rc == -ENOENT || rc == -EIO ? 0 : rc; /* the seal claims nothing */
+    if (rc != 0 || !is_short) {
+        return rc;
     }
     if (page_seal_load(path, &seal) != -ENOENT) {
         return -EBADMSG;

@@ -9,9 +9,9 @@
  * R2 A record is durable before the next one is written, and shares no block
  *    with it. So only the last one can be torn, and that was not acknowledged.
  * R3 The seal `NAME-redo-seal` (page_seal.h) counts the durable records. Fewer
- *    valid ones than that are damage, not a torn write. So are a gap, and a
- *    next record that cannot be read. Damage is accepted, with a warning, only
- *    if neither the log nor the database has a seal.
+ *    valid ones than that are damage, not a torn write. A gap, or an unreadable
+ *    block after the last valid record, is also damage. Damage is accepted,
+ *    with a warning, only if neither the log nor the database has a seal.
  *
  * The file is preallocated, and written with direct I/O where the filesystem
  * has it. Records start at multiples of 4,096 bytes. Numbers are little-endian.

@@ -42,6 +42,16 @@ def probe(path: Path) -> str | None:
     return None
 
 
+def listing_problem(directory: Path) -> str | None:
+    """A shard keeps the leases of a lost session until that has expired there too."""
+    try:
+        for path in directory.rglob("*"):
+            path.lstat()
+    except TimeoutError as error:
+        return f"cannot list {directory}: {error}"
+    return None
+
+
 def snapshot(directory: Path) -> Snapshot:
     """Read all files below `directory`."""
     files = (str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file())

@@ -145,6 +145,8 @@ class CombinedTest:
         ops = history.load(histories.glob("*.jsonl"))
         self.outcomes.update(
             f"{op.file.partition('/')[0]} {'ok' if op.ok else op.error or 'killed'}" for op in ops)
+        await wait_clear(lambda: self._on_mount(audit.listing_problem, self._root / name),
+                         RECOVERY_SECONDS)
         found = await self._on_mount(audit.snapshot, self._root / name)
         (histories / "audit.json").write_text(json.dumps(found))
         (histories / "crashes.json").write_text(json.dumps([vars(crash) for crash in crashes]))

@@ -122,8 +122,8 @@ MUST_CHECK int meta_db_commit_lazily(struct meta_db *db);
 int64_t meta_db_flush_due_ms(const struct meta_db *db);
 
 /* Commit what has been deferred. Any thread that is not in a transaction; it
- * may wait for the writer's. All functions that sync or checkpoint the
- * database, or open a connection to it, do this first. Closing it does not.
+ * may wait for the writer's transaction. All functions that sync or checkpoint
+ * the database, or open a connection to it, do this first. Closing it does not.
  *
  * Errors: -EREMCHG deferred transactions have been lost. The replica must stop,
  *         and the database must be reopened. */

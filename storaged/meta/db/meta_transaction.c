@@ -12,8 +12,8 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/page_cache.h"
 
-/* After a flush, this many transactions commit at once. A shard that is read
- * often thus defers nothing, and its readers never wait for the writer. */
+/* After a flush, this many transactions commit immediately. A shard that is
+ * read often thus defers nothing, and its readers never wait for the writer. */
 #define EAGER_TRANSACTIONS 4u
 
 /* The limits of deferring: its duration, and the changed pages of all databases

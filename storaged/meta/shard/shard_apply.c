@@ -446,8 +446,8 @@ static bool has_deferred_commit(struct shard *shard)
 }
 
 /* Queue the read if its commit index has not been applied yet. A read that
- * needs a flush also runs on the apply thread, so that no poller waits for the
- * writer. */
+ * needs a flush also runs on the apply thread, so that its poller need not wait
+ * for the writer. */
 static bool wait_for_applying(struct shard *shard, struct shard_read *read)
 {
     bool waits;

@@ -34,8 +34,8 @@ void shard_note_quiet(void *context, uint64_t trim_index)
 }
 
 /* Applying is suspended meanwhile. It would otherwise wait for the database on
- * a thread that also serves other shards. Clients wait for a leader, so a long
- * rebuild is left until this replica is a follower. */
+ * a thread that also serves other shards. Clients wait for a leader, so it does
+ * no long rebuild. */
 static enum free_pages_result release_pages(struct shard *shard,
                                             struct meta_db *db,
                                             bool leads)

@@ -69,6 +69,28 @@ START_TEST(appends_of_two_clients_do_not_overlap)
 }
 END_TEST
 
+START_TEST(a_copy_has_what_another_client_has_written)
+{
+    struct fs_file *source;
+    struct fs_file *target;
+    struct fs_file *writer;
+    uint64_t length = 100;
+
+    (void)begin(_i);
+    source = open_file(&a, make_file("f", "old"), O_RDONLY);
+    target = open_file(&a, make_file("g", "-"), O_RDWR);
+    expect_text(source, "old");
+    writer = open_file(&b, find(&b, "f"), O_WRONLY);
+    OK(fs_write(&b, writer, 0, "newer", 5));
+    OK(fs_fsync(writer));
+    OK(fs_copy_range(&a, source, 0, target, 0, &length));
+    expect_text(target, "newer");
+    OK(fs_close(writer, NULL, NULL));
+    OK(fs_close(source, NULL, NULL));
+    OK(fs_close(target, NULL, NULL));
+}
+END_TEST
+
 START_TEST(ranges_are_allocated_punched_and_copied)
 {
     const int punch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
@@ -193,6 +215,7 @@ int main(void)
     const TTest *const tests[] = {
         flushed_data_is_seen_by_another_client,
         appends_of_two_clients_do_not_overlap,
+        a_copy_has_what_another_client_has_written,
         ranges_are_allocated_punched_and_copied,
         cached_pages_are_invalidated_by_a_remote_write,
         NULL,
