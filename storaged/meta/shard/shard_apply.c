@@ -19,8 +19,8 @@
 
 /* No request waits for a follower, so it batches entries for this long: a
  * transaction and a thread wakeup cost more than a small entry. */
-#define GATHER_MS    100
-#define GATHER_BYTES (1u << 20)
+#define GATHER_MS    250
+#define GATHER_BYTES (4u << 20)
 
 /* See yield_if_unhurried(). */
 #define YIELDING_MS 50
