@@ -167,7 +167,8 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    for (struct deferred *d = TAILQ_FIRST(&shard->queue); d != NULL;
+    for (struct deferred *d = TAILQ_FIRST(&shard->queue);
+         d != NULL && shard->queue_number != session->number;
          d = TAILQ_NEXT(d, link)) {
         if (d->number != session->number && d->result != NULL) {
             rc = -EIO;
@@ -176,6 +177,7 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
             n++;
         }
     }
+    shard->queue_number = rc == 0 ? session->number : 0;
     (void)pthread_mutex_unlock(&session->lock);
     if (n > 0) {
         log_warn("replaying the metadata changes of the lost session ops=%zu",

@@ -52,6 +52,7 @@ struct session_shard {
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */
+    uint64_t queue_number; /* the session of all queued ops; 0: not known */
     size_t n_deferred;
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */

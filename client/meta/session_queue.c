@@ -419,6 +419,7 @@ size_t session_queue_put_locked(struct session *session,
     insert_locked(session, shard, before, op);
     if (op->op->session != 0) {
         op->number = op->op->session; /* see session_submit_writes() */
+        shard->queue_number = 0;
     }
     return place;
 }
