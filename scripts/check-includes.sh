@@ -11,7 +11,8 @@ shared=(common common/{config,terminal,thread,tls,crypto,object,rpc} proto proto
 library=(client/{meta,cluster,data,file,inode,lease,lock} client client/whole)
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gateway)
-node=(storaged/{sql,state,access,block/segment,block,block/service,raft,raft/rpc,membership,scrub}
+node=(storaged/{sql,state,access,block/segment,block,block/service}
+    storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/{db,slots,apply,query,shard,session,txn,jobs,planner,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,status,fsck,dashboard} ctl)
@@ -70,7 +71,7 @@ home 'microhttpd' '^(common/metrics_http\.c|gateway/http/|ctl/dashboard/web_serv
 home 'expat' '^gateway/protocol/xml_reader\.c'
 home 'systemd' '^storaged/(journal|notify)\.c'
 home 'fuse' '^fusefs/'
-home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/raft_log|tests/)'
+home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'
 home 'check\.h' '^tests/'
 

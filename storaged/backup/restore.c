@@ -14,7 +14,7 @@
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/query/meta_read.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/state/state_file.h"

@@ -15,7 +15,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_txn.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stddef.h>
 
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_members.h"
 
 /* --------------------------------------------------------------- predicates */
 

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "proto/cluster_map.h"
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 /* The leader's view of the group. */
 struct group_view {

@@ -2,7 +2,7 @@
  * thread. */
 #pragma once
 
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 struct entry_list {
     struct log_entry *entries; /* owned, capacity */

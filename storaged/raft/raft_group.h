@@ -28,7 +28,7 @@
 #pragma once
 
 #include "proto/raft.pb-c.h"
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 struct raft_group;
 

@@ -72,8 +72,8 @@
 
 #include "common/log.h"
 #include "storaged/raft/entry_list.h"
+#include "storaged/raft/log/raft_members.h"
 #include "storaged/raft/raft_group.h"
-#include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
 
 /* Marks the condition of a guard. It is the constant true in the programs.

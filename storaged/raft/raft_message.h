@@ -10,8 +10,8 @@
 
 #include "proto/raft.pb-c.h"
 #include "storaged/raft/entry_list.h"
-#include "storaged/raft/raft_members.h"
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_members.h"
+#include "storaged/raft/log/raft_types.h"
 
 #define RAFT_MESSAGE_ENTRIES_MAX 1024u
 #define RAFT_FRAME_MESSAGES_MAX  4096u

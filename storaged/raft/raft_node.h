@@ -27,8 +27,8 @@
 
 #include "common/err.h"
 #include "proto/raft.pb-c.h"
+#include "storaged/raft/log/raft_types.h"
 #include "storaged/raft/raft_group.h"
-#include "storaged/raft/raft_types.h"
 
 #define RAFT_NODE_ELECTION_MS  500
 #define RAFT_NODE_HEARTBEAT_MS 125

@@ -23,9 +23,9 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/thread/worker.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/raft/raft_group.h"
 #include "storaged/raft/raft_idle.h"
-#include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_node.h"
 
 /* ------------------------------------------------------------------- writing

@@ -8,7 +8,7 @@
 
 #include "common/fd_io.h"
 #include "storaged/join/replica_id.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/sql/meta_create.h"
 
 char *metadata_log_path(const char *dir)

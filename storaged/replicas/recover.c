@@ -11,8 +11,8 @@
 #include "common/fd_io.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
-#include "storaged/raft/raft_log.h"
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_log.h"
+#include "storaged/raft/log/raft_members.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 
 /* Far above any term that the other replicas can have reached. */

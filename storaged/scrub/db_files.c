@@ -10,7 +10,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"

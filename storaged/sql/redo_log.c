@@ -15,6 +15,7 @@
 #include "common/checksum.h"
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "storaged/sql/page_seal.h"
 
 #define BLOCK 4096u
 

@@ -29,10 +29,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "storaged/sql/page_seal.h"
 
 #define REDO_LOG_SUFFIX      "-redo"
-#define REDO_LOG_SEAL_SUFFIX REDO_LOG_SUFFIX PAGE_SEAL_SUFFIX
+#define REDO_LOG_SEAL_SUFFIX "-redo-seal"
 
 #define REDO_LOG_SIZE   (2u << 20)
 #define REDO_RECORD_MAX (128u << 10) /* with the header */

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/raft/log/raft_members.h"
 #include "storaged/raft/raft_group.h"
-#include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/wire_sample.h"

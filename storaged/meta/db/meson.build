@@ -3,7 +3,6 @@ storaged_sources += files(
   'meta_cut.c',
   'meta_db.c',
   'meta_dentry.c',
-  'meta_digest.c',
   'meta_extent.c',
   'meta_extra.c',
   'meta_inline.c',

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 /* Steps of one op with Op.cross_shard: two names and two inodes. */
 #define OP_STEPS_MAX (TXN_BATCH_STEPS_MAX / TXN_BATCH_OPS_MAX)

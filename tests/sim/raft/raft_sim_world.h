@@ -4,9 +4,9 @@
 #include <stddef.h>
 
 #include "storaged/raft/entry_list.h"
+#include "storaged/raft/log/raft_log.h"
+#include "storaged/raft/log/raft_members.h"
 #include "storaged/raft/raft_group.h"
-#include "storaged/raft/raft_log.h"
-#include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
 #include "tests/sim/raft/raft_read_quorum.h"
 #include "tests/sim/raft/raft_sim.h"

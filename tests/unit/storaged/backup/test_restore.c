@@ -16,7 +16,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/offline.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/state/state_file.h"

@@ -7,7 +7,7 @@
 #include <check.h>
 
 #include "storaged/membership/group_step.h"
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_members.h"
 #include "tests/run_suite.h"
 
 #define N_WALKS 20000

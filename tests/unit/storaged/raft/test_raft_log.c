@@ -11,8 +11,8 @@
 #include <check.h>
 #include <sqlite3.h>
 
-#include "storaged/raft/raft_log.h"
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_log.h"
+#include "storaged/raft/log/raft_members.h"
 #include "tests/run_suite.h"
 
 #define CLUSTER  0x1122334455667788u

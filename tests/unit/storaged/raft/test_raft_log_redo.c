@@ -12,8 +12,9 @@
 
 #include <check.h>
 
-#include "storaged/raft/raft_log_internal.h"
+#include "storaged/raft/log/raft_log_internal.h"
 #include "storaged/sql/meta_create.h"
+#include "storaged/sql/page_seal.h"
 #include "tests/lib/file_damage.h"
 #include "tests/run_suite.h"
 
@@ -197,7 +198,7 @@ START_TEST(a_full_redo_log_starts_over)
 {
     struct stat st;
 
-    run_turns(5 * REDO_LOG_SIZE / RECORD_SIZE / 2);
+    run_turns(REDO_LOG_SIZE / RECORD_SIZE * 5 / 2);
     ck_assert_int_eq(try_turn(REDO_RECORD_MAX), 0);
     ck_assert(!raft_log_can_flush(raft_log));
     run_turns(2);

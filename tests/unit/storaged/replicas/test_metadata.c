@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "storaged/meta/apply/apply.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"

@@ -7,7 +7,7 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/scrub/db_scrubber.h"
 #include "storaged/sql/page_format.h"

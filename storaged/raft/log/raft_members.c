@@ -1,4 +1,4 @@
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_members.h"
 
 #include <endian.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "storaged/meta/db/meta_digest.h"
+#include "storaged/meta/query/meta_digest.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
  * The address is "NODE/ID", because libraft requires unique addresses. */
 #pragma once
 
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 /* Maximum size of an address, including its NUL. */
 #define RAFT_ADDRESS_MAX 32u

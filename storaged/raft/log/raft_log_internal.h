@@ -3,7 +3,7 @@
 
 #include <sqlite3.h>
 
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/redo_log.h"
 

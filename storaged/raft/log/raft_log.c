@@ -1,6 +1,6 @@
 /* Opening, and writing rows. raft_log_turn.c makes them durable, and
  * raft_log_load.c reads them. */
-#include "storaged/raft/raft_log.h"
+#include "storaged/raft/log/raft_log.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "storaged/raft/raft_log_internal.h"
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_log_internal.h"
+#include "storaged/raft/log/raft_members.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/wal_vfs.h"

@@ -1,10 +1,10 @@
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_members.h"
 
 /* Check that the entry is valid after an entry of `term`. */
 static int check_entry(const struct log_entry *entry,

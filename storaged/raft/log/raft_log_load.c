@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "common/array.h"
-#include "storaged/raft/raft_log_internal.h"
-#include "storaged/raft/raft_members.h"
+#include "storaged/raft/log/raft_log_internal.h"
+#include "storaged/raft/log/raft_members.h"
 
 int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
 {

@@ -12,8 +12,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/raft/raft_log_internal.h"
+#include "storaged/raft/log/raft_log_internal.h"
 #include "storaged/sql/free_pages.h"
+#include "storaged/sql/page_format.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/wal_vfs.h"
 

@@ -20,7 +20,7 @@
  * Never open its file by other means: that would drop its POSIX locks. */
 #pragma once
 
-#include "storaged/raft/raft_types.h"
+#include "storaged/raft/log/raft_types.h"
 
 struct raft_log;
 
