@@ -9,6 +9,7 @@
 #define FEATURE_LEVEL_BASE        0u /* releases without feature levels */
 #define FEATURE_LEVEL_INTEGRITY   1u /* metadata is checksummed and compared */
 #define FEATURE_LEVEL_WHOLE_FILES 2u /* annotations, Publish; S3 users */
+#define FEATURE_LEVEL_GRANTS      3u /* space grants, conditional replays */
 
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
@@ -17,4 +18,4 @@
 #define FEATURE_LEVEL_REDO_LOG FEATURE_LEVEL_WHOLE_FILES
 
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_WHOLE_FILES
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS

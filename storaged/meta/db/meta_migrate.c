@@ -32,6 +32,7 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE rewrite_region(ino INTEGER, number INTEGER,"
         " PRIMARY KEY (ino, number)) WITHOUT ROWID;"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
+    [FEATURE_LEVEL_GRANTS] = "UPDATE meta SET value = 12 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.
