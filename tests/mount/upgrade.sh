@@ -49,7 +49,7 @@ superblock_formats() {
 all_shards_are_migrated() {
     local db
     for db in "$work"/cluster/node*/data/meta/shard-*.db; do
-        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" = 11 ] || return 1
+        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" = 12 ] || return 1
     done
 }
 
@@ -72,7 +72,7 @@ replace 2 "$build"
     fail "formats changed beside an old node: $(superblock_formats)"
 replace 6 "$build"
 wait_until 120 all_shards_are_migrated || fail "the shards are not migrated"
-[ "$(superblock_formats)" = 4 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
+[ "$(superblock_formats)" = 5 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
 if [ "$old" != "$build" ]; then
     cluster stop 6
     expect_error "upgrade this node" "$old/storaged/gabion-storaged" --config "$work/cluster/node6/storaged.conf"
