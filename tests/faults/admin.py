@@ -16,6 +16,14 @@ class Admin:
     async def call(self, *words: str, seconds: float = 60) -> tuple[int, str]:
         return await capture(self._tool, *words, "--cluster", self.seeds, seconds=seconds)
 
+    async def insist(self, *words: str, seconds: float = 180) -> None:
+        """Repeat a command until it succeeds."""
+        async def problem() -> str | None:
+            status, output = await self.call(*words, seconds=seconds)
+            return None if status == 0 else f"gabion {' '.join(words)}: {output.strip()}"
+
+        await wait_clear(problem, seconds, interval=1)
+
     async def status(self) -> dict[str, Any]:
         """Return `gabion status --json`."""
         _, output = await self.call("status", "--json")

@@ -3,15 +3,18 @@
 They block, so the test runs them in a thread.
 """
 import errno
+import gzip
 import os
 import time
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import content
+from . import content, tools
 from .history import Op
-from .workload import MOUNTS, WORKLOADS
+from .workload import AREAS, MOUNTS
 
+PARALLEL_FILES = 8
 PARALLEL_READS = 32
 
 Snapshot = dict[str, list[content.Run]]
@@ -20,8 +23,9 @@ Snapshot = dict[str, list[content.Run]]
 def prepare(directory: Path) -> None:
     """Create the directories of a round, durably."""
     parents = ("pages", "renames", "staging")
-    for name in (*WORKLOADS, "staging", "renames/shared",
-                 *(f"{parent}/{mount}" for parent in parents for mount in MOUNTS)):
+    for name in (*AREAS, "staging", "renames/shared",
+                 *(f"{parent}/{mount}" for parent in parents for mount in MOUNTS),
+                 *(f"tools/{mount}/{name}" for mount in MOUNTS for name in tools.DIRECTORIES)):
         (directory / name).mkdir(parents=True)
     fd = os.open(directory, os.O_RDONLY)
     try:
@@ -54,8 +58,15 @@ def listing_problem(directory: Path) -> str | None:
 
 def snapshot(directory: Path) -> Snapshot:
     """Read all files below `directory`."""
-    files = (str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file())
-    return {file: _read_file(directory / file, content.unit_size(file)) for file in files}
+    files = [str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file()]
+    with ThreadPoolExecutor(PARALLEL_FILES) as pool:
+        runs = pool.map(lambda file: _read_file(directory / file, content.unit_size(file)), files)
+        return dict(zip(files, runs))
+
+
+def local_snapshot(directory: Path) -> Snapshot:
+    """Read the inputs that the tools have left outside the mounts."""
+    return {f"tools/{path.name}": _read_whole(path) for path in (directory / "tools").iterdir()}
 
 
 def final_reads(found: Snapshot, ops: list[Op]) -> list[Op]:
@@ -75,7 +86,22 @@ def remove_unreadable(directory: Path, found: Snapshot) -> int:
     return len(files)
 
 
+def _read_whole(path: Path) -> list[content.Run]:
+    """Read a file that is of use only if it is complete."""
+    try:
+        data = path.read_bytes()
+        return content.decode(gzip.decompress(data) if path.suffix == ".gz" else data, content.PAGE)
+    except (gzip.BadGzipFile, EOFError, zlib.error):
+        return [content.Run(content.GARBAGE, 0, 1)]
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        return [content.Run(content.UNREADABLE, 0, 1)]
+
+
 def _read_file(path: Path, unit: int) -> list[content.Run]:
+    if path.suffix in (".gz", tools.COPY_SUFFIX):
+        return _read_whole(path)
     # Without the page cache an error affects only the bytes that are lost, not their whole page.
     fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
     try:

@@ -19,7 +19,8 @@ from .machines import Client, Server
 from .mount import Mount
 from .nemesis import ROUND, Nemesis, plan_round
 from .process import Failure, run_main, wait_clear
-from .workload import MOUNTS, WORKLOADS
+from .tools import TOOLS
+from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
 
 N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
@@ -62,7 +63,7 @@ class CombinedTest:
         number = 0
         while (n_left := self._options.faults - self.faults.total()) > 0:
             number += 1
-            await self._run_round(f"round{number}", n_left)
+            await self._run_round(f"round{number}", n_left, crashes_first=number % 2 == 1)
             print(f"round {number}: {self.faults.total()} faults, {self.outcomes.total()} "
                   f"operations, {self._n_violations} violations, {time.monotonic() - start:.0f} s",
                   flush=True)
@@ -85,14 +86,13 @@ class CombinedTest:
             if log.exists():
                 shutil.copyfile(log, self._options.logs / f"{log.parent.name}.log")
 
-    async def _run_round(self, name: str, n_faults: int) -> None:
+    async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        plan = plan_round(kinds, n_faults, random)
+        plan = plan_round(kinds, n_faults, crashes_first, random)
         histories = self._histories / name
-        histories.mkdir()
-        nemesis = Nemesis(self._servers, self._clients, random, self._log,
-                          lambda: history.count(histories.glob("*.jsonl")))
+        (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)
+        nemesis = Nemesis(self._servers, self._clients, self._admin, random, self._log, histories)
         self._log(name)
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
@@ -143,14 +143,15 @@ class CombinedTest:
     async def _check_history(self, name: str, crashes: list[history.Crash]) -> None:
         histories = self._histories / name
         ops = history.load(histories.glob("*.jsonl"))
-        self.outcomes.update(
-            f"{op.file.partition('/')[0]} {'ok' if op.ok else op.error or 'killed'}" for op in ops)
+        self.outcomes.update(map(_outcome, ops))
         await wait_clear(lambda: self._on_mount(audit.listing_problem, self._root / name),
                          RECOVERY_SECONDS)
         found = await self._on_mount(audit.snapshot, self._root / name)
-        (histories / "audit.json").write_text(json.dumps(found))
+        everywhere = found | audit.local_snapshot(histories / LOCAL_DIRECTORY)
+        shutil.rmtree(histories / LOCAL_DIRECTORY)
+        (histories / "audit.json").write_text(json.dumps(everywhere))
         (histories / "crashes.json").write_text(json.dumps([vars(crash) for crash in crashes]))
-        if problems := checker.check(ops + audit.final_reads(found, ops), crashes):
+        if problems := checker.check(ops + audit.final_reads(everywhere, ops), crashes):
             (histories / "violations").write_text("\n".join(problems))
             first_by_file = {problem.partition(":")[0]: problem for problem in reversed(problems)}
             self._n_violations += len(problems)
@@ -172,6 +173,7 @@ class CombinedTest:
                 return f"gabion scrub: {output}"
             return await self._admin.fsck_problem() or await self._admin.health_problem()
 
+        await self._admin.insist("shards", "wait", seconds=RECOVERY_SECONDS)
         await wait_clear(problem, RECOVERY_SECONDS, interval=0.5)
 
     async def _trim_archive(self) -> None:
@@ -209,12 +211,18 @@ class CombinedTest:
         return Client(host, mount, self._options.seed)
 
 
+def _outcome(op: history.Op) -> str:
+    area = op.file.partition("/")[0]
+    return f"{op.kind if area == 'tools' else area} {'ok' if op.ok else op.error or 'killed'}"
+
+
 async def _idle_workloads(histories: Path) -> str | None:
     """Faults begin only when each workload has data that they could harm."""
     ops = history.load(histories.glob("*.jsonl"))
     active = {op.file.partition("/")[0] for op in ops if op.ok and op.synced}
-    idle = set(WORKLOADS) - active
-    return f"no synced operation in {sorted(idle)}" if idle else None
+    stocked = {op.mount for op in ops if op.kind in TOOLS}
+    idle = (set(AREAS) - active) | (set(MOUNTS) - stocked)
+    return f"no durable data of {sorted(idle)}" if idle else None
 
 
 def _parse_arguments() -> argparse.Namespace:

@@ -1,7 +1,7 @@
 """File content that identifies the operation that wrote it.
 
 Content consists of units of a fixed size. A unit holds the id of its operation, its index within
-that operation, and a hash of both.
+that operation, and a hash of both, which fills the unit so that it cannot be compressed.
 """
 import hashlib
 import struct
@@ -53,7 +53,7 @@ def merge(runs: Iterable[Run]) -> list[Run]:
 
 def _unit(op: int, index: int, unit: int) -> bytes:
     header = _HEADER.pack(op, index)
-    return (header + hashlib.blake2b(header, digest_size=56).digest()) * (unit // SMALL_UNIT)
+    return header + hashlib.shake_128(header).digest(unit - len(header))
 
 
 def _identify(data: bytes, unit: int) -> Run:

@@ -19,9 +19,9 @@ class Disk:
     def __init__(self, directory: Path) -> None:
         self.path = directory / "disk"
         self._image = directory / "disk.img"
-        self._filler = self.path / "filler"
+        self._fillers: set[str] = set()
         self._is_mounted = False
-        self._is_cut = False
+        self.is_cut = False
         self.path.mkdir()
 
     async def replace(self) -> None:
@@ -39,7 +39,8 @@ class Disk:
         """Recover the filesystem from what has reached the device."""
         await self.unmount()
         await run("mount", "-t", "ext4", "-o", "loop,discard", self._image, self.path)
-        self._is_mounted, self._is_cut = True, False
+        self._is_mounted, self.is_cut = True, False
+        await self._remove_freed()
 
     async def unmount(self) -> None:
         if self._is_mounted:
@@ -48,7 +49,7 @@ class Disk:
 
     def cut(self) -> None:
         """Drop what is not synced, and fail all further I/O."""
-        if self._is_cut:
+        if self.is_cut:
             return
         fd = os.open(self.path, os.O_RDONLY)
         try:
@@ -58,20 +59,30 @@ class Disk:
             fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
         finally:
             os.close(fd)
-        self._is_cut = True
+        self.is_cut = True
 
-    def fill(self, leave: int) -> None:
-        """Allocate all but `leave` bytes of the free space, or as much as the node leaves."""
+    def fill(self, name: str, leave: int) -> None:
+        """Grow the filler `name` until at most `leave` bytes are free. A cut disk is left alone."""
+        if self.is_cut:
+            return
+        self._fillers.add(name)
         space = os.statvfs(self.path)
         size = space.f_bavail * space.f_frsize - leave
         try:
-            with self._filler.open("wb") as filler:
-                os.posix_fallocate(filler.fileno(), 0, max(size, 1))
+            with (self.path / f"{name}.filler").open("ab") as filler:
+                os.posix_fallocate(filler.fileno(), filler.tell(), max(size, 1))
         except OSError as error:
             if error.errno != errno.ENOSPC:
                 raise
 
-    async def free(self) -> None:
-        """Undo fill(), durably."""
-        self._filler.unlink(missing_ok=True)
-        await run("sync", "--file-system", self.path)
+    async def free(self, name: str) -> None:
+        """Undo fill(), durably. On a cut disk that happens when it is mounted again."""
+        self._fillers.discard(name)
+        if not self.is_cut:
+            await self._remove_freed()
+
+    async def _remove_freed(self) -> None:
+        for filler in list(self.path.glob("*.filler")):
+            if filler.stem not in self._fillers:
+                filler.unlink()
+                await run("sync", "--file-system", self.path)

@@ -16,7 +16,7 @@ class Op:
     """One open-to-close use of a file. Offsets and lengths are in units of content."""
 
     id: int
-    kind: str  # read, write, truncate, punch, append, rename
+    kind: str  # read, write, truncate, punch, append, rename; store, sync or a tool
     file: str  # relative to the round's directory; the first component names the workload
     mount: str
     start: float
@@ -45,6 +45,7 @@ class Crash:
     start: float
     end: float
     mount: str | None
+    is_expiry: bool = False  # the mount has lost its session, but not its memory
 
 
 def load(logs: Iterable[Path]) -> list[Op]:

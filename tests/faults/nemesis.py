@@ -2,7 +2,8 @@
 
 Limits that keep the documented guarantees in force:
 
-- At most M servers have a fault at any time, except in a power cut.
+- At most M servers have a fault at any time, except in a power cut, an outage or a shortage of
+  space.
 - Only one server per round loses synced data, since fsync promises k+1 blocks and not k+m. It
   counts as faulty until the round ends, when the test waits for the repair.
 - Bit rot spares the last intact file that identifies a data directory.
@@ -12,17 +13,27 @@ import contextlib
 import signal
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from pathlib import Path
 from random import Random
 
-from . import damage
+from . import damage, history
+from .admin import Admin
 from .history import Crash
 from .host import Host
 from .machines import Client, Server
-from .workload import WORKLOADS
+from .workload import SYNCING_WORKLOADS, WORKLOADS
 
+# As combined_faults.sh configures the cluster.
 M = 2
+N_SHARDS = 4
+RESERVE = 16 << 20
+ORPHAN_SECONDS = 5
+REWRITE_SECONDS = 3
+
+N_SLOTS = 1024
 SESSION_SECONDS = 15
 OPS_PER_FAULT = 60
+TOOL_OPS_PER_FAULT = 8
 # A node that has joined the cluster needs one of these files to recognize its data directory.
 IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 
@@ -30,34 +41,49 @@ IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
                  "bit_rot": 2, "clock_jump": 1}
 CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expire_session": 1,
-                 "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1}
-ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, "power_cut": 2, "signal_programs": 1}
+                 "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1,
+                 "pause_write_back": 1}
+# These make the cluster refuse writes.
+REFUSALS = {"all_disks_full": 1, "some_disks_full": 1, "metadata_full": 1, "outage": 1}
+ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, **REFUSALS, "power_cut": 2, "signal_programs": 1,
+         "move_slots": 1, "packing": 1}
+CRASHES = ("power_cut", "dead_disk", "kill_mount")
+LONG_FAULTS = ("expire_session", "pause_write_back")
 
 
-def plan_round(kinds: list[str], n_faults: int, random: Random) -> list[str]:
-    """Choose at most `n_faults` faults. No kind repeats unless all `kinds` are included."""
+def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Random) -> list[str]:
+    """Choose at most `n_faults` faults. No kind repeats unless all `kinds` are included.
+
+    A crash excuses the loss of unsynced data. With `crashes_first` it cannot hide that an earlier
+    fault has lost such data.
+    """
     repeats = [kind for kind in kinds for _ in range(ROUND[kind] - 1)]
     plan = (random.sample(kinds, len(kinds)) + repeats)[:n_faults]
     random.shuffle(plan)
-    if "expire_session" in plan:  # it lasts long, so it starts early and overlaps with the others
-        plan.remove("expire_session")
-        plan.insert(random.randrange(len(plan) // 3 + 1), "expire_session")
+    for kind in LONG_FAULTS:  # they start early, and overlap with the others
+        if kind in plan:
+            plan.remove(kind)
+            plan.insert(random.randrange(len(plan) // 3 + 1), kind)
+    if crashes_first:
+        plan.sort(key=lambda kind: kind not in CRASHES)
     return plan
 
 
 class Nemesis:
     """Each fault is a method that injects it, waits, and removes its cause."""
 
-    def __init__(self, servers: list[Server], clients: list[Client], random: Random,
-                 log: Callable[[str], None], count_ops: Callable[[], int]) -> None:
+    def __init__(self, servers: list[Server], clients: list[Client], admin: Admin, random: Random,
+                 log: Callable[[str], None], histories: Path) -> None:
         self.crashes: list[Crash] = []
         self.damaged: Server | None = None  # the server that has lost synced data
         self._servers = servers
         self._clients = clients
+        self._admin = admin
         self._random = random
         self._log = log
-        self._count_ops = count_ops
+        self._histories = histories
         self._faulty: set[Server | Client] = set()
+        self._active: list[str] = []  # kinds of fault
         self._intact_identity = IDENTITY_FILES  # of the damaged server
         # Held while processes, disks or links change state, so that such steps do not interleave.
         self._hardware = asyncio.Lock()
@@ -85,9 +111,24 @@ class Nemesis:
         while self._count_ops() < goal and time.monotonic() < deadline:
             await asyncio.sleep(0.1)
 
+    async def _wait_for_tools(self, mount: str = "*") -> None:
+        """Wait a few seconds at most until tools are running, and their mount defers changes."""
+        goal = self._count_ops(f"{mount}-tools-*") + TOOL_OPS_PER_FAULT
+        deadline = time.monotonic() + 4
+        while self._count_ops(f"{mount}-tools-*") < goal and time.monotonic() < deadline:
+            await asyncio.sleep(0.1)
+
+    def _count_ops(self, programs: str = "*") -> int:
+        return history.count(self._histories.glob(f"{programs}.jsonl"))
+
     def _targets(self, kind: str) -> Sequence[Server | Client | None]:
+        for group in (REFUSALS, LONG_FAULTS):  # two of a group would leave no program running
+            if kind in group and any(other in group for other in self._active):
+                return []
         if kind in CLIENT_FAULTS:
             return [client for client in self._clients if client not in self._faulty]
+        if "outage" in self._active and kind in (*SERVER_FAULTS, "power_cut"):
+            return []
         if kind not in SERVER_FAULTS:
             return [] if self._hardware.locked() else [None]
         faulty = [s for s in self._servers if s in self._faulty or s is self.damaged]
@@ -100,12 +141,14 @@ class Nemesis:
     async def _inject(self, kind: str, target: Server | Client | None) -> None:
         name = f"{kind} {target.name}" if target else kind
         self._log(f"begin {name}")
+        self._active.append(kind)
         if target is None:
             await getattr(self, kind)()
         else:
             self._faulty.add(target)
             await getattr(self, kind)(target)
             self._faulty.remove(target)
+        self._active.remove(kind)
         self._log(f"end {name}")
 
     # Faults of servers
@@ -149,10 +192,10 @@ class Nemesis:
 
     async def full_disk(self, server: Server) -> None:
         async with self._hardware:
-            server.disk.fill(leave=self._random.choice((0, 1 << 20, 12 << 20)))
+            server.disk.fill("single", leave=self._random.choice((0, 1 << 20, 12 << 20)))
         await self._sleep(1, 4)
         async with self._hardware:
-            await server.disk.free()
+            await server.disk.free("single")
             await self._start_if_down(server)
 
     async def bit_rot(self, server: Server) -> None:
@@ -174,6 +217,8 @@ class Nemesis:
         async with self._hardware:
             await self._start_if_down(server)
 
+    # Faults of the cluster
+
     async def power_cut(self) -> None:
         """All servers lose power at the same moment, while the mounts live on."""
         async with self._hardware:
@@ -186,6 +231,46 @@ class Nemesis:
             await asyncio.gather(*(server.disk.remount() for server in self._servers))
             for server in self._servers:
                 await server.node.start()
+
+    async def all_disks_full(self) -> None:
+        """There is room for metadata, but for few blocks or none."""
+        leave = self._random.choice((RESERVE * 7 // 8, RESERVE + (256 << 10)))
+        await self._keep_full(self._servers, leave)
+
+    async def some_disks_full(self) -> None:
+        servers = self._random.sample(self._servers, self._random.randint(M, M + 2))
+        await self._keep_full(servers, self._random.choice((RESERVE * 7 // 8, RESERVE * 3 // 8)))
+
+    async def metadata_full(self) -> None:
+        """The shards accept only changes that free space."""
+        await self._keep_full(self._servers, RESERVE * 3 // 8)
+
+    async def outage(self) -> None:
+        """M nodes, or also the spare one, are down until uncommitted blocks count as orphans."""
+        while self._faulty.intersection(self._servers):
+            await asyncio.sleep(0.1)
+        await self._wait_for_tools()
+        servers = self._random.sample(self._servers, len(self._servers))
+        servers.sort(key=lambda server: server is not self.damaged)
+        down = servers[:self._random.choice((M, M + 1, M + 1))]
+        self._log("down: " + " ".join(server.name for server in down))
+        async with self._hardware:
+            await asyncio.gather(*(server.node.stop() for server in down))
+        await self._sleep(2 * ORPHAN_SECONDS, 3 * ORPHAN_SECONDS)
+        async with self._hardware:
+            await asyncio.gather(*(server.node.start() for server in down))
+
+    async def move_slots(self) -> None:
+        """A third of the slots start to move. The moves continue during the next faults."""
+        first = self._random.randrange(1, N_SLOTS * 2 // 3)
+        await self._admin.insist("shards", "move", f"{first}-{first + N_SLOTS // 3}",
+                                 str(self._random.randrange(N_SHARDS)), "--no-wait")
+
+    async def packing(self) -> None:
+        """The nodes pack and rewrite files that the programs are still working on."""
+        await self._admin.insist("config", "set", "rewrite_after", "1")
+        await self._sleep(5, 8)
+        await self._admin.insist("config", "set", "rewrite_after", str(REWRITE_SECONDS))
 
     # Faults of clients
 
@@ -211,8 +296,16 @@ class Nemesis:
     async def expire_session(self, client: Client) -> None:
         """The mount is unresponsive until it has lost its locks and leases."""
         isolate = self._random.choice((self.pause_mount, self.partition_mount))
-        with self._crash(client.name):
+        with self._crash(client.name, is_expiry=True):
             await isolate(client, SESSION_SECONDS + 2)
+
+    async def pause_write_back(self, client: Client) -> None:
+        """The session expires while the mount has deferred changes, which any fsync would send."""
+        client.signal_programs(signal.SIGSTOP, SYNCING_WORKLOADS)
+        await self._wait_for_tools(client.name)
+        with self._crash(client.name, is_expiry=True):
+            await self.pause_mount(client, SESSION_SECONDS + 2)
+        client.signal_programs(signal.SIGCONT, SYNCING_WORKLOADS)
 
     async def clock_jump_mount(self, client: Client) -> None:
         await self._jump_clock(client.host)
@@ -238,6 +331,20 @@ class Nemesis:
     async def _sleep(self, shortest: float, longest: float) -> None:
         await asyncio.sleep(self._random.uniform(shortest, longest))
 
+    async def _keep_full(self, servers: list[Server], leave: int) -> None:
+        """Also take the space that deletions, a new disk or a power cut set free."""
+        await self._wait_for_tools()
+        self._log(f"{leave >> 10} KiB left on " + " ".join(server.name for server in servers))
+        for _ in range(self._random.randint(6, 12)):
+            async with self._hardware:
+                for server in servers:
+                    server.disk.fill("shortage", leave)
+            await asyncio.sleep(0.5)
+        async with self._hardware:
+            await asyncio.gather(*(server.disk.free("shortage") for server in servers))
+            for server in servers:
+                await self._start_if_down(server)
+
     async def _jump_clock(self, host: Host) -> None:
         seconds = self._random.choice((-1, 1)) * self._random.choice((2, 40, 4000, 900_000))
         self._log(f"the clock of {host.address} is off by {seconds} s")
@@ -252,10 +359,10 @@ class Nemesis:
             await server.node.start()
 
     @contextlib.contextmanager
-    def _crash(self, mount: str | None) -> Iterator[None]:
+    def _crash(self, mount: str | None, is_expiry: bool = False) -> Iterator[None]:
         start = time.monotonic()
         yield
-        self.crashes.append(Crash(start, time.monotonic(), mount))
+        self.crashes.append(Crash(start, time.monotonic(), mount, is_expiry))
 
     @contextlib.asynccontextmanager
     async def _partitioned(self, host: Host, peers: list[Host]) -> AsyncIterator[None]:

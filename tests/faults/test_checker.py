@@ -5,6 +5,7 @@ import unittest
 from .checker import check
 from .content import GARBAGE, PAGE, UNREADABLE, ZEROS, Run, decode, encode
 from .history import Crash, Op
+from .tools import TOOLS
 
 
 class HistoryTest(unittest.TestCase):
@@ -24,8 +25,8 @@ class HistoryTest(unittest.TestCase):
         self.ops.append(op)
         return op
 
-    def crash(self, mount: str | None = None) -> None:
-        self.crashes.append(Crash(next(self._clock), next(self._clock), mount))
+    def crash(self, mount: str | None = None, is_expiry: bool = False) -> None:
+        self.crashes.append(Crash(next(self._clock), next(self._clock), mount, is_expiry))
 
     def problems(self, runs: tuple[Run | Op, ...], during: Op | None) -> list[str]:
         start = during.start if during else next(self._clock)
@@ -198,3 +199,58 @@ class Renames(HistoryTest):
         rename = self.add("rename", 1)
         self.add("read", 0).file = f"renames/mount1/source{rename.id}"
         self.rejects("still exists", rename)
+
+
+class Tools(HistoryTest):
+    file = "tools/mount1/tmp/1"
+
+    def store_and_run(self, tool: str, ok: bool = True) -> Op:
+        """Start a new history."""
+        self.setUp()
+        store = self.add("store", 2)
+        self.add(tool, 0, ok=ok, synced=False)
+        return store
+
+    def test_only_rm_may_remove_durable_data(self) -> None:
+        for tool, ok in itertools.product(set(TOOLS) - {"rm"}, (True, False)):
+            store = self.store_and_run(tool, ok)
+            self.accepts(store)
+            self.rejects("lost")
+            self.rejects("lost", Run(store.id, 0, 1), Run(ZEROS, 0, 1))
+        self.store_and_run("rm", ok=False)
+        self.accepts()
+
+    def test_any_name_will_do(self) -> None:
+        store = self.store_and_run("gzip")
+        self.file += ".gz"
+        self.accepts(store)
+
+    def test_data_that_was_never_durable_may_be_missing(self) -> None:
+        self.add("store", 1, ok=False)
+        self.accepts()
+
+    def test_a_removal_does_not_cover_later_data(self) -> None:
+        old = self.store_and_run("rm")
+        new = self.add("store", 1, mount="mount2")
+        self.accepts(new)
+        self.accepts(old, new)
+        self.rejects("lost")
+
+    def test_a_crash_excuses_only_the_unsynced_copies_that_it_can_reach(self) -> None:
+        for mount, is_expiry, excused in ((None, False, {"gzip", "mv_in", "rsync"}),
+                                          ("mount1", False, {"mv_in", "rsync"}),
+                                          ("mount1", True, set()), ("mount2", False, set())):
+            for tool in set(TOOLS) - {"rm"}:
+                self.store_and_run(tool)
+                self.crash(mount, is_expiry)
+                self.assertEqual(not self.problems((), None), tool in excused, (tool, mount))
+
+    def test_a_crash_before_the_copy_or_after_its_sync_excuses_nothing(self) -> None:
+        self.add("store", 1)
+        self.crash()
+        self.add("gzip", 0, synced=False)
+        sync = self.add("sync", 0)
+        self.crash()
+        self.rejects("lost")
+        sync.ok = False
+        self.accepts()

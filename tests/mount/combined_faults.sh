@@ -25,7 +25,7 @@ fi
 
 make_network
 make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
-    "scrub_period = 30" "rewrite_after = 3"
+    "scrub_period = 30" "rewrite_after = 3" "orphan_after = 5"
 for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
