@@ -7,6 +7,7 @@
 
 #include <check.h>
 
+#include "common/checksum.h"
 #include "common/object/ec.h"
 #include "tests/run_suite.h"
 
@@ -283,6 +284,73 @@ START_TEST(the_default_code_is_what_it_always_was)
 }
 END_TEST
 
+/* The CRC-32C of the parity blocks in the next test, by k - 1 and m - 1. The
+ * coding matrix is not stored with the data, so a build that computes other
+ * values rebuilds existing objects wrongly. Never change them. */
+static const uint32_t parity_crcs[EC_K_MAX][EC_M_MAX] = {
+    { 0x9c44184b, 0xae10ee5a, 0x9fa293b3, 0x2cdf6e8f, 0x23b62c98, 0x5f94b4ec,
+      0x4b9592f2, 0x5f328b31 },
+    { 0xae10ee5a, 0x63096be5, 0xc9dfe8d6, 0xa4107a52, 0xc07cd977, 0x22e31229,
+      0x2f96057c, 0x5673fc6e },
+    { 0x9fa293b3, 0x802504dc, 0x889f562b, 0x7b93c9f9, 0x4b01ef7d, 0x987ab8c5,
+      0x0f3a74aa, 0xa7b9aad4 },
+    { 0x2cdf6e8f, 0x031991ee, 0x0b5d3350, 0xd216baca, 0xc9634239, 0xfbb89313,
+      0xde2cf8c6, 0x29b79459 },
+    { 0x23b62c98, 0xe869515d, 0x0d5824a9, 0x91a2ac8e, 0xdd1d9687, 0xfe42205c,
+      0xe6d12bd6, 0x3035667b },
+    { 0x5f94b4ec, 0xf91b730e, 0x159da7cb, 0x04c6a196, 0x2d4631eb, 0x1209b153,
+      0xab7f275c, 0x961136de },
+    { 0x4b9592f2, 0xc57b284b, 0x2c8db4c2, 0x03f48894, 0x58dfafb2, 0xc95f07c7,
+      0x980073a9, 0x5382bcb9 },
+    { 0x5f328b31, 0xadef5ed0, 0xb20842ad, 0xa914f289, 0x7eea94f5, 0x47ba3b35,
+      0x1123ffad, 0x0d630679 },
+    { 0x29def29c, 0x18f6e1d8, 0x8359820e, 0xdf6ce87a, 0x5e5d3d38, 0x3a5e56cd,
+      0xe219777c, 0x4398f8f4 },
+    { 0x42ecedf2, 0x55181fb9, 0x867fbcfd, 0x4c9276d0, 0x80bdbf24, 0xd9622b74,
+      0xb62d682d, 0x7464da7b },
+    { 0xf2f6f1ff, 0x91f11b5f, 0x66ff69fc, 0xea55e14a, 0x4035eef2, 0x2bceff34,
+      0xaafd60ba, 0x3b9304f9 },
+    { 0x0621775c, 0xf2220a4f, 0xc0276757, 0x67c47a9b, 0xcb696a75, 0xf7f112ac,
+      0xe3fa3c29, 0x97bacdd3 },
+    { 0xce855044, 0xb7224e03, 0x93e2ad19, 0x97cd77b4, 0x5f2dc6e1, 0x4c501e86,
+      0xfa290e5a, 0x54485326 },
+    { 0xff3a4aa2, 0xaebd29cf, 0x855d859e, 0x3b16b0f2, 0x48a6f099, 0x0938beec,
+      0xd72a776e, 0xdea66aa5 },
+    { 0xc75dcfff, 0xce29d265, 0x0a42acc6, 0x20f227ff, 0x09cfce68, 0x24b4ceb9,
+      0x84c255c2, 0xcccba8aa },
+    { 0x9c71fe32, 0xe76010ae, 0xe90a9cfb, 0x6b0a75bb, 0x344395ac, 0xe8c34eac,
+      0x992a1d3d, 0xfc97f2e8 },
+};
+
+/* Each data block has all byte values where the others have zeros. The parity
+ * then consists of the multiplication tables of all coefficients. */
+START_TEST(the_parity_of_every_code_is_what_it_always_was)
+{
+    unsigned k = (unsigned)_i;
+
+    for (unsigned m = 1; m <= EC_M_MAX; m++) {
+        struct ec *ec = new_codec(k, m);
+        struct stripe stripe;
+        uint32_t crc = 0;
+
+        stripe_init(&stripe, k + m, (size_t)k * 256);
+        for (unsigned i = 0; i < k; i++) {
+            for (size_t b = 0; b < stripe.size; b++) {
+                stripe.blocks[i][b] = b / 256 == i ? (uint8_t)b : 0;
+            }
+        }
+        stripe_encode(&stripe, ec);
+        for (unsigned i = k; i < k + m; i++) {
+            crc = checksum_extend_crc32c(crc, stripe.blocks[i], stripe.size);
+        }
+        ck_assert_msg(crc == parity_crcs[k - 1][m - 1],
+                      "the parity of %u+%u has changed", k, m);
+        stripe_close(&stripe);
+        ec_free(ec);
+    }
+}
+END_TEST
+
 START_TEST(one_data_block_makes_copies)
 {
     struct ec *ec = new_codec(1, 3);
@@ -361,6 +429,8 @@ int main(void)
     tcase_add_loop_test(tcase, encoding_equals_plain_field_arithmetic, 0,
                         N_SHAPES);
     tcase_add_test(tcase, the_default_code_is_what_it_always_was);
+    tcase_add_loop_test(tcase, the_parity_of_every_code_is_what_it_always_was,
+                        1, EC_K_MAX + 1);
     tcase_add_test(tcase, one_data_block_makes_copies);
     tcase_add_test(tcase, shapes_out_of_range_are_refused);
     suite_add_tcase(suite, tcase);
