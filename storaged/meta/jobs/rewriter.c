@@ -25,6 +25,9 @@
  * before a sparse object is emptied. */
 #define QUIET_MS_MAX 60000
 
+/* The time that a step spends on sparse objects before files get their turn. */
+#define EMPTYING_MS 20000
+
 /* After a failure. */
 #define BACK_OFF_MS 10000
 
@@ -46,7 +49,7 @@ struct rewriter {
     uint64_t last_small;       /* of this scan: rewrite_plan_small_files() */
     struct sparse_objects sparse;
     struct busy_files busy;
-    struct backoff_set unreadable; /* objects, and notes by ino and mark */
+    struct backoff_set unreadable; /* notes, by ino and mark */
     struct backoff_set unpackable; /* packer_scan.failed */
     struct rate_meter rate_meter;
     struct extent_mover mover;
@@ -99,14 +102,15 @@ static int settle_note(struct rewriter *rewriter,
 /* ----------------------------------------------------------- sparse objects */
 
 /* See which objects are sparse by now. */
-static int look_at_objects(struct rewriter *rewriter)
+static int look_at_objects(struct rewriter *rewriter, int64_t quiet_ms)
 {
     struct shard *shard = rewriter->config.shard;
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = sparse_objects_update(&rewriter->sparse, reader, clock_mono_ms());
+        rc = sparse_objects_update(&rewriter->sparse, reader, clock_mono_ms(),
+                                   quiet_ms);
         shard_reader_release(shard, reader);
     }
     return rc;
@@ -156,8 +160,8 @@ static int empty_these(struct rewriter *rewriter,
             continue;
         }
         if (rc == -EIO) {
-            backoff_set_add(&rewriter->unreadable, ids[i].session,
-                            ids[i].serial, clock_mono_ms() + UNREADABLE_MS);
+            sparse_objects_postpone(&rewriter->sparse, &ids[i],
+                                    clock_mono_ms() + UNREADABLE_MS);
             rc = 0;
         }
         i += n_planned;
@@ -165,36 +169,17 @@ static int empty_these(struct rewriter *rewriter,
     return rc;
 }
 
-/* Take out of the `n` objects those that could not be read lately. */
-static size_t drop_unreadable(const struct rewriter *rewriter,
-                              struct object_id *ids,
-                              size_t n)
-{
-    int64_t now_ms = clock_mono_ms();
-    size_t n_left = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        if (!backoff_set_has(&rewriter->unreadable, ids[i].session,
-                             ids[i].serial, now_ms)) {
-            ids[n_left++] = ids[i];
-        }
-    }
-    return n_left;
-}
-
-/* Empty all objects that have been sparse for long enough. */
+/* Empty the objects that have been sparse for long enough. */
 static int empty_objects(struct rewriter *rewriter, int64_t quiet_ms)
 {
-    int64_t since_ms = clock_mono_ms() - quiet_ms;
+    int64_t end_ms = clock_mono_ms() + EMPTYING_MS;
     struct object_id ids[OBJECTS_MAX];
-    size_t index = 0;
     size_t n = 1;
-    int rc = look_at_objects(rewriter);
+    int rc = look_at_objects(rewriter, quiet_ms);
 
-    while (rc == 0 && n > 0) {
-        n = sparse_objects_pick(&rewriter->sparse, since_ms, OBJECTS_MAX,
-                                &index, ids);
-        rc = empty_these(rewriter, ids, drop_unreadable(rewriter, ids, n));
+    while (rc == 0 && n > 0 && clock_mono_ms() < end_ms) {
+        n = sparse_objects_pick(&rewriter->sparse, OBJECTS_MAX, ids);
+        rc = empty_these(rewriter, ids, n);
     }
     return rc;
 }
