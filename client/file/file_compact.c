@@ -10,7 +10,10 @@
  * if the file still has the version that was copied. After any crash or
  * concurrent change, the data is therefore either still inline or in the
  * object. The next mount that syncs the file compacts what is left in the parts
- * that it has used. While compaction fails, no more data is stored inline. */
+ * that it has used. While compaction fails, no more data is stored inline.
+ *
+ * The shard cannot verify the copy, so it raises the file's content version as
+ * for a write. Only a mount that has written to the file compacts it. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

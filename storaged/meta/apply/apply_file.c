@@ -434,6 +434,19 @@ static int cut(struct apply *apply,
     return rc;
 }
 
+/* Whether the commit is known to leave the file's bytes as they are. The shard
+ * cannot verify a client's copy. Older releases trust it, and their replicas
+ * must reach the same state. */
+static bool keeps_content(const struct apply *apply,
+                          const Gabion__FileWrite *file)
+{
+    bool is_own = apply->op->session == 0 &&
+                  apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+
+    return file->is_copy && file->end == 0 &&
+           (is_own || meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS);
+}
+
 /* Write the data and raise the versions. */
 static int write_data(struct apply *apply,
                       const Gabion__CommitWrites *op,
@@ -447,7 +460,7 @@ static int write_data(struct apply *apply,
         rc = write_extents(apply, op, file, inode);
     }
     inode->data_version++;
-    if (rc != 0 || !file->is_copy || file->end != 0) {
+    if (rc != 0 || !keeps_content(apply, file)) {
         return rc;
     }
     return meta_extra_keep_version(apply->db, inode->ino,

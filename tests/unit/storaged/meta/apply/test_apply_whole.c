@@ -322,6 +322,27 @@ START_TEST(only_a_pure_copy_keeps_the_content_version)
 }
 END_TEST
 
+/* The second run is that of the shard, which encrypts inline data this way. */
+START_TEST(only_the_shard_is_trusted_to_copy_from_level_3)
+{
+    static const struct commit_piece piece = { 0, 3, 0, 0 };
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    uint64_t ino = whole_file("a");
+    struct meta_commit commit;
+
+    migrate.feature_level = FEATURE_LEVEL_GRANTS;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    meta_commit_init(&commit, &f, 0);
+    meta_commit_add(&commit, ino, &piece, 1, 0);
+    commit.files[0].is_copy = true;
+    commit.files[0].known_version = 1;
+    (void)(_i == 0 ? meta_fixture_run : meta_fixture_apply_own)(
+        &f, GABION__OP__BODY_COMMIT_WRITES, &commit.body);
+    ck_assert_uint_eq(meta_fixture_attr(&f, ino).data_version, 2);
+    ck_assert_uint_eq(whole_version(ino), _i == 0 ? 2 : 1);
+}
+END_TEST
+
 START_TEST(the_rewriter_keeps_the_content_version)
 {
     Gabion__ClaimObject claim = GABION__CLAIM_OBJECT__INIT;
@@ -537,6 +558,8 @@ int main(void)
     tcase_add_test(tcase, other_changes_keep_the_content_version);
     tcase_add_loop_test(tcase, only_a_pure_copy_keeps_the_content_version, 0,
                         2);
+    tcase_add_loop_test(tcase, only_the_shard_is_trusted_to_copy_from_level_3,
+                        0, 2);
     tcase_add_test(tcase, the_rewriter_keeps_the_content_version);
     tcase_add_test(tcase, a_clone_checks_the_version_of_its_source);
     tcase_add_test(tcase, an_annotation_changes_by_compare_and_swap);
