@@ -335,7 +335,7 @@ static int dispatch_own(struct apply *apply)
     case GABION__OP__BODY_LEAP:
         return apply_leap(apply, op->leap);
     case GABION__OP__BODY_MIGRATE:
-        return meta_migrate(apply->db, op->migrate->feature_level);
+        return apply_migrate(apply, op->migrate);
     case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
         return apply_commit_writes(apply, op->commit_writes);
     case GABION__OP__BODY_TXN_BEGIN: /* a spare */

@@ -353,3 +353,24 @@ int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
     }
     return rc;
 }
+
+int apply_migrate(struct apply *apply, const Gabion__Migrate *op)
+{
+    struct meta_db *db = apply->db;
+    Gabion__SlotState *state = NULL;
+    int rc = meta_migrate(db, op->feature_level);
+
+    if (rc != 0 || (db->move_phase != GABION__SLOT_PHASE__SLOTS_COPYING &&
+                    db->move_phase != GABION__SLOT_PHASE__SLOTS_DRAINING &&
+                    db->move_phase != GABION__SLOT_PHASE__SLOTS_FROZEN)) {
+        return rc;
+    }
+    rc = meta_slots_read_state(&db->writer, &state);
+    if (rc == 0) {
+        struct slot_set slots = meta_slots_of(state->move);
+
+        rc = slot_tables_log_changes(&db->writer, &slots);
+        gabion__slot_state__free_unpacked(state, NULL);
+    }
+    return rc;
+}

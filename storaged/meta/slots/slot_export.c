@@ -17,6 +17,7 @@
 struct reading {
     struct slot_tables tables;
     size_t rows_max;
+    enum slot_table table;            /* being scanned */
     Gabion__SlotChunk *chunk;         /* borrowed */
     size_t size;                      /* of the blobs in its rows */
     struct meta_object_tally objects; /* that its extents refer to */
@@ -87,17 +88,19 @@ static int add_row(struct reading *reading,
 /* ------------------------------------------------------------------- scan */
 
 /* Move the cursor past the current result. */
-static int pass_row(Gabion__SlotCursor *next, sqlite3_stmt *result)
+static int pass_row(struct reading *reading, sqlite3_stmt *result)
 {
+    Gabion__SlotCursor *next = reading->chunk->next;
+
     gabion__slot_row__free_unpacked(next->after, NULL);
     next->after = NULL;
-    return slot_row_read(result, 0, slot_table_key_size(next->table),
+    return slot_row_read(result, 0, slot_table_key_size(reading->table),
                          &next->after);
 }
 
 static bool has_last_key(const struct reading *reading, sqlite3_stmt *result)
 {
-    return reading->chunk->next->table == SLOT_TABLE_FILE_LOCK &&
+    return reading->table == SLOT_TABLE_FILE_LOCK &&
            last_row(reading)->integer[SLOT_COLUMN_INO] ==
                sqlite3_column_int64(result, SLOT_COLUMN_INO);
 }
@@ -108,24 +111,24 @@ static int scan_slot(struct reading *reading,
                      unsigned slot,
                      const Gabion__SlotRow *after)
 {
-    Gabion__SlotCursor *next = reading->chunk->next;
     uint64_t last = ino_make(slot + 1, 0) - 1;
     sqlite3_stmt *rows = NULL;
-    int rc = slot_tables_get(&reading->tables, next->table, SLOT_SCAN, &rows);
+    int rc =
+        slot_tables_get(&reading->tables, reading->table, SLOT_SCAN, &rows);
 
     if (rc != 0) {
-        return rc;
+        return rc == -EAGAIN ? 0 : rc;
     }
     meta_sql_bind(
         rows, (int64_t[]){ (int64_t)ino_make(slot, 0), -1, (int64_t)last }, 3);
     if (after != NULL) {
-        slot_row_bind(rows, after, slot_table_key_size(next->table));
+        slot_row_bind(rows, after, slot_table_key_size(reading->table));
     }
     while (rc == 0 && (rc = meta_sql_row(rows)) == 0 &&
            (!is_full(reading) || has_last_key(reading, rows))) {
-        rc = add_row(reading, next->table, rows);
+        rc = add_row(reading, reading->table, rows);
         if (rc == 0 && is_full(reading)) {
-            rc = pass_row(next, rows);
+            rc = pass_row(reading, rows);
         }
     }
     (void)sqlite3_reset(rows);
@@ -142,16 +145,20 @@ static int scan(struct reading *reading,
     int rc = 0;
 
     reading->chunk->backlog = SLOT_BACKLOG_UNKNOWN;
-    while (rc == 0 && next->table < SLOT_TABLES && !is_full(reading)) {
+    reading->table = slot_table_from_cursor(next->table);
+    while (rc == 0 && reading->table < SLOT_TABLES && !is_full(reading)) {
         slot = slot_set_next(slots, slot);
         if (slot < METADATA_SLOTS) {
             rc = scan_slot(reading, slot++, after);
         } else {
-            next->table++;
+            reading->table++;
             slot = 0;
         }
         after = NULL;
     }
+    next->table = reading->table < SLOT_TABLES
+                      ? slot_table_to_cursor(reading->table)
+                      : SLOT_CURSOR_END;
     return rc;
 }
 
@@ -293,8 +300,8 @@ static int fill(struct reading *reading,
     next->n_chunks = cursor->n_chunks + 1;
     next->table = cursor->table;
     next->change = cursor->change;
-    rc = cursor->table < SLOT_TABLES ? scan(reading, slots, cursor->after)
-                                     : add_changes(reading);
+    rc = cursor->table != SLOT_CURSOR_END ? scan(reading, slots, cursor->after)
+                                          : add_changes(reading);
     return rc != 0 ? rc : add_objects(reading);
 }
 

@@ -126,7 +126,7 @@ static size_t n_counted(const Gabion__SlotRow *row)
 }
 
 /* Check that the row fits its table and belongs to the slots. Errors:
- * -EINVAL */
+ * -EINVAL; -EAGAIN this shard does not have the table yet */
 static int check_row(struct slot_tables *tables,
                      const struct slot_set *slots,
                      const Gabion__SlotRow *row)
@@ -211,7 +211,7 @@ int slot_rows_purge(struct meta_db *db,
     for (size_t i = 0; rc == 0 && i < chunk->n_row; i++) {
         rc = delete_rows(db, &tables, chunk->row[i]);
     }
-    *ret_is_done = chunk->next->table == SLOT_TABLES;
+    *ret_is_done = chunk->next->table == SLOT_CURSOR_END;
     gabion__slot_chunk__free_unpacked(chunk, NULL);
     slot_tables_close(&tables);
     meta_inode_cache_clear(db);

@@ -13,7 +13,8 @@
 
 /* Apply the rows of a validated chunk, with the changes of live bytes in the
  * tally. Errors, after which nothing has changed: -EINVAL a row does not fit
- * its table or the slots; -EAGAIN a loan has been refused */
+ * its table or the slots; -EAGAIN a loan has been refused, or the shard does
+ * not have a table yet */
 MUST_CHECK int slot_rows_import(struct meta_db *db,
                                 const struct slot_set *slots,
                                 const Gabion__SlotChunk *chunk);

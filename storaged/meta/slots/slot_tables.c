@@ -1,5 +1,6 @@
 #include "storaged/meta/slots/slot_tables.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +37,17 @@ const char *slot_table_name(enum slot_table table)
 size_t slot_table_key_size(enum slot_table table)
 {
     return all_tables[table].key != NULL ? 2 : 1;
+}
+
+uint32_t slot_table_to_cursor(uint32_t table)
+{
+    return table < SLOT_CURSOR_END ? table : table + 1;
+}
+
+uint32_t slot_table_from_cursor(uint32_t cursor)
+{
+    assert(cursor != SLOT_CURSOR_END);
+    return cursor < SLOT_CURSOR_END ? cursor : cursor - 1;
 }
 
 /* ------------------------------------------------------------- statements */
@@ -147,6 +159,20 @@ static int append_statement(struct meta_sql *sql,
     return rc;
 }
 
+/* Errors: -EAGAIN the database does not have the table yet */
+static int check_exists(struct meta_sql *sql, enum slot_table table)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    int64_t n = 0;
+    int rc;
+
+    sqlite3_str_appendf(text,
+                        "SELECT count(*) FROM sqlite_schema WHERE name = %Q",
+                        all_tables[table].name);
+    rc = execute(sql, text, &n);
+    return rc == 0 && n == 0 ? -EAGAIN : rc;
+}
+
 int slot_tables_get(struct slot_tables *tables,
                     enum slot_table table,
                     enum slot_statement which,
@@ -158,7 +184,10 @@ int slot_tables_get(struct slot_tables *tables,
     if (*statement == NULL) {
         sqlite3_str *text = sqlite3_str_new(NULL);
 
-        rc = append_statement(tables->sql, &all_tables[table], which, text);
+        rc = check_exists(tables->sql, table);
+        if (rc == 0) {
+            rc = append_statement(tables->sql, &all_tables[table], which, text);
+        }
         if (rc != 0) {
             sqlite3_free(sqlite3_str_finish(text));
             return rc;
@@ -299,9 +328,11 @@ static void append_trigger(sqlite3_str *text,
     const char *event = triggers[trigger_index].event;
     const char *row = triggers[trigger_index].row;
 
-    sqlite3_str_appendf(
-        text, "CREATE TRIGGER slot_change_%u_%u AFTER %s ON %s WHEN %s.%s",
-        table_index, trigger_index, event, table->name, row, table->ino);
+    sqlite3_str_appendf(text,
+                        "CREATE TRIGGER IF NOT EXISTS slot_change_%u_%u"
+                        " AFTER %s ON %s WHEN %s.%s",
+                        table_index, trigger_index, event, table->name, row,
+                        table->ino);
     append_is_in(text, slots);
     if (strcmp(event, "UPDATE") == 0 && strcmp(row, "old") == 0) {
         sqlite3_str_appendf(text, " AND (old.%s, old.%s) <> (new.%s, new.%s)",
@@ -317,10 +348,16 @@ int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
 
-    sqlite3_str_appendall(text, "CREATE TABLE slot_change("
+    sqlite3_str_appendall(text, "CREATE TABLE IF NOT EXISTS slot_change("
                                 "number INTEGER PRIMARY KEY, tbl, ino, key);");
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
-        for (unsigned j = 0; j < N_TRIGGERS; j++) {
+        int rc = check_exists(sql, i);
+
+        if (rc != 0 && rc != -EAGAIN) {
+            sqlite3_free(sqlite3_str_finish(text));
+            return rc;
+        }
+        for (unsigned j = 0; rc == 0 && j < N_TRIGGERS; j++) {
             append_trigger(text, i, j, slots);
         }
     }
@@ -333,7 +370,8 @@ int slot_tables_drop_log(struct meta_sql *sql)
 
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
         for (unsigned j = 0; j < N_TRIGGERS; j++) {
-            sqlite3_str_appendf(text, "DROP TRIGGER slot_change_%u_%u;", i, j);
+            sqlite3_str_appendf(
+                text, "DROP TRIGGER IF EXISTS slot_change_%u_%u;", i, j);
         }
     }
     sqlite3_str_appendall(text, "DROP TABLE slot_change;");

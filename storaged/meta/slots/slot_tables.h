@@ -3,6 +3,10 @@
  * here. A new table is either added to the list, or to the tables that stay in
  * test_apply_slots.c.
  *
+ * A migration may add a table while slots move, if it creates it empty. A shard
+ * skips the tables that it lacks, the source logs the changes of a new one from
+ * its migration on, and the target delays its rows until it has migrated too.
+ *
  * While a shard is the source of a move, triggers append the key of each
  * changed row of the moving slots to the table `slot_change`. All functions may
  * fail with the errors of SQLite. */
@@ -16,7 +20,7 @@
 #include "proto/slot_set.h"
 #include "storaged/sql/meta_sql.h"
 
-/* The numbers are part of log entries. */
+/* The numbers are part of log entries, so add new ones at the end. */
 enum slot_table {
     SLOT_TABLE_INODE,
     SLOT_TABLE_DENTRY,
@@ -32,6 +36,15 @@ enum slot_table {
     SLOT_TABLE_FILE_LOCK,
     SLOT_TABLES
 };
+
+/* The value of SlotCursor.table once all tables have been scanned. It is
+ * stored, so it stays the same when tables are added. */
+#define SLOT_CURSOR_END 12u
+
+/* Convert between the number of a table and SlotCursor.table, which skips
+ * SLOT_CURSOR_END. */
+uint32_t slot_table_to_cursor(uint32_t table);
+uint32_t slot_table_from_cursor(uint32_t cursor);
 
 /* A row begins with its *key*: the inode number, and in some tables one more
  * column. Several rows have the same key only in SLOT_TABLE_FILE_LOCK. These
@@ -67,7 +80,8 @@ const char *slot_table_name(enum slot_table table);
 /* The number of columns in the table's key: 1 or 2. */
 size_t slot_table_key_size(enum slot_table table);
 
-/* Get a statement, which `tables` owns. */
+/* Get a statement, which `tables` owns. Errors: -EAGAIN the database does not
+ * have the table yet */
 MUST_CHECK int slot_tables_get(struct slot_tables *tables,
                                enum slot_table table,
                                enum slot_statement which,
@@ -86,7 +100,8 @@ MUST_CHECK int slot_row_read(sqlite3_stmt *statement,
                              size_t n,
                              Gabion__SlotRow **ret_row);
 
-/* Create the change log and its triggers for these slots, or drop them. */
+/* Create the change log and its triggers for these slots, as far as they are
+ * missing, or drop them. */
 MUST_CHECK int slot_tables_log_changes(struct meta_sql *sql,
                                        const struct slot_set *slots);
 MUST_CHECK int slot_tables_drop_log(struct meta_sql *sql);

@@ -309,7 +309,7 @@ static void setup(void)
 
     memset(&mover, 0, sizeof mover);
     meta_fixture_open(first);
-    migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    migrate.feature_level = FEATURE_LEVEL_MAX;
     for (uint32_t i = 0; i < N_SHARDS; i++) {
         if (i > 0) {
             meta_fixture_open_empty(&shards[i], i);
@@ -441,6 +441,65 @@ START_TEST(target_gets_the_rows_that_the_source_had_last)
     ck_assert_ptr_null(dump_slot(first));
     ck_assert_int_eq(meta_fixture_query(first, "SELECT n_inodes FROM counter"),
                      1);
+}
+END_TEST
+
+/* Released versions have stored 0 to 11 for their tables, and 12 for the end.
+ */
+START_TEST(stored_cursors_keep_their_meaning_with_more_tables)
+{
+    Gabion__SlotState *state = NULL;
+
+    for (uint32_t table = 0; table < 20; table++) {
+        uint32_t cursor = slot_table_to_cursor(table);
+
+        ck_assert(table < 12 ? cursor == table : cursor > 12);
+        ck_assert_uint_eq(slot_table_from_cursor(cursor), table);
+    }
+    begin_move(0, 1);
+    run_until(0, PHASE(DRAINING));
+    ck_assert_int_eq(meta_slots_read_state(&shards[1].db->writer, &state), 0);
+    ck_assert_uint_eq(state->cursor->table, 12);
+    gabion__slot_state__free_unpacked(state, NULL);
+    run_until(0, PHASE(IDLE));
+}
+END_TEST
+
+/* Simulate the migration that adds the table inode_extra. */
+static void add_table(struct meta_fixture *f)
+{
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+
+    ck_assert_int_eq(meta_sql_exec(&f->db->writer,
+                                   "CREATE TABLE inode_extra(ino INTEGER"
+                                   " PRIMARY KEY, version_offset, draft,"
+                                   " annotation BLOB)"),
+                     0);
+    migrate.feature_level = FEATURE_LEVEL_MAX;
+    (void)meta_fixture_apply_own(f, GABION__OP__BODY_MIGRATE, &migrate);
+}
+
+/* The source migrates after its scan, and the target later still. */
+START_TEST(table_that_is_added_during_a_move_is_moved)
+{
+    char *expected;
+
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(
+            meta_sql_exec(&shards[i].db->writer, "DROP TABLE inode_extra"), 0);
+    }
+    begin_move(0, 1);
+    run_until(0, PHASE(DRAINING));
+    add_table(first);
+    ck_assert_int_eq(annotate(first, directory), 0);
+    expected = dump_slot(first);
+    for (unsigned i = 0; i < 20; i++) {
+        serve_call(true);
+    }
+    ck_assert(is_in(1, PHASE(IMPORTING)));
+    add_table(&shards[1]);
+    run_until(0, PHASE(IDLE));
+    check_same(expected, dump_slot(&shards[1]));
 }
 END_TEST
 
@@ -680,6 +739,8 @@ int main(void)
     tcase_add_test(tcase, these_tests_have_rows_in_every_table_that_moves);
     tcase_add_loop_test(tcase, target_gets_the_rows_that_the_source_had_last, 0,
                         4);
+    tcase_add_test(tcase, stored_cursors_keep_their_meaning_with_more_tables);
+    tcase_add_test(tcase, table_that_is_added_during_a_move_is_moved);
     tcase_add_test(tcase, move_ends_although_clients_outpace_it);
     tcase_add_test(tcase, move_ends_although_rows_change_after_the_last_chunk);
     tcase_add_test(tcase, objects_stay_live_over_further_moves_and_back);
