@@ -64,13 +64,17 @@ static int connect_as(struct machine *machine,
                       const char *path,
                       struct errmsg *msg)
 {
-    const char *seeds[PLACEMENT_NODES_MAX];
-    struct cluster_query query = { .seeds = seeds,
+    struct cluster_node *nodes = calloc(machine->conf->n_nodes, sizeof *nodes);
+    struct cluster_query query = { .nodes = nodes,
                                    .cluster = machine->conf->id,
                                    .deadline_ms =
                                        clock_mono_ms() + MAP_TIMEOUT_MS };
     int rc;
 
+    if (nodes == NULL) {
+        errmsg_set(msg, "out of memory");
+        return -ENOMEM;
+    }
     /* Local nodes reply at once, or refuse the connection at once. */
     for (int is_local = 1; is_local >= 0; is_local--) {
         for (size_t i = 0; i < machine->conf->n_nodes; i++) {
@@ -78,7 +82,7 @@ static int connect_as(struct machine *machine,
 
             if ((node_files_find(&machine->nodes, node->id) != NULL) ==
                 is_local) {
-                seeds[query.n_seeds++] = node->address;
+                nodes[query.n_seeds++] = *node;
             }
         }
     }
@@ -90,6 +94,7 @@ static int connect_as(struct machine *machine,
     if (rc == 0) {
         rc = cluster_client_get_map(machine->rpc, &query, &machine->map, msg);
     }
+    free(nodes);
     machine->self = rc == 0 ? cluster_map_node(machine->map, id) : NULL;
     if (rc == 0 && machine->self == NULL) {
         errmsg_set(msg, "node %" PRIu32 " is no longer in the cluster", id);

@@ -527,14 +527,15 @@ static struct block_queue *client_queue(struct block_io *io)
     return queue != NULL ? queue : make_queue(client);
 }
 
-/* The node at an address, known already or new. Errors: -EINVAL, -ENOMEM */
+/* The state of a node at its address, known already or new. Errors: -EINVAL,
+ * -ENOMEM */
 static int get_node_locked(struct block_client *client,
-                           const char *address,
+                           const struct cluster_node *listed,
                            struct block_node **ret_node)
 {
     struct block_node *node = client->all;
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(client->rpc, address, &peer);
+    int rc = rpc_client_node(client->rpc, listed->id, listed->address, &peer);
 
     if (rc != 0) {
         return rc;
@@ -562,7 +563,7 @@ static int set_map_locked(struct block_client *client, struct cluster_map *map)
     int rc = nodes != NULL ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
-        rc = get_node_locked(client, map->nodes[i].address, &nodes[i]);
+        rc = get_node_locked(client, &map->nodes[i], &nodes[i]);
     }
     if (rc != 0) {
         free(nodes);

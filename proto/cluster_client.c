@@ -87,6 +87,7 @@ static void describe_failure(const struct cluster_query *query,
 
 static int query_seed(struct rpc_client *rpc,
                       const struct cluster_query *query,
+                      uint32_t node,
                       const char *seed,
                       struct cluster_map **ret_map,
                       struct errmsg *msg)
@@ -108,7 +109,7 @@ static int query_seed(struct rpc_client *rpc,
     request.protocol = CLUSTER_PROTOCOL;
     request.follows_slots = true;
     request.cluster = query->cluster;
-    rc = rpc_client_peer(rpc, seed, &peer);
+    rc = rpc_client_node(rpc, node, seed, &peer);
     if (rc == -EPERM) {
         errmsg_set(msg,
                    "%s is not a loopback address: the connection needs an "
@@ -145,9 +146,12 @@ int cluster_client_get_map(struct rpc_client *rpc,
     int rc = -EINVAL;
 
     for (size_t i = 0; query->n_seeds > 0; i++) {
-        const char *seed = query->seeds[i % query->n_seeds];
+        size_t at = i % query->n_seeds;
+        const struct cluster_node *nodes = query->nodes;
+        const char *seed = nodes != NULL ? nodes[at].address : query->seeds[at];
 
-        rc = query_seed(rpc, query, seed, ret_map, msg);
+        rc = query_seed(rpc, query, nodes != NULL ? nodes[at].id : RPC_ANY_NODE,
+                        seed, ret_map, msg);
         if (!is_transient(rc)) {
             return rc;
         }

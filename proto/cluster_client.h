@@ -21,7 +21,10 @@ MUST_CHECK int cluster_client_new(const char *identity,
 
 struct cluster_query {
     const char *const *seeds; /* borrowed: addresses, "host:port" */
-    size_t n_seeds;
+    /* Borrowed. Used instead of `seeds` by a caller that has a map already, so
+     * that the id of each node is verified. */
+    const struct cluster_node *nodes;
+    size_t n_seeds;      /* in `seeds` or `nodes` */
     uint64_t cluster;    /* expected cluster id; 0: any */
     int64_t deadline_ms; /* in clock_mono_ms() */
 };

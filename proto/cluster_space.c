@@ -306,8 +306,9 @@ static void start_query(struct rpc_client *rpc,
     Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
     struct rpc_call *call = &query->call;
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(
-        rpc, cluster_map_node(map, query->space->node)->address, &peer);
+    int rc = rpc_client_node(rpc, query->space->node,
+                             cluster_map_node(map, query->space->node)->address,
+                             &peer);
 
     if (rc != 0) {
         *query->rc = rc;

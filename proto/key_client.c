@@ -34,6 +34,7 @@ static int take_reply(Gabion__GetKeyReply *reply,
 
 /* Errors: those of take_reply(); those of the call */
 static int ask(struct rpc_client *rpc,
+               uint32_t node,
                const char *address,
                const Gabion__GetKeyRequest *request,
                struct cipher_key *ret_key,
@@ -45,7 +46,7 @@ static int ask(struct rpc_client *rpc,
                              .reply_type = &gabion__get_key_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + NODE_MS };
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(rpc, address, &peer);
+    int rc = rpc_client_node(rpc, node, address, &peer);
 
     if (rc != 0) {
         return rc;
@@ -80,8 +81,10 @@ static int ask_all(struct rpc_client *rpc,
     request.realm = query->realm;
     request.number = query->number;
     for (size_t i = 0; i < map->n_nodes; i++) {
-        rc = ask(rpc, map->nodes[(first + i) % map->n_nodes].address, &request,
-                 ret_key, msg);
+        const struct cluster_node *node =
+            &map->nodes[(first + i) % map->n_nodes];
+
+        rc = ask(rpc, node->id, node->address, &request, ret_key, msg);
         if (rc == 0) {
             return 0;
         }
@@ -111,6 +114,7 @@ int key_client_get(struct rpc_client *rpc,
 }
 
 bool key_client_confirm(struct rpc_client *rpc,
+                        uint32_t node,
                         const char *address,
                         uint64_t cluster,
                         const Gabion__DataKey *key)
@@ -121,5 +125,5 @@ bool key_client_confirm(struct rpc_client *rpc,
     request.cluster = cluster;
     request.number = key->number;
     request.check = key->check;
-    return ask(rpc, address, &request, NULL, &msg) == 0;
+    return ask(rpc, node, address, &request, NULL, &msg) == 0;
 }

@@ -28,9 +28,10 @@ MUST_CHECK int key_client_get(struct rpc_client *rpc,
                               struct cipher_key *ret_key,
                               struct errmsg *msg);
 
-/* Whether the node at `address` confirms that `key` is in its key file. The
+/* Whether `node` at `address` confirms that `key` is in its key file. The
  * cluster need not use the key yet. */
 bool key_client_confirm(struct rpc_client *rpc,
+                        uint32_t node,
                         const char *address,
                         uint64_t cluster,
                         const Gabion__DataKey *key);

@@ -44,8 +44,9 @@ static int ask(const struct leader_call *call,
                             .reply_type = call->reply_type,
                             .deadline_ms = clock_mono_ms() + ATTEMPT_MS };
     struct rpc_peer *peer;
-    int rc = found != NULL ? rpc_client_peer(call->rpc, found->address, &peer)
-                           : -EHOSTUNREACH;
+    int rc = found != NULL
+                 ? rpc_client_node(call->rpc, found->id, found->address, &peer)
+                 : -EHOSTUNREACH;
 
     *ret_leader = 0;
     if (rc == 0) {

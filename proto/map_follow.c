@@ -81,7 +81,7 @@ static int ask(struct map_follow *follow,
         .deadline_ms = clock_mono_ms() + wait_ms + GRACE_MS,
     };
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(follow->rpc, node->address, &peer);
+    int rc = rpc_client_node(follow->rpc, node->id, node->address, &peer);
 
     if (rc != 0) {
         return rc;

@@ -51,7 +51,7 @@ static int check(uint32_t node,
  * Errors: -ENOSYS it has no authority; -EPROTO it rejects the request; others
  * of rpc_call_sync(), key_request_to_identity() and `keep` */
 static int ask(const struct renewal *renewal,
-               const char *address,
+               const struct cluster_node *node,
                const struct key_request *key)
 {
     Gabion__RenewRequest request;
@@ -62,7 +62,7 @@ static int ask(const struct renewal *renewal,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     const Gabion__RenewReply *reply;
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(renewal->rpc, address, &peer);
+    int rc = rpc_client_node(renewal->rpc, node->id, node->address, &peer);
 
     if (rc != 0) {
         return rc;
@@ -85,8 +85,8 @@ static int ask(const struct renewal *renewal,
     }
     rpc_call_clear(&call);
     if (rc != 0 && rc != -ENOSYS) {
-        log_debug("certificate renewal failed from=%s error=\"%s\"", address,
-                  err_text(rc));
+        log_debug("certificate renewal failed from=%s error=\"%s\"",
+                  node->address, err_text(rc));
     }
     return rc;
 }
@@ -103,7 +103,7 @@ int renewal_request(const struct renewal *renewal,
                            (renewal->should_abort == NULL ||
                             !renewal->should_abort(renewal->context));
              i++) {
-            rc = ask(renewal, map->nodes[i].address, key);
+            rc = ask(renewal, &map->nodes[i], key);
         }
     }
     key_request_free(key);

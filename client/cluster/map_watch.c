@@ -203,9 +203,8 @@ void map_watch_refresh(struct map_watch *watch)
     const struct cluster_shard *shard = &known->shards[0];
 
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        const char *seed = cluster_map_node(known, shard->replicas[i])->address;
         const struct cluster_query query = {
-            .seeds = &seed,
+            .nodes = cluster_map_node(known, shard->replicas[i]),
             .n_seeds = 1,
             .cluster = known->id,
             .deadline_ms = clock_mono_ms() + REFRESH_MS,

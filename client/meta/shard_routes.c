@@ -82,7 +82,8 @@ static int fill_nodes(struct rpc_client *rpc,
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         table->nodes[i].id = map->nodes[i].id;
-        rc = rpc_client_peer(rpc, map->nodes[i].address, &table->nodes[i].peer);
+        rc = rpc_client_node(rpc, map->nodes[i].id, map->nodes[i].address,
+                             &table->nodes[i].peer);
     }
     return rc;
 }

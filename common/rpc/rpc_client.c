@@ -246,7 +246,8 @@ void rpc_client_free(struct rpc_client *client)
 
 /* -------------------------------------------------------- peers and queues */
 
-int rpc_client_peer(struct rpc_client *client,
+int rpc_client_node(struct rpc_client *client,
+                    uint32_t node,
                     const char *address,
                     struct rpc_peer **ret_peer)
 {
@@ -255,12 +256,12 @@ int rpc_client_peer(struct rpc_client *client,
 
     (void)pthread_mutex_lock(&client->lock);
     for (peer = client->peers; peer != NULL; peer = peer->next) {
-        if (strcmp(peer->address, address) == 0) {
+        if (peer->node == node && strcmp(peer->address, address) == 0) {
             break;
         }
     }
     if (peer == NULL) {
-        rc = rpc_peer_new(client->identity, address, &peer);
+        rc = rpc_peer_new(client->identity, node, address, &peer);
         if (rc == 0) {
             peer->next = client->peers;
             client->peers = peer;
@@ -271,6 +272,13 @@ int rpc_client_peer(struct rpc_client *client,
         *ret_peer = peer;
     }
     return rc;
+}
+
+int rpc_client_peer(struct rpc_client *client,
+                    const char *address,
+                    struct rpc_peer **ret_peer)
+{
+    return rpc_client_node(client, RPC_ANY_NODE, address, ret_peer);
 }
 
 void rpc_client_add_queue(struct rpc_client *client)

@@ -2,8 +2,8 @@
  *
  * One rpc_client per process holds the channels; each thread that calls has an
  * rpc_queue, where its completions arrive. A peer has two channels: control for
- * small calls, data for blocks, so that a ping never waits behind a megabyte.
- * Connecting and keepalive go on while no caller waits, as long as some thread
+ * small calls, data for blocks, so that a small call never waits behind a
+ * megabyte. Connecting goes on while no caller waits, as long as some thread
  * polls: one of the client's own, or a server's. */
 #pragma once
 
@@ -48,14 +48,24 @@ void rpc_client_free(struct rpc_client *client);
 /* Statistics of completed calls, keyed by rpc_metrics_name(). Borrowed. */
 const struct metric_table *rpc_client_calls(const struct rpc_client *client);
 
-/* Return the peer at `address` ("host:port", IPv6 in brackets, or
+#define RPC_ANY_NODE 0u
+
+/* Return the peer for `node` at `address` ("host:port", IPv6 in brackets, or
  * "unix:/path"). It is created on first use and lives as long as the client.
- * This does not connect.
+ * This does not connect. With TLS, a server whose certificate is not that of
+ * `node` is sent nothing and counts as unreachable.
  *
  * Errors: -EINVAL  The address is invalid.
  *         -EPERM   The peer is on another machine, and the client has no
  *                  identity.
  *         -ENOMEM  Out of memory. */
+MUST_CHECK int rpc_client_node(struct rpc_client *client,
+                               uint32_t node,
+                               const char *address,
+                               struct rpc_peer **ret_peer);
+
+/* rpc_client_node() for RPC_ANY_NODE, which accepts even a removed node. Use it
+ * only for the first contact with a cluster, when no id is known. */
 MUST_CHECK int rpc_client_peer(struct rpc_client *client,
                                const char *address,
                                struct rpc_peer **ret_peer);

@@ -1,13 +1,18 @@
 #include "common/rpc/rpc_credentials.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/log.h"
+#include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
 #include "common/tls/identity.h"
+
+#define LOG_PERIOD_MS 10000
 
 struct rpc_server_identity {
     bool allows_anonymous;
@@ -18,10 +23,41 @@ struct rpc_server_identity {
 
 /* ---------------------------------------------------------------- channels */
 
+/* Runs in the handshake, after TLS has verified the certificate and before any
+ * call is sent. `context` is the expected id. Returns 0 to accept. */
+static int verify_node(const char *host, const char *certificate, void *context)
+{
+    static struct log_limit limit;
+    uint32_t node = (uint32_t)(uintptr_t)context;
+    char found[ROLE_TEXT_SIZE] = "none";
+    struct role role;
+    uint64_t n_more;
+
+    (void)host;
+    if (identity_certificate_role(certificate, &role) == 0) {
+        if (role.kind == ROLE_NODE &&
+            (node == RPC_ANY_NODE || role.id == node)) {
+            return 0;
+        }
+        role_print(&role, found);
+    }
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
+        log_warn("audit refused=server expected=node/%" PRIu32
+                 " found=%s more=%" PRIu64,
+                 node, found, n_more);
+    }
+    return 1;
+}
+
 int rpc_credentials_channel(const struct identity *identity,
+                            uint32_t node,
                             const char *address,
                             grpc_channel_credentials **ret_credentials)
 {
+    const grpc_ssl_verify_peer_options verify = {
+        .verify_peer_callback = verify_node,
+        .verify_peer_callback_userdata = (void *)(uintptr_t)node,
+    };
     grpc_ssl_pem_key_cert_pair pair;
 
     if (identity == NULL) {
@@ -35,7 +71,7 @@ int rpc_credentials_channel(const struct identity *identity,
                                          identity_certificate(identity) };
     *ret_credentials = grpc_ssl_credentials_create_ex(
         identity_authorities(identity), pair.cert_chain != NULL ? &pair : NULL,
-        NULL, NULL);
+        &verify, NULL);
     return 0;
 }
 

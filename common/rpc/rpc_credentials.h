@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include <grpc/grpc_security.h>
 #if __has_include(<grpc/credentials.h>)
@@ -15,11 +16,12 @@
 
 struct identity;
 
-/* Create credentials for calling `address`. The caller releases
- * `*ret_credentials`.
+/* Create credentials for calling `node` (or RPC_ANY_NODE) at `address`. The
+ * caller releases `*ret_credentials`.
  * Errors: -EPERM plain text to another machine */
 MUST_CHECK int rpc_credentials_channel(
     const struct identity *identity,
+    uint32_t node,
     const char *address,
     grpc_channel_credentials **ret_credentials);
 

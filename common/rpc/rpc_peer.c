@@ -15,6 +15,7 @@
 /* ---------------------------------------------------------------- channels */
 
 static int open_channels(const struct identity *identity,
+                         uint32_t node,
                          const char *address,
                          struct rpc_channels **ret_channels)
 {
@@ -24,7 +25,7 @@ static int open_channels(const struct identity *identity,
     int rc = rpc_address_target(address, target);
 
     if (rc == 0) {
-        rc = rpc_credentials_channel(identity, address, &credentials);
+        rc = rpc_credentials_channel(identity, node, address, &credentials);
     }
     if (rc != 0) {
         return rc;
@@ -87,6 +88,7 @@ void rpc_channels_unref(struct rpc_channels *channels)
 /* -------------------------------------------------------------------- peers */
 
 int rpc_peer_new(const struct identity *identity,
+                 uint32_t node,
                  const char *address,
                  struct rpc_peer **ret_peer)
 {
@@ -97,9 +99,10 @@ int rpc_peer_new(const struct identity *identity,
         return -ENOMEM;
     }
     (void)pthread_mutex_init(&peer->lock, NULL);
+    peer->node = node;
     peer->address = strdup(address);
     rc = peer->address != NULL
-             ? open_channels(identity, address, &peer->channels)
+             ? open_channels(identity, node, address, &peer->channels)
              : -ENOMEM;
     if (rc != 0) {
         rpc_peer_free(peer);
@@ -123,7 +126,7 @@ int rpc_peer_set_identity(struct rpc_peer *peer,
 {
     struct rpc_channels *channels;
     struct rpc_channels *old;
-    int rc = open_channels(identity, peer->address, &channels);
+    int rc = open_channels(identity, peer->node, peer->address, &channels);
 
     if (rc != 0) {
         return rc;

@@ -20,6 +20,7 @@ struct rpc_channels {
 
 struct rpc_peer {
     struct rpc_peer *next;         /* in the client's list; owned by the list */
+    uint32_t node;                 /* or RPC_ANY_NODE */
     char *address;                 /* owned: as given */
     int64_t down_since_ms;         /* atomic, clock_mono_ms(); 0: up */
     pthread_mutex_t lock;          /* protects the fields below */
@@ -30,6 +31,7 @@ struct rpc_peer {
 
 /* Errors: those of rpc_client_peer() */
 MUST_CHECK int rpc_peer_new(const struct identity *identity,
+                            uint32_t node,
                             const char *address,
                             struct rpc_peer **ret_peer);
 

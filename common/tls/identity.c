@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/x509_vfy.h>
 #include <openssl/x509v3.h>
 #include <stdbool.h>
@@ -59,6 +60,19 @@ static int find_role(const X509 *certificate, struct role *ret_role)
         rc = text != NULL ? role_parse(text, ret_role) : -EINVAL;
     }
     GENERAL_NAMES_free(names);
+    return rc;
+}
+
+int identity_certificate_role(const char *certificate, struct role *ret_role)
+{
+    BIO *text = BIO_new_mem_buf(certificate, -1);
+    X509 *parsed =
+        text != NULL ? PEM_read_bio_X509(text, NULL, NULL, NULL) : NULL;
+    int rc = parsed != NULL ? find_role(parsed, ret_role) : -EINVAL;
+
+    X509_free(parsed);
+    BIO_free(text);
+    ERR_clear_error();
     return rc;
 }
 

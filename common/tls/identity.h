@@ -4,7 +4,7 @@
  *
  * A certificate states its holder's role as a URI among its subject alternative
  * names, such as "gabion:node/3" (common/tls/role.h). Node certificates also
- * have the name IDENTITY_HOST, which clients verify instead of the address. */
+ * have the name IDENTITY_HOST, which TLS verifies instead of the address. */
 #pragma once
 
 #include <stdbool.h>
@@ -33,6 +33,11 @@ MUST_CHECK int identity_parse(const char *text,
                               const char *name,
                               struct identity **ret_identity,
                               struct errmsg *msg);
+
+/* Read the role of a certificate (PEM text), without verifying its signature.
+ * Errors: -EINVAL */
+MUST_CHECK int identity_certificate_role(const char *certificate,
+                                         struct role *ret_role);
 
 /* Identifies the version of a file that was last checked; zero: none. */
 struct identity_stamp {

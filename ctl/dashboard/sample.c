@@ -26,6 +26,7 @@ void sampler_close(struct sampler *sampler)
 /* Request a newer map than `sampler->map` from one node. Returns NULL if the
  * node has none, or after an error. */
 static struct cluster_map *query_newer_map(const struct sampler *sampler,
+                                           uint32_t node,
                                            const char *address)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
@@ -41,7 +42,7 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
     request.follows_slots = true;
     request.cluster = sampler->map->id;
     request.known = sampler->map->version;
-    if (rpc_client_peer(sampler->rpc, address, &peer) == 0 &&
+    if (rpc_client_node(sampler->rpc, node, address, &peer) == 0 &&
         rpc_call_sync(sampler->rpc, peer, &call) == 0) {
         const Gabion__GetMapReply *reply = (const void *)call.reply;
         struct errmsg ignored;
@@ -55,11 +56,11 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
     return map;
 }
 
-/* The address at which to look for a newer map. The nodes that replied last
+/* Request a newer map from the next node. The nodes that replied last
  * time take turns, because one of them may be cut off from the others. If none
  * replied, their addresses may have changed, and the seeds take turns. */
-static const char *choose_map_source(struct sampler *sampler,
-                                     const struct sample *before)
+static struct cluster_map *query_next_node(struct sampler *sampler,
+                                           const struct sample *before)
 {
     size_t turn = sampler->n_rounds++;
 
@@ -67,11 +68,13 @@ static const char *choose_map_source(struct sampler *sampler,
         turn %= before->n_up;
         for (size_t i = 0; i < before->status.map->n_nodes; i++) {
             if (before->status.nodes[i].up && turn-- == 0) {
-                return before->status.nodes[i].address;
+                return query_newer_map(sampler, before->status.nodes[i].id,
+                                       before->status.nodes[i].address);
             }
         }
     }
-    return sampler->seeds[turn % sampler->n_seeds];
+    return query_newer_map(sampler, RPC_ANY_NODE,
+                           sampler->seeds[turn % sampler->n_seeds]);
 }
 
 static int update_map(struct sampler *sampler,
@@ -89,7 +92,7 @@ static int update_map(struct sampler *sampler,
 
         return cluster_client_get_map(sampler->rpc, &query, &sampler->map, msg);
     }
-    newer = query_newer_map(sampler, choose_map_source(sampler, before));
+    newer = query_next_node(sampler, before);
     if (newer != NULL && newer->version > sampler->map->version) {
         cluster_map_unref(sampler->map);
         sampler->map = cluster_map_ref(newer);
@@ -154,7 +157,8 @@ static int query_scrub(struct rpc_client *rpc, struct sample *sample)
         struct rpc_peer *peer;
 
         if (sample->status.nodes[i].up &&
-            rpc_client_peer(rpc, map->nodes[i].address, &peer) == 0) {
+            rpc_client_node(rpc, map->nodes[i].id, map->nodes[i].address,
+                            &peer) == 0) {
             queries[i] = (struct scrub_query){
                 .call = { .method = "/gabion.Block/Scrub",
                           .lane = RPC_CONTROL,

@@ -199,7 +199,7 @@ static int start_query(struct query *query,
     const struct cluster_node *to = cluster_map_node(
         map, is_of_node ? query->node->id : query->replica->node);
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(rpc, to->address, &peer);
+    int rc = rpc_client_node(rpc, to->id, to->address, &peer);
 
     if (rc != 0) {
         return rc;

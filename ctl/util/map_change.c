@@ -32,7 +32,7 @@ static uint64_t query_version(struct rpc_client *rpc,
     struct rpc_peer *peer;
     uint64_t version = 0;
 
-    if (rpc_client_peer(rpc, node->address, &peer) != 0) {
+    if (rpc_client_node(rpc, node->id, node->address, &peer) != 0) {
         return 0;
     }
     request.protocol = CLUSTER_PROTOCOL;

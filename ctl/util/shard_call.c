@@ -55,7 +55,7 @@ int node_call(struct rpc_client *rpc,
                              .reply_type = spec->reply_type,
                              .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS };
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(rpc, node->address, &peer);
+    int rc = rpc_client_node(rpc, node->id, node->address, &peer);
 
     if (rc != 0) {
         return rc;

@@ -27,7 +27,7 @@ MUST_CHECK int shard_call(struct rpc_client *rpc,
 
 /* Call one node. On success `*ret_reply` may itself report an error, and the
  * caller frees it with protobuf_c_message_free_unpacked(). Errors: those of
- * rpc_client_peer() and rpc_call_sync() */
+ * rpc_client_node() and rpc_call_sync() */
 MUST_CHECK int node_call(struct rpc_client *rpc,
                          const struct cluster_node *node,
                          const struct call_spec *spec,

@@ -108,9 +108,9 @@ static int fetch(struct shard_job *job)
         .context = job,
     };
     uint64_t applied = 0;
-    int rc = rpc_client_peer(
-        backup->rpc, cluster_map_node(backup->map, source->node)->address,
-        &peer);
+    int rc = rpc_client_node(
+        backup->rpc, source->node,
+        cluster_map_node(backup->map, source->node)->address, &peer);
 
     if (rc == 0) {
         rc = copy_fetch_run(&copy, &applied, &job->msg);

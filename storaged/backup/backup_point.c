@@ -94,8 +94,9 @@ static int call_leader(const struct point *point,
     const struct cluster_node *node =
         cluster_map_node(point->map, point->sources[shard].node);
     struct rpc_peer *peer;
-    int rc = node != NULL ? rpc_client_peer(point->rpc, node->address, &peer)
-                          : -EAGAIN;
+    int rc = node != NULL
+                 ? rpc_client_node(point->rpc, node->id, node->address, &peer)
+                 : -EAGAIN;
 
     call->lane = RPC_CONTROL;
     call->deadline_ms = clock_mono_ms() + CALL_MS;

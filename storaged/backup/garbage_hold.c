@@ -44,7 +44,7 @@ static void start_calls(struct garbage_hold *hold,
         struct rpc_peer *peer;
 
         if (node == NULL ||
-            rpc_client_peer(hold->rpc, node->address, &peer) != 0) {
+            rpc_client_node(hold->rpc, node->id, node->address, &peer) != 0) {
             continue;
         }
         *call =

@@ -575,8 +575,8 @@ static int make_peers(struct formation *formation)
     }
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         formation->peers[i].node = map->nodes[i].id;
-        rc = rpc_client_peer(formation->rpc, map->nodes[i].address,
-                             &formation->peers[i].rpc);
+        rc = rpc_client_node(formation->rpc, map->nodes[i].id,
+                             map->nodes[i].address, &formation->peers[i].rpc);
     }
     return rc;
 }

@@ -91,7 +91,7 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
     request.follows_slots = true;
     request.cluster = known->id;
     request.known = known->version;
-    if (rpc_client_peer(rpc, node->address, &peer) == 0 &&
+    if (rpc_client_node(rpc, node->id, node->address, &peer) == 0 &&
         rpc_call_sync(rpc, peer, &call) == 0) {
         const Gabion__ClusterMap *map =
             ((const Gabion__GetMapReply *)call.reply)->map;

@@ -85,8 +85,8 @@ static bool reports_all_placed(struct rpc_client *rpc,
     struct rpc_call call;
     bool is_home = false;
 
-    if (rpc_client_peer(rpc, cluster_map_node(map, node)->address, &peer) !=
-        0) {
+    if (rpc_client_node(rpc, node, cluster_map_node(map, node)->address,
+                        &peer) != 0) {
         return false;
     }
     if (query_replica(rpc, peer, map->id, shard, &call) == 0) {
@@ -123,7 +123,7 @@ int node_usage_query(struct rpc_client *rpc,
                      struct node_usage *ret_usage)
 {
     struct rpc_peer *peer;
-    int rc = rpc_client_peer(rpc, node->address, &peer);
+    int rc = rpc_client_node(rpc, node->id, node->address, &peer);
 
     *ret_usage = (struct node_usage){ 0 };
     if (rc == 0) {

@@ -54,8 +54,8 @@ static bool confirms_removal(struct replica_manager *manager,
 
     request.cluster = map->id;
     request.shard = shard;
-    if (rpc_client_peer(rpc, cluster_map_node(map, node)->address, &peer) !=
-            0 ||
+    if (rpc_client_node(rpc, node, cluster_map_node(map, node)->address,
+                        &peer) != 0 ||
         rpc_call_sync(rpc, peer, &call) != 0) {
         rpc_call_clear(&call);
         return false;

@@ -39,7 +39,8 @@ static void start_call(struct round *round,
         set->map, set->map->shards[set->shard].replicas[place]);
     struct rpc_peer *peer;
 
-    if (node == NULL || rpc_client_peer(set->rpc, node->address, &peer) != 0) {
+    if (node == NULL ||
+        rpc_client_node(set->rpc, node->id, node->address, &peer) != 0) {
         return;
     }
     round->calls[place] = (struct rpc_call){

@@ -93,8 +93,8 @@ struct rpc_peer *metadata_find_peer(void *context, uint32_t node)
     const struct cluster_node *found = cluster_map_node(map, node);
     struct rpc_peer *peer = NULL;
 
-    if (found == NULL ||
-        rpc_client_peer(metadata->config.rpc, found->address, &peer) != 0) {
+    if (found == NULL || rpc_client_node(metadata->config.rpc, found->id,
+                                         found->address, &peer) != 0) {
         peer = NULL;
     }
     cluster_map_unref(map);

@@ -419,8 +419,8 @@ static int make_targets(struct garbage *garbage,
             targets[i].retry_ms = known->retry_ms;
             targets[i].back_off_ms = known->back_off_ms;
         }
-        rc = rpc_client_peer(garbage->config.rpc, map->nodes[i].address,
-                             &targets[i].peer);
+        rc = rpc_client_node(garbage->config.rpc, map->nodes[i].id,
+                             map->nodes[i].address, &targets[i].peer);
     }
     if (rc != 0) {
         free(targets);

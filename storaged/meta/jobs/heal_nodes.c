@@ -60,7 +60,8 @@ int heal_nodes_set_map(struct heal_nodes *nodes, const struct cluster_map *map)
             all[i].back_off_ms = old->back_off_ms;
             all[i].is_busy = old->is_busy;
         }
-        rc = rpc_client_peer(nodes->rpc, map->nodes[i].address, &all[i].peer);
+        rc = rpc_client_node(nodes->rpc, map->nodes[i].id,
+                             map->nodes[i].address, &all[i].peer);
     }
     if (rc != 0) {
         free(all);

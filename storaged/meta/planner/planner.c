@@ -163,7 +163,7 @@ static int check_spread(const struct planner *planner,
 
         n_nodes += !node->dead;
         n_have += node->id == planner->config.node ||
-                  (is_up && key_client_confirm(planner->config.rpc,
+                  (is_up && key_client_confirm(planner->config.rpc, node->id,
                                                node->address, map->id, key));
     }
     if (2 * n_have > n_nodes) {

@@ -53,7 +53,8 @@ static uint32_t query_node(struct planner *planner,
     struct rpc_peer *peer;
 
     if (!planner_nodes_is_up(planner, node->id) ||
-        rpc_client_peer(planner->config.rpc, node->address, &peer) != 0) {
+        rpc_client_node(planner->config.rpc, node->id, node->address, &peer) !=
+            0) {
         return supported;
     }
     request.cluster = map->id;

@@ -30,7 +30,8 @@ static bool is_alive(struct planner *planner,
     struct rpc_peer *peer;
     bool is_alive = false;
 
-    if (rpc_client_peer(planner->config.rpc, node->address, &peer) != 0) {
+    if (rpc_client_node(planner->config.rpc, node->id, node->address, &peer) !=
+        0) {
         return false;
     }
     request.protocol = CLUSTER_PROTOCOL;

@@ -144,7 +144,7 @@ static bool has_arrived(struct planner *planner, const struct cluster_map *map)
     request.cluster = map->id;
     request.shard = shard->id;
     if (planner_nodes_is_up(planner, node) &&
-        rpc_client_peer(planner->config.rpc,
+        rpc_client_node(planner->config.rpc, node,
                         cluster_map_node(map, node)->address, &peer) == 0 &&
         rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
         reply = (const Gabion__ShardStatsReply *)call.reply;

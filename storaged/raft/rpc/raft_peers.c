@@ -198,7 +198,8 @@ static int add_target(struct raft_peers *peers, const struct cluster_node *node)
     }
     if (target != NULL && target->address != NULL) {
         config.context = target;
-        rc = rpc_client_peer(peers->config.client, node->address, &config.peer);
+        rc = rpc_client_node(peers->config.client, node->id, node->address,
+                             &config.peer);
     }
     if (rc == 0) {
         rc = rpc_stream_open(peers->streams, &config, &target->stream);

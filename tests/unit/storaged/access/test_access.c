@@ -155,6 +155,27 @@ START_TEST(an_identity_that_expires_is_refused_from_then_on)
 }
 END_TEST
 
+START_TEST(a_node_cannot_pose_as_another)
+{
+    struct rpc_client *rpc =
+        connect_as(identity_issue("ours", "admin/ann", DAY_S));
+    struct cluster_node expected = map->nodes[0];
+    struct cluster_query query = { .nodes = &expected,
+                                   .n_seeds = 1,
+                                   .deadline_ms =
+                                       clock_mono_ms() + PATIENCE_MS };
+    struct cluster_map *found = NULL;
+
+    ck_assert_int_eq(cluster_client_get_map(rpc, &query, &found, NULL), 0);
+    cluster_map_unref(found);
+    expected.id = 11;
+    query.deadline_ms = clock_mono_ms() + 2000;
+    ck_assert_int_eq(cluster_client_get_map(rpc, &query, &found, NULL),
+                     -EHOSTUNREACH);
+    rpc_client_free(rpc);
+}
+END_TEST
+
 /* rpc_guard.admit */
 static int admit_all(void *context,
                      const struct rpc_caller *caller,
@@ -525,6 +546,7 @@ int main(void)
     tcase_add_test(tc, nobody_is_refused);
     tcase_add_test(tc, an_identity_that_expires_is_refused_from_then_on);
     tcase_add_test(tc, a_client_cannot_pose_as_a_node);
+    tcase_add_test(tc, a_node_cannot_pose_as_another);
     tcase_add_test(tc, plain_text_stays_on_this_machine);
     tcase_add_loop_test(tc, each_may_do_what_its_role_is_for, 0,
                         sizeof methods / sizeof *methods);
