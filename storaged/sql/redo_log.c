@@ -25,12 +25,15 @@ struct record_header {
     uint64_t salt;
 };
 
+#define PADDING_SIZE sizeof(struct record_header)
+
 struct redo_log {
     char name[PATH_MAX];   /* of the log's own file */
     int fd;                /* owned; each write is synced */
     int seal_fd;           /* owned */
     struct page_seal seal; /* the salt, and the number of records */
     uint32_t offset;       /* of the next record */
+    uint32_t sector_size;  /* the unit of writes: a multiple of BLOCK */
     uint8_t *record;       /* owned, aligned: REDO_RECORD_MAX bytes */
     size_t size;           /* of the next record so far, with its header */
 };
@@ -67,6 +70,42 @@ static int open_files(struct redo_log *log)
     return log->seal_fd < 0 ? log->seal_fd : 0;
 }
 
+static uint32_t usable_alignment(uint32_t reported)
+{
+    return reported > BLOCK && REDO_RECORD_MAX % reported == 0 ? reported
+                                                               : BLOCK;
+}
+
+/* Choose the sector size and allocate the buffer, as direct I/O requires. Linux
+ * before 6.1 and some filesystems do not report that. Errors: -ENOMEM */
+static int align(struct redo_log *log)
+{
+    size_t memory_alignment = BLOCK;
+    struct statx st;
+
+    log->sector_size = BLOCK;
+    if (statx(log->fd, "", AT_EMPTY_PATH, STATX_DIOALIGN, &st) == 0 &&
+        (st.stx_mask & STATX_DIOALIGN) != 0) {
+        memory_alignment = usable_alignment(st.stx_dio_mem_align);
+        log->sector_size = usable_alignment(st.stx_dio_offset_align);
+    }
+    log->record = aligned_alloc(memory_alignment, REDO_RECORD_MAX);
+    return log->record != NULL ? 0 : -ENOMEM;
+}
+
+/* Write from the buffer. If the alignment is refused, stop using direct I/O. */
+static int write_sectors(struct redo_log *log, size_t size, uint64_t offset)
+{
+    int rc = fd_pwrite_all(log->fd, log->record, size, offset);
+
+    assert(size % log->sector_size == 0 && offset % log->sector_size == 0);
+    /* F_SETFL clears O_DIRECT, and cannot change O_DSYNC. */
+    if (rc == -EINVAL && fcntl(log->fd, F_SETFL, O_DSYNC) == 0) {
+        rc = fd_pwrite_all(log->fd, log->record, size, offset);
+    }
+    return rc;
+}
+
 /* Write the blocks that the file lacks, so that the sync of a record changes no
  * metadata of the filesystem. */
 static int preallocate(struct redo_log *log)
@@ -78,12 +117,17 @@ static int preallocate(struct redo_log *log)
         return -errno;
     }
     memset(log->record, 0, REDO_RECORD_MAX);
-    for (off_t offset = roundup(st.st_size, BLOCK);
+    for (off_t offset = roundup(st.st_size, log->sector_size);
          rc == 0 && offset < REDO_LOG_SIZE; offset += REDO_RECORD_MAX) {
-        rc = fd_pwrite_all(
-            log->fd, log->record,
-            MIN(REDO_RECORD_MAX, (size_t)(REDO_LOG_SIZE - offset)),
+        rc = write_sectors(
+            log, MIN(REDO_RECORD_MAX, (size_t)(REDO_LOG_SIZE - offset)),
             (uint64_t)offset);
+    }
+    /* A file that ends within its last sector is still short. */
+    if (rc == 0 && st.st_size < REDO_LOG_SIZE &&
+        st.st_size > REDO_LOG_SIZE - log->sector_size &&
+        ftruncate(log->fd, REDO_LOG_SIZE) != 0) {
+        rc = -errno;
     }
     return rc != 0 ? rc : fd_sync_parent(log->name);
 }
@@ -98,10 +142,12 @@ int redo_log_open(const char *path, struct redo_log **ret_log)
     }
     log->fd = log->seal_fd = -1;
     log->offset = REDO_LOG_SIZE;
-    log->record = aligned_alloc(BLOCK, REDO_RECORD_MAX);
-    rc = log->record != NULL ? name_of(path, log->name) : -ENOMEM;
+    rc = name_of(path, log->name);
     if (rc == 0) {
         rc = open_files(log);
+    }
+    if (rc == 0) {
+        rc = align(log);
     }
     if (rc == 0) {
         rc = preallocate(log);
@@ -173,26 +219,39 @@ bool redo_log_add(struct redo_log *log, const void *data, size_t size)
     return true;
 }
 
-int redo_log_commit(struct redo_log *log)
+/* Complete the record at `start` in the buffer. `size` includes the header. */
+static void put_header(struct redo_log *log, uint32_t start, size_t size)
 {
+    uint8_t *record = log->record + start;
     struct record_header header = {
-        .size = htole32((uint32_t)(log->size - sizeof header)),
+        .size = htole32((uint32_t)(size - sizeof header)),
         .salt = htole64(log->seal.salt),
     };
-    uint32_t padded = (uint32_t)roundup(log->size, BLOCK);
+
+    memcpy(record, &header, sizeof header);
+    header.checksum = htole32(checksum_of(record, size, log->offset + start));
+    memcpy(record, &header, sizeof header);
+}
+
+int redo_log_commit(struct redo_log *log)
+{
+    uint32_t padded = (uint32_t)roundup(log->size, log->sector_size);
     int rc;
 
     assert(log->seal.salt != 0 && log->offset + padded <= REDO_LOG_SIZE);
-    memcpy(log->record, &header, sizeof header);
-    header.checksum = htole32(checksum_of(log->record, log->size, log->offset));
-    memcpy(log->record, &header, sizeof header);
+    assert(log->size > PADDING_SIZE);
+    put_header(log, 0, log->size);
     memset(log->record + log->size, 0, padded - log->size);
-    rc = fd_pwrite_all(log->fd, log->record, padded, log->offset);
+    for (uint32_t start = (uint32_t)roundup(log->size, BLOCK); start < padded;
+         start += BLOCK) {
+        put_header(log, start, PADDING_SIZE);
+    }
+    rc = write_sectors(log, padded, log->offset);
     if (rc != 0) {
         return rc == -ENOSPC || rc == -EDQUOT ? -ENOSPC : -EIO;
     }
     log->offset += padded;
-    log->size = sizeof header;
+    log->size = sizeof(struct record_header);
     log->seal.n_frames++;
     write_seal(log);
     return 0;
@@ -281,7 +340,7 @@ static bool is_cut_short(const struct content *content,
 
     for (uint32_t offset = end; offset < REDO_LOG_SIZE; offset += BLOCK) {
         if ((offset < next_end && !content->is_read[offset / BLOCK]) ||
-            valid_size(content, offset, salt) > 0) {
+            valid_size(content, offset, salt) > PADDING_SIZE) {
             return true;
         }
     }
@@ -332,11 +391,13 @@ int redo_log_replay(const char *path,
         rc = read_durable(name, content);
     }
     while (rc == 0 && (size = valid_size(content, offset, salt)) > 0) {
-        rc = replay(context,
-                    content->bytes + offset + sizeof(struct record_header),
-                    size - sizeof(struct record_header));
+        if (size > PADDING_SIZE) {
+            rc = replay(context,
+                        content->bytes + offset + sizeof(struct record_header),
+                        size - sizeof(struct record_header));
+            n++;
+        }
         offset += (uint32_t)roundup(size, BLOCK);
-        n++;
     }
     if (rc == 0) {
         rc = check_complete(path, name, salt, n,

@@ -6,7 +6,7 @@
  *
  * R1 A record counts only with the salt that the database holds. Each commit
  *    after a record stores a new random salt, which voids all records at once.
- * R2 A record is durable before the next one is written, and shares no block
+ * R2 A record is durable before the next one is written, and shares no sector
  *    with it. So only the last one can be torn, and that was not acknowledged.
  * R3 The seal `NAME-redo-seal` (page_seal.h) counts the durable records. Fewer
  *    valid ones than that are damage, not a torn write. A gap, or an unreadable
@@ -14,7 +14,10 @@
  *    with a warning, only if neither the log nor the database has a seal.
  *
  * The file is preallocated, and written with direct I/O where the filesystem
- * has it. Records start at multiples of 4,096 bytes. Numbers are little-endian.
+ * has it. Records start at multiples of 4,096 bytes. If sectors are larger, the
+ * rest of a record's last sector is filled with *padding*: records without
+ * data, which count for nothing above. A reader thus needs no sector size.
+ * Numbers are little-endian.
  *
  *    0  checksum  4 bytes: CRC32C of the rest, continued from the offset
  *    4  size      4 bytes, of the data
@@ -54,8 +57,8 @@ void redo_log_restart(struct redo_log *log, uint64_t salt);
  * then be restarted before it takes another record. */
 bool redo_log_add(struct redo_log *log, const void *data, size_t size);
 
-/* Make the record durable. After an error it may or may not be.
- * Errors: -EIO, -ENOSPC */
+/* Make the record, which has data, durable. After an error it may or may not
+ * be. Errors: -EIO, -ENOSPC */
 MUST_CHECK int redo_log_commit(struct redo_log *log);
 
 /* `data` is borrowed. An error ends the replay. */
