@@ -37,11 +37,12 @@ microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
 # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders
 commit entries of earlier terms by counting replicas. Gabion needs cowsql/raft
-0.22 or newer; scripts/setup installs it.'''
-raft = dependency('raft', version: '>= 0.22', required: false,
+0.22.0 or 0.22.1: later versions change who frees entries. scripts/setup
+installs it.'''
+raft = dependency('raft', version: ['>= 0.22', '<= 0.22.1'], required: false,
   not_found_message: raft_why)
 if not raft.found() or not cc.has_function('raft_step', dependencies: raft)
-  error('no raft_step() in libraft >= 0.22. ' + raft_why)
+  error('no raft_step() in libraft 0.22. ' + raft_why)
 endif
 isal = dependency('libisal', required: false)
 if not isal.found()

@@ -18,6 +18,7 @@ storaged_sources += files(
   'raft_replica.c',
   'raft_restart.c',
   'raft_step.c',
+  'raft_transfer.c',
   'raft_turn.c',
   'raft_writer.c',
   'rpc/raft_peers.c',

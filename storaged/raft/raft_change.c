@@ -1,5 +1,4 @@
-/* Membership changes, leadership transfers and the start of linearizable
- * reads. */
+/* Membership changes and the start of linearizable reads. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -181,28 +180,6 @@ int raft_group_remove_member(struct raft_group *group,
         rc = append_change(group, &members, ret_index, ret_term);
     }
     return group_leave(group, rc);
-}
-
-/* ----------------------------------------------------------------- transfer */
-
-int raft_group_transfer(struct raft_group *group,
-                        uint64_t now_ms,
-                        uint64_t replica)
-{
-    struct raft_event event = { .type = RAFT_TRANSFER };
-    int rc = group_enter(group, now_ms);
-
-    if (rc != 0) {
-        return rc;
-    }
-    event.transfer.server_id = replica;
-    rc = group_batch_flush(group); /* the successor needs the whole log */
-    return group_leave(group, rc == 0 ? group_step(group, &event, true) : rc);
-}
-
-bool raft_group_is_transferring(const struct raft_group *group)
-{
-    return raft_transferee(&group->raft) != 0;
 }
 
 /* --------------------------------------------------------------------- reads

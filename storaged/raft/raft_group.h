@@ -281,11 +281,11 @@ MUST_CHECK int raft_group_remove_member(struct raft_group *group,
                                         uint64_t *ret_index,
                                         uint64_t *ret_term);
 
-/* Transfer leadership to the voter `replica`. With 0, choose a voter,
- * preferably one that has the whole log. Submissions are refused until the
- * transfer succeeds or an election timeout has passed.
- * Refusals: -EAGAIN not the leader, or a transfer is in progress; -ENOENT no
- * such voter, or it is this replica; -ENOMEM */
+/* Transfer leadership to the voter `replica`. With 0, choose the first voter
+ * that acknowledges the whole log from now on. Submissions are refused until
+ * the transfer succeeds or an election timeout has passed. Refusals: -EAGAIN
+ * not the leader, or a transfer is in progress; -ENOENT no such voter, or it is
+ * this replica; -ENOMEM */
 MUST_CHECK int raft_group_transfer(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t replica);

@@ -65,7 +65,11 @@
  *     and fails: it may have lost votes too, and by G15 it would never catch
  *     up. (raft_step.c, raft_receive.c)
  * G19 Messages are held back until the term and vote are durable. libraft asks
- *     for them to be sent in the same step. (raft_step.c) */
+ *     for them to be sent in the same step. (raft_step.c)
+ * G20 A leader sends TIMEOUT_NOW whenever its successor acknowledges the whole
+ *     log, and chooses a successor by such a reply. libraft sends it once,
+ *     after any acknowledgement, but ignores it while entries are unsynced. It
+ *     may also choose a dead voter. (raft_transfer.c, raft_step.c) */
 #pragma once
 
 #include <raft.h>
@@ -133,6 +137,7 @@ struct raft_group {
     struct follower_batch batches[RAFT_MEMBERS_MAX];
     /* as leader: since when the next commit has been awaited */
     uint64_t waiting_since_ms;
+    uint64_t successor; /* G20: of the transfer in progress; 0: not chosen */
 
     /* libraft knows that changes up to here are committed */
     uint64_t committed_change;
@@ -213,6 +218,12 @@ MUST_CHECK int group_batch_message(struct raft_group *group,
 
 /* Send all entries that wait in batches. */
 MUST_CHECK int group_batch_flush(struct raft_group *group);
+
+/* ---- raft_transfer.c ---- */
+
+/* Continue a transfer, if any, after `message` has been processed. */
+MUST_CHECK int group_advance_transfer(struct raft_group *group,
+                                      const Gabion__RaftMessage *message);
 
 /* ---- raft_lag.c ---- */
 

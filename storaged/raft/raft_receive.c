@@ -238,7 +238,7 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
     group->is_stale_message = false;
     group->is_vote_request = false;
     group_note_progress(group, message);
-    return rc;
+    return rc == 0 ? group_advance_transfer(group, message) : rc;
 }
 
 int raft_group_receive(struct raft_group *group,

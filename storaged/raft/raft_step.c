@@ -225,6 +225,10 @@ int group_send(struct raft_group *group, struct raft_message *message)
         message->append_entries.n_entries > 0) {
         return send_entries(group, message);
     }
+    if (message->type == RAFT_TIMEOUT_NOW &&
+        message->server_id != group->successor) {
+        return 0; /* G20: libraft's own choice */
+    }
     if (group->is_stale_message &&
         message->type == RAFT_APPEND_ENTRIES_RESULT) { /* G12 */
         message->append_entries_result.last_log_index = 0;

@@ -249,6 +249,56 @@ START_TEST(transfer_asks_the_other_to_stand)
 }
 END_TEST
 
+/* The only replica that was sent TIMEOUT_NOW since the last call; 0: none. */
+static uint64_t take_successor(void)
+{
+    uint64_t to = 0;
+
+    for (size_t i = 0; i < got.n_sent; i++) {
+        if (got.sent[i]->body_case == GABION__RAFT_MESSAGE__BODY_TIMEOUT_NOW) {
+            ck_assert(to == 0 || to == got.sent[i]->to);
+            to = got.sent[i]->to;
+        }
+    }
+    forget_sent();
+    return to;
+}
+
+START_TEST(successor_is_asked_whenever_it_has_synced_the_log)
+{
+    uint64_t index;
+
+    lead();
+    ck_assert_int_eq(submit(&index), 0);
+    ck_assert_int_eq(submit(&index), 0);
+    persist();
+    ck_assert_int_eq(raft_group_transfer(group, now, 12), 0);
+    acknowledge(12, index - 1);
+    forget_sent();
+    acknowledge(13, index);
+    ck_assert_uint_eq(take_successor(), 0);
+    for (int i = 0; i < 2; i++) {
+        acknowledge(12, index);
+        ck_assert_uint_eq(take_successor(), 12);
+    }
+}
+END_TEST
+
+START_TEST(successor_is_the_first_voter_that_replies)
+{
+    lead();
+    acknowledge(13, status().last);
+    forget_sent();
+    ck_assert_int_eq(raft_group_transfer(group, now, 0), 0);
+    ck_assert(has_sent(GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES));
+    ck_assert_uint_eq(take_successor(), 0);
+    acknowledge(13, status().last);
+    ck_assert_int_eq(raft_group_transfer(group, now, 0), -EAGAIN);
+    acknowledge(12, status().last);
+    ck_assert_uint_eq(take_successor(), 13);
+}
+END_TEST
+
 static void add_tests(TCase *tcase)
 {
     tcase_add_test(tcase, change_is_recorded_under_its_own_index);
@@ -264,6 +314,8 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, impossible_changes_are_refused);
     tcase_add_test(tcase, member_is_added_caught_up_and_promoted);
     tcase_add_test(tcase, member_is_removed_but_not_the_leader_itself);
+    tcase_add_test(tcase, successor_is_asked_whenever_it_has_synced_the_log);
+    tcase_add_test(tcase, successor_is_the_first_voter_that_replies);
     tcase_add_test(tcase, transfer_asks_the_other_to_stand);
 }
 
