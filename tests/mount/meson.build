@@ -37,8 +37,10 @@ test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
-# From the previous release, which is built first.
-test('previous', files('upgrade.sh'), args: [meson.project_build_root()],
-  suite: 'upgrade', priority: 100, timeout: 3600)
+# From the earlier releases, which are built first.
+foreach name, release : {'previous': 'f6ad5198', 'oldest': '92a8e1c'}
+  test(name, files('upgrade.sh'), args: [meson.project_build_root(), release],
+    suite: 'upgrade', priority: 100, timeout: 3600)
+endforeach
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', priority: 90, timeout: 3600)

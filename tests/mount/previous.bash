@@ -1,15 +1,15 @@
-# Sourced after lib.sh by the tests of upgrades. Sets $old to the build folder of
-# the previous release, which is built from git unless GABION_PREVIOUS_BUILD names one.
+# Sourced after lib.sh by the tests of upgrades, with the tag or commit of an earlier
+# release as its argument. Sets $old to the build folder of that release, which is
+# built from git unless GABION_PREVIOUS_BUILD names a build to use instead.
 #
 # shellcheck shell=bash disable=SC2154
 
-# The release, a tag or commit, from which nodes can be upgraded to this one.
-previous=92a8e1c
+previous=$1
 
 build_previous() {
     local source=$build/previous/$previous
     mkdir -p "$build/previous"
-    exec 201>"$build/previous/lock" # tests run side by side
+    exec 201>"$build/previous/$previous.lock" # tests run side by side
     flock 201
     if [ ! -e "$source/meson.build" ]; then
         mkdir -p "$source"
@@ -32,6 +32,11 @@ elif git -C "$top" cat-file -e "$previous^{commit}" 2>/dev/null; then
 else
     echo "commit $previous is not in this checkout's history: testing restarts only"
 fi
+
+# Whether $old has no feature levels. `gabion shards` came with them.
+old_is_92a8e1c() {
+    ! "$old/ctl/gabion" shards --help >/dev/null 2>&1
+}
 
 # with BUILD COMMAND...: dev-cluster, with the programs of that build
 with() {

@@ -4,13 +4,16 @@
 # go back until the last one is upgraded; then the feature level rises, the old
 # release no longer starts, and its mounts keep working.
 #
-# The previous release is built from git, unoptimized, into BUILD-FOLDER/previous.
+#   upgrade.sh BUILD-FOLDER [RELEASE]
+#
+# The release, by default the previous one, is built from git, unoptimized, into
+# BUILD-FOLDER/previous.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
 
 # shellcheck source=tests/mount/previous.bash
-. "$here/previous.bash"
+. "$here/previous.bash" "${2:-f6ad5198}"
 
 # replace NODE BUILD: as installing a package does
 replace() {
@@ -26,6 +29,11 @@ write_files() {
     mkdir "$mnt/kept" "$mnt"/kept/{coded,copies,encrypted}
     "$old/ctl/gabion" policy "$mnt/kept/copies" copies:3
     "$old/ctl/gabion" policy "$mnt/kept/encrypted" default,encrypted
+    if ! old_is_92a8e1c; then
+        mkdir "$mnt/kept/compressed"
+        wait_until 60 "$old/ctl/gabion" policy "$mnt/kept/compressed" default,zstd
+        seq 300000 >"$mnt/kept/compressed/text"
+    fi
     for dir in "$mnt"/kept/*; do
         for size in 100 16384 300000 "$(sized 1100000 3000000)"; do
             head -c "$size" /dev/urandom >"$dir/$size"
@@ -46,18 +54,27 @@ superblock_formats() {
     sed -sn '1s/^format = //p' "$work"/cluster/node*/data/superblock | sort -u | xargs
 }
 
-all_shards_are_migrated() {
+# shards_have_level LEVEL: at least
+shards_have_level() {
     local db
     for db in "$work"/cluster/node*/data/meta/shard-*.db; do
-        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" = 12 ] || return 1
+        [ -e "$db" ] || return 1
+        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" -ge $((9 + $1)) ] ||
+            return 1
     done
 }
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 with "$old" up --shards "$N_SHARDS" --set-node "keys=$work/data.key"
+old_is_92a8e1c || wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"
+old_format=$(superblock_formats)
 with "$old" mount "$mnt"
 write_files
 mkdir -p "$work/journal" "$mnt/load/shared"
+# A new mount works beside the old one, at first with old nodes alone.
+cluster mount "$work/new" >/dev/null
+python3 "$here/failover_load.py" "$work/new/load" new "$work/journal/new" "$seed" 2>"$work/load.new" &
+loads+=($!)
 for kind in small bulk; do # bulk: files that are stored in blocks
     python3 "$here/failover_load.py" "$mnt/load" "$kind" "$work/journal/$kind" "$seed" "$kind" 2>"$work/load.$kind" &
     loads+=($!)
@@ -68,10 +85,10 @@ for node in 1 2 3 4 5; do
 done
 replace 2 "$old"
 replace 2 "$build"
-[ "$old" = "$build" ] || [ "$(superblock_formats)" = 2 ] ||
+[ "$(superblock_formats)" = "$old_format" ] ||
     fail "formats changed beside an old node: $(superblock_formats)"
 replace 6 "$build"
-wait_until 120 all_shards_are_migrated || fail "the shards are not migrated"
+wait_until 120 shards_have_level 3 || fail "the shards are not migrated"
 [ "$(superblock_formats)" = 5 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
 if [ "$old" != "$build" ]; then
     cluster stop 6
@@ -80,8 +97,9 @@ if [ "$old" != "$build" ]; then
 fi
 wait_healthy "after the upgrade"
 check_loads "after the upgrade"
-touch "$work/journal/small.stop" "$work/journal/bulk.stop"
+touch "$work"/journal/{small,bulk,new}.stop
 end_loads
+cluster umount "$work/new" >/dev/null
 wait_whole "after the upgrade"
 with "$old" umount "$mnt"
 with "$old" mount "$mnt"
@@ -91,7 +109,7 @@ cluster mount "$mnt" >/dev/null
 check_files "a new mount"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
-if [ "$old" != "$build" ]; then
+if old_is_92a8e1c; then
     echo "an old mount fails to read compressed files, and does not damage them"
     mkdir "$mnt/kept/zstd"
     "$build/ctl/gabion" policy "$mnt/kept/zstd" default,zstd

@@ -1,13 +1,13 @@
 #!/bin/bash
-# A cluster that the previous release has written is upgraded, doubles its shards
+# A cluster that release 92a8e1c has written is upgraded, doubles its shards
 # (16 to 32 in the long form) and has its small files packed, under a verified load
-# while nodes are killed. No call fails and nothing is lost. A mount of the previous
+# while nodes are killed. No call fails and nothing is lost. A mount of that
 # release holds up the growth, and works again afterwards.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
 # shellcheck source=tests/mount/previous.bash
-. "$here/previous.bash"
+. "$here/previous.bash" 92a8e1c
 MOUNT_OPTIONS=timeout=120s
 other=$work/other
 RANDOM=$seed
@@ -107,7 +107,7 @@ for node in $(node_ids); do
     cluster stop "$node"
     cluster start "$node"
 done
-if [ "$old" != "$build" ]; then
+if old_is_92a8e1c; then
     wait_until 120 growth_names_old_mount || fail "grow said: $(cat "$work/said")"
 fi
 check_files "an old mount"
@@ -141,10 +141,10 @@ remount
 check_files "a new mount"
 python3 "$here/failover_check.py" "$mnt/load" "$work/journal" || fail "writes are missing"
 
-echo "a mount of the previous release after the growth"
+echo "a mount of the old release after the growth"
 cluster umount "$mnt"
 # A node refuses it until its own copy of the map has no move left.
-wait_until 120 with "$old" mount "$mnt" "$MOUNT_OPTIONS" || fail "the previous release cannot mount"
+wait_until 120 with "$old" mount "$mnt" "$MOUNT_OPTIONS" || fail "the old release cannot mount"
 cluster mount "$other" "$MOUNT_OPTIONS" >/dev/null
 check_files "an old mount after the growth"
 change_files
