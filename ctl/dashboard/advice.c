@@ -424,8 +424,7 @@ static void advise_repair(struct advice *advice)
     uint64_t n = sample->repair.n_objects;
 
     if (n > 0 && !sample_is_rebalancing(sample)) {
-        bool is_waiting = repair->n_nodes_needed > 0 ||
-                          (repair->n_absent > 0 && repair->bytes_per_s == 0);
+        bool is_waiting = status_find_obstacle(repair) != OBSTACLE_NONE;
 
         add_problem(advice,
                     repair->n_endangered > repair->n_lost ? SEVERITY_CRITICAL

@@ -40,6 +40,13 @@ void repair_progress_update(struct repair_progress *progress,
         *progress = (struct repair_progress){ 0 };
         return;
     }
+    /* The queue of a waiting repair shrinks as files are deleted. */
+    if (status_find_obstacle(repair) != OBSTACLE_NONE) {
+        *progress = (struct repair_progress){
+            .n_objects = n, .n_objects_max = n > 0 ? n : progress->n_objects_max
+        };
+        return;
+    }
     if (n < progress->n_objects) {
         progress->restored = 0;
     } else {

@@ -111,6 +111,8 @@ static json_t *repair_json(const struct sample *sample)
     json_put(&object, "bytes_per_s", json_uint(repair->bytes_per_s));
     json_put(&object, "left_s", json_uint(sample->repair.left_s));
     json_put(&object, "nodes_needed", json_integer(repair->n_nodes_needed));
+    json_put(&object, "waiting_for",
+             json_text(status_describe_obstacle(repair).text));
     json_put(&object, "absent", json_integer(repair->n_absent));
     json_put(&object, "unchecked_shards",
              json_uint(repair->n_unchecked_shards));

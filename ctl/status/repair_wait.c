@@ -28,7 +28,7 @@ struct waiter {
     struct cluster_map *map; /* counted: the newest */
     struct progress progress;
     struct pass_request requests[SHARDS_MAX];
-    uint64_t n_peak; /* peak number of objects to repair */
+    uint64_t n_peak; /* most objects to repair since the repair last waited */
 };
 
 /* ------------------------------------------------------------------- passes */
@@ -130,7 +130,9 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
     uint32_t joining = find_joining(status);
     struct errmsg words;
 
-    waiter->n_peak = MAX(waiter->n_peak, repair->n_objects);
+    waiter->n_peak = status_find_obstacle(repair) == OBSTACLE_NONE
+                         ? MAX(waiter->n_peak, repair->n_objects)
+                         : repair->n_objects;
     if (repair->n_objects > repair->n_lost &&
         (repair->bytes_per_s > 0 || down == NULL)) {
         status_describe_repair(repair, &words);

@@ -105,21 +105,6 @@ static void take_clock(struct node_status *node,
     node->clock_error_ms = half_ns / 1000000;
 }
 
-/* Without memory nothing counts as verified. */
-static void take_verified(struct replica_status *replica,
-                          const Gabion__ShardStatsReply *reply)
-{
-    replica->verifies = reply->leads && reply->verifies;
-    if (replica->verifies) {
-        replica->verified =
-            calloc(reply->n_verified + 1, sizeof *replica->verified);
-    }
-    for (size_t i = 0; replica->verified != NULL && i < reply->n_verified;
-         i++) {
-        replica->verified[replica->n_verified++] = reply->verified[i];
-    }
-}
-
 static void take_replica(struct replica_status *replica,
                          const Gabion__ShardStatsReply *reply)
 {
@@ -148,7 +133,6 @@ static void take_replica(struct replica_status *replica,
     replica->layout = reply->layout;
     replica->n_lost = reply->n_lost;
     replica->n_passes = reply->n_passes;
-    take_verified(replica, reply);
     replica->repair_bytes_per_s = reply->repair_bytes_per_s;
     replica->repair_objects_per_hour = reply->repair_objects_per_hour;
     for (size_t i = 0; i < reply->n_policy; i++) {
@@ -180,8 +164,9 @@ static void take_reply(struct rpc_call *call)
         take_clock(query->node, query->sent_ns,
                    (const Gabion__NodeStatsReply *)call->reply);
     } else {
-        take_replica(query->replica,
-                     (const Gabion__ShardStatsReply *)call->reply);
+        query->replica->reply =
+            (Gabion__ShardStatsReply *)rpc_call_take_reply(call);
+        take_replica(query->replica, query->replica->reply);
     }
 }
 
@@ -218,6 +203,7 @@ static int start_query(struct query *query,
         gabion__shard_stats_request__init(&query->shard_request);
         query->shard_request.cluster = map->id;
         query->shard_request.shard = query->shard;
+        query->shard_request.margin_groups = true;
         call->method = "/gabion.Meta/ShardStats";
         call->request = &query->shard_request.base;
         call->reply_type = &gabion__shard_stats_reply__descriptor;
@@ -355,10 +341,10 @@ static void assess_shard(struct shard_status *shard,
 static bool has_verified(const struct replica_status *leader,
                          const struct node_status *node)
 {
-    bool has = leader == NULL || !leader->verifies;
+    bool has = leader == NULL || !leader->reply->verifies;
 
-    for (size_t i = 0; !has && i < leader->n_verified; i++) {
-        has = leader->verified[i] == node->instance;
+    for (size_t i = 0; !has && i < leader->reply->n_verified; i++) {
+        has = leader->reply->verified[i] == node->instance;
     }
     return has;
 }
@@ -511,7 +497,8 @@ void status_clear(struct cluster_status *status)
 {
     for (size_t i = 0; i < status->n_shards; i++) {
         for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
-            free(status->shards[i].replicas[j].verified);
+            gabion__shard_stats_reply__free_unpacked(
+                status->shards[i].replicas[j].reply, NULL);
         }
     }
     free(status->nodes);

@@ -11,6 +11,7 @@
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
 #include "proto/cluster_map.h"
+#include "proto/metadata.pb-c.h"
 
 /* The kinds of request whose latency a node reports. */
 enum latency_kind {
@@ -79,9 +80,7 @@ struct replica_status {
     uint16_t policies[EC_K_MAX + 1];
     uint64_t members[15]; /* leaders: ids of the group's members */
     size_t n_members;
-    bool verifies;      /* leaders: it reports verified instances */
-    uint64_t *verified; /* owned: the verified node instances */
-    size_t n_verified;
+    Gabion__ShardStatsReply *reply; /* owned: for its lists; NULL: none */
 };
 
 /* Health, from best to worst. */
@@ -101,13 +100,20 @@ struct shard_status {
     const struct replica_status *leader; /* one of `replicas`, or NULL */
 };
 
+/* What keeps a repair from finishing. */
+enum repair_obstacle {
+    OBSTACLE_NONE,
+    OBSTACLE_TOO_FEW_NODES, /* for a full stripe */
+    OBSTACLE_NODES_DOWN,    /* blocks are assigned to them */
+};
+
 /* The state of block repair, summed over all shards. */
 struct repair_status {
     uint64_t n_objects;    /* with blocks that may be missing or misplaced */
     uint64_t n_endangered; /* of those: tolerate no further block loss */
     uint64_t n_lost;       /* of those: have lost too many blocks */
     uint64_t bytes_per_s;  /* recent restore rate */
-    uint64_t left_s;       /* estimated; 0: not known */
+    uint64_t left_s;       /* estimated; 0: not known, or it waits */
     /* Shards that have no leader or have not finished checking their blocks. */
     size_t n_unchecked_shards;
     size_t n_unverified; /* nodes with is_unverified */
@@ -200,6 +206,11 @@ void status_print_json(const struct cluster_status *status, FILE *file);
  * 12 MiB/s, about 2 minutes left". */
 void status_describe_repair(const struct repair_status *repair,
                             struct errmsg *ret_text);
+
+enum repair_obstacle status_find_obstacle(const struct repair_status *repair);
+
+/* What the repair waits for, such as "1 more node"; "" if it can finish. */
+struct errmsg status_describe_obstacle(const struct repair_status *repair);
 
 /* Print the state of the blocks, and how many more nodes may fail. */
 void status_print_repair(const struct cluster_status *status, FILE *file);

@@ -117,6 +117,63 @@ static void discount_unverified(const struct cluster_status *status,
     repair->n_losable = MIN(repair->n_losable, known);
 }
 
+/* How many of the `n` nodes are unreachable or have lost all their blocks. */
+static int count_absent(const struct cluster_status *status,
+                        const uint32_t *ids,
+                        size_t n)
+{
+    int n_absent = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_node *node = cluster_map_node(status->map, ids[i]);
+
+        n_absent += node == NULL ||
+                    !has_blocks(&status->nodes[node - status->map->nodes]);
+    }
+    return n_absent;
+}
+
+/* The margin of a shard's queued objects while up to `n_down` nodes of a stripe
+ * are absent. An absent node costs an object nothing if the leader already
+ * counts its block as lost. Without groups, the result is a lower bound. */
+static int find_margin(const struct cluster_status *status,
+                       const struct replica_status *leader,
+                       int n_down)
+{
+    size_t n_groups = leader->reply != NULL ? leader->reply->n_margin_group : 0;
+    int least = leader->margin - n_down;
+    int margin = n_groups > 0 ? leader->margin : least;
+
+    for (size_t i = 0; i < n_groups; i++) {
+        const Gabion__MarginGroup *group = leader->reply->margin_group[i];
+        int n = n_down - count_absent(status, group->lacking, group->n_lacking);
+
+        if (group->n_holder > 0) {
+            n = MIN(n, count_absent(status, group->holder, group->n_holder));
+        }
+        margin = MIN(margin, group->margin - MAX(n, 0));
+    }
+    return MAX(margin, least);
+}
+
+/* Deleted objects also leave the queue, which is no sign of progress. */
+static uint64_t estimate_left_s(const struct replica_status *leader)
+{
+    uint64_t n = without(leader->n_repair, leader->n_lost);
+
+    return leader->repair_bytes_per_s > 0 && leader->repair_objects_per_hour > 0
+               ? n * 3600 / leader->repair_objects_per_hour + 1
+               : 0;
+}
+
+enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
+{
+    if (repair->n_nodes_needed > 0) {
+        return OBSTACLE_TOO_FEW_NODES;
+    }
+    return repair->n_absent > 0 ? OBSTACLE_NODES_DOWN : OBSTACLE_NONE;
+}
+
 struct repair_status status_repair(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
@@ -136,20 +193,13 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.n_unchecked_shards++;
         }
         if (leader != NULL && leader->n_repair > 0) {
-            uint64_t left_s = leader->repair_objects_per_hour > 0
-                                  ? without(leader->n_repair, leader->n_lost) *
-                                            3600 /
-                                            leader->repair_objects_per_hour +
-                                        1
-                                  : 0;
-
-            /* The leader counts blocks on unreachable nodes as present. */
-            repair.margin = MIN(repair.margin, leader->margin - n_down);
+            repair.margin =
+                MIN(repair.margin, find_margin(status, leader, n_down));
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
             repair.n_lost += leader->n_lost;
             repair.bytes_per_s += leader->repair_bytes_per_s;
-            repair.left_s = MAX(left_s, repair.left_s);
+            repair.left_s = MAX(estimate_left_s(leader), repair.left_s);
         }
         if (leader != NULL) {
             repair.n_rewrite += leader->n_rewrite;
@@ -159,20 +209,40 @@ struct repair_status status_repair(const struct cluster_status *status)
     }
     repair.n_losable = MIN(repair.n_losable, repair.margin);
     discount_unverified(status, &repair);
+    if (status_find_obstacle(&repair) != OBSTACLE_NONE) {
+        repair.left_s = 0;
+    }
     return repair;
 }
 
 /* ----------------------------------------------------------------- printing */
+
+struct errmsg status_describe_obstacle(const struct repair_status *repair)
+{
+    struct errmsg text = { "" };
+
+    switch (status_find_obstacle(repair)) {
+    case OBSTACLE_TOO_FEW_NODES:
+        errmsg_set(&text, "%d more node%s", repair->n_nodes_needed,
+                   repair->n_nodes_needed > 1 ? "s" : "");
+        break;
+    case OBSTACLE_NODES_DOWN:
+        errmsg_set(&text, "nodes that are down");
+        break;
+    case OBSTACLE_NONE:
+        break;
+    }
+    return text;
+}
 
 static void describe_time_left(const struct repair_status *repair,
                                struct errmsg *ret_text)
 {
     uint64_t left_s = repair->left_s;
 
-    if (repair->n_nodes_needed > 0) {
-        errmsg_set(ret_text, ", waiting for %d more node%s",
-                   repair->n_nodes_needed,
-                   repair->n_nodes_needed > 1 ? "s" : "");
+    if (status_find_obstacle(repair) != OBSTACLE_NONE) {
+        errmsg_set(ret_text, ", waiting for %s",
+                   status_describe_obstacle(repair).text);
     } else if (left_s >= 7200) {
         errmsg_set(ret_text, ", about %" PRIu64 " hours left", left_s / 3600);
     } else if (left_s >= 120) {
@@ -257,7 +327,9 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
     } else if (repair->n_absent > 0) {
         struct errmsg time = { "" };
 
-        describe_time_left(repair, &time);
+        if (repair->n_nodes_needed > 0) {
+            describe_time_left(repair, &time);
+        }
         (void)fprintf(file,
                       "blocks: up to %d per stripe on unavailable nodes%s\n",
                       repair->n_absent, time.text);
@@ -290,6 +362,10 @@ void status_put_repair(const struct repair_status *repair, json_t **object)
     json_put(&state, "wanting_nodes", json_integer(repair->n_nodes_needed));
     json_put(&state, "losable_nodes", json_integer(repair->n_losable));
     json_put(&state, "unverified_nodes", json_uint(repair->n_unverified));
+    json_put(&state, "waiting_for",
+             json_text(repair->n_objects > repair->n_lost
+                           ? status_describe_obstacle(repair).text
+                           : ""));
     json_put(&rewrite, "waiting", json_uint(repair->n_rewrite));
     json_put(&rewrite, "bytes_per_s", json_uint(repair->rewrite_bytes_per_s));
     json_put(object, "repair", state);

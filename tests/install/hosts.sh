@@ -199,9 +199,7 @@ expect_whole "with a new host2" 3 12
 # Only the new disk receives blocks.
 before=$(restored 1 2)
 manual 3 hosts "Replace a disk" 1
-# Status counts a block twice that the load writes while its node is down.
-expect_status "without a disk" "ids('down') == [10] and (code == 1 and s['repair']['losable_nodes'] == 1 \
-    or code == 2 and s['repair']['losable_nodes'] == 0 and s['repair']['objects'] > 0)"
+expect_status "without a disk" "code == 1 and ids('down') == [10] and s['repair']['losable_nodes'] == 1"
 expect_service "without a disk"
 new_disk 3 disk2 1G
 manual 3 hosts "Replace a disk" 2

@@ -221,6 +221,20 @@ wait_healthy() {
     wait_until 120 is_healthy || fail "$1: not healthy: $(cat "$work/status")"
 }
 
+# status_shows CONDITION: in Python, of the JSON status `s`, its exit `code` and its `warnings` as text
+status_shows() {
+    local code=0
+    gabion status --json >"$work/status" || code=$?
+    [ -s "$work/status" ] && python3 -c 'import json, sys
+s, code = json.load(sys.stdin), int(sys.argv[2])
+warnings = "\n".join(s["warnings"])
+sys.exit(not eval(f"({sys.argv[1]})"))' "$1" $code <"$work/status"
+}
+
+await_status() {
+    wait_until 120 status_shows "$1" || fail "status does not show $1: $(gabion status 2>&1)"
+}
+
 # Every block is at home, and any two nodes may be lost.
 is_whole() {
     gabion status --json |

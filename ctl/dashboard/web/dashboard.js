@@ -191,12 +191,10 @@ function repairTasks({ repair, shards }) {
     const summary = !isKnown ? "unknown" : repair.unchecked_shards > 0 ? "checking blocks" : "idle";
     return [task("Repair", summary), task("Rebalance", isKnown ? "idle" : "unknown")];
   }
-  const summary = repair.nodes_needed > 0 ? `waiting for ${count(repair.nodes_needed, "more node")}`
-    : repair.absent > 0 && repair.bytes_per_s === 0 ? "waiting for nodes"
-      : timeLeft(repair.left_s);
+  const queue = `${count(repair.objects, "object")} queued, ${rate(repair.bytes_per_s)}`;
   return [
-    task(names[0], summary, repair.done,
-      `${percent(repair.done)} done, ${count(repair.objects, "object")} queued, ${rate(repair.bytes_per_s)}`),
+    repair.waiting_for !== "" ? task(names[0], `waiting for ${repair.waiting_for}`, undefined, queue)
+      : task(names[0], timeLeft(repair.left_s), repair.done, `${percent(repair.done)} done, ${queue}`),
     task(names[1], repair.rebalancing ? "idle" : "part of the repair"),
   ];
 }

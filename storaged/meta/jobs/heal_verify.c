@@ -162,12 +162,17 @@ void heal_verify_begin(struct heal_verify *verify, int64_t since_ms)
     }
 }
 
-void heal_verify_skip(struct heal_verify *verify, uint32_t node)
+void heal_verify_skip(struct heal_verify *verify,
+                      const struct heal_object *object)
 {
-    struct tracked *tracked = find_tracked(verify, node);
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        struct tracked *tracked = (object->no_reply & 1u << i) != 0
+                                      ? find_tracked(verify, object->list[i])
+                                      : NULL;
 
-    if (tracked != NULL) {
-        tracked->covered = 0;
+        if (tracked != NULL) {
+            tracked->covered = 0;
+        }
     }
 }
 

@@ -31,6 +31,7 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/heal/heal_work.h"
 #include "storaged/meta/jobs/instance_poll.h"
 
 #define HEAL_VERIFY_CLEAN_MS 1000
@@ -68,8 +69,9 @@ int64_t heal_verify_started_ms(struct heal_verify *verify, int64_t after_ms);
  * known now for which that is enough. */
 void heal_verify_begin(struct heal_verify *verify, int64_t since_ms);
 
-/* The node has not replied for some object: this pass does not verify it. */
-void heal_verify_skip(struct heal_verify *verify, uint32_t node);
+/* This pass does not verify the nodes that have not replied for the object. */
+void heal_verify_skip(struct heal_verify *verify,
+                      const struct heal_object *object);
 
 /* Whether the pass can still verify a node that needs it. */
 bool heal_verify_is_useful(struct heal_verify *verify);

@@ -9,9 +9,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "storaged/meta/jobs/heal_ops.h"
+#include "storaged/meta/heal/heal_margins.h"
+#include "storaged/meta/heal/heal_ops.h"
+#include "storaged/meta/heal/heal_work.h"
 #include "storaged/meta/jobs/heal_verify.h"
-#include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/rate_meter.h"
 
 /* Minimum time between steps. */
@@ -43,18 +44,19 @@
 struct healer {
     struct healer_config config;
     struct worker worker;
-    struct cluster_map *map;    /* counted: the map of `nodes` */
-    struct heal_nodes *nodes;   /* owned */
-    struct heal_work *work;     /* owned */
-    struct heal_verify *verify; /* owned */
-    int64_t next_verify_ms;     /* no pass for unverified nodes before then */
-    uint64_t layout;            /* of `map` */
-    size_t n_up;                /* nodes that were up at the last check */
-    int64_t next_pass_ms;       /* if the layout does not change */
-    int64_t next_recheck_ms;    /* the pass after a return; 0: none is due */
-    int64_t recheck_since_ms;   /* it scans the objects since then */
-    int64_t next_round_ms;      /* after an incomplete round */
-    int64_t back_off_ms;        /* the delay before that round */
+    struct cluster_map *map;      /* counted: the map of `nodes` */
+    struct heal_nodes *nodes;     /* owned */
+    struct heal_work *work;       /* owned */
+    struct heal_verify *verify;   /* owned */
+    struct heal_margins *margins; /* owned */
+    int64_t next_verify_ms;       /* no pass for unverified nodes before then */
+    uint64_t layout;              /* of `map` */
+    size_t n_up;                  /* nodes that were up at the last check */
+    int64_t next_pass_ms;         /* if the layout does not change */
+    int64_t next_recheck_ms;      /* the pass after a return; 0: none is due */
+    int64_t recheck_since_ms;     /* it scans the objects since then */
+    int64_t next_round_ms;        /* after an incomplete round */
+    int64_t back_off_ms;          /* the delay before that round */
     int64_t begin_ms;        /* of the rounds since there were marked objects;
                                 0: there are none */
     uint64_t n_repaired;     /* objects; only grows, like n_bytes */
@@ -141,12 +143,20 @@ static int run_settled(struct healer *healer, struct heal_settlements *settled)
 
 /* ---------------------------------------------------------------- the map */
 
+/* The caller releases the map. */
+static struct cluster_map *newest_map(const struct healer *healer)
+{
+    const struct cluster_view *view = healer->config.view;
+
+    return view != NULL ? view->map(view->context)
+                        : cluster_map_ref(healer->config.map);
+}
+
 /* Whether the newest map has a different layout. */
 static bool is_outdated(const struct healer *healer)
 {
-    const struct cluster_view *view = healer->config.view;
-    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
-    bool is = map != NULL && cluster_map_layout(map) != healer->layout;
+    struct cluster_map *map = newest_map(healer);
+    bool is = cluster_map_layout(map) != healer->layout;
 
     cluster_map_unref(map);
     return is;
@@ -154,10 +164,7 @@ static bool is_outdated(const struct healer *healer)
 
 static int follow_map(struct healer *healer)
 {
-    const struct cluster_view *view = healer->config.view;
-    struct cluster_map *map = view != NULL
-                                  ? view->map(view->context)
-                                  : cluster_map_ref(healer->config.map);
+    struct cluster_map *map = newest_map(healer);
     int rc = 0;
 
     if (map == healer->map) {
@@ -250,6 +257,18 @@ void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
     healer_wake(healer);
 }
 
+void healer_report_margins(struct healer *healer,
+                           struct meta_reader *reader,
+                           Gabion__ShardStatsReply *reply)
+{
+    struct cluster_map *map = newest_map(healer);
+
+    if (reply->n_repair > 0 && reply->layout == cluster_map_layout(map)) {
+        heal_margins_report(healer->margins, reader, map, reply);
+    }
+    cluster_map_unref(map);
+}
+
 uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 {
     return heal_verify_list(healer->verify, ret_n);
@@ -267,33 +286,6 @@ struct pass {
     uint64_t n_objects;
     uint64_t n_marked;
 };
-
-/* Whether the pass marks the object. Blocks on unresponsive nodes count as
- * present unless the layout is new. An object that is already marked is marked
- * again if it has lost more blocks. */
-static bool is_to_be_marked(const struct pass *pass,
-                            const struct heal_object *object)
-{
-    uint32_t all = heal_object_all(object);
-    uint32_t known = pass->number != 0 ? 0 : object->no_reply;
-
-    if (object->stored.is_marked) {
-        return (int32_t)(object->stored.m - heal_object_n_lost(object)) <
-               object->stored.margin;
-    }
-    return (object->home | known) != all;
-}
-
-/* Assigned nodes that have not replied for the object stay unverified. */
-static void skip_unresponsive(struct healer *healer,
-                              const struct heal_object *object)
-{
-    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
-        if ((object->no_reply & 1u << i) != 0) {
-            heal_verify_skip(healer->verify, object->list[i]);
-        }
-    }
-}
 
 static int read_batch(struct healer *healer,
                       struct pass *pass,
@@ -334,8 +326,11 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
     }
     rc = heal_work_locate(work, false);
     for (size_t i = 0; i < work->n && rc == 0; i++) {
-        skip_unresponsive(healer, &work->objects[i]);
-        if (is_to_be_marked(pass, &work->objects[i])) {
+        heal_verify_skip(healer->verify, &work->objects[i]);
+        if (stored[i].is_marked && pass->number == 0) {
+            heal_margins_amend(healer->margins, &work->objects[i]);
+        }
+        if (heal_ops_needs_mark(&work->objects[i], pass->number != 0)) {
             heal_ops_add_mark(&marks, &work->objects[i]);
         }
     }
@@ -433,6 +428,7 @@ static int switch_layout(struct healer *healer)
     struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
     int rc = random_number(&pass.number);
 
+    heal_margins_reset(healer->margins);
     if (rc == 0) {
         rc = set_layout(healer, healer->layout, pass.number);
     }
@@ -542,7 +538,10 @@ static int record_batch(struct healer *healer, struct heal_settlements *settled)
 
         if (object->home == heal_object_all(object)) {
             heal_ops_add_settled(settled, &object->stored);
-        } else if (heal_ops_has_other_margin(object)) {
+            continue;
+        }
+        heal_margins_add(healer->margins, object);
+        if (heal_object_margin(object) != object->stored.margin) {
             heal_ops_add_mark(&marks, object);
         }
     }
@@ -605,8 +604,11 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     uint64_t n_repaired = healer->n_repaired;
     uint64_t n_seen = 0;
     size_t n = 0;
-    int rc;
+    int rc = heal_margins_begin_round(healer->margins, healer->config.shard);
 
+    if (rc != 0) {
+        return rc;
+    }
     do {
         rc = heal_batch(healer, &last, &n);
         n_seen += n;
@@ -614,6 +616,9 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
             rc = -EAGAIN;
         }
     } while (rc == 0 && n > 0);
+    if (rc == 0) {
+        heal_margins_end_round(healer->margins);
+    }
     *ret_n_left = n_seen - (healer->n_repaired - n_repaired);
     return rc;
 }
@@ -710,6 +715,7 @@ static int64_t healer_step(void *context)
     if (!healer->config.serves(healer->config.context)) {
         healer->begin_ms = 0;
         healer->n_up = 0;
+        heal_margins_reset(healer->margins);
         return -1;
     }
     rc = heal(healer, &wait_ms);
@@ -747,6 +753,9 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     if (rc == 0) {
         rc = heal_verify_new(config->instances, &healer->verify);
     }
+    if (rc == 0) {
+        rc = heal_margins_new(&healer->margins);
+    }
     if (rc != 0) {
         healer_free(healer);
         return rc;
@@ -765,6 +774,7 @@ void healer_free(struct healer *healer)
     if (healer == NULL) {
         return;
     }
+    heal_margins_free(healer->margins);
     heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);
     free(healer->work);

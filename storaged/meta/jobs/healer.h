@@ -71,6 +71,11 @@ void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op);
  * visible to every read that begins after this call. Any thread. */
 uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n);
 
+/* Add `margin_group` to the reply; see heal_margins_report(). Any thread. */
+void healer_report_margins(struct healer *healer,
+                           struct meta_reader *reader,
+                           Gabion__ShardStatsReply *reply);
+
 /* Start a pass now, regardless of the schedule, followed by a round. Returns
  * the value that healer_n_passes() will have once that pass has finished. Any
  * thread. */

@@ -1,10 +1,7 @@
 storaged_sources += files(
   'extent_mover.c',
   'garbage.c',
-  'heal_nodes.c',
-  'heal_ops.c',
   'heal_verify.c',
-  'heal_work.c',
   'healer.c',
   'inline_copy.c',
   'instance_poll.c',

@@ -41,6 +41,7 @@ enum reader_statement {
     READ_ALL_NAMES,
     READ_DIRECTORIES,
     READ_REPAIRS,
+    READ_MARKED_SINCE,
     READ_LAYOUT,
     READ_SPARSE,
     READ_ON_OBJECT,

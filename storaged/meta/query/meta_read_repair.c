@@ -17,6 +17,7 @@ static struct meta_stored_object to_stored(sqlite3_stmt *row)
         .is_marked = sqlite3_column_type(row, 7) != SQLITE_NULL,
         .mark = (uint64_t)sqlite3_column_int64(row, 7),
         .margin = sqlite3_column_int(row, 8),
+        .missing = (uint32_t)sqlite3_column_int64(row, 9),
     };
 }
 
@@ -106,6 +107,24 @@ int meta_read_repairs(struct meta_reader *reader,
                          (int64_t)after->id.serial, (int64_t)limit },
             4),
         limit, ret_objects, ret_n);
+}
+
+int meta_read_marked_since(struct meta_reader *reader,
+                           uint64_t mark,
+                           meta_stored_object_cb *visit,
+                           void *context)
+{
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_MARKED_SINCE,
+                                               (int64_t[]){ (int64_t)mark }, 1);
+    int rc = 0;
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        const struct meta_stored_object object = to_stored(rows);
+
+        rc = visit(context, &object);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int meta_read_costly_loans(struct meta_reader *reader,

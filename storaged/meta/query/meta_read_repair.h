@@ -19,10 +19,11 @@ struct meta_stored_object {
     uint32_t k;
     uint32_t m;
     uint32_t unit;
-    bool is_live;   /* false: garbage */
-    bool is_marked; /* marked for repair */
-    int32_t margin; /* if marked: how many more blocks may be lost */
-    uint64_t mark;  /* number of the latest mark; 0: not marked */
+    uint32_t missing; /* bit i: its writer could not store block i */
+    bool is_live;     /* false: garbage */
+    bool is_marked;   /* marked for repair */
+    int32_t margin;   /* if marked: how many more blocks may be lost */
+    uint64_t mark;    /* number of the latest mark; 0: not marked */
 };
 
 /* List the shard's own live objects that follow `after` (NULL: from the first),
@@ -60,6 +61,15 @@ MUST_CHECK int meta_read_repairs(struct meta_reader *reader,
                                  size_t limit,
                                  struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
+
+/* Call `visit` for each object whose mark is `mark` or later. Its first error
+ * ends the scan and is returned. */
+typedef int meta_stored_object_cb(void *context,
+                                  const struct meta_stored_object *object);
+MUST_CHECK int meta_read_marked_since(struct meta_reader *reader,
+                                      uint64_t mark,
+                                      meta_stored_object_cb *visit,
+                                      void *context);
 
 /* Read the shard's target layout (0: none yet) and the pass over all objects
  * that is in progress (0: none). When no pass is in progress, all blocks of

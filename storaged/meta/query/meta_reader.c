@@ -57,7 +57,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                      " ORDER BY session, serial LIMIT ?3",
     [READ_OBJECTS] =
         "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
-        " r.margin FROM object o LEFT JOIN repair r"
+        " r.margin, o.missing FROM object o LEFT JOIN repair r"
         " ON r.session = o.session AND r.serial = o.serial"
         " WHERE (o.session, o.serial) > (?1, ?2) AND o.live > 0"
         " AND o.serial >> 56 = ?4" /* OBJECT_SHARD_SHIFT */
@@ -72,10 +72,15 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " WHERE ino > ?1 AND (mode & 61440) = 16384 ORDER BY ino LIMIT ?2",
     [READ_REPAIRS] =
         "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
-        " r.margin FROM repair r INDEXED BY repair_order CROSS JOIN object o"
+        " r.margin, o.missing"
+        " FROM repair r INDEXED BY repair_order CROSS JOIN object o"
         " ON r.session = o.session AND r.serial = o.serial"
         " WHERE (r.margin, r.session, r.serial) > (?1, ?2, ?3)"
         " ORDER BY r.margin, r.session, r.serial LIMIT ?4",
+    [READ_MARKED_SINCE] =
+        "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
+        " r.margin, o.missing FROM repair r CROSS JOIN object o"
+        " ON r.session = o.session AND r.serial = o.serial WHERE r.mark >= ?1",
     [READ_LAYOUT] = "SELECT layout, pass FROM counter",
     [READ_SPARSE] = "SELECT session, serial FROM object"
                     " INDEXED BY object_sparse WHERE " META_IS_SPARSE

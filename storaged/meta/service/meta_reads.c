@@ -462,10 +462,10 @@ int meta_reads_get_stats(struct meta_reads *reads,
     return rc;
 }
 
-/* Add the state of moves to the reply, or free it. */
-static int add_slots(struct meta_reads *reads,
-                     struct rpc_request *rpc,
-                     Gabion__ShardStatsReply *reply)
+/* Add the state of moves and the requested scans to the reply, or free it. */
+static int add_details(struct meta_reads *reads,
+                       struct rpc_request *rpc,
+                       Gabion__ShardStatsReply *reply)
 {
     const Gabion__ShardStatsRequest *request =
         (const Gabion__ShardStatsRequest *)rpc_request_message(rpc);
@@ -474,6 +474,9 @@ static int add_slots(struct meta_reads *reads,
 
     if (rc == 0) {
         rc = meta_read_slot_stats(reader, request->by_slot, reply);
+        if (request->margin_groups && reply->leads) {
+            healer_report_margins(reads->healer, reader, reply);
+        }
         shard_reader_release(reads->shard, reader);
     }
     if (rc != 0) {
@@ -490,7 +493,7 @@ static void serve_stats(struct meta_reads *reads,
     int rc = meta_reads_get_stats(reads, &reply);
 
     if (rc == 0) {
-        rc = add_slots(reads, rpc, reply);
+        rc = add_details(reads, rpc, reply);
     }
     if (rc == 0) {
         answer(reads, 0, rpc, &reply->base);

@@ -256,6 +256,25 @@ START_TEST(progress_is_estimated_until_a_batch_ends)
 }
 END_TEST
 
+START_TEST(a_waiting_repair_shows_no_progress)
+{
+    struct cluster_status *status = &now.sample.status;
+    struct repair_progress progress = { 0 };
+
+    status->repair.n_absent = 1;
+    status->repair.n_objects = 300;
+    repair_progress_update(&progress, status, 0);
+    status->repair.n_objects = 200; /* files were deleted */
+    repair_progress_update(&progress, status, 2);
+    ck_assert_double_eq(progress.done, 0);
+
+    status->repair.n_absent = 0;
+    status->repair.n_objects = 100;
+    repair_progress_update(&progress, status, 2);
+    ck_assert_double_eq_tol(progress.done, 0.5, 1e-6);
+}
+END_TEST
+
 /* ------------------------------------------------------------------- events */
 
 START_TEST(only_changes_are_events)
@@ -363,6 +382,7 @@ int main(void)
     tcase_add_test(tc, fast_growth_is_reported_before_the_cluster_is_full);
     tcase_add_test(tc, a_long_list_of_nodes_is_cut);
     tcase_add_test(tc, progress_is_estimated_until_a_batch_ends);
+    tcase_add_test(tc, a_waiting_repair_shows_no_progress);
     tcase_add_test(tc, only_changes_are_events);
     tcase_add_test(tc, the_oldest_events_are_dropped);
     tcase_add_test(tc, activity_is_summed_over_the_nodes_that_kept_running);

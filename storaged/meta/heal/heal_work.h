@@ -9,7 +9,7 @@
 
 #include "common/object/ec.h"
 #include "common/object/placement.h"
-#include "storaged/meta/jobs/heal_nodes.h"
+#include "storaged/meta/heal/heal_nodes.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
 #define HEAL_BATCH 256u /* objects per batch */
@@ -61,6 +61,10 @@ MUST_CHECK int heal_work_restore(struct heal_work *work);
 /* The mask of all blocks of an object. */
 uint32_t heal_object_all(const struct heal_object *object);
 
-/* The number of blocks found on no node. Blocks assigned to an unresponsive
- * node count as present: node availability is a separate matter. */
-uint32_t heal_object_n_lost(const struct heal_object *object);
+/* How many more of the blocks that were found or restored may be lost. */
+int32_t heal_object_reachable_margin(const struct heal_object *object);
+
+/* The margin to record. A block that is assigned to an unresponsive node counts
+ * as present, unless its writer could not store it or the recorded margin
+ * implies that it is lost. */
+int32_t heal_object_margin(const struct heal_object *object);

@@ -1,4 +1,4 @@
-#include "storaged/meta/jobs/heal_nodes.h"
+#include "storaged/meta/heal/heal_nodes.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/jobs/heal_work.h"
+#include "storaged/meta/heal/heal_work.h"
 
 /* A MarkObjects op and the storage for its objects. Initialize `body`. */
 struct heal_marks {
@@ -31,6 +31,7 @@ void heal_ops_add_mark(struct heal_marks *marks,
 void heal_ops_add_settled(struct heal_settlements *settled,
                           const struct meta_stored_object *object);
 
-/* Whether the object's margin differs from the recorded one. An improvement
- * counts only if all assigned nodes have replied. */
-bool heal_ops_has_other_margin(const struct heal_object *object);
+/* Whether a pass marks the object. Blocks on unresponsive nodes count as
+ * present unless the layout is new. An object that is already marked is marked
+ * again if it has lost more blocks. */
+bool heal_ops_needs_mark(const struct heal_object *object, bool is_new_layout);

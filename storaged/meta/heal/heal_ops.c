@@ -1,4 +1,4 @@
-#include "storaged/meta/jobs/heal_ops.h"
+#include "storaged/meta/heal/heal_ops.h"
 
 void heal_ops_add_mark(struct heal_marks *marks,
                        const struct heal_object *object)
@@ -9,7 +9,8 @@ void heal_ops_add_mark(struct heal_marks *marks,
     object_id_encode(&object->stored.id, marks->ids[i]);
     marks->objects[i].id =
         (ProtobufCBinaryData){ OBJECT_ID_SIZE, marks->ids[i] };
-    marks->objects[i].lacking = heal_object_n_lost(object);
+    marks->objects[i].lacking =
+        (uint32_t)((int32_t)object->stored.m - heal_object_margin(object));
     marks->pointers[i] = &marks->objects[i];
     marks->body.object = marks->pointers;
 }
@@ -28,10 +29,12 @@ void heal_ops_add_settled(struct heal_settlements *settled,
     settled->body.object = settled->pointers;
 }
 
-bool heal_ops_has_other_margin(const struct heal_object *object)
+bool heal_ops_needs_mark(const struct heal_object *object, bool is_new_layout)
 {
-    int32_t margin = (int32_t)(object->stored.m - heal_object_n_lost(object));
+    uint32_t known = is_new_layout ? 0 : object->no_reply;
 
-    return margin < object->stored.margin ||
-           (margin > object->stored.margin && object->no_reply == 0);
+    if (object->stored.is_marked) {
+        return heal_object_margin(object) < object->stored.margin;
+    }
+    return (object->home | known) != heal_object_all(object);
 }

@@ -1,10 +1,11 @@
 /* Nodes are queried in parallel, with one RPC in flight per node. The objects
  * in a request follow from the state and order of the batch, and only that
  * node's reply changes this state. So no list has to be kept for each RPC. */
-#include "storaged/meta/jobs/heal_work.h"
+#include "storaged/meta/heal/heal_work.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
@@ -27,11 +28,20 @@ uint32_t heal_object_all(const struct heal_object *object)
     return (uint32_t)((1ull << (object->stored.k + object->stored.m)) - 1);
 }
 
-uint32_t heal_object_n_lost(const struct heal_object *object)
+int32_t heal_object_reachable_margin(const struct heal_object *object)
 {
-    return (uint32_t)__builtin_popcount(
-        heal_object_all(object) &
-        ~(object->home | object->found | object->no_reply));
+    return __builtin_popcount(object->home | object->found) -
+           (int32_t)object->stored.k;
+}
+
+int32_t heal_object_margin(const struct heal_object *object)
+{
+    const struct meta_stored_object *stored = &object->stored;
+    uint32_t unknown = object->no_reply & ~object->found & ~stored->missing;
+    int32_t least = heal_object_reachable_margin(object);
+    int32_t most = least + __builtin_popcount(unknown & ~object->home);
+
+    return stored->is_marked ? MIN(MAX(stored->margin, least), most) : most;
 }
 
 /* A StoredObject message and the storage for its id. */
