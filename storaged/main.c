@@ -312,8 +312,8 @@ static int load_identity(const struct daemon_options *options,
                    "to none for unencrypted connections on loopback");
         return options->has_identity ? 0 : -EINVAL;
     }
-    return identity_renewer_load(options->identity, options->data, options->id,
-                                 ret_identity, msg);
+    return identity_renewer_load(options->identity, options->authority,
+                                 options->data, options->id, ret_identity, msg);
 }
 
 static int run_node(const struct process *process,

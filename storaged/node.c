@@ -5,7 +5,7 @@
  *   formation              formation.h: the cluster's initial members
  *   map                    map_tracker.h: the newest cluster map known
  *   identity.pem           identity_renewer.h: a newer certificate of this node
- *   joins                  join_log.h: join tokens used before the bootstrap
+ *   joins                  join_log.h: used join tokens
  *   blocks/                block_store.h
  *   meta                   a directory, or a link to one: meta_dir.h
  *   meta/raft.db           raft_log.h: the log of all replicas

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "common/tls/authority.h"
 #include "proto/renewal.h"
 #include "storaged/state/map_tracker.h"
 
@@ -80,7 +81,39 @@ static struct identity *load_own(const char *dir, uint32_t id)
     return NULL;
 }
 
+/* Issue an identity for node `id`, in memory only. */
+static int issue_own(const char *authority_path,
+                     uint32_t id,
+                     struct identity **ret_identity,
+                     struct errmsg *msg)
+{
+    const struct role role = { .kind = ROLE_NODE, .id = id };
+    struct authority *authority = NULL;
+    struct key_request *key = NULL;
+    char *certificates = NULL;
+    int rc = authority_load(authority_path, &authority, msg);
+
+    if (rc == 0) {
+        rc = key_request_new(&key);
+    }
+    if (rc == 0) {
+        rc = authority_sign_request(authority, key_request_text(key), &role,
+                                    AUTHORITY_RENEWABLE_VALID_S, &certificates);
+    }
+    if (rc == 0) {
+        rc = key_request_to_identity(key, certificates, ret_identity, msg);
+    }
+    if (rc == 0) {
+        log_info("audit renewed=node/%" PRIu32 " reason=expired", id);
+    }
+    free(certificates);
+    key_request_free(key);
+    authority_free(authority);
+    return rc;
+}
+
 int identity_renewer_load(const char *path,
+                          const char *authority,
                           const char *dir,
                           uint32_t id,
                           struct identity **ret_identity,
@@ -98,13 +131,17 @@ int identity_renewer_load(const char *path,
     }
     own = load_own(dir, id);
     if (configured == NULL && own == NULL) {
+        if (rc == -EKEYEXPIRED && authority != NULL) {
+            return issue_own(authority, id, ret_identity, msg);
+        }
         if (rc == -EKEYEXPIRED) {
             const struct errmsg why = *msg;
 
             errmsg_set(msg,
-                       "%s: join this machine to the cluster again, see "
-                       "'gabion node --help'",
-                       why.text);
+                       "%s: join this machine to the cluster again, with a "
+                       "token from 'gabion node token %" PRIu32
+                       "', see 'gabion node --help'",
+                       why.text, id);
         }
         return rc;
     }

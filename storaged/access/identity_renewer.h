@@ -34,10 +34,12 @@ struct identity_renewer_config {
 };
 
 /* Load the identity of node `id` from the configured file or the data
- * directory.
+ * directory. If it has expired and `authority` is not NULL, the CA in that file
+ * issues a new one, because no other node could admit this one.
  * Errors, described in `msg`: those of identity_load() for the configured file;
  * -EINVAL the identity is not that of node `id` */
 MUST_CHECK int identity_renewer_load(const char *path,
+                                     const char *authority,
                                      const char *dir,
                                      uint32_t id,
                                      struct identity **ret_identity,

@@ -1,5 +1,5 @@
-/* Records the join tokens that were used before the cluster was bootstrapped,
- * in a file on the node that has the certificate authority. For one thread. */
+/* Records the join tokens that have been used, in a file on the node that has
+ * the certificate authority. For one thread. */
 #pragma once
 
 #include <stdbool.h>

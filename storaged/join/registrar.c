@@ -22,7 +22,7 @@
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"
 
-#define CALL_MS            15000
+#define CALL_MS            5000
 #define STOP_GRACE_MS      1000
 #define REFUSALS_PERIOD_MS 1000
 #define CONF_SIZE_MAX      (1 << 20)
@@ -54,7 +54,8 @@ static bool is_stopping(void *context)
     return __atomic_load_n(&registrar->is_stopping, __ATOMIC_RELAXED);
 }
 
-/* Record the use of the token in shard 0. */
+/* Record the use of the token in shard 0. Errors: -EHOSTUNREACH it has no
+ * leader; others, described in `msg` */
 static int record_in_cluster(struct registrar *registrar,
                              const struct join_token *token,
                              struct errmsg *msg)
@@ -83,6 +84,9 @@ static int record_in_cluster(struct registrar *registrar,
     }
     rc = leader_call_run(&call, &reply);
     cluster_map_unref(map);
+    if (rc == -EHOSTUNREACH) {
+        return rc;
+    }
     if (rc != 0) {
         errmsg_set(msg, "metadata shard 0, which stores the cluster map, is "
                         "unreachable: try again");
@@ -96,34 +100,49 @@ static int record_in_cluster(struct registrar *registrar,
     return rc;
 }
 
+/* Whether this node knows that the token has been used or superseded. */
+static bool is_used(struct registrar *registrar, const struct join_token *token)
+{
+    uint64_t made_ms = (uint64_t)token->made_ms;
+    struct cluster_map *map = map_tracker_get(registrar->maps);
+    const struct cluster_node *node = cluster_map_node(map, token->node);
+    bool is_in_map = node != NULL && node->joined_ms >= made_ms;
+
+    cluster_map_unref(map);
+    return is_in_map || join_log_has(registrar->log, token->node, made_ms) ||
+           (formation_state(registrar->formation) != FORMATION_WAITING &&
+            token->made_ms <=
+                formation_get_list(registrar->formation)->created_ns / 1000000);
+}
+
 /* Invalidate the token durably, or describe why it is rejected. */
 static int use_token(struct registrar *registrar,
                      const struct join_token *token,
                      struct errmsg *msg)
 {
-    uint64_t made_ms = (uint64_t)token->made_ms;
-    bool is_bootstrapped =
-        formation_state(registrar->formation) != FORMATION_WAITING;
+    bool is_recorded = false;
     int rc;
 
-    if (join_log_has(registrar->log, token->node, made_ms) ||
-        (is_bootstrapped &&
-         token->made_ms <=
-             formation_get_list(registrar->formation)->created_ns / 1000000)) {
+    if (is_used(registrar, token)) {
         errmsg_set(msg, JOIN_TOKEN_USED, token->node);
         return -EEXIST;
     }
-    if (is_bootstrapped) {
-        return record_in_cluster(registrar, token, msg);
+    if (formation_state(registrar->formation) != FORMATION_WAITING) {
+        rc = record_in_cluster(registrar, token, msg);
+        if (rc != 0 && rc != -EHOSTUNREACH) {
+            return rc;
+        }
+        is_recorded = rc == 0;
     }
-    rc = join_log_add(registrar->log, token->node, made_ms);
-    if (rc != 0) {
+    rc = join_log_add(registrar->log, token->node, (uint64_t)token->made_ms);
+    if (rc != 0 && !is_recorded) {
         errmsg_set(msg,
                    "the node with the certificate authority cannot record the "
                    "use of the token: %s",
                    err_text(rc));
+        return rc;
     }
-    return rc;
+    return 0;
 }
 
 /* --------------------------------------------------------------------- join */

@@ -4,10 +4,10 @@
  *
  * A joining machine has no identity yet, so a separate server handles joins and
  * nothing else (proto/join_address.h). A token is valid once; shard 0 records
- * its use in the cluster map (AdmitJoin). Before the cluster is bootstrapped,
- * shard 0 does not exist, so this node records used tokens in the file `joins`
- * of its data directory. Tokens issued before the bootstrap are invalid after
- * it. */
+ * its use in the cluster map (AdmitJoin). This node also records it in the file
+ * `joins` of its data directory. That record suffices while shard 0 does not
+ * exist or has no leader, because its quorum may need the joining nodes. Tokens
+ * issued before the bootstrap are invalid after it. */
 #pragma once
 
 #include <stddef.h>
