@@ -130,7 +130,9 @@ static Gabion__MountReport *report(void *context, uint64_t number)
 {
     struct client *client = context;
 
-    return mount_report_update(&client->report, number, clock_mono_ms());
+    return mount_report_update(&client->report, number,
+                               map_watch_expiry(client->watch),
+                               clock_mono_ms());
 }
 
 /* session_config.is_evicted */

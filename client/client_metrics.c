@@ -2,8 +2,10 @@
 #include "common/clock.h"
 #include "common/metrics.h"
 #include "common/rpc/rpc_metrics.h"
+#include "common/tls/expiry.h"
 
 #include "client/client.h"
+#include "client/cluster/map_watch.h"
 
 static void write_files(FILE *page, struct file_store *files)
 {
@@ -65,5 +67,7 @@ void fs_write_metrics(struct client *client, FILE *page)
     write_files(page, client->files);
     write_stripes(page, client->objio);
     write_session(page, client);
+    expiry_write_metrics(map_watch_expiry(client->watch),
+                         client->config.description.https_ends_s, page);
     rpc_metrics_write_client(page, client->rpc);
 }

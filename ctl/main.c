@@ -28,6 +28,7 @@
 #include "ctl/status/node_list.h"
 #include "ctl/status/repair_wait.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
 #include "proto/cluster_client.h"
 
@@ -73,6 +74,8 @@ static int run_status(struct rpc_client *rpc,
     if (rc != 0) {
         return fail(EXIT_UNREACHABLE, err_text(rc));
     }
+    status_certificates_fetch_mounts(&status, rpc,
+                                     clock_mono_ms() + STATS_TIMEOUT_MS);
     if (arguments->json) {
         status_print_json(&status, stdout);
     } else {

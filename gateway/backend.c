@@ -46,8 +46,7 @@ static struct client_config make_config(const struct gateway_options *options)
 }
 
 int backend_new(const struct gateway_options *options,
-                const char *version,
-                const char *address,
+                const struct client_description *description,
                 bool (*is_interrupted)(void),
                 struct backend **ret_backend,
                 struct errmsg *msg)
@@ -63,10 +62,8 @@ int backend_new(const struct gateway_options *options,
                                    : -ENOMEM;
     }
     if (rc == 0) {
-        config.description = (struct client_description){ .load = backend->load,
-                                                          .version = version,
-                                                          .location = address,
-                                                          .is_gateway = true };
+        config.description = *description;
+        config.description.load = backend->load;
         rc = fs_connect(&config, is_interrupted, &backend->client, msg);
     }
     if (rc == 0) {

@@ -5,6 +5,7 @@
 
 #include "common/err.h"
 
+#include "client/cluster/client_config.h"
 #include "client/cluster/client_load.h"
 #include "gateway/options.h"
 
@@ -17,14 +18,12 @@ struct backend {
     struct client_load *load; /* of the S3 requests */
 };
 
-/* Make one attempt to connect. `options`, the program's `version` and the
- * gateway's `address` are
+/* Make one attempt to connect. `options` and the texts of `description` are
  * borrowed until backend_free(). For `is_interrupted`, see fs_connect().
  * Errors, described in `msg`: those of fs_connect(); -EPERM the identity is not
  * an administrator's */
 MUST_CHECK int backend_new(const struct gateway_options *options,
-                           const char *version,
-                           const char *address,
+                           const struct client_description *description,
                            bool (*is_interrupted)(void),
                            struct backend **ret_backend,
                            struct errmsg *msg);

@@ -108,11 +108,17 @@ static int wait_for_cluster(const struct gateway_options *options,
                             struct backend **ret_backend,
                             struct errmsg *msg)
 {
+    const struct client_description description = {
+        .version = GABION_VERSION,
+        .location = service_address(service),
+        .is_gateway = true,
+        .https_ends_s = service_https_ends_s(service),
+    };
     struct errmsg logged = { "" };
 
     do {
-        int rc = backend_new(options, GABION_VERSION, service_address(service),
-                             is_interrupted, ret_backend, msg);
+        int rc = backend_new(options, &description, is_interrupted, ret_backend,
+                             msg);
 
         if (rc == 0 || !is_transient(rc)) {
             return rc;

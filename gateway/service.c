@@ -11,6 +11,7 @@
 #include "common/fd_io.h"
 #include "common/metrics_http.h"
 #include "common/mix64.h"
+#include "common/tls/identity.h"
 
 #include "client/fs.h"
 #include "gateway/access_log.h"
@@ -32,6 +33,7 @@ struct service {
     uint64_t next_request_number;          /* atomic */
     struct arena arena;                    /* for the TLS files and `address` */
     const char *address; /* in `arena`: see service_address() */
+    int64_t https_ends_s;
     struct memory_pool memory;
     struct memory_trimmer trimmer;
     struct access_log access_log;
@@ -244,6 +246,9 @@ static int start_server(struct service *service, struct errmsg *msg)
     if (rc == 0) {
         rc = read_pem(&service->arena, options->tls_key, &config.tls_key, msg);
     }
+    if (rc == 0 && config.tls_certificate != NULL) {
+        service->https_ends_s = identity_pem_expires_s(config.tls_certificate);
+    }
     return rc != 0 ? rc : http_server_new(&config, &service->server, msg);
 }
 
@@ -324,6 +329,11 @@ void service_free(struct service *service)
         arena_close(&service->arena);
         free(service);
     }
+}
+
+int64_t service_https_ends_s(const struct service *service)
+{
+    return service->https_ends_s;
 }
 
 const char *service_address(const struct service *service)

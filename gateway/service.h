@@ -29,6 +29,9 @@ MUST_CHECK int service_new(const struct gateway_options *options,
  */
 void service_free(struct service *service);
 
+/* When the HTTPS certificate expires, since the epoch; 0: there is none. */
+int64_t service_https_ends_s(const struct service *service);
+
 /* The address that the service listens on, with the bound port. Borrowed. */
 const char *service_address(const struct service *service);
 

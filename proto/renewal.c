@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -14,15 +15,13 @@
 #define RETRY_MS_MIN 4000
 #define RETRY_MS_MAX 3600000
 
-static bool is_due(const struct renewal *renewal,
-                   const struct identity *identity)
+/* OpenSSL also reads the date with time(). */
+static bool is_due(const struct identity *identity)
 {
     int64_t half_s =
         (identity_issued_s(identity) + identity_expires_s(identity)) / 2;
 
-    return identity_role(identity)->kind != ROLE_ADMIN &&
-           clock_real_ns() / 1000000000 >= half_s &&
-           clock_mono_ms() >= renewal->retry_ms;
+    return identity_role(identity)->kind != ROLE_ADMIN && time(NULL) >= half_s;
 }
 
 /* Verify the new certificate before it replaces a working one: the issuer's
@@ -116,7 +115,11 @@ int renewal_step(struct renewal *renewal,
 {
     int rc;
 
-    if (!is_due(renewal, identity)) {
+    if (!is_due(identity)) {
+        renewal->pause_ms = 0;
+        return -EALREADY;
+    }
+    if (clock_mono_ms() < renewal->retry_ms) {
         return -EALREADY;
     }
     rc = renewal_request(renewal, map);
@@ -124,6 +127,9 @@ int renewal_step(struct renewal *renewal,
         renewal->pause_ms = 0;
         return 0;
     }
+    log_warn("certificate renewal failed, retrying error=\"%s\"",
+             rc == -ENOSYS ? "no node with the authority has replied"
+                           : err_text(rc));
     renewal->pause_ms =
         renewal->pause_ms == 0 ? RETRY_MS_MIN : 2 * renewal->pause_ms;
     if (renewal->pause_ms > RETRY_MS_MAX) {
@@ -131,4 +137,9 @@ int renewal_step(struct renewal *renewal,
     }
     renewal->retry_ms = clock_mono_ms() + renewal->pause_ms;
     return rc;
+}
+
+bool renewal_is_failing(const struct renewal *renewal)
+{
+    return renewal->pause_ms != 0;
 }

@@ -43,10 +43,13 @@ MUST_CHECK int renewal_request(const struct renewal *renewal,
                                const struct cluster_map *map);
 
 /* Renew the certificate if that is due. Returns 0 if a new certificate was
- * received and stored.
+ * received and stored. Logs a failure.
  *
  * Errors: -EALREADY renewal is not due; those of the last node tried, or of
  * `keep` */
 MUST_CHECK int renewal_step(struct renewal *renewal,
                             const struct identity *identity,
                             const struct cluster_map *map);
+
+/* Whether renewal was due at the last step, and its last attempt failed. */
+bool renewal_is_failing(const struct renewal *renewal);

@@ -8,6 +8,7 @@ storaged_sources = files(
   'memory_budget.c',
   'node.c',
   'node_metrics.c',
+  'node_report.c',
   'notify.c',
   'offline.c',
 )

@@ -43,6 +43,7 @@
 #include "storaged/join/metadata_lost.h"
 #include "storaged/join/registrar.h"
 #include "storaged/node_metrics.h"
+#include "storaged/node_report.h"
 #include "storaged/replicas/metadata.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/scrub/scrub_service.h"
@@ -87,6 +88,9 @@ struct node {
     struct throttle *throttle;           /* owned */
     struct data_watch *watch;            /* owned */
     struct conf_watch *conf_watch;       /* owned; may be NULL */
+    struct callers *callers;             /* owned */
+    struct expiry expiry;
+    struct node_report report;
     struct feature_service features;
     struct access access;                        /* of the server */
     struct rpc_server *server;                   /* owned */
@@ -182,12 +186,7 @@ static int make_blocks(struct node *node,
         return rc;
     }
     options.store = node->store;
-    rc = block_service_new(&options, &node->blocks);
-    if (rc == 0 && node->identity != NULL) {
-        block_service_set_certificate(node->blocks,
-                                      identity_expires_s(node->identity));
-    }
-    return rc;
+    return block_service_new(&options, &node->blocks);
 }
 
 /* restore_options.newest */
@@ -392,7 +391,6 @@ static void use_identity(void *context, struct identity *identity)
 {
     struct node *node = context;
 
-    block_service_set_certificate(node->blocks, identity_expires_s(identity));
     rpc_server_set_identity(node->server, identity);
     registrar_identify(node->registrar, identity);
     if (rpc_client_set_identity(node->rpc, identity) != 0) {
@@ -435,6 +433,7 @@ static int make_identities(struct node *node, const struct node_config *config)
         .identity = node->identity,
         .maps = node->maps,
         .rpc = node->rpc,
+        .expiry = &node->expiry,
         .changed = use_identity,
         .context = node,
     };
@@ -442,6 +441,20 @@ static int make_identities(struct node *node, const struct node_config *config)
     return node->identity != NULL && config->identity_path != NULL
                ? identity_renewer_new(&identities, &node->identities)
                : 0;
+}
+
+static int make_report(struct node *node)
+{
+    int rc = callers_new(&node->callers);
+
+    if (node->identity != NULL) {
+        expiry_set(&node->expiry, node->identity);
+    }
+    node->report =
+        (struct node_report){ metadata_get_space(node->meta), &node->expiry,
+                              node->callers, node->maps };
+    block_service_on_stats(node->blocks, node_report_send, &node->report);
+    return rc;
 }
 
 static void add_methods(struct node *node,
@@ -518,6 +531,7 @@ static int make_server(struct node *node,
     add_methods(node, methods, n);
     methods = registrar_methods(node->registrar, &n);
     add_methods(node, methods, n);
+    node->access.callers = node->callers;
     node->access.maps = node->maps;
     node->access.throttle = node->throttle;
     for (size_t i = 0; node->identity != NULL && i < node->n_methods; i++) {
@@ -612,6 +626,9 @@ static int make_parts(struct node *node,
     if (rc == 0) {
         rc = data_watch_new(config->data, node->superblock, node->store,
                             &node->watch);
+    }
+    if (rc == 0) {
+        rc = make_report(node);
     }
     if (rc == 0) {
         rc = make_server(node, config, msg);
@@ -714,6 +731,7 @@ void node_write_metrics(struct node *node, FILE *page)
                                           .rpc = node->rpc };
 
     node_metrics_write(&metrics, page);
+    node_report_write_metrics(&node->report, page);
     metadata_write_metrics(node->meta, page);
 }
 
@@ -755,6 +773,7 @@ void node_free(struct node *node)
     assert(!node->is_started);
     conf_watch_stop(node->conf_watch);
     rpc_server_free(node->server);
+    callers_free(node->callers);
     data_watch_free(node->watch);
     throttle_free(node->throttle);
     identity_renewer_free(node->identities);

@@ -4,6 +4,7 @@
 
 #include "common/metrics.h"
 #include "common/rpc/rpc_metrics.h"
+#include "proto/cluster_space.h"
 
 static void write_node(FILE *page, uint32_t node)
 {
@@ -24,6 +25,9 @@ static void write_space(FILE *page, const struct block_store_stats *stats)
     metric_write(page, "gabion_space_available_bytes", METRIC_GAUGE,
                  "Space available for blocks: free space minus the reserve",
                  (double)stats->available);
+    metric_write(page, "gabion_space_full", METRIC_GAUGE,
+                 "1 while the node has no space for blocks",
+                 stats->available < CLUSTER_SPACE_FULL_BYTES);
     metric_write(page, "gabion_space_reserve_bytes", METRIC_GAUGE,
                  "Free space that is reserved and not used for blocks",
                  (double)stats->reserve);

@@ -27,6 +27,7 @@ struct client_description {
     const char *version;
     const char *location; /* the mount point, or the gateway's address */
     bool is_gateway;
+    int64_t https_ends_s; /* expiry of a gateway's certificate; 0: none */
 };
 
 struct client_config {

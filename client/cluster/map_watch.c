@@ -167,6 +167,11 @@ static int64_t refresh_identity(void *context)
     return IDENTITY_MS;
 }
 
+const struct expiry *map_watch_expiry(const struct map_watch *watch)
+{
+    return &watch->own.expiry;
+}
+
 void map_watch_sync(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();

@@ -8,6 +8,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
+struct expiry;
 struct map_watch;
 
 /* Called on the watch's thread with a newer map. After a failure it is called
@@ -42,6 +43,9 @@ struct cluster_map *map_watch_newest(struct map_watch *watch);
  * newest for map_watch_newest(). Nodes that do not reply are skipped.
  * Thread-safe. */
 void map_watch_refresh(struct map_watch *watch);
+
+/* The expiry of the mount's identity. Borrowed. Thread-safe. */
+const struct expiry *map_watch_expiry(const struct map_watch *watch);
 
 /* Ends the thread within a fraction of a second. NULL is allowed. */
 void map_watch_free(struct map_watch *watch);

@@ -27,6 +27,7 @@ static void reload_file(struct mount_identity *own)
     int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
 
     if (rc == 0) {
+        expiry_set(&own->expiry, identity);
         use_identity(own, identity);
     } else if (rc != -EALREADY && rc != -ENOENT) {
         log_warn("cannot reload the identity file, keeping the current "
@@ -92,16 +93,13 @@ void mount_identity_close(struct mount_identity *own)
 void mount_identity_refresh(struct mount_identity *own,
                             const struct cluster_map *map)
 {
-    int rc = -EALREADY;
-
     if (own->path != NULL) {
         reload_file(own);
     }
     if (own->identity != NULL) {
-        rc = renewal_step(&own->renewal, own->identity, map);
-    }
-    if (rc != 0 && rc != -EALREADY) {
-        log_warn("certificate renewal failed, retrying error=\"%s\"",
-                 err_text(rc));
+        int rc = renewal_step(&own->renewal, own->identity, map);
+
+        own->expiry.renewal_fails =
+            rc != 0 && renewal_is_failing(&own->renewal);
     }
 }

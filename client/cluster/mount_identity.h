@@ -4,6 +4,7 @@
  * the lifetime of the mount. For use by one thread. */
 #pragma once
 
+#include "common/tls/expiry.h"
 #include "proto/renewal.h"
 
 struct mount_identity {
@@ -11,6 +12,8 @@ struct mount_identity {
     struct identity *identity;   /* counted: current; initially NULL */
     struct identity_stamp stamp; /* of the file at the last check */
     struct renewal renewal;
+    /* Of the file, which the next mount needs. Any thread may read it. */
+    struct expiry expiry;
     bool (*should_abort)(void *context); /* whether to abort work in progress */
     void *context;                       /* borrowed, for should_abort */
 };

@@ -22,6 +22,7 @@ void mount_report_init(struct mount_report *report,
                    description->version);
     (void)snprintf(report->location, sizeof report->location, "%s",
                    description->location);
+    message->https_ends_s = description->https_ends_s;
     message->version = report->version;
     message->location = report->location;
     message->kind = description->is_gateway ? GABION__MOUNT_KIND__MOUNT_S3
@@ -39,6 +40,7 @@ static uint64_t measure(const uint64_t *counter, uint64_t *total, uint64_t ms)
 
 Gabion__MountReport *mount_report_update(struct mount_report *report,
                                          uint64_t session,
+                                         const struct expiry *expiry,
                                          int64_t now_ms)
 {
     Gabion__MountReport *message = &report->message;
@@ -56,5 +58,8 @@ Gabion__MountReport *mount_report_update(struct mount_report *report,
             measure(&load->written_bytes, &message->written_bytes, ms);
         report->measured_ms = now_ms;
     }
+    message->certificate_ends_s = expiry->certificate_ends_s;
+    message->authority_ends_s = expiry->authority_ends_s;
+    message->renewal_fails = expiry->renewal_fails;
     return message;
 }

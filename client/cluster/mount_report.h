@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+#include "common/tls/expiry.h"
 #include "proto/metadata.pb-c.h"
 
 #include "client/cluster/client_config.h"
@@ -29,4 +30,5 @@ void mount_report_init(struct mount_report *report,
  * first `session` becomes the mount's id. */
 Gabion__MountReport *mount_report_update(struct mount_report *report,
                                          uint64_t session,
+                                         const struct expiry *expiry,
                                          int64_t now_ms);

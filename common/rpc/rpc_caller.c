@@ -47,3 +47,15 @@ void rpc_caller_address(const struct rpc_caller *caller, char *text)
     (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s", peer);
     gpr_free(peer);
 }
+
+char *rpc_caller_certificate(const struct rpc_caller *caller)
+{
+    grpc_auth_context *context = grpc_call_auth_context(caller->call);
+    grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(
+        context, GRPC_X509_PEM_CERT_PROPERTY_NAME);
+    const grpc_auth_property *pem = grpc_auth_property_iterator_next(&all);
+    char *text = pem != NULL ? strndup(pem->value, pem->value_length) : NULL;
+
+    grpc_auth_context_release(context);
+    return text;
+}

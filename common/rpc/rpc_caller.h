@@ -23,3 +23,7 @@ MUST_CHECK int rpc_caller_find(struct grpc_call *call,
 
 /* Format the caller's address, such as "ipv4:10.0.0.7:51234". */
 void rpc_caller_address(const struct rpc_caller *caller, char *text);
+
+/* The caller's certificate as PEM text, which the caller of this function
+ * frees. NULL if there is none, or when out of memory. */
+char *rpc_caller_certificate(const struct rpc_caller *caller);

@@ -19,6 +19,7 @@ struct identity {
     struct role role;
     int64_t issued_s;  /* since the epoch */
     int64_t expires_s; /* since the epoch */
+    int64_t authority_expires_s;
     char *certificate; /* owned, as what follows */
     char *key;
     char *authorities;
@@ -109,17 +110,18 @@ static int64_t to_seconds(const ASN1_TIME *time)
 /* Describe a verification error in `msg`, and return its negative errno. */
 static int describe_error(int error,
                           const char *path,
-                          X509 *own,
+                          X509 *culprit,
+                          bool is_own,
                           struct errmsg *msg)
 {
-    time_t end = (time_t)to_seconds(X509_get0_notAfter(own));
+    time_t end = (time_t)to_seconds(X509_get0_notAfter(culprit));
     struct tm tm;
     char date[32];
 
     if (error == X509_V_ERR_CERT_HAS_EXPIRED) {
         (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end, &tm));
-        errmsg_set(msg, "%s: the certificate has expired (valid until %s)",
-                   path, date);
+        errmsg_set(msg, "%s: the certificate%s has expired (valid until %s)",
+                   path, is_own ? "" : " authority", date);
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
@@ -136,13 +138,28 @@ static int describe_error(int error,
     return -EINVAL;
 }
 
+/* The earliest expiry among the issuers in a verified chain. */
+static int64_t find_issuers_end(const STACK_OF(X509) * chain)
+{
+    int64_t first_s = 0;
+
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        int64_t end_s = to_seconds(X509_get0_notAfter(sk_X509_value(chain, i)));
+
+        first_s = i == 1 || end_s < first_s ? end_s : first_s;
+    }
+    return first_s;
+}
+
 static int check_signed(const struct pem_file *file,
                         const char *path,
+                        int64_t *ret_authority_expires_s,
                         struct errmsg *msg)
 {
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *check = X509_STORE_CTX_new();
     int error = X509_V_ERR_OUT_OF_MEM;
+    X509 *culprit = file->certificate;
 
     for (int i = 0; store != NULL && i < sk_X509_num(file->others); i++) {
         (void)X509_STORE_add_cert(store, sk_X509_value(file->others, i));
@@ -152,12 +169,19 @@ static int check_signed(const struct pem_file *file,
         error = X509_verify_cert(check) == 1 ? X509_V_OK
                                              : X509_STORE_CTX_get_error(check);
     }
+    if (error == X509_V_OK) {
+        *ret_authority_expires_s =
+            find_issuers_end(X509_STORE_CTX_get0_chain(check));
+    } else if (error == X509_V_ERR_CERT_HAS_EXPIRED) {
+        culprit = X509_STORE_CTX_get_current_cert(check); /* one of `file` */
+    }
     X509_STORE_CTX_free(check);
     X509_STORE_free(store);
     ERR_clear_error();
     return error == X509_V_OK
                ? 0
-               : describe_error(error, path, file->certificate, msg);
+               : describe_error(error, path, culprit,
+                                culprit == file->certificate, msg);
 }
 
 /* -------------------------------------------------------------------- life */
@@ -200,7 +224,7 @@ static int fill(struct identity *identity,
                 const char *path,
                 struct errmsg *msg)
 {
-    int rc = check_signed(file, path, msg);
+    int rc = check_signed(file, path, &identity->authority_expires_s, msg);
 
     if (rc == 0) {
         rc = check_role(file->certificate, path, &identity->role, msg);
@@ -339,6 +363,26 @@ int64_t identity_issued_s(const struct identity *identity)
 int64_t identity_expires_s(const struct identity *identity)
 {
     return identity->expires_s;
+}
+
+int64_t identity_authority_expires_s(const struct identity *identity)
+{
+    return identity->authority_expires_s;
+}
+
+int64_t identity_pem_expires_s(const char *pem)
+{
+    BIO *text = BIO_new_mem_buf(pem, -1);
+    X509 *certificate =
+        text != NULL ? PEM_read_bio_X509(text, NULL, pem_no_password, NULL)
+                     : NULL;
+    int64_t end_s =
+        certificate != NULL ? to_seconds(X509_get0_notAfter(certificate)) : 0;
+
+    X509_free(certificate);
+    (void)BIO_free(text);
+    ERR_clear_error();
+    return end_s;
 }
 
 const char *identity_certificate(const struct identity *identity)

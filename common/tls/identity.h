@@ -75,6 +75,12 @@ const struct role *identity_role(const struct identity *identity);
 int64_t identity_issued_s(const struct identity *identity);
 int64_t identity_expires_s(const struct identity *identity);
 
+/* When the authority that has signed the certificate expires. */
+int64_t identity_authority_expires_s(const struct identity *identity);
+
+/* When the first certificate in a PEM text expires; 0 if there is none. */
+int64_t identity_pem_expires_s(const char *pem);
+
 /* The parts as PEM text. Borrowed; the key is secret. */
 const char *identity_certificate(const struct identity *identity);
 const char *identity_key(const struct identity *identity);

@@ -1,5 +1,6 @@
 common_sources += files(
   'authority.c',
+  'expiry.c',
   'trust_bootstrap.c',
   'identity.c',
   'join_token.c',

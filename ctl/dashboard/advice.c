@@ -7,10 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "ctl/dashboard/node_set.h"
-
-/* A node is nearly full below this share of free space. */
-#define FREE_PERCENT_MIN 10
+#include "ctl/status/status_space.h"
+#include "ctl/util/node_set.h"
 
 /* Warn if the cluster will be full within this time. */
 #define FULL_DAYS_MIN 14
@@ -244,7 +242,7 @@ static void advise_dead(struct advice *advice)
     const struct sample *sample = advice->sample;
     const struct repair_status *repair = &sample->status.repair;
     struct node_set dead = find_nodes(sample, "dead", NULL);
-    bool is_rebuilt = sample->status.health == HEALTH_GOOD;
+    bool is_rebuilt = sample->status.redundancy == HEALTH_GOOD;
 
     if (dead.n == 0) {
         return;
@@ -419,12 +417,18 @@ static void advise_lost(struct advice *advice)
 
 static void advise_repair(struct advice *advice)
 {
+    static const char *const outlooks[] = {
+        [OBSTACLE_NONE] = "the cluster is rebuilding the missing blocks.",
+        [OBSTACLE_TOO_FEW_NODES] = "the repair waits for the missing nodes.",
+        [OBSTACLE_NODES_DOWN] = "the repair waits for the missing nodes.",
+        [OBSTACLE_SPACE] = "the repair waits for free space.",
+    };
     const struct sample *sample = advice->sample;
     const struct repair_status *repair = &sample->status.repair;
     uint64_t n = sample->repair.n_objects;
 
     if (n > 0 && !sample_is_rebalancing(sample)) {
-        bool is_waiting = status_find_obstacle(repair) != OBSTACLE_NONE;
+        enum repair_obstacle obstacle = status_find_obstacle(repair);
 
         add_problem(advice,
                     repair->n_endangered > repair->n_lost ? SEVERITY_CRITICAL
@@ -432,11 +436,10 @@ static void advise_repair(struct advice *advice)
                     "%" PRIu64 " object%s reduced redundancy", n,
                     n == 1 ? " has" : "s have");
         set_action(advice, "%s Stop no other node until the repair has ended.",
-                   is_waiting
-                       ? "the repair waits for the missing nodes."
-                       : "the cluster is rebuilding the missing blocks.");
+                   outlooks[obstacle]);
         add_command(advice, "wait for the end", "gabion repair");
-        if (!is_waiting && sample->status.map->repair_bytes_per_s != 0) {
+        if (obstacle == OBSTACLE_NONE &&
+            sample->status.map->repair_bytes_per_s != 0) {
             add_command(advice, "to finish sooner, lift the bandwidth limit",
                         "gabion config set repair_limit 0");
         }
@@ -464,27 +467,31 @@ static void advise_redundancy(struct advice *advice)
 
 /* -------------------------------------------------------------------- disks */
 
+static void add_space_remedy(struct advice *advice)
+{
+    set_action(advice, "delete files, or add disks.");
+    add_command(advice, "on a host, after mounting a new disk on DIR",
+                "gabion disk add DIR");
+}
+
+/* A status_warning_cb. */
+static void add_space_warning(const char *warning, void *advice)
+{
+    add_problem(advice, SEVERITY_WARNING, "%s", warning);
+    add_space_remedy(advice);
+}
+
 static void advise_space(struct advice *advice, const struct history *history)
 {
     const struct sample *sample = advice->sample;
-    struct node_set full = { 0 };
+    const struct space_status space = status_space_get(&sample->status);
     double per_day;
 
-    for (size_t i = 0; i < sample->status.map->n_nodes; i++) {
-        const struct node_status *node = &sample->status.nodes[i];
-
-        if (node->up &&
-            node->available < node->total / 100 * FREE_PERCENT_MIN) {
-            node_set_add(&full, node->id);
-        }
-    }
-    if (sample->total > 0 && sample->available == 0) {
-        add_problem(advice, SEVERITY_CRITICAL,
-                    "the cluster is full: writes fail");
-    } else if (full.n > 0) {
-        add_problem(advice, SEVERITY_WARNING, "%s %s less than %d %% free",
-                    node_set_text(&full).text,
-                    node_set_choose(&full, "has", "have"), FREE_PERCENT_MIN);
+    status_space_warn(&space, add_space_warning, advice);
+    if (space.health == HEALTH_AT_RISK) {
+        add_problem(advice, SEVERITY_CRITICAL, "%s",
+                    status_space_verdict(&space));
+        add_space_remedy(advice);
     } else if (sample->total > 0 && history_get_growth(history, &per_day) &&
                per_day * FULL_DAYS_MIN > (double)sample->available) {
         uint64_t days = (uint64_t)((double)sample->available / per_day) + 1;
@@ -493,12 +500,8 @@ static void advise_space(struct advice *advice, const struct history *history)
                     "at the current rate, the cluster is full within %" PRIu64
                     " day%s",
                     days, plural(days));
-    } else {
-        return;
+        add_space_remedy(advice);
     }
-    set_action(advice, "delete files, or add disks.");
-    add_command(advice, "on a host, after mounting a new disk on DIR",
-                "gabion disk add DIR");
 }
 
 static void advise_damage(struct advice *advice)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/object/policy.h"
-#include "ctl/dashboard/node_set.h"
+#include "ctl/util/node_set.h"
 
 /* Two samples and the place for their events. All are borrowed. */
 struct comparison {

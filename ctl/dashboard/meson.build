@@ -4,7 +4,6 @@ ctl_sources += files(
   'events.c',
   'history.c',
   'login.c',
-  'node_set.c',
   'repair_progress.c',
   'sample.c',
   'view.c',

@@ -243,7 +243,7 @@ static void query_mounts(const struct sampler *sampler,
         mount_list_fetch(sampler->rpc, sampler->map,
                          clock_mono_ms() + TIMEOUT_MS, &reply, &why) == 0) {
         sample->mounts = mount_list_json(reply);
-        gabion__list_mounts_reply__free_unpacked(reply, NULL);
+        sample->status.mounts = reply;
     } else {
         sample->mounts = before != NULL ? json_incref(before->mounts) : NULL;
         sample->mounts_failure = why;

@@ -10,8 +10,10 @@ ctl_sources += files(
   'node_list.c',
   'slot_balance.c',
   'status.c',
+  'status_certificates.c',
   'status_print.c',
   'status_repair.c',
+  'status_space.c',
   'status_warn.c',
   'top.c',
 )

@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 
@@ -75,6 +76,9 @@ static void take_node(struct node_status *node,
     }
     node->total = reply->total;
     node->available = reply->available;
+    node->metadata_filesystem = reply->metadata_filesystem;
+    node->metadata_total = reply->metadata_total;
+    node->metadata_available = reply->metadata_available;
     node->used = reply->used;
     node->n_blocks = reply->n_blocks;
     node->block_bytes = reply->block_bytes;
@@ -98,7 +102,6 @@ static void take_clock(struct node_status *node,
     if (!node->up) {
         return;
     }
-    node->certificate_ends_s = reply->certificate_ends_s;
     node->has_clock = reply->now_ns > 0 && half_ns >= 0;
     node->clock_offset_ms =
         node->has_clock ? (reply->now_ns - sent_ns - half_ns) / 1000000 : 0;
@@ -163,6 +166,10 @@ static void take_reply(struct rpc_call *call)
                   (const Gabion__NodeStatsReply *)call->reply);
         take_clock(query->node, query->sent_ns,
                    (const Gabion__NodeStatsReply *)call->reply);
+        if (query->node->up) {
+            query->node->reply =
+                (Gabion__NodeStatsReply *)rpc_call_take_reply(call);
+        }
     } else {
         query->replica->reply =
             (Gabion__ShardStatsReply *)rpc_call_take_reply(call);
@@ -196,6 +203,7 @@ static int start_query(struct query *query,
     if (is_of_node) {
         gabion__node_stats_request__init(&query->node_request);
         query->node_request.cluster = map->id;
+        query->node_request.callers = true;
         call->method = "/gabion.Block/NodeStats";
         call->request = &query->node_request.base;
         call->reply_type = &gabion__node_stats_reply__descriptor;
@@ -388,10 +396,12 @@ static void assess(struct cluster_status *status)
     }
     find_unverified(status);
     status->repair = status_repair(status);
-    status->health = assess_blocks(status);
+    status->redundancy = assess_blocks(status);
     for (size_t i = 0; i < status->n_shards; i++) {
-        status->health = MAX(status->health, status->shards[i].health);
+        status->redundancy = MAX(status->redundancy, status->shards[i].health);
     }
+    status->health = status_space_get(status).health;
+    status->health = MAX(status->health, status->redundancy);
 }
 
 bool status_is_node_down(const struct cluster_status *status, size_t i)
@@ -501,6 +511,10 @@ void status_clear(struct cluster_status *status)
                 status->shards[i].replicas[j].reply, NULL);
         }
     }
+    for (size_t i = 0; status->nodes != NULL && i < status->map->n_nodes; i++) {
+        gabion__node_stats_reply__free_unpacked(status->nodes[i].reply, NULL);
+    }
+    gabion__list_mounts_reply__free_unpacked(status->mounts, NULL);
     free(status->nodes);
     free(status->shards);
     cluster_map_unref(status->map);

@@ -10,6 +10,7 @@
 #include "common/object/ec.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
+#include "proto/block.pb-c.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
@@ -46,14 +47,17 @@ struct node_status {
     uint64_t available;         /* bytes that may still be stored */
     uint64_t used;              /* bytes on the disk */
     uint64_t n_blocks;
-    uint64_t block_bytes;       /* of these blocks */
-    uint64_t instance;          /* random id of the running process */
-    uint64_t put_bytes;         /* block bytes stored by this process */
-    uint64_t get_bytes;         /* block bytes read by this process */
-    uint64_t n_held_orphans;    /* by a mass-deletion alarm; 0: no alarm */
-    int64_t clock_offset_ms;    /* its clock minus the local clock */
-    int64_t clock_error_ms;     /* uncertainty of clock_offset_ms */
-    int64_t certificate_ends_s; /* since the epoch; 0: not known, or none */
+    uint64_t block_bytes;    /* of these blocks */
+    uint64_t instance;       /* random id of the running process */
+    uint64_t put_bytes;      /* block bytes stored by this process */
+    uint64_t get_bytes;      /* block bytes read by this process */
+    uint64_t n_held_orphans; /* by a mass-deletion alarm; 0: no alarm */
+    int64_t clock_offset_ms; /* its clock minus the local clock */
+    int64_t clock_error_ms;  /* uncertainty of clock_offset_ms */
+    /* Like filesystem, total and available; 0 if its release reports none. */
+    uint64_t metadata_filesystem, metadata_total, metadata_available;
+    Gabion__NodeStatsReply
+        *reply; /* owned: for its certificates; NULL: it is not up */
     /* by this process; zero if its release does not report them */
     struct served_calls served[LATENCY_KINDS];
 };
@@ -86,8 +90,8 @@ struct replica_status {
 /* Health, from best to worst. */
 enum status_health {
     HEALTH_GOOD,     /* everything is up */
-    HEALTH_DEGRADED, /* something is down, but more failures are tolerated */
-    HEALTH_AT_RISK /* no further failure is tolerated, or too much has failed */
+    HEALTH_DEGRADED, /* something is down or full, but more may fail */
+    HEALTH_AT_RISK   /* no further failure is tolerated, or writes lack space */
 };
 
 /* One metadata shard. */
@@ -105,6 +109,7 @@ enum repair_obstacle {
     OBSTACLE_NONE,
     OBSTACLE_TOO_FEW_NODES, /* for a full stripe */
     OBSTACLE_NODES_DOWN,    /* blocks are assigned to them */
+    OBSTACLE_SPACE,         /* nodes are full, and nothing is restored */
 };
 
 /* The state of block repair, summed over all shards. */
@@ -120,7 +125,8 @@ struct repair_status {
     /* The most assigned nodes of one stripe that are unreachable or have lost
      * all their blocks. */
     int n_absent;
-    int n_nodes_needed; /* additional nodes needed to hold a full stripe */
+    bool has_full_nodes; /* some nodes have no space for blocks */
+    int n_nodes_needed;  /* additional nodes needed to hold a full stripe */
     int margin; /* fewest further block losses that a stripe tolerates */
     /* `margin` when no block is missing. Files may have a policy that tolerates
      * fewer losses than the default one. */
@@ -138,7 +144,9 @@ struct cluster_status {
     struct shard_status *shards; /* owned: one per shard of the map */
     size_t n_shards;
     struct repair_status repair;
-    enum status_health health; /* overall */
+    enum status_health redundancy;   /* the health if space is ignored */
+    enum status_health health;       /* overall */
+    Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
 };
 
 /* Query all nodes of the map in parallel, until `deadline_ms`
@@ -178,8 +186,9 @@ uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
 /* Call `report` with each warning: mass-deletion alarms, certificates that
- * expire soon, edits of cluster.conf that have no effect, clock skew, blocks
- * that are not spread over the hosts, and a disk that limits the capacity. */
+ * expire soon or are not renewed, edits of cluster.conf that have no effect,
+ * clock skew, blocks that are not spread over the hosts, and a disk that limits
+ * the capacity. For the warnings about space, see status_space.h. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,

@@ -8,6 +8,7 @@
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_space.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/cluster_slots.h"
@@ -30,7 +31,9 @@ void status_describe_health(const struct cluster_status *status,
                             struct errmsg *ret_text)
 {
     const struct repair_status *repair = &status->repair;
+    const struct space_status space = status_space_get(status);
     enum {
+        FULL,
         DOWN,
         MAINTENANCE,
         NO_LEADER,
@@ -47,6 +50,7 @@ void status_describe_health(const struct cluster_status *status,
         uint64_t n;
         const char *noun, *problem;
     } reasons[N_REASONS] = {
+        [FULL] = { space.n_full, "node", "full" },
         [DOWN] = { 0, "node", "down" },
         [MAINTENANCE] = { 0, "node", "down for maintenance" },
         [NO_LEADER] = { 0, "shard", "without a leader" },
@@ -85,7 +89,8 @@ void status_describe_health(const struct cluster_status *status,
         return;
     }
     errmsg_set(ret_text, "%s",
-               repair->n_losable < 0 ? "some data may be unavailable" : "");
+               repair->n_losable < 0 ? "some data may be unavailable"
+                                     : status_space_verdict(&space));
     for (size_t i = 0; i < N_REASONS; i++) {
         if (reasons[i].n > 0) {
             const struct errmsg before = *ret_text;
@@ -252,9 +257,12 @@ static bool has_problem(const struct shard_status *shard)
 
 void status_print(const struct cluster_status *status, bool verbose, FILE *file)
 {
+    const struct space_status space = status_space_get(status);
     size_t n_listed = 0;
 
     print_health(status, file);
+    status_space_print(&space, file);
+    status_space_warn(&space, print_warning, file);
     status_find_warnings(status, print_warning, file);
     print_summary(status, file);
     print_nodes(status, file);
@@ -283,6 +291,11 @@ static json_t *node_json(const struct cluster_status *status, size_t i)
     node_list_put_place(&status->map->nodes[i], "zone", &object);
     json_put(&object, "state", json_text(node_state(status, i)));
     maintenance_status_put(&status->map->nodes[i], &object);
+    if (node->metadata_total > 0) {
+        json_put(&object, "metadata_total", json_uint(node->metadata_total));
+        json_put(&object, "metadata_available",
+                 json_uint(node->metadata_available));
+    }
     json_put(&object, "up", json_boolean(node->up));
     if (node->up) {
         json_put(&object, "total", json_uint(node->total));
@@ -346,6 +359,7 @@ static void append_warning(const char *warning, void *array)
 void status_print_json(const struct cluster_status *status, FILE *file)
 {
     const struct cluster_map *map = status->map;
+    const struct space_status space = status_space_get(status);
     struct host_tolerance tolerance = host_tolerance_get(status);
     json_t *object = json_object();
     json_t *policy = json_object();
@@ -360,6 +374,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     for (size_t i = 0; i < map->n_nodes; i++) {
         json_append(&nodes, node_json(status, i));
     }
+    status_space_warn(&space, append_warning, &warnings);
     status_find_warnings(status, append_warning, &warnings);
     for (size_t i = 0; i < status->n_shards; i++) {
         json_append(&shards, shard_json(&status->shards[i]));
@@ -371,6 +386,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "policy", policy);
     json_put(&object, "nodes", nodes);
     status_put_repair(&status->repair, &object);
+    status_space_put(&space, &object);
     json_put(&object, "hosts", json_uint(tolerance.n_hosts));
     json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&object, "zones", json_uint(tolerance.n_zones));

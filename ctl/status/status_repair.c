@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "ctl/status/status.h"
+#include "ctl/status/status_space.h"
 #include "ctl/util/size_text.h"
 
 static bool has_blocks(const struct node_status *node)
@@ -171,7 +172,11 @@ enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
     if (repair->n_nodes_needed > 0) {
         return OBSTACLE_TOO_FEW_NODES;
     }
-    return repair->n_absent > 0 ? OBSTACLE_NODES_DOWN : OBSTACLE_NONE;
+    if (repair->n_absent > 0) {
+        return OBSTACLE_NODES_DOWN;
+    }
+    return repair->has_full_nodes && repair->bytes_per_s == 0 ? OBSTACLE_SPACE
+                                                              : OBSTACLE_NONE;
 }
 
 struct repair_status status_repair(const struct cluster_status *status)
@@ -182,6 +187,7 @@ struct repair_status status_repair(const struct cluster_status *status)
         .margin = INT_MAX,
         .margin_max = INT_MAX,
         .n_losable = INT_MAX,
+        .has_full_nodes = status_space_get(status).data.full.n > 0,
     };
 
     add_policies(status, &repair);
@@ -228,6 +234,9 @@ struct errmsg status_describe_obstacle(const struct repair_status *repair)
         break;
     case OBSTACLE_NODES_DOWN:
         errmsg_set(&text, "nodes that are down");
+        break;
+    case OBSTACLE_SPACE:
+        errmsg_set(&text, "free space");
         break;
     case OBSTACLE_NONE:
         break;

@@ -2,18 +2,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
-#include "common/clock.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
-
-/* Nodes renew a certificate at half of its lifetime, so one that is this close
- * to expiry has missed its renewal. */
-#define WARN_DAYS 30
-#define DAY_S     ((int64_t)86400)
+#include "ctl/status/status_certificates.h"
 
 /* Clocks that NTP synchronizes differ by less than this. */
 #define SKEW_MS_MAX 2000
@@ -62,28 +56,6 @@ static void check_clock(const struct node_status *node,
                "file times will be wrong: check NTP",
                node->id, (llabs(clock_offset_ms) + 500) / 1000,
                clock_offset_ms > 0 ? "ahead of" : "behind");
-    report(warning.text, context);
-}
-
-static void check_certificate(const struct node_status *node,
-                              int64_t now_s,
-                              status_warning_cb *report,
-                              void *context)
-{
-    time_t end = (time_t)node->certificate_ends_s;
-    struct errmsg warning;
-    char date[32];
-    struct tm tm;
-
-    if (end <= 0 || end - now_s > WARN_DAYS * DAY_S) {
-        return;
-    }
-    (void)strftime(date, sizeof date, "%F", gmtime_r(&end, &tm));
-    errmsg_set(&warning,
-               "node %" PRIu32
-               ": its certificate %s on %s, and no node with authority.pem has "
-               "renewed it: see gabion node --help",
-               node->id, end > now_s ? "expires" : "expired", date);
     report(warning.text, context);
 }
 
@@ -156,7 +128,6 @@ void status_find_warnings(const struct cluster_status *status,
 {
     int64_t *offsets = calloc(status->map->n_nodes, sizeof *offsets);
     int64_t median_ms = median_offset(status, offsets);
-    int64_t now_s = clock_real_ns() / 1000000000;
 
     free(offsets);
     if (host_tolerance_needs_spread(status->map)) {
@@ -167,7 +138,7 @@ void status_find_warnings(const struct cluster_status *status,
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
         check_conf(status, i, report, context);
-        check_certificate(&status->nodes[i], now_s, report, context);
         check_clock(&status->nodes[i], median_ms, report, context);
     }
+    status_certificates_warn(status, report, context);
 }

@@ -3,6 +3,7 @@ ctl_sources += files(
   'map_change.c',
   'newest_map.c',
   'node_name.c',
+  'node_set.c',
   'shard_call.c',
   'shard_session.c',
   'size_text.c',

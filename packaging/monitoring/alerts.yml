@@ -69,7 +69,7 @@ groups:
           summary: "{{ $labels.instance }} ({{ $labels.job }}) does not reply"
           description: Check its host, read its log and start it. See "gabion status".
       - alert: GabionDiskFull
-        expr: gabion_space_available_bytes == 0
+        expr: gabion_space_full == 1 or gabion_space_available_bytes == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -91,6 +91,23 @@ groups:
         annotations:
           summary: "At the current rate, {{ $labels.instance }} is full within a week"
           description: Delete files, or add disks.
+      - alert: GabionMetadataDiskFull
+        expr: gabion_metadata_space_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} accepts no more metadata"
+          description: Free some space on its metadata disk. See "gabion status".
+      - alert: GabionMetadataDiskNearlyFull
+        # GabionDiskNearlyFull covers a disk that also holds the blocks.
+        expr: >-
+          gabion_metadata_space_available_bytes / gabion_metadata_space_total_bytes > 0 < 0.1
+          unless gabion_space_available_bytes / gabion_space_total_bytes < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its metadata disk free"
+          description: Free some space on that disk, or add nodes.
       - alert: GabionDiskSlow
         expr: >-
           histogram_quantile(0.9, rate(gabion_block_sync_seconds_bucket[10m])) > 1
@@ -127,6 +144,16 @@ groups:
         annotations:
           summary: "Programs get I/O errors from the mount {{ $labels.instance }}"
           description: Read the mount's log, and see "gabion status".
+      - alert: GabionMountOutOfSpace
+        expr: >-
+          sum without (operation, error) (
+            increase(gabion_fuse_request_errors_total{error="ENOSPC"}[10m]) > 0
+            or (gabion_fuse_request_errors_total{error="ENOSPC"}
+                unless gabion_fuse_request_errors_total{error="ENOSPC"} offset 10m))
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes to the mount {{ $labels.instance }} fail for lack of space"
+          description: Delete files, or add disks. See "gabion status".
       - alert: GabionGatewayUnhealthy
         expr: gabion_s3_healthy == 0
         for: 2m
@@ -134,3 +161,39 @@ groups:
         annotations:
           summary: "The S3 gateway {{ $labels.instance }} cannot reach the cluster"
           description: Read the gateway's log, and see "gabion status".
+
+  - name: gabion-certificates
+    rules:
+      - alert: GabionCertificateExpiring
+        expr: gabion_certificate_expiry_timestamp_seconds{certificate!="authority"} - time() < 30 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in
+            {{ $value | humanizeDuration }}
+          description: Replace it. See "gabion status".
+      - alert: GabionCallerCertificateExpiring
+        expr: >-
+          max by (cluster, identity) (gabion_caller_certificate_expiry_timestamp_seconds) - time()
+          < 30 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.identity }} expires in {{ $value | humanizeDuration }}"
+          description: Replace it with "gabion identity" or "gabion client renew".
+      - alert: GabionAuthorityExpiring
+        expr: >-
+          min by (cluster) (gabion_certificate_expiry_timestamp_seconds{certificate="authority"}) - time()
+          < 180 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate authority expires in {{ $value | humanizeDuration }}"
+          description: All connections fail from then on. See security.md in the manual.
+      - alert: GabionCertificateRenewalFailing
+        expr: gabion_certificate_renewal_failing == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot renew its certificate"
+          description: Check that a node with authority.pem is up, and read this program's log.

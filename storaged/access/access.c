@@ -7,6 +7,7 @@
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster_map.h"
 #include "storaged/access/authorize.h"
+#include "storaged/access/callers.h"
 #include "storaged/access/throttle.h"
 #include "storaged/state/map_tracker.h"
 
@@ -149,6 +150,18 @@ static void refuse(struct access *access,
     }
 }
 
+/* Every program calls one of these methods, and none calls them often. */
+static void note_caller(struct access *access,
+                        const struct rpc_caller *caller,
+                        const char *method)
+{
+    if (access->callers != NULL && caller->role.kind != ROLE_NODE &&
+        (strcmp(method, "/gabion.Cluster/GetMap") == 0 ||
+         strcmp(method, "/gabion.Block/NodeStats") == 0)) {
+        callers_note(access->callers, caller);
+    }
+}
+
 int access_admit(void *context,
                  const struct rpc_caller *caller,
                  const char *method,
@@ -158,6 +171,7 @@ int access_admit(void *context,
     const char *fault = find_denial(access, &caller->role, find_level(method));
 
     if (fault == NULL) {
+        note_caller(access, caller, method);
         return 0;
     }
     refuse(access, caller, method, fault, why);

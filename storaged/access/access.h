@@ -6,12 +6,14 @@
 #include "common/log.h"
 #include "common/rpc/rpc_server.h"
 
+struct callers;
 struct map_tracker;
 struct throttle;
 
 struct access {
     struct map_tracker *maps;  /* borrowed */
     struct throttle *throttle; /* borrowed */
+    struct callers *callers;   /* borrowed; may be NULL */
     struct log_limit refusals; /* zero-initialize */
 };
 

@@ -157,6 +157,7 @@ static void switch_identity(struct identity_renewer *renewer,
 {
     identity_unref(renewer->config.identity);
     renewer->config.identity = identity;
+    expiry_set(renewer->config.expiry, identity);
     renewer->config.changed(renewer->config.context, identity);
     log_info("a new certificate is in use days_left=%" PRId64,
              (identity_expires_s(identity) - clock_real_ns() / 1000000000) /
@@ -223,6 +224,8 @@ static void renew(struct identity_renewer *renewer)
     if (renewal_step(&renewer->renewal, renewer->config.identity, map) == 0) {
         reload_files(renewer);
     }
+    renewer->config.expiry->renewal_fails =
+        renewal_is_failing(&renewer->renewal);
     cluster_map_unref(map);
 }
 

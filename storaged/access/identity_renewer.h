@@ -13,6 +13,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
+#include "common/tls/expiry.h"
 #include "common/tls/identity.h"
 
 struct identity_renewer;
@@ -24,6 +25,7 @@ struct identity_renewer_config {
                          directory */
     /* counted reference: the result of identity_renewer_load() */
     struct identity *identity;
+    struct expiry *expiry;    /* borrowed: kept up to date */
     struct map_tracker *maps; /* borrowed */
     struct rpc_client *rpc;   /* borrowed */
 

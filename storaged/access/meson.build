@@ -1,6 +1,7 @@
 storaged_sources += files(
   'access.c',
   'call_cost.c',
+  'callers.c',
   'authorize.c',
   'connection_limit.c',
   'identity_renewer.c',

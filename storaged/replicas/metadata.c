@@ -293,6 +293,11 @@ const struct rpc_method *metadata_methods(struct metadata *metadata,
     return metadata->methods;
 }
 
+struct meta_space *metadata_get_space(struct metadata *metadata)
+{
+    return metadata->room;
+}
+
 int metadata_start(struct metadata *metadata, struct rpc_server *server)
 {
     int rc = raft_peers_serve(metadata->peers, server);

@@ -99,6 +99,9 @@ MUST_CHECK int metadata_open(struct metadata *metadata,
  * storaged/membership). For one thread at a time. */
 void metadata_set_map(struct metadata *metadata, struct cluster_map *map);
 
+/* The space of the metadata directory. Borrowed. */
+struct meta_space *metadata_get_space(struct metadata *metadata);
+
 /* Write the metadata metrics to `page` (common/metrics.h). Must not run during
  * metadata_close(). */
 void metadata_write_metrics(struct metadata *metadata, FILE *page);

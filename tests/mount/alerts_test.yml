@@ -26,6 +26,15 @@ tests:
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOENT"}', values: 0+9x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: 2x120}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 1x120}
+      - {series: 'gabion_space_full{instance="e"}', values: 0x120}
+      - {series: 'gabion_metadata_space_full{instance="e"}', values: 0x120}
+      - {series: 'gabion_metadata_space_total_bytes{instance="a"}', values: 1000x120}
+      - {series: 'gabion_metadata_space_available_bytes{instance="a"}', values: 900x120}
+      - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="a", certificate="identity"}', values: 3000000x120}
+      - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="a", certificate="authority"}', values: 20000000x120}
+      - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="a", identity="admin/ann"}', values: 3000000x120}
+      - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
+      - {series: 'gabion_certificate_renewal_failing{instance="a"}', values: 0x120}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 120m, exp_samples: []}
 
@@ -52,6 +61,16 @@ tests:
       - {series: 'gabion_mount_session_alive{instance="m"}', values: 0x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: _x115 1x5}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 0x120}
+      - {series: 'gabion_space_full{instance="e"}', values: 1x120}
+      - {series: 'gabion_metadata_space_full{instance="e"}', values: 1x120}
+      - {series: 'gabion_metadata_space_total_bytes{instance="d"}', values: 1000x120}
+      - {series: 'gabion_metadata_space_available_bytes{instance="d"}', values: 50x120}
+      - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="d", certificate="identity"}', values: 2000000x120}
+      - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="d", certificate="authority"}', values: 9000000x120}
+      - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="d", identity="admin/ann"}', values: 2000000x120}
+      - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
+      - {series: 'gabion_certificate_renewal_failing{instance="d"}', values: 1x120}
+      - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOSPC"}', values: _x115 1x5}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 120m
@@ -72,3 +91,11 @@ tests:
           - {labels: '{alertname="GabionClientDisconnected", instance="m"}', value: 1}
           - {labels: '{alertname="GabionMountIOErrors", instance="m"}', value: 1}
           - {labels: '{alertname="GabionGatewayUnhealthy", instance="s"}', value: 1}
+          - {labels: '{alertname="GabionDiskFull", instance="e"}', value: 1}
+          - {labels: '{alertname="GabionMetadataDiskFull", instance="e"}', value: 1}
+          - {labels: '{alertname="GabionMetadataDiskNearlyFull", instance="d"}', value: 1}
+          - {labels: '{alertname="GabionMountOutOfSpace", instance="m"}', value: 1}
+          - {labels: '{alertname="GabionCertificateExpiring", instance="d"}', value: 1}
+          - {labels: '{alertname="GabionCallerCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="GabionAuthorityExpiring"}', value: 1}
+          - {labels: '{alertname="GabionCertificateRenewalFailing", instance="d"}', value: 1}

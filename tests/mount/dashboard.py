@@ -83,6 +83,9 @@ def check_degraded(page):
     page.wait_for(".disk.critical", "^Node 6 down")
     page.wait_for("#events", "Node 6 went down")
     assert page.evaluate("document.title").startswith("Degraded")
+    write_file("degraded", 1 << 20)
+    page.wait_for("#work", r"Repair waiting for nodes that are down \d+ objects? queued")
+    page.wait_for("#verdict", "Degraded 1 node down")
 
 
 def check_rebuilding(page):

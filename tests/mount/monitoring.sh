@@ -8,7 +8,7 @@ short_form_cluster 6 2
 shipped=$top/packaging/monitoring
 mount_port=$((port + 10007))
 gateway_port=$((port + 10008))
-MOUNT_OPTIONS=metrics=127.0.0.1:$mount_port
+MOUNT_OPTIONS=metrics=127.0.0.1:$mount_port,identity=$identities/admin.pem
 
 promtool check rules "$shipped/alerts.yml"
 promtool test rules "$here/alerts_test.yml"
@@ -17,7 +17,8 @@ while read -r alert; do
     grep -q "\`$alert\`" "$top/docs/monitoring.md" || fail "$alert is not in the manual"
 done < <(sed -n 's/.*- alert: //p' "$shipped/alerts.yml")
 
-up_and_mount
+be_admin
+up_and_mount --tls
 eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port")"
 wait_healthy "at the start"
 

@@ -38,10 +38,11 @@ struct block_service {
     uint64_t incarnation;          /* of the data directory */
     struct thread_pool *transfers; /* owned: puts and gets */
     struct thread_pool *syncs;     /* owned: one thread */
-    struct thread_pool *admin;  /* owned: one thread for all other requests */
-    int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
-    uint64_t load;              /* atomic: see block_service_load() */
-    int64_t certificate_ends_s; /* atomic; 0: there is none */
+    struct thread_pool *admin; /* owned: one thread for all other requests */
+    int64_t slow_until_ms;     /* atomic: until then pollers do no puts */
+    uint64_t load;             /* atomic: see block_service_load() */
+    block_service_stats_cb *send_stats; /* may be NULL */
+    void *stats_context;                /* borrowed */
     _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
     void (*damaged)(void *context);         /* see block_service_on_damage() */
@@ -572,8 +573,6 @@ static void serve_stats(struct rpc_request *request, void *context)
         reply.now_ns = clock_real_ns();
         reply.n_held_orphans =
             service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
-        reply.certificate_ends_s =
-            __atomic_load_n(&service->certificate_ends_s, __ATOMIC_RELAXED);
         (void)pthread_mutex_lock(&service->lock);
         conf_warning = service->conf_warning;
         (void)pthread_mutex_unlock(&service->lock);
@@ -582,6 +581,10 @@ static void serve_stats(struct rpc_request *request, void *context)
         reply.gets = get_served(request, "GetBlock", &served[1]);
         reply.syncs = get_served(request, "SyncBlocks", &served[2]);
         reply.submits = get_served(request, "Submit", &served[3]);
+        if (service->send_stats != NULL) {
+            service->send_stats(service->stats_context, request, &reply);
+            return;
+        }
     }
     reply.error = outcome_error(service, "NodeStats", &outcome);
     reply.detail = outcome_detail(&outcome);
@@ -595,10 +598,12 @@ static void count_load(struct block_service *service, bool is_background)
     (void)__atomic_fetch_add(&service->load, !is_background, __ATOMIC_RELAXED);
 }
 
-void block_service_set_certificate(struct block_service *service,
-                                   int64_t ends_s)
+void block_service_on_stats(struct block_service *service,
+                            block_service_stats_cb *send,
+                            void *context)
 {
-    __atomic_store_n(&service->certificate_ends_s, ends_s, __ATOMIC_RELAXED);
+    service->send_stats = send;
+    service->stats_context = context;
 }
 
 void block_service_set_conf_warning(struct block_service *service,

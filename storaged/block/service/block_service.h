@@ -14,6 +14,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/block.pb-c.h"
 #include "storaged/block/block_store.h"
 
 /* Default number of threads for puts and gets. */
@@ -44,10 +45,15 @@ const struct rpc_method *block_service_methods(struct block_service *service,
  * Callable from any thread. */
 uint64_t block_service_load(const struct block_service *service);
 
-/* Set the certificate expiry time that NodeStats reports, in seconds since the
- * epoch. Callable from any thread. */
-void block_service_set_certificate(struct block_service *service,
-                                   int64_t ends_s);
+/* Have `send` complete and send each full NodeStats reply, on a thread that may
+ * block. `context` is borrowed while the server runs; call this before it
+ * starts. */
+typedef void block_service_stats_cb(void *context,
+                                    struct rpc_request *request,
+                                    Gabion__NodeStatsReply *reply);
+void block_service_on_stats(struct block_service *service,
+                            block_service_stats_cb *send,
+                            void *context);
 
 /* Set the warning about cluster.conf that NodeStats reports; it is copied.
  * Callable from any thread. */

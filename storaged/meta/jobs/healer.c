@@ -603,19 +603,16 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     struct meta_stored_object last = { .mark = 0 };
     uint64_t n_repaired = healer->n_repaired;
     uint64_t n_seen = 0;
-    size_t n = 0;
+    size_t n = 1;
     int rc = heal_margins_begin_round(healer->margins, healer->config.shard);
 
-    if (rc != 0) {
-        return rc;
-    }
-    do {
+    while (rc == 0 && n > 0) {
         rc = heal_batch(healer, &last, &n);
         n_seen += n;
         if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
             rc = -EAGAIN;
         }
-    } while (rc == 0 && n > 0);
+    }
     if (rc == 0) {
         heal_margins_end_round(healer->margins);
     }

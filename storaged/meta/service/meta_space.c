@@ -38,6 +38,15 @@ static void handle_room(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
+int meta_space_measure(struct meta_space *room,
+                       struct space_usage *ret_usage,
+                       uint64_t *ret_filesystem)
+{
+    int rc = space_measure(&room->space, ret_usage);
+
+    return rc != 0 ? rc : space_identity(room->dir, ret_filesystem);
+}
+
 struct rpc_method meta_space_method(struct meta_space *room)
 {
     return (struct rpc_method){

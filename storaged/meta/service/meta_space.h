@@ -11,6 +11,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/state/space.h"
 
 /* How long to wait for replies. */
 #define META_SPACE_QUERY_MS 500
@@ -35,6 +36,12 @@ struct meta_space_config {
 MUST_CHECK int meta_space_new(const struct meta_space_config *config,
                               struct meta_space **ret_room);
 void meta_space_free(struct meta_space *room); /* NULL is allowed */
+
+/* Measure this node's space, and identify its filesystem. Errors: those of
+ * space_measure() and space_identity() */
+MUST_CHECK int meta_space_measure(struct meta_space *room,
+                                  struct space_usage *ret_usage,
+                                  uint64_t *ret_filesystem);
 
 /* For rpc_server_new(). */
 struct rpc_method meta_space_method(struct meta_space *room);

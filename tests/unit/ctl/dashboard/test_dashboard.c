@@ -10,7 +10,7 @@
 
 #include "ctl/dashboard/advice.h"
 #include "ctl/dashboard/events.h"
-#include "ctl/dashboard/node_set.h"
+#include "ctl/util/node_set.h"
 #include "tests/run_suite.h"
 
 #define N_DISKS 4u /* per host */
@@ -68,6 +68,7 @@ static void take_down(uint32_t id, const char *state)
     now.nodes[id - 1].state = state;
     now.sample.n_up--;
     now.sample.status.health = HEALTH_DEGRADED;
+    now.sample.status.redundancy = HEALTH_DEGRADED;
 }
 
 static void set_up(void)
@@ -207,6 +208,32 @@ START_TEST(fast_growth_is_reported_before_the_cluster_is_full)
     json_array_clear(history.capacity);
     grow(2, 600, 110 * GIB);
     CHECK_ADVICE(1, "full within 3 days");
+}
+END_TEST
+
+START_TEST(other_programs_files_matter_only_when_little_is_left)
+{
+    struct node_status *node = &now.statuses[0];
+
+    node->total = 1000 * GIB;
+    node->available = 30 * GIB;
+    CHECK_ADVICE(0, "[]");
+    node->used = 200 * GIB;
+    CHECK_ADVICE(1, "node 1 has less than 20 % free");
+    node->used = 0;
+    node->available = GIB;
+    CHECK_ADVICE(1, "node 1 has less than 10 % free");
+}
+END_TEST
+
+START_TEST(full_disks_are_critical_once_the_spares_are_too_few)
+{
+    now.statuses[0].available = now.statuses[1].available = 4096;
+    CHECK_ADVICE(1, "warning", "nodes 1 and 2 are full", "gabion disk add");
+    for (size_t i = 0; i < 8; i++) {
+        now.statuses[i].available = 0;
+    }
+    CHECK_ADVICE(2, "critical", "\"writes fail for lack of space", "are full");
 }
 END_TEST
 
@@ -380,6 +407,8 @@ int main(void)
     tcase_add_test(tc, the_worst_problem_comes_first);
     tcase_add_test(tc, a_rebalance_is_no_problem_but_a_repair_is);
     tcase_add_test(tc, fast_growth_is_reported_before_the_cluster_is_full);
+    tcase_add_test(tc, other_programs_files_matter_only_when_little_is_left);
+    tcase_add_test(tc, full_disks_are_critical_once_the_spares_are_too_few);
     tcase_add_test(tc, a_long_list_of_nodes_is_cut);
     tcase_add_test(tc, progress_is_estimated_until_a_batch_ends);
     tcase_add_test(tc, a_waiting_repair_shows_no_progress);

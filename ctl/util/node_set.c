@@ -1,4 +1,4 @@
-#include "ctl/dashboard/node_set.h"
+#include "ctl/util/node_set.h"
 
 #include <inttypes.h>
 #include <stdio.h>

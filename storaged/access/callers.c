@@ -1,0 +1,113 @@
+#include "storaged/access/callers.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/array.h"
+#include "common/checksum.h"
+#include "common/tls/identity.h"
+
+/* Twice the number of clients that a cluster can have. */
+#define ENTRIES_MAX 4096u
+
+struct callers {
+    pthread_mutex_t lock;          /* guards what follows */
+    struct callers_entry *entries; /* owned: one for each name */
+    size_t n;
+};
+
+/* Find or add the entry for the role's name. NULL: there is no room. */
+static struct callers_entry *get_entry_locked(struct callers *callers,
+                                              const struct role *role)
+{
+    struct callers_entry entry = { .role = *role };
+
+    (void)snprintf(entry.name, sizeof entry.name, "%s/%s",
+                   role->kind == ROLE_ADMIN ? "admin" : "client", role->name);
+    for (size_t i = 0; i < callers->n; i++) {
+        if (strcmp(callers->entries[i].name, entry.name) == 0) {
+            return &callers->entries[i];
+        }
+    }
+    if (callers->n == ENTRIES_MAX ||
+        ARRAY_GROW(&callers->entries, callers->n) != 0) {
+        return NULL;
+    }
+    callers->entries[callers->n] = entry;
+    return &callers->entries[callers->n++];
+}
+
+void callers_note(struct callers *callers, const struct rpc_caller *caller)
+{
+    char *pem = rpc_caller_certificate(caller);
+    struct callers_entry *entry;
+    uint32_t checksum;
+
+    if (pem == NULL) {
+        return;
+    }
+    checksum = checksum_crc32c(pem, strlen(pem));
+    (void)pthread_mutex_lock(&callers->lock);
+    entry = get_entry_locked(callers, &caller->role);
+    if (entry != NULL && (entry->ends_s == 0 || entry->checksum != checksum)) {
+        entry->role = caller->role;
+        entry->ends_s = identity_pem_expires_s(pem);
+        entry->checksum = checksum;
+    }
+    (void)pthread_mutex_unlock(&callers->lock);
+    free(pem);
+}
+
+static bool is_removed(const struct cluster_map *map, const struct role *role)
+{
+    const struct cluster_client_entry *client =
+        role->kind == ROLE_CLIENT ? cluster_map_client(map, role->id) : NULL;
+
+    return client != NULL && client->is_removed;
+}
+
+struct callers_entry *callers_list(struct callers *callers,
+                                   const struct cluster_map *map,
+                                   size_t *ret_n)
+{
+    int64_t now_s = time(NULL);
+    struct callers_entry *list;
+
+    *ret_n = 0;
+    (void)pthread_mutex_lock(&callers->lock);
+    list = calloc(callers->n + 1, sizeof *list);
+    for (size_t i = 0; list != NULL && i < callers->n; i++) {
+        const struct callers_entry *entry = &callers->entries[i];
+
+        if (entry->ends_s > now_s && !is_removed(map, &entry->role)) {
+            list[(*ret_n)++] = *entry;
+        }
+    }
+    (void)pthread_mutex_unlock(&callers->lock);
+    return list;
+}
+
+int callers_new(struct callers **ret_callers)
+{
+    struct callers *callers = calloc(1, sizeof *callers);
+
+    if (callers == NULL) {
+        return -ENOMEM;
+    }
+    (void)pthread_mutex_init(&callers->lock, NULL);
+    *ret_callers = callers;
+    return 0;
+}
+
+void callers_free(struct callers *callers)
+{
+    if (callers != NULL) {
+        (void)pthread_mutex_destroy(&callers->lock);
+        free(callers->entries);
+        free(callers);
+    }
+}

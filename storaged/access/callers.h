@@ -1,0 +1,34 @@
+/* The certificates that clients and administrators have last presented to this
+ * node since its start. They are issued offline, so this is how the cluster
+ * learns when they expire. Thread-safe. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_caller.h"
+#include "proto/cluster_map.h"
+
+struct callers;
+
+struct callers_entry {
+    struct role role;
+    char name[ROLE_TEXT_SIZE]; /* "client/NAME" or "admin/NAME" */
+    int64_t ends_s;            /* since the epoch */
+    uint32_t checksum;         /* of the certificate, to parse it only once */
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int callers_new(struct callers **ret_callers);
+void callers_free(struct callers *callers); /* NULL is allowed */
+
+/* Record the certificate of a client or administrator, if memory allows. */
+void callers_note(struct callers *callers, const struct rpc_caller *caller);
+
+/* List the certificates that have not expired, except those of clients that are
+ * removed in `map`. The caller frees the array, which is empty when out of
+ * memory. */
+struct callers_entry *callers_list(struct callers *callers,
+                                   const struct cluster_map *map,
+                                   size_t *ret_n);

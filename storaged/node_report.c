@@ -1,0 +1,105 @@
+#include "storaged/node_report.h"
+
+#include <stdlib.h>
+
+#include "common/metrics.h"
+#include "proto/cluster_space.h"
+
+#define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
+
+static struct callers_entry *list_callers(const struct node_report *report,
+                                          size_t *ret_n)
+{
+    struct cluster_map *map = map_tracker_get(report->maps);
+    struct callers_entry *list = callers_list(report->callers, map, ret_n);
+
+    cluster_map_unref(map);
+    return list;
+}
+
+/* A client must not learn the names of the others. */
+static void send_with_callers(const struct node_report *report,
+                              struct rpc_request *request,
+                              const struct role *receiver,
+                              Gabion__NodeStatsReply *reply)
+{
+    size_t n;
+    struct callers_entry *list = list_callers(report, &n);
+    Gabion__CallerCertificate *messages = calloc(n + 1, sizeof *messages);
+
+    reply->caller = calloc(n + 1, sizeof(Gabion__CallerCertificate *));
+    for (size_t i = 0; i < n && messages != NULL && reply->caller != NULL;
+         i++) {
+        if (receiver->kind != ROLE_CLIENT || receiver->id == list[i].role.id) {
+            gabion__caller_certificate__init(&messages[i]);
+            messages[i].identity = list[i].name;
+            messages[i].ends_s = list[i].ends_s;
+            reply->caller[reply->n_caller++] = &messages[i];
+        }
+    }
+    rpc_reply(request, &reply->base, NULL, 0, 0);
+    free(reply->caller);
+    free(messages);
+    free(list);
+}
+
+void node_report_send(void *context,
+                      struct rpc_request *request,
+                      Gabion__NodeStatsReply *reply)
+{
+    const Gabion__NodeStatsRequest *message =
+        (const void *)rpc_request_message(request);
+    const struct node_report *report = context;
+    struct space_usage usage;
+    struct rpc_caller caller;
+
+    if (meta_space_measure(report->space, &usage,
+                           &reply->metadata_filesystem) == 0) {
+        reply->metadata_total = usage.total;
+        reply->metadata_available = usage.available;
+    }
+    reply->certificate_ends_s = report->expiry->certificate_ends_s;
+    reply->authority_ends_s = report->expiry->authority_ends_s;
+    reply->renewal_fails = report->expiry->renewal_fails;
+    if (message->callers && rpc_request_caller(request, &caller) == 0) {
+        send_with_callers(report, request, &caller.role, reply);
+    } else {
+        rpc_reply(request, &reply->base, NULL, 0, 0);
+    }
+}
+
+static void write_space(struct meta_space *space, FILE *page)
+{
+    struct space_usage usage;
+    uint64_t filesystem;
+
+    if (meta_space_measure(space, &usage, &filesystem) != 0) {
+        return;
+    }
+    metric_write(page, "gabion_metadata_space_total_bytes", METRIC_GAUGE,
+                 "Size of the filesystem that holds the metadata",
+                 (double)usage.total);
+    metric_write(page, "gabion_metadata_space_available_bytes", METRIC_GAUGE,
+                 "Space available for new metadata", (double)usage.available);
+    metric_write(page, "gabion_metadata_space_full", METRIC_GAUGE,
+                 "1 while the node has no space for new metadata",
+                 usage.available < CLUSTER_SPACE_FULL_BYTES);
+}
+
+void node_report_write_metrics(const struct node_report *report, FILE *page)
+{
+    size_t n;
+    struct callers_entry *list = list_callers(report, &n);
+
+    write_space(report->space, page);
+    expiry_write_metrics(report->expiry, 0, page);
+    metric_begin(page, CALLER_EXPIRY, METRIC_GAUGE,
+                 "When the certificate expires that a client or an "
+                 "administrator has last presented");
+    for (size_t i = 0; i < n; i++) {
+        const struct metric_label label = { "identity", list[i].name };
+
+        metric_sample(page, CALLER_EXPIRY, &label, 1, (double)list[i].ends_s);
+    }
+    free(list);
+}

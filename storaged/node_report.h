@@ -1,0 +1,28 @@
+/* What a node reports about its metadata disk and about certificates, in
+ * NodeStats and as metrics. Thread-safe; may block on the disk. */
+#pragma once
+
+#include <stdio.h>
+
+#include "common/rpc/rpc_server.h"
+#include "common/tls/expiry.h"
+#include "proto/block.pb-c.h"
+#include "storaged/access/callers.h"
+#include "storaged/meta/service/meta_space.h"
+#include "storaged/state/map_tracker.h"
+
+/* The sources of the report. All pointers are borrowed. */
+struct node_report {
+    struct meta_space *space;
+    const struct expiry *expiry;
+    struct callers *callers;
+    struct map_tracker *maps;
+};
+
+/* A block_service_stats_cb; the context is a struct node_report. */
+void node_report_send(void *context,
+                      struct rpc_request *request,
+                      Gabion__NodeStatsReply *reply);
+
+/* Write the metrics to `page` (common/metrics.h). */
+void node_report_write_metrics(const struct node_report *report, FILE *page);
