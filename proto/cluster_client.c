@@ -54,12 +54,15 @@ static int decode_reply(const Gabion__GetMapReply *reply,
     return rc;
 }
 
-/* A hint about the identities, derived from gRPC's error text. */
-static const char *identity_hint(const char *reason)
+/* A hint about the cause, derived from rpc_call_reason(). */
+static const char *cause_hint(const char *reason)
 {
     if (strstr(reason, "certificate verify failed") != NULL) {
         return "; TLS verification failed: the node belongs to another "
                "cluster, or its certificate has expired";
+    }
+    if (strstr(reason, "cannot resolve") != NULL) {
+        return "; the host name cannot be resolved";
     }
     if (strstr(reason, "Socket closed") != NULL) {
         return "; the node closed the connection: check that you use an "
@@ -78,10 +81,10 @@ static void describe_failure(const struct cluster_query *query,
         errmsg_set(msg, "%s: %s", seed, reason);
     } else if (query->n_seeds == 1) {
         errmsg_set(msg, "cannot connect to %s: %s%s", seed, err_text(rc),
-                   identity_hint(reason));
+                   cause_hint(reason));
     } else {
         errmsg_set(msg, "none of %zu nodes is reachable; last tried %s: %s%s",
-                   query->n_seeds, seed, err_text(rc), identity_hint(reason));
+                   query->n_seeds, seed, err_text(rc), cause_hint(reason));
     }
 }
 

@@ -2,16 +2,21 @@ common_sources += files(
   'rpc_args.c',
   'rpc_call.c',
   'rpc_caller.c',
+  'rpc_channel.c',
   'rpc_client.c',
   'rpc_credentials.c',
+  'rpc_link.c',
   'rpc_long_poll.c',
+  'rpc_lookup.c',
   'rpc_message.c',
   'rpc_metrics.c',
   'rpc_peer.c',
+  'rpc_probe.c',
   'rpc_request.c',
   'rpc_server.c',
   'rpc_server_stream.c',
   'rpc_stream.c',
+  'rpc_timers.c',
 )
 
 # Newer versions of gRPC have no log callback; see rpc_log.h.

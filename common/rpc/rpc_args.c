@@ -1,6 +1,7 @@
 #include "common/rpc/rpc_args.h"
 
 #include <dlfcn.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -32,19 +33,22 @@
         ARG("grpc.per_message_decompression", 0),                      \
         ARG("grpc.http2.max_pings_without_data", 0)
 
-/* A peer that does not reply to pings for four seconds counts as down. Pings
- * are sent only during calls, because most connections are idle. These stay
- * open: gRPC's client_idle_timeout_ms works only once per channel. The minimum
- * backoff is also the time limit of a connection attempt. */
+/* Neither side uses gRPC's keepalive, which crashes in 1.51 if a timer thread
+ * is delayed for longer than the keepalive time. A client's is 24 days instead
+ * of off (INT_MAX), because only then does gRPC set TCP_USER_TIMEOUT to the
+ * keepalive timeout. That also ends a write which blocks a cancellation.
+ *
+ * Idle connections stay open. The minimum backoff is also the time limit of a
+ * connection attempt. */
 #define ARGS_CLIENT                                                        \
     ARGS_COMMON,                                                           \
         ARG("grpc.max_receive_message_length", (int)RPC_MESSAGE_SIZE_MAX), \
         ARG("grpc.use_local_subchannel_pool", 1),                          \
-        ARG("grpc.keepalive_time_ms", 2000),                               \
+        ARG("grpc.keepalive_time_ms", INT_MAX - 1),                        \
         ARG("grpc.keepalive_timeout_ms", 2000),                            \
         ARG("grpc.initial_reconnect_backoff_ms", 100),                     \
         ARG("grpc.min_reconnect_backoff_ms", 1000),                        \
-        ARG("grpc.dns_min_time_between_resolutions_ms", 1000),             \
+        ARG("grpc.enable_deadline_checking", 0),                           \
         ARG("grpc.service_config_disable_resolution", 1),                  \
         ARG("grpc.enable_http_proxy", 0)
 
@@ -75,9 +79,8 @@ static grpc_arg data_args[] = {
     ARG("grpc.http2.max_frame_size", DATA_FRAME_SIZE),
 };
 
-/* A server's keepalive only frees the connections of peers that have vanished.
- * gRPC also sends its pings for measuring the bandwidth at most twice in that
- * period. With a short one, pings cost more than all calls of idle mounts. */
+/* Clients of earlier releases send keepalive pings, which must be tolerated.
+ * The kernel detects clients that have vanished (connection_limit.h). */
 static grpc_arg server_args[] = {
     ARGS_COMMON,
     ARG("grpc.max_receive_message_length", (int)RPC_STREAM_FRAME_MAX),
@@ -85,10 +88,9 @@ static grpc_arg server_args[] = {
     ARG("grpc.so_reuseport", 0),
     ARG("grpc.http2.max_ping_strikes", 0),
     ARG("grpc.http2.min_ping_interval_without_data_ms", 500),
-    ARG("grpc.max_concurrent_streams", 128),
+    ARG("grpc.max_concurrent_streams", RPC_CONCURRENT_CALLS_MAX),
     ARG("grpc.keepalive_permit_without_calls", 1),
-    ARG("grpc.keepalive_time_ms", 60000),
-    ARG("grpc.keepalive_timeout_ms", 5000),
+    ARG("grpc.keepalive_time_ms", INT_MAX),
 };
 
 const grpc_channel_args rpc_args_control = { N_ARGS(control_args),
@@ -167,6 +169,14 @@ static void require_tls_13(void)
     (void)setenv("GRPC_SSL_CIPHER_SUITES", unusable, 1);
 }
 
+/* gRPC still resolves the name on which a server listens. Its default, c-ares,
+ * ignores nsswitch.conf and waits for DNS even for names in /etc/hosts. */
+static void use_system_resolver(void)
+{
+    /* NOLINTNEXTLINE: no thread of ours reads the environment */
+    (void)setenv("GRPC_DNS_RESOLVER", "native", 1);
+}
+
 /* How far gRPC's monotonic clock is ahead of CLOCK_MONOTONIC: 0 in gRPC 1.51,
  * five seconds in 1.83. Set once, by set_up_once(). */
 static int64_t clock_offset_ms;
@@ -203,6 +213,23 @@ gpr_timespec rpc_deadline(int64_t mono_ms)
     return gpr_time_from_millis(ms, GPR_CLOCK_MONOTONIC);
 }
 
+grpc_call *rpc_grpc_call(grpc_channel *channel,
+                         grpc_completion_queue *cq,
+                         const char *method,
+                         int64_t deadline_ms)
+{
+    return grpc_channel_create_call(channel, NULL, GRPC_PROPAGATE_DEFAULTS, cq,
+                                    grpc_slice_from_static_string(method), NULL,
+                                    rpc_deadline(deadline_ms), NULL);
+}
+
+bool rpc_status_is_reply(grpc_status_code status)
+{
+    return status != GRPC_STATUS_UNAVAILABLE &&
+           status != GRPC_STATUS_DEADLINE_EXCEEDED &&
+           status != GRPC_STATUS_CANCELLED;
+}
+
 void rpc_cq_free(grpc_completion_queue *cq)
 {
     gpr_timespec never = gpr_inf_future(GPR_CLOCK_MONOTONIC);
@@ -218,6 +245,7 @@ static void set_up_once(void)
 {
     measure_clock_offset();
     require_tls_13();
+    use_system_resolver();
     rpc_log_redirect(on_grpc_log);
     disable_deadlock_detection();
 }

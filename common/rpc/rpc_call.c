@@ -12,6 +12,7 @@
 #include <grpc/support/time.h>
 
 #include "common/clock.h"
+#include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client.h"
@@ -41,9 +42,7 @@ struct rpc_call_impl {
     struct rpc_queue *queue;        /* borrowed */
     struct rpc_peer *peer;          /* borrowed */
     LIST_ENTRY(rpc_call_impl) link; /* in queue->in_flight */
-    struct rpc_channels *channels;  /* counted; held while `grpc` is set */
-    grpc_call *grpc;                /* owned until the batch has completed */
-    bool is_cancelled;
+    struct rpc_exchange exchange;
     int64_t started_ns;       /* clock_mono_ns() */
     struct rpc_message reply; /* its header is call->reply meanwhile */
     char *reason;             /* owned: see rpc_call_reason(); may be NULL */
@@ -133,8 +132,15 @@ void rpc_queue_free(struct rpc_queue *queue)
 
 /* --------------------------------------------------------- starting a call */
 
-static void start_batch(struct rpc_call_impl *impl)
+static struct rpc_link *link_of(const struct rpc_call_impl *impl)
 {
+    return &impl->peer->links[impl->call->lane];
+}
+
+static void start_batch(struct rpc_exchange *exchange)
+{
+    struct rpc_call_impl *impl =
+        CONTAINER_OF(exchange, struct rpc_call_impl, exchange);
     grpc_op ops[6];
     grpc_call_error error;
 
@@ -153,13 +159,33 @@ static void start_batch(struct rpc_call_impl *impl)
         &impl->trailing_metadata;
     ops[5].data.recv_status_on_client.status = &impl->status;
     ops[5].data.recv_status_on_client.status_details = &impl->details;
-    error = grpc_call_start_batch(impl->grpc, ops, sizeof ops / sizeof *ops,
+    error = grpc_call_start_batch(exchange->call, ops, sizeof ops / sizeof *ops,
                                   &impl->event, NULL);
     assert(error == GRPC_CALL_OK);
     (void)error;
 }
 
 static void run_event(struct rpc_event *event, bool is_ok);
+
+/* The lock is held until the batch has started: the callback cannot run before
+ * then, and after it the owner may free the call. Errors: -ENOMEM */
+static int enter_queue(struct rpc_queue *queue, struct rpc_call_impl *impl)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    rc = rpc_link_begin(link_of(impl), &impl->exchange);
+    if (rc == 0 || rc == -EINPROGRESS) {
+        impl->call->impl = impl;
+        queue->n_busy++;
+        LIST_INSERT_HEAD(&queue->in_flight, impl, link);
+    }
+    if (rc == 0) {
+        start_batch(&impl->exchange);
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
+    return rc == -EINPROGRESS ? 0 : rc;
+}
 
 static int try_start(struct rpc_queue *queue,
                      struct rpc_peer *peer,
@@ -185,20 +211,16 @@ static int try_start(struct rpc_queue *queue,
     grpc_metadata_array_init(&impl->initial_metadata);
     grpc_metadata_array_init(&impl->trailing_metadata);
     impl->details = grpc_empty_slice();
-    impl->channels = rpc_peer_take_channels(peer);
-    impl->grpc = grpc_channel_create_call(
-        impl->channels->lanes[call->lane], NULL, GRPC_PROPAGATE_DEFAULTS,
-        queue->cq, grpc_slice_from_static_string(call->method), NULL,
-        rpc_deadline(call->deadline_ms), NULL);
-    call->impl = impl;
-    /* Hold the lock until the batch has started: the callback cannot run before
-     * then, and after it the owner may free the call. */
-    (void)pthread_mutex_lock(&queue->lock);
-    queue->n_busy++;
-    LIST_INSERT_HEAD(&queue->in_flight, impl, link);
-    start_batch(impl);
-    (void)pthread_mutex_unlock(&queue->lock);
-    return 0;
+    impl->exchange = (struct rpc_exchange){ .method = call->method,
+                                            .cq = queue->cq,
+                                            .deadline_ms = call->deadline_ms,
+                                            .start = start_batch };
+    rc = enter_queue(queue, impl);
+    if (rc != 0) {
+        grpc_byte_buffer_destroy(impl->sent);
+        free(impl);
+    }
+    return rc;
 }
 
 static void reset_results(struct rpc_call *call)
@@ -236,9 +258,8 @@ void rpc_call_cancel(struct rpc_call *call)
 {
     struct rpc_call_impl *impl = call->impl;
 
-    if (impl != NULL && impl->grpc != NULL && !impl->is_cancelled) {
-        impl->is_cancelled = true;
-        (void)grpc_call_cancel(impl->grpc, NULL);
+    if (impl != NULL) {
+        rpc_link_cancel(link_of(impl), &impl->exchange);
     }
 }
 
@@ -264,7 +285,7 @@ static int status_error(const struct rpc_call_impl *impl)
     case GRPC_STATUS_OK:
         return 0;
     case GRPC_STATUS_CANCELLED:
-        return impl->is_cancelled ? -ECANCELED : -EHOSTUNREACH;
+        return impl->exchange.abort_reason != NULL ? -ECANCELED : -EHOSTUNREACH;
     case GRPC_STATUS_DEADLINE_EXCEEDED:
         return -ETIMEDOUT;
     case GRPC_STATUS_UNAVAILABLE:
@@ -287,8 +308,12 @@ static int status_error(const struct rpc_call_impl *impl)
 
 static void note_failure(struct rpc_call_impl *impl)
 {
-    impl->reason = strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
-                           GRPC_SLICE_LENGTH(impl->details));
+    const char *own = impl->exchange.abort_reason;
+
+    impl->reason =
+        own != NULL ? strdup(own)
+                    : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
+                              GRPC_SLICE_LENGTH(impl->details));
     log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
               impl->call->method, impl->peer->address, err_text(impl->call->rc),
               (int)impl->status, rpc_call_reason(impl->call));
@@ -329,10 +354,8 @@ static void end_grpc_call(struct rpc_call_impl *impl)
         grpc_byte_buffer_destroy(impl->received);
         impl->received = NULL;
     }
-    grpc_call_unref(impl->grpc);
-    impl->grpc = NULL;
-    rpc_channels_unref(impl->channels);
-    impl->channels = NULL;
+    grpc_call_unref(impl->exchange.call);
+    impl->exchange.call = NULL;
 }
 
 static void run_done(struct rpc_call *call)
@@ -362,6 +385,7 @@ static void finish(struct rpc_call_impl *impl)
     (void)pthread_mutex_lock(&queue->lock);
     LIST_REMOVE(impl, link);
     (void)pthread_mutex_unlock(&queue->lock);
+    impl->status = rpc_link_end(link_of(impl), &impl->exchange, impl->status);
     rpc_peer_record_status(impl->peer, impl->status);
     call->rc = status_error(impl);
     if (call->rc == 0) {
@@ -397,8 +421,8 @@ int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
         return 0;
     }
     rpc_client_begin_wait(queue->client);
-    event =
-        grpc_completion_queue_next(queue->cq, rpc_deadline(deadline_ms), NULL);
+    event = rpc_timers_next_event(rpc_client_timers(queue->client), queue->cq,
+                                  deadline_ms);
     rpc_client_end_wait(queue->client);
     if (event.type != GRPC_OP_COMPLETE) {
         return -ETIMEDOUT;
@@ -460,7 +484,7 @@ ProtobufCMessage *rpc_call_take_reply(struct rpc_call *call)
 void rpc_call_clear(struct rpc_call *call)
 {
     if (call->impl != NULL) {
-        assert(call->impl->grpc == NULL);
+        assert(call->impl->exchange.call == NULL);
         rpc_message_close(&call->impl->reply);
         free(call->impl->reason);
         free(call->impl);

@@ -15,6 +15,7 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/rpc/rpc_timers.h"
 #include "common/thread/job_local.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
@@ -29,6 +30,7 @@ struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
     grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
     struct worker poller;
+    struct rpc_timers *timers; /* owned */
     struct rpc_long_polls long_polls;
     grpc_completion_queue *server_cq; /* borrowed; may be NULL */
     struct metric_table *calls;       /* owned */
@@ -47,8 +49,7 @@ struct rpc_client {
 
 static void poll_until(struct rpc_client *client, int64_t deadline_ms)
 {
-    (void)grpc_completion_queue_next(client->idle, rpc_deadline(deadline_ms),
-                                     NULL);
+    (void)rpc_timers_next_event(client->timers, client->idle, deadline_ms);
 }
 
 static bool is_reconnecting(const struct rpc_client *client)
@@ -114,6 +115,11 @@ bool rpc_client_polls(const struct rpc_client *client)
     return client->idle != NULL;
 }
 
+struct rpc_timers *rpc_client_timers(const struct rpc_client *client)
+{
+    return client->timers;
+}
+
 struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client)
 {
     return &client->long_polls;
@@ -175,6 +181,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     (void)pthread_mutex_init(&client->lock, NULL);
     (void)pthread_mutex_init(&client->long_polls.lock, NULL);
     if (metric_table_new(&client->calls) != 0 ||
+        rpc_timers_new(&client->timers) != 0 ||
         (polls && start_poller(client) != 0)) {
         rpc_client_free(client);
         return -ENOMEM;
@@ -230,11 +237,13 @@ void rpc_client_free(struct rpc_client *client)
     (void)pthread_mutex_lock(&client->lock);
     assert(client->n_queues == 0);
     (void)pthread_mutex_unlock(&client->lock);
+    rpc_timers_stop(client->timers);
     while ((peer = client->peers) != NULL) {
         client->peers = peer->next;
         rpc_peer_free(peer);
     }
     stop_poller(client);
+    rpc_timers_free(client->timers);
     (void)pthread_mutex_destroy(&client->long_polls.lock);
     (void)pthread_mutex_destroy(&client->lock);
     job_local_close(&client->thread_queue);
@@ -261,7 +270,8 @@ int rpc_client_node(struct rpc_client *client,
         }
     }
     if (peer == NULL) {
-        rc = rpc_peer_new(client->identity, node, address, &peer);
+        rc = rpc_peer_new(client->timers, client->identity, node, address,
+                          &peer);
         if (rc == 0) {
             peer->next = client->peers;
             client->peers = peer;

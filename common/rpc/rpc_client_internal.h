@@ -11,6 +11,9 @@
  * thread in this process is guaranteed to poll. */
 bool rpc_client_polls(const struct rpc_client *client);
 
+/* Borrowed. */
+struct rpc_timers *rpc_client_timers(const struct rpc_client *client);
+
 /* Between these two calls the calling thread polls on behalf of all threads. */
 void rpc_client_begin_wait(struct rpc_client *client);
 void rpc_client_end_wait(struct rpc_client *client);

@@ -49,10 +49,14 @@ static int verify_node(const char *host, const char *certificate, void *context)
     return 1;
 }
 
-int rpc_credentials_channel(const struct identity *identity,
-                            uint32_t node,
-                            const char *address,
-                            grpc_channel_credentials **ret_credentials)
+int rpc_credentials_check(const struct identity *identity, const char *address)
+{
+    return identity != NULL || rpc_address_is_loopback(address) ? 0 : -EPERM;
+}
+
+grpc_channel_credentials *rpc_credentials_channel(
+    const struct identity *identity,
+    uint32_t node)
 {
     const grpc_ssl_verify_peer_options verify = {
         .verify_peer_callback = verify_node,
@@ -61,18 +65,13 @@ int rpc_credentials_channel(const struct identity *identity,
     grpc_ssl_pem_key_cert_pair pair;
 
     if (identity == NULL) {
-        if (!rpc_address_is_loopback(address)) {
-            return -EPERM;
-        }
-        *ret_credentials = grpc_insecure_credentials_create();
-        return 0;
+        return grpc_insecure_credentials_create();
     }
     pair = (grpc_ssl_pem_key_cert_pair){ identity_key(identity),
                                          identity_certificate(identity) };
-    *ret_credentials = grpc_ssl_credentials_create_ex(
+    return grpc_ssl_credentials_create_ex(
         identity_authorities(identity), pair.cert_chain != NULL ? &pair : NULL,
         &verify, NULL);
-    return 0;
 }
 
 /* ----------------------------------------------------------------- servers */

@@ -16,14 +16,16 @@
 
 struct identity;
 
-/* Create credentials for calling `node` (or RPC_ANY_NODE) at `address`. The
- * caller releases `*ret_credentials`.
+/* Check that `address` may be called with `identity`, which may be NULL.
  * Errors: -EPERM plain text to another machine */
-MUST_CHECK int rpc_credentials_channel(
+MUST_CHECK int rpc_credentials_check(const struct identity *identity,
+                                     const char *address);
+
+/* Create credentials for calling `node` or RPC_ANY_NODE, after
+ * rpc_credentials_check(). The caller releases them. */
+grpc_channel_credentials *rpc_credentials_channel(
     const struct identity *identity,
-    uint32_t node,
-    const char *address,
-    grpc_channel_credentials **ret_credentials);
+    uint32_t node);
 
 /* Holds a server's identity, which can be replaced while the server runs. */
 struct rpc_server_identity;

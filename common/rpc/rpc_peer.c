@@ -12,101 +12,40 @@
 /* How long a peer counts as down after a failure to reach it. */
 #define DOWN_MS 1000
 
-/* ---------------------------------------------------------------- channels */
-
-static int open_channels(const struct identity *identity,
-                         uint32_t node,
-                         const char *address,
-                         struct rpc_channels **ret_channels)
-{
-    char target[RPC_TARGET_SIZE_MAX];
-    grpc_channel_credentials *credentials;
-    struct rpc_channels *channels;
-    int rc = rpc_address_target(address, target);
-
-    if (rc == 0) {
-        rc = rpc_credentials_channel(identity, node, address, &credentials);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    channels = calloc(1, sizeof *channels);
-    if (channels != NULL) {
-        channels->n_refs = 1;
-        channels->lanes[RPC_CONTROL] =
-            grpc_channel_create(target, credentials, &rpc_args_control);
-        channels->lanes[RPC_DATA] =
-            grpc_channel_create(target, credentials, &rpc_args_data);
-    }
-    grpc_channel_credentials_release(credentials);
-    *ret_channels = channels;
-    return channels != NULL ? 0 : -ENOMEM;
-}
-
-/* Whether both channels are connected. Those that are not start connecting. */
-static bool are_connected(const struct rpc_channels *channels)
-{
-    bool is_ready = true;
-
-    for (size_t i = 0; i < 2; i++) {
-        is_ready &= grpc_channel_check_connectivity_state(
-                        channels->lanes[i], 1) == GRPC_CHANNEL_READY;
-    }
-    return is_ready;
-}
-
-struct rpc_channels *rpc_peer_take_channels(struct rpc_peer *peer)
-{
-    struct rpc_channels *old = NULL;
-    struct rpc_channels *channels;
-
-    (void)pthread_mutex_lock(&peer->lock);
-    if (peer->next_channels != NULL && are_connected(peer->next_channels)) {
-        old = peer->channels;
-        peer->channels = peer->next_channels;
-        peer->next_channels = NULL;
-    }
-    channels = peer->channels;
-    (void)__atomic_add_fetch(&channels->n_refs, 1, __ATOMIC_RELAXED);
-    (void)pthread_mutex_unlock(&peer->lock);
-    rpc_channels_unref(old);
-    return channels;
-}
-
-void rpc_channels_unref(struct rpc_channels *channels)
-{
-    if (channels == NULL ||
-        __atomic_sub_fetch(&channels->n_refs, 1, __ATOMIC_ACQ_REL) > 0) {
-        return;
-    }
-    for (size_t i = 0; i < 2; i++) {
-        grpc_channel_destroy(channels->lanes[i]);
-    }
-    free(channels);
-}
-
-/* -------------------------------------------------------------------- peers */
-
-int rpc_peer_new(const struct identity *identity,
+int rpc_peer_new(struct rpc_timers *timers,
+                 const struct identity *identity,
                  uint32_t node,
                  const char *address,
                  struct rpc_peer **ret_peer)
 {
-    struct rpc_peer *peer = calloc(1, sizeof *peer);
-    int rc;
+    struct rpc_route route = { .timers = timers };
+    struct rpc_peer *peer;
+    int rc = rpc_address_target(address, route.target);
 
+    if (rc == 0) {
+        rc = rpc_credentials_check(identity, address);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    peer = calloc(1, sizeof *peer);
     if (peer == NULL) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&peer->lock, NULL);
     peer->node = node;
     peer->address = strdup(address);
-    rc = peer->address != NULL
-             ? open_channels(identity, node, address, &peer->channels)
-             : -ENOMEM;
-    if (rc != 0) {
-        rpc_peer_free(peer);
-        return rc;
+    if (peer->address == NULL) {
+        free(peer);
+        return -ENOMEM;
+    }
+    if (strncmp(route.target, "dns:", 4) == 0) {
+        route.target[0] = '\0'; /* the links resolve names, not gRPC */
+    }
+    for (size_t i = 0; i < RPC_N_LANES; i++) {
+        route.args = i == RPC_DATA ? &rpc_args_data : &rpc_args_control;
+        route.credentials = rpc_credentials_channel(identity, node);
+        rpc_link_init(&peer->links[i], &route, peer->address,
+                      node == RPC_ANY_NODE);
     }
     *ret_peer = peer;
     return 0;
@@ -114,9 +53,9 @@ int rpc_peer_new(const struct identity *identity,
 
 void rpc_peer_free(struct rpc_peer *peer)
 {
-    rpc_channels_unref(peer->next_channels);
-    rpc_channels_unref(peer->channels);
-    (void)pthread_mutex_destroy(&peer->lock);
+    for (size_t i = 0; i < RPC_N_LANES; i++) {
+        rpc_link_close(&peer->links[i]);
+    }
     free(peer->address);
     free(peer);
 }
@@ -124,20 +63,13 @@ void rpc_peer_free(struct rpc_peer *peer)
 int rpc_peer_set_identity(struct rpc_peer *peer,
                           const struct identity *identity)
 {
-    struct rpc_channels *channels;
-    struct rpc_channels *old;
-    int rc = open_channels(identity, peer->node, peer->address, &channels);
+    int rc = rpc_credentials_check(identity, peer->address);
 
-    if (rc != 0) {
-        return rc;
+    for (size_t i = 0; rc == 0 && i < RPC_N_LANES; i++) {
+        rpc_link_set_credentials(&peer->links[i],
+                                 rpc_credentials_channel(identity, peer->node));
     }
-    (void)pthread_mutex_lock(&peer->lock);
-    old = peer->next_channels;
-    peer->next_channels = channels;
-    (void)are_connected(channels);
-    (void)pthread_mutex_unlock(&peer->lock);
-    rpc_channels_unref(old);
-    return 0;
+    return rc;
 }
 
 bool rpc_peer_is_up(const struct rpc_peer *peer)
@@ -152,15 +84,13 @@ const char *rpc_peer_address(const struct rpc_peer *peer)
     return peer->address;
 }
 
-/* A missed deadline does not mean that the peer is down: keepalive detects
- * that. */
+/* A missed deadline does not mean that the peer is down: probes detect that. */
 void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status)
 {
     if (status == GRPC_STATUS_UNAVAILABLE) {
         __atomic_store_n(&peer->down_since_ms, clock_mono_ms(),
                          __ATOMIC_RELAXED);
-    } else if (status != GRPC_STATUS_DEADLINE_EXCEEDED &&
-               status != GRPC_STATUS_CANCELLED &&
+    } else if (rpc_status_is_reply(status) &&
                __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED) != 0) {
         __atomic_store_n(&peer->down_since_ms, 0, __ATOMIC_RELAXED);
     }

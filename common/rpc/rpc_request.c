@@ -53,6 +53,7 @@ struct rpc_request {
     struct rpc_request *next;  /* in lane->spare */
     enum request_state state;
     grpc_call *call;            /* owned from arrival until the reply is sent */
+    bool is_probe;              /* not counted as a call */
     int64_t arrived_ns;         /* clock_mono_ns() */
     struct rpc_message message; /* decoded; empty after the reply */
 
@@ -162,7 +163,7 @@ void rpc_request_free_spare(struct request_lane *lane)
 
 static void count_call(const struct rpc_request *request, int error)
 {
-    if (request->lane->calls != NULL) {
+    if (request->lane->calls != NULL && !request->is_probe) {
         metric_calls_add(request->lane->calls, error,
                          clock_mono_ns() - request->arrived_ns);
     }
@@ -373,6 +374,9 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     }
     lane->n_serving++;
     (void)rpc_request_arm(lane);
+    request->is_probe =
+        lane->method == NULL &&
+        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
     release_arrival(request);
     request->state = REQUEST_SERVING;
     request->arrived_ns = clock_mono_ns();

@@ -84,8 +84,7 @@ struct rpc_stream {
     struct waiting_frame *first; /* owned */
     struct waiting_frame **last;
 
-    grpc_call *call;               /* owned; NULL in STREAM_PAUSING */
-    struct rpc_channels *channels; /* counted; of the call */
+    struct rpc_exchange exchange; /* its call is NULL in STREAM_PAUSING */
     struct stream_event begin;
     struct stream_event write;
     struct stream_event end;
@@ -124,7 +123,7 @@ static void start_batch(struct rpc_stream *stream,
                         struct stream_event *event)
 {
     grpc_call_error error =
-        grpc_call_start_batch(stream->call, ops, n, event, NULL);
+        grpc_call_start_batch(stream->exchange.call, ops, n, event, NULL);
 
     assert(error == GRPC_CALL_OK);
     (void)error;
@@ -230,6 +229,11 @@ static void drop_waiting(struct rpc_stream *stream)
 
 /* -------------------------------------------------------------- connections */
 
+static struct rpc_link *link_of(const struct rpc_stream *stream)
+{
+    return &stream->config.peer->links[RPC_CONTROL];
+}
+
 static void pause(struct rpc_stream *stream)
 {
     stream->state = STREAM_PAUSING;
@@ -248,16 +252,18 @@ static void connect_stream(struct rpc_stream *stream)
         pause(stream);
         return;
     }
+    stream->exchange = (struct rpc_exchange){ .method = stream->config.method,
+                                              .cq = stream->streams->cq,
+                                              .deadline_ms = INT64_MAX };
+    if (rpc_link_begin(link_of(stream), &stream->exchange) != 0) {
+        buf_unref(opening);
+        pause(stream);
+        return;
+    }
     stream->state = STREAM_CONNECTING;
     stream->is_ended = false;
     stream->status.n_opened++;
     stream->opening = to_bytes(opening);
-    stream->channels = rpc_peer_take_channels(stream->config.peer);
-    stream->call = grpc_channel_create_call(
-        stream->channels->lanes[RPC_CONTROL], NULL, GRPC_PROPAGATE_DEFAULTS,
-        stream->streams->cq,
-        grpc_slice_from_static_string(stream->config.method), NULL,
-        gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
     await_end(stream);
     send_opening(stream);
 }
@@ -274,14 +280,15 @@ static void log_end(const struct rpc_stream *stream)
 static void release_connection(struct rpc_stream *stream)
 {
     assert(stream->is_ended && stream->first == NULL);
+    stream->code =
+        rpc_link_end(link_of(stream), &stream->exchange, stream->code);
     log_end(stream);
     grpc_slice_unref(stream->details);
     grpc_metadata_array_destroy(&stream->trailing_metadata);
     grpc_metadata_array_destroy(&stream->initial_metadata);
     grpc_byte_buffer_destroy(stream->opening);
-    grpc_call_unref(stream->call);
-    stream->call = NULL;
-    rpc_channels_unref(stream->channels);
+    grpc_call_unref(stream->exchange.call);
+    stream->exchange.call = NULL;
     pause(stream);
 }
 
@@ -351,8 +358,8 @@ static void on_ended(struct rpc_stream *stream, bool is_ok)
  * which costs a poll of the sockets even if that time has passed. */
 static bool collect_one(struct rpc_streams *streams, int64_t deadline_ms)
 {
-    grpc_event event = grpc_completion_queue_next(
-        streams->cq, rpc_deadline(deadline_ms), NULL);
+    grpc_event event = rpc_timers_next_event(rpc_client_timers(streams->client),
+                                             streams->cq, deadline_ms);
     struct stream_event *tag = event.tag;
 
     if (event.type != GRPC_OP_COMPLETE) {
@@ -515,9 +522,7 @@ void rpc_stream_close(struct rpc_stream *stream)
     (void)pthread_mutex_lock(&streams->lock);
     stream->is_closing = true;
     drop_waiting(stream);
-    if (stream->call != NULL) {
-        (void)grpc_call_cancel(stream->call, NULL);
-    }
+    rpc_link_cancel(link_of(stream), &stream->exchange);
     while (stream->n_batches > 0) {
         /* The thread may collect them, too: so wait in small steps. */
         (void)pthread_mutex_unlock(&streams->lock);

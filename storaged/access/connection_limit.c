@@ -7,6 +7,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <string.h>
@@ -21,6 +22,11 @@
 #include "common/log.h"
 
 #define LOG_PERIOD_MS 1000
+
+/* TCP probes a connection after IDLE_S, and closes it if a probe or data stays
+ * unacknowledged for REPLY_S. */
+#define IDLE_S  60
+#define REPLY_S 5
 
 struct connection {
     struct in6_addr host; /* IPv4 is mapped; 0: not an IP address */
@@ -186,6 +192,26 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
     return fd;
 }
 
+/* Sockets other than TCP ones refuse the options, and do not need them. */
+static void enable_keepalive(int fd)
+{
+    static const struct {
+        int level;
+        int name;
+        int value;
+    } options[] = {
+        { IPPROTO_TCP, TCP_KEEPIDLE, IDLE_S },
+        { IPPROTO_TCP, TCP_KEEPINTVL, REPLY_S },
+        { IPPROTO_TCP, TCP_USER_TIMEOUT, REPLY_S * 1000 },
+        { SOL_SOCKET, SO_KEEPALIVE, 1 },
+    };
+
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        (void)setsockopt(fd, options[i].level, options[i].name,
+                         &options[i].value, sizeof options[i].value);
+    }
+}
+
 int connection_limit_accept(int listener,
                             struct sockaddr *ret_address,
                             socklen_t *address_size,
@@ -201,6 +227,9 @@ int connection_limit_accept(int listener,
     } while (fd == -ECONNABORTED);
     if (fd == -EMFILE || fd == -ENFILE || fd == -ENOBUFS || fd == -ENOMEM) {
         return -EAGAIN;
+    }
+    if (fd >= 0) {
+        enable_keepalive(fd);
     }
     if (fd >= 0 && ret_address != NULL) {
         memcpy(ret_address, &caller.address, MIN(*address_size, caller.size));

@@ -2,7 +2,8 @@
  * is at most half of RLIMIT_NOFILE, which leaves descriptors for files. One
  * address gets at most half of that, so that one machine cannot lock out the
  * others. An excess connection is logged and closed before any byte is read.
- * Thread-safe. */
+ * The kernel closes the connection of a machine that has vanished, after about
+ * a minute. Thread-safe. */
 #pragma once
 
 #include <sys/socket.h>

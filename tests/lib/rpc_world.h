@@ -28,7 +28,7 @@ enum order {
     ORDER_REFUSE /* and more: -error */
 };
 
-#define N_HELD_MAX 16
+#define N_HELD_MAX 128
 
 /* A server and the requests that it holds. */
 struct world {

@@ -144,7 +144,7 @@ START_TEST(a_stopped_server_costs_the_deadline_at_most)
     start = clock_mono_ms();
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, 200), -ETIMEDOUT);
     ck_assert_int_lt(clock_mono_ms() - start, 2000);
-    /* Keepalive finds it before this deadline. */
+    /* A probe finds it before this deadline. */
     ck_assert_int_eq(rpc_put(peer, RPC_DATA, buf, buf->size), -EHOSTUNREACH);
     ck_assert(!rpc_peer_is_up(peer));
     ck_assert_int_eq(kill(pid, SIGCONT), 0);

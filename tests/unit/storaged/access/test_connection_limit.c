@@ -2,6 +2,7 @@
  * at once: a connection counts until the accepting side closes it. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <sys/resource.h>
@@ -133,6 +134,24 @@ START_TEST(without_descriptors_callers_are_sent_away)
 }
 END_TEST
 
+static int option_of(int fd, int level, int name)
+{
+    int value = 0;
+    socklen_t size = sizeof value;
+
+    ck_assert_int_eq(getsockopt(fd, level, name, &value, &size), 0);
+    return value;
+}
+
+START_TEST(the_kernel_watches_for_vanished_callers)
+{
+    ck_assert_int_gt(flood(1), 0);
+    ck_assert_int_eq(option_of(held[0], SOL_SOCKET, SO_KEEPALIVE), 1);
+    ck_assert_int_eq(option_of(held[0], IPPROTO_TCP, TCP_KEEPIDLE), 60);
+    ck_assert_int_eq(option_of(held[0], IPPROTO_TCP, TCP_USER_TIMEOUT), 5000);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gate");
@@ -143,6 +162,7 @@ int main(void)
     tcase_add_test(tcase, a_host_gets_a_quarter_and_all_get_half);
     tcase_add_test(tcase, a_descriptor_in_other_use_counts_no_more);
     tcase_add_test(tcase, without_descriptors_callers_are_sent_away);
+    tcase_add_test(tcase, the_kernel_watches_for_vanished_callers);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

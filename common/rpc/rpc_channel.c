@@ -1,0 +1,262 @@
+#include "common/rpc/rpc_channel.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_probe.h"
+#include "common/rpc/rpc_timers.h"
+
+/* A server is probed this long after its last reply, but not before a call has
+ * waited for half of that. It then has as long again to reply. */
+#define PROBE_MS 2000
+
+/* Probes are due at multiples of this, so that channels share wake-ups. */
+#define GRID_MS 250
+
+/* A check that is this late shows that this process did not run. */
+#define STALL_MS 250
+
+#define DEADLINE_REASON "the deadline has passed"
+
+static int64_t on_grid(int64_t ms)
+{
+    return ms - ms % GRID_MS;
+}
+
+static grpc_channel *create_grpc(const struct rpc_route *route)
+{
+    return grpc_channel_create(route->target, route->credentials, route->args);
+}
+
+/* ---------------------------------------------------------------- exchanges */
+
+/* An exchange that cannot be sent also gets a call, so that it ends on its
+ * queue like any other. */
+static void create_call(struct rpc_exchange *exchange)
+{
+    const struct rpc_channel *channel = exchange->channel;
+    grpc_channel *grpc = channel->grpc != NULL && exchange->abort_reason == NULL
+                             ? channel->grpc
+                             : rpc_timers_lame_channel(channel->route->timers);
+
+    assert(exchange->call == NULL);
+    exchange->call = rpc_grpc_call(grpc, exchange->cq, exchange->method,
+                                   exchange->deadline_ms);
+}
+
+int64_t rpc_channel_add(struct rpc_channel *channel,
+                        struct rpc_exchange *exchange,
+                        int64_t now_ms)
+{
+    exchange->channel = channel;
+    exchange->abort_reason = channel->close_reason;
+    exchange->abort_status = GRPC_STATUS_UNAVAILABLE;
+    TAILQ_INSERT_TAIL(&channel->exchanges, exchange, link);
+    channel->n_exchanges++;
+    if (exchange->deadline_ms <= now_ms) {
+        exchange->abort_reason = DEADLINE_REASON;
+        exchange->abort_status = GRPC_STATUS_DEADLINE_EXCEEDED;
+    }
+    if (channel->grpc != NULL || exchange->abort_reason != NULL ||
+        exchange->start == NULL) {
+        create_call(exchange);
+    }
+    if (channel->probe_ms != INT64_MAX || channel->close_reason != NULL) {
+        return exchange->deadline_ms;
+    }
+    channel->probe_ms =
+        on_grid(MAX(channel->replied_ms + PROBE_MS, now_ms + PROBE_MS / 2));
+    return MIN(exchange->deadline_ms, channel->probe_ms);
+}
+
+/* Begin a new period of waiting at `ms`, if any exchange is left. */
+static void note_reply(struct rpc_channel *channel, int64_t ms)
+{
+    rpc_probe_free(channel->probe);
+    channel->probe = NULL;
+    channel->replied_ms = ms;
+    channel->probe_ms =
+        channel->n_exchanges > 0 && channel->close_reason == NULL
+            ? on_grid(ms + PROBE_MS)
+            : INT64_MAX;
+}
+
+void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
+{
+    struct rpc_channel *channel = exchange->channel;
+
+    TAILQ_REMOVE(&channel->exchanges, exchange, link);
+    channel->n_exchanges--;
+    exchange->channel = NULL;
+    if (rpc_status_is_reply(status)) {
+        note_reply(channel, clock_mono_ms());
+    }
+}
+
+void rpc_channel_abort(struct rpc_exchange *exchange,
+                       grpc_status_code status,
+                       const char *reason)
+{
+    if (exchange->abort_reason != NULL) {
+        return;
+    }
+    exchange->abort_reason = reason;
+    exchange->abort_status = status;
+    if (exchange->call != NULL) {
+        (void)grpc_call_cancel(exchange->call, NULL);
+    } else {
+        create_call(exchange);
+        exchange->start(exchange);
+    }
+}
+
+/* ------------------------------------------------------------------- checks */
+
+/* Returns the next deadline. */
+static int64_t expire(struct rpc_channel *channel, int64_t now_ms)
+{
+    struct rpc_exchange *exchange;
+    int64_t next_ms = INT64_MAX;
+
+    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+        if (exchange->deadline_ms <= now_ms) {
+            rpc_channel_abort(exchange, GRPC_STATUS_DEADLINE_EXCEEDED,
+                              DEADLINE_REASON);
+        } else {
+            next_ms = MIN(next_ms, exchange->deadline_ms);
+        }
+    }
+    return next_ms;
+}
+
+/* At the server's limit, gRPC would hold a probe back until a call ends. */
+static bool is_saturated(const struct rpc_channel *channel)
+{
+    return channel->n_exchanges >= RPC_CONCURRENT_CALLS_MAX;
+}
+
+static void send_probe(struct rpc_channel *channel)
+{
+    const struct rpc_route *route = channel->route;
+    bool is_separate = is_saturated(channel);
+
+    channel->probe =
+        rpc_probe_start(is_separate ? create_grpc(route) : channel->grpc,
+                        is_separate, rpc_timers_cq(route->timers));
+    channel->probed_ms = clock_mono_ms();
+    channel->verdict_ms = on_grid(channel->probed_ms + PROBE_MS);
+}
+
+/* A probe that fails on the channel itself needs no verdict, because gRPC has
+ * then failed the other calls of that connection too. */
+static bool is_probe_over(const struct rpc_channel *channel)
+{
+    int rc = rpc_probe_result(channel->probe);
+
+    return rc == 0 || (rc == -EHOSTUNREACH && !is_saturated(channel));
+}
+
+bool rpc_channel_check(struct rpc_channel *channel,
+                       int64_t now_ms,
+                       int64_t *due_ms)
+{
+    int64_t next_ms = expire(channel, now_ms);
+
+    *due_ms = MIN(*due_ms, next_ms);
+    if (channel->grpc == NULL) {
+        return true;
+    }
+    if (channel->probe != NULL && is_probe_over(channel)) {
+        note_reply(channel, channel->probed_ms);
+    }
+    if (channel->probe != NULL && now_ms >= channel->verdict_ms) {
+        if (now_ms < channel->verdict_ms + STALL_MS ||
+            channel->verdict_ms > channel->probed_ms + PROBE_MS) {
+            return false;
+        }
+        /* The reply may be unread in the socket. This is granted once. */
+        channel->verdict_ms = now_ms + PROBE_MS / 2;
+    }
+    if (channel->probe == NULL && now_ms >= channel->probe_ms) {
+        send_probe(channel);
+    }
+    next_ms =
+        now_ms < channel->probe_ms ? channel->probe_ms : channel->verdict_ms;
+    *due_ms = MIN(*due_ms, next_ms);
+    return true;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+struct rpc_channel *rpc_channel_new(const struct rpc_route *route)
+{
+    struct rpc_channel *channel = calloc(1, sizeof *channel);
+
+    if (channel == NULL) {
+        return NULL;
+    }
+    channel->route = route;
+    TAILQ_INIT(&channel->exchanges);
+    channel->probe_ms = INT64_MAX;
+    if (route->target[0] != '\0') {
+        rpc_channel_open(channel);
+    }
+    return channel;
+}
+
+bool rpc_channel_is_pending(const struct rpc_channel *channel)
+{
+    return channel->grpc == NULL && channel->close_reason == NULL;
+}
+
+void rpc_channel_open(struct rpc_channel *channel)
+{
+    struct rpc_exchange *exchange;
+
+    assert(rpc_channel_is_pending(channel));
+    channel->grpc = create_grpc(channel->route);
+    note_reply(channel, clock_mono_ms());
+    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+        if (exchange->call == NULL) {
+            create_call(exchange);
+            exchange->start(exchange);
+        }
+    }
+}
+
+void rpc_channel_close(struct rpc_channel *channel, const char *reason)
+{
+    struct rpc_exchange *exchange;
+
+    channel->close_reason = reason;
+    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+        rpc_channel_abort(exchange, GRPC_STATUS_UNAVAILABLE, reason);
+    }
+    rpc_probe_free(channel->probe);
+    channel->probe = NULL;
+    if (channel->grpc != NULL) {
+        grpc_channel_destroy(channel->grpc);
+        channel->grpc = NULL;
+    }
+}
+
+void rpc_channel_free(struct rpc_channel *channel)
+{
+    assert(channel->n_exchanges == 0);
+    rpc_channel_close(channel, "");
+    free(channel);
+}
+
+grpc_connectivity_state rpc_channel_state(const struct rpc_channel *channel,
+                                          bool connects)
+{
+    if (channel->grpc != NULL) {
+        return grpc_channel_check_connectivity_state(channel->grpc, connects);
+    }
+    return rpc_channel_is_pending(channel) ? GRPC_CHANNEL_CONNECTING
+                                           : GRPC_CHANNEL_TRANSIENT_FAILURE;
+}

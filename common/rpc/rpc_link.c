@@ -1,0 +1,280 @@
+/* While the current channel has failed, calls on it fail at once. gRPC retries
+ * its connection, but only at the same addresses and only while its timers run.
+ * The link therefore also tries a new channel every RETRY_MS, and continues
+ * with whichever of the two connects. */
+#include "common/rpc/rpc_link.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_credentials.h"
+
+#define RETRY_MS 1000
+
+/* How long a new channel may take to connect, and calls wait for a look-up. */
+#define ATTEMPT_MS 8000
+
+/* How often a link without a connection is checked. */
+#define CHECK_MS 250
+
+/* An unused link stops retrying after this long, and starts over when needed.
+ */
+#define UNUSED_MS 60000
+
+static bool has_failed(const struct rpc_channel *channel)
+{
+    return rpc_channel_state(channel, false) == GRPC_CHANNEL_TRANSIENT_FAILURE;
+}
+
+/* On a grid, so that links share wake-ups. */
+static int64_t next_check_ms(int64_t now_ms)
+{
+    return now_ms - now_ms % CHECK_MS + CHECK_MS;
+}
+
+/* ------------------------------------------------------------ new channels */
+
+static void on_resolved(void *context)
+{
+    struct rpc_link *link = context;
+
+    rpc_timer_advance(&link->timer, 0);
+}
+
+/* The channel uses the last known addresses, which are refreshed meanwhile.
+ * Returns NULL when out of memory. */
+static struct rpc_channel *add_channel_locked(struct rpc_link *link,
+                                              int64_t now_ms)
+{
+    struct rpc_channel *channel = rpc_channel_new(&link->route);
+
+    if (channel != NULL) {
+        LIST_INSERT_HEAD(&link->channels, channel, link);
+    }
+    link->attempt_ms = now_ms;
+    if (link->name != NULL && link->lookup == NULL &&
+        rpc_lookup_start(link->name, on_resolved, link, &link->lookup) != 0) {
+        link->lookup = NULL; /* as if it had failed */
+    }
+    rpc_timer_advance(&link->timer, next_check_ms(now_ms));
+    return channel;
+}
+
+/* Open or close a channel that waits for the name's first addresses. */
+static void end_pending_locked(const struct rpc_link *link,
+                               struct rpc_channel *channel,
+                               int64_t now_ms)
+{
+    if (link->route.target[0] != '\0') {
+        rpc_channel_open(channel);
+    } else if (link->lookup == NULL ||
+               now_ms >= link->attempt_ms + ATTEMPT_MS) {
+        rpc_channel_close(channel, "cannot resolve the host name");
+    }
+}
+
+/* Switch to the next channel if it is connected. Exchanges finish on the old
+ * one, unless they wait there for a connection. */
+static void try_next_locked(struct rpc_link *link)
+{
+    if (link->next == NULL ||
+        rpc_channel_state(link->next, true) != GRPC_CHANNEL_READY) {
+        return;
+    }
+    link->current = link->next;
+    link->next = NULL;
+    link->is_outdated = false;
+}
+
+static bool is_retry_due_locked(const struct rpc_link *link, int64_t now_ms)
+{
+    bool is_trying = link->next != NULL && !has_failed(link->next);
+
+    return now_ms >= link->attempt_ms + (is_trying ? ATTEMPT_MS : RETRY_MS);
+}
+
+/* Keep, replace or drop the current channel. Returns when to check again. */
+static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
+{
+    bool is_bad = link->is_outdated || has_failed(link->current);
+
+    if ((is_bad || link->is_brief) && link->current->n_exchanges == 0 &&
+        now_ms >= link->used_ms + UNUSED_MS) {
+        link->current = link->next = NULL;
+        return INT64_MAX;
+    }
+    if (!is_bad) {
+        link->next = NULL;
+        if (rpc_channel_state(link->current, false) ==
+            GRPC_CHANNEL_CONNECTING) {
+            return next_check_ms(now_ms);
+        }
+        return link->is_brief ? now_ms + UNUSED_MS : INT64_MAX;
+    }
+    try_next_locked(link);
+    if ((link->is_outdated || has_failed(link->current)) &&
+        is_retry_due_locked(link, now_ms)) {
+        link->next = add_channel_locked(link, now_ms);
+        try_next_locked(link);
+    }
+    return next_check_ms(now_ms);
+}
+
+/* ------------------------------------------------------------------- checks */
+
+/* Perhaps only an established connection is dead, so the next call waits for a
+ * new one. If connecting itself hangs, calls fail until a retry succeeds. */
+static void close_unresponsive_locked(struct rpc_link *link,
+                                      struct rpc_channel *channel)
+{
+    if (channel == link->current &&
+        rpc_channel_state(channel, false) == GRPC_CHANNEL_READY) {
+        link->current = link->next = NULL;
+    }
+    rpc_channel_close(channel, "the peer does not respond");
+}
+
+static void free_replaced_locked(struct rpc_link *link)
+{
+    struct rpc_channel *after;
+
+    for (struct rpc_channel *channel = LIST_FIRST(&link->channels);
+         channel != NULL; channel = after) {
+        after = LIST_NEXT(channel, link);
+        if (channel == link->current || channel == link->next) {
+            continue;
+        }
+        if (channel->n_exchanges == 0) {
+            LIST_REMOVE(channel, link);
+            rpc_channel_free(channel);
+        } else if (has_failed(channel)) {
+            rpc_channel_close(channel, "the connection was replaced");
+        }
+    }
+}
+
+/* The link's timer. */
+static int64_t check(void *context, int64_t now_ms)
+{
+    struct rpc_link *link = context;
+    struct rpc_channel *channel;
+    int64_t due_ms = INT64_MAX;
+
+    (void)pthread_mutex_lock(&link->lock);
+    if (link->lookup != NULL &&
+        rpc_lookup_result(link->lookup, link->route.target) != -EINPROGRESS) {
+        rpc_lookup_free(link->lookup);
+        link->lookup = NULL;
+    }
+    LIST_FOREACH (channel, &link->channels, link) {
+        if (rpc_channel_is_pending(channel)) {
+            end_pending_locked(link, channel, now_ms);
+        }
+        if (!rpc_channel_check(channel, now_ms, &due_ms)) {
+            close_unresponsive_locked(link, channel);
+        }
+    }
+    if (link->current != NULL) {
+        int64_t next_ms = maintain_locked(link, now_ms);
+
+        due_ms = MIN(due_ms, next_ms);
+    }
+    free_replaced_locked(link);
+    (void)pthread_mutex_unlock(&link->lock);
+    return due_ms;
+}
+
+/* ---------------------------------------------------------------- exchanges */
+
+int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
+{
+    int64_t now_ms = clock_mono_ms();
+    int rc = -ENOMEM;
+
+    (void)pthread_mutex_lock(&link->lock);
+    link->used_ms = now_ms;
+    try_next_locked(link);
+    if (link->current == NULL) {
+        link->current = add_channel_locked(link, now_ms);
+        link->is_outdated = false;
+    }
+    if (link->current != NULL) {
+        rpc_timer_advance(&link->timer,
+                          rpc_channel_add(link->current, exchange, now_ms));
+        rc = exchange->call != NULL ? 0 : -EINPROGRESS;
+    }
+    (void)pthread_mutex_unlock(&link->lock);
+    return rc;
+}
+
+void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange)
+{
+    (void)pthread_mutex_lock(&link->lock);
+    if (exchange->channel != NULL) {
+        rpc_channel_abort(exchange, GRPC_STATUS_CANCELLED, "cancelled");
+    }
+    (void)pthread_mutex_unlock(&link->lock);
+}
+
+grpc_status_code rpc_link_end(struct rpc_link *link,
+                              struct rpc_exchange *exchange,
+                              grpc_status_code status)
+{
+    (void)pthread_mutex_lock(&link->lock);
+    if (rpc_status_is_reply(status)) {
+        exchange->abort_reason = NULL; /* the reply was first */
+    } else if (exchange->abort_reason != NULL) {
+        status = exchange->abort_status;
+    }
+    if (status == GRPC_STATUS_UNAVAILABLE ||
+        exchange->channel != link->current) {
+        rpc_timer_advance(&link->timer, next_check_ms(clock_mono_ms()));
+    }
+    rpc_channel_remove(exchange, status);
+    (void)pthread_mutex_unlock(&link->lock);
+    return status;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+void rpc_link_init(struct rpc_link *link,
+                   const struct rpc_route *route,
+                   const char *address,
+                   bool is_brief)
+{
+    *link = (struct rpc_link){
+        .name = route->target[0] == '\0' ? address : NULL,
+        .timer = { .run = check, .context = link },
+        .route = *route,
+        .is_brief = is_brief,
+    };
+    (void)pthread_mutex_init(&link->lock, NULL);
+    rpc_timers_add(route->timers, &link->timer);
+}
+
+void rpc_link_close(struct rpc_link *link)
+{
+    rpc_lookup_free(link->lookup);
+    link->current = link->next = NULL;
+    free_replaced_locked(link);
+    assert(LIST_EMPTY(&link->channels));
+    grpc_channel_credentials_release(link->route.credentials);
+    (void)pthread_mutex_destroy(&link->lock);
+}
+
+void rpc_link_set_credentials(struct rpc_link *link,
+                              grpc_channel_credentials *credentials)
+{
+    (void)pthread_mutex_lock(&link->lock);
+    grpc_channel_credentials_release(link->route.credentials);
+    link->route.credentials = credentials;
+    if (link->current != NULL) {
+        link->is_outdated = true;
+        link->next = add_channel_locked(link, clock_mono_ms());
+        try_next_locked(link);
+    }
+    (void)pthread_mutex_unlock(&link->lock);
+}

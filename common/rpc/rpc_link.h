@@ -1,0 +1,63 @@
+/* One lane to one server. A link resolves the server's name, and replaces its
+ * channel when that fails or the identity changes (docs/design/connections.md).
+ *
+ * Thread-safe. For the rpc_* modules only. */
+#pragma once
+
+#include <pthread.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_channel.h"
+#include "common/rpc/rpc_timers.h"
+
+/* All fields are private. */
+struct rpc_link {
+    const char
+        *name; /* borrowed: "name:port"; NULL if the address is numeric */
+    struct rpc_timer timer;
+    pthread_mutex_t lock; /* guards what follows */
+    struct rpc_route route;
+    struct rpc_lookup *lookup; /* owned; NULL: none is in progress */
+    /* Owned: the two below, and earlier ones until their exchanges end. */
+    LIST_HEAD(, rpc_channel) channels;
+    struct rpc_channel *current; /* takes new exchanges; NULL: none yet */
+    struct rpc_channel *next;    /* replaces it once connected; may be NULL */
+    bool is_outdated;            /* `current` has earlier credentials */
+    bool is_brief;               /* see rpc_link_init() */
+    int64_t attempt_ms;          /* when the newest channel was created */
+    int64_t used_ms;             /* when the last exchange began */
+};
+
+/* Copies the route and takes over its credentials. If it has no target,
+ * `address` (borrowed) is looked up. With `is_brief`, the link disconnects when
+ * it has not been used for a while. This does not connect. */
+void rpc_link_init(struct rpc_link *link,
+                   const struct rpc_route *route,
+                   const char *address,
+                   bool is_brief);
+
+/* After rpc_timers_stop(), and after all exchanges have ended. */
+void rpc_link_close(struct rpc_link *link);
+
+/* Take over `credentials`. New exchanges use them as soon as a connection with
+ * them is established, so that none waits or fails because of the switch. */
+void rpc_link_set_credentials(struct rpc_link *link,
+                              grpc_channel_credentials *credentials);
+
+/* Begin an exchange. On success the caller starts its batches on
+ * `exchange->call`.
+ *
+ * Errors: -EINPROGRESS  It has begun, and `exchange->start` is called instead.
+ *         -ENOMEM       It has not begun. */
+MUST_CHECK int rpc_link_begin(struct rpc_link *link,
+                              struct rpc_exchange *exchange);
+
+/* Cancel an exchange that has begun. Does nothing if it has ended. */
+void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange);
+
+/* End an exchange whose batches have completed with `status`. Returns the
+ * status that counts, which differs if this side has aborted the call. The
+ * caller then releases `exchange->call`. */
+grpc_status_code rpc_link_end(struct rpc_link *link,
+                              struct rpc_exchange *exchange,
+                              grpc_status_code status);

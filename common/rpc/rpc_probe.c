@@ -1,0 +1,106 @@
+#include "common/rpc/rpc_probe.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_event.h"
+
+struct rpc_probe {
+    struct rpc_event event; /* the tag; first */
+    unsigned n_refs;        /* atomic: the owner and the batch */
+    grpc_channel *channel;  /* owned; may be NULL */
+    grpc_call *call;        /* owned */
+    int rc;
+
+    /* gRPC writes these until the batch has completed. */
+    grpc_metadata_array initial_metadata;
+    grpc_metadata_array trailing_metadata;
+    grpc_status_code status;
+    grpc_slice details;
+};
+
+static void unref(struct rpc_probe *probe)
+{
+    if (__atomic_sub_fetch(&probe->n_refs, 1, __ATOMIC_ACQ_REL) > 0) {
+        return;
+    }
+    grpc_metadata_array_destroy(&probe->initial_metadata);
+    grpc_metadata_array_destroy(&probe->trailing_metadata);
+    grpc_slice_unref(probe->details);
+    grpc_call_unref(probe->call);
+    if (probe->channel != NULL) {
+        grpc_channel_destroy(probe->channel);
+    }
+    free(probe);
+}
+
+static void on_finished(struct rpc_event *event, bool is_ok)
+{
+    struct rpc_probe *probe = (struct rpc_probe *)event;
+
+    (void)is_ok; /* failures are reported in the status */
+    probe->rc = rpc_status_is_reply(probe->status) ? 0 : -EHOSTUNREACH;
+    unref(probe);
+}
+
+static void start_batch(struct rpc_probe *probe)
+{
+    grpc_op ops[4];
+    grpc_call_error error;
+
+    memset(ops, 0, sizeof ops);
+    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    ops[1].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
+    ops[2].op = GRPC_OP_RECV_INITIAL_METADATA;
+    ops[2].data.recv_initial_metadata.recv_initial_metadata =
+        &probe->initial_metadata;
+    ops[3].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
+    ops[3].data.recv_status_on_client.trailing_metadata =
+        &probe->trailing_metadata;
+    ops[3].data.recv_status_on_client.status = &probe->status;
+    ops[3].data.recv_status_on_client.status_details = &probe->details;
+    error = grpc_call_start_batch(probe->call, ops, sizeof ops / sizeof *ops,
+                                  &probe->event, NULL);
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+}
+
+struct rpc_probe *rpc_probe_start(grpc_channel *channel,
+                                  bool owns_channel,
+                                  grpc_completion_queue *cq)
+{
+    struct rpc_probe *probe = calloc(1, sizeof *probe);
+
+    if (probe == NULL) {
+        if (owns_channel) {
+            grpc_channel_destroy(channel);
+        }
+        return NULL;
+    }
+    probe->event.run = on_finished;
+    probe->n_refs = 2;
+    probe->channel = owns_channel ? channel : NULL;
+    probe->call = rpc_grpc_call(channel, cq, RPC_PROBE_METHOD, INT64_MAX);
+    probe->rc = -EINPROGRESS;
+    grpc_metadata_array_init(&probe->initial_metadata);
+    grpc_metadata_array_init(&probe->trailing_metadata);
+    probe->details = grpc_empty_slice();
+    start_batch(probe);
+    return probe;
+}
+
+int rpc_probe_result(const struct rpc_probe *probe)
+{
+    return probe->rc;
+}
+
+void rpc_probe_free(struct rpc_probe *probe)
+{
+    if (probe != NULL) {
+        (void)grpc_call_cancel(probe->call, NULL);
+        unref(probe);
+    }
+}

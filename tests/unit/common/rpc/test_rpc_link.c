@@ -1,0 +1,279 @@
+/* Deadlines, probes, reconnection and name look-ups.
+ *
+ * All tests run as if the wall clock had just been set far back: no timed wait
+ * of gRPC ends, so none of its timers fires. The resolver is simulated. */
+#include <dlfcn.h>
+#include <errno.h>
+#include <linux/futex.h>
+#include <netdb.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/rpc/rpc_args.h"
+#include "tests/lib/cut_links.h"
+#include "tests/lib/loopback.h"
+#include "tests/lib/rpc_world.h"
+#include "tests/run_suite.h"
+
+#define PATIENCE_MS 30000
+#define DAY_MS      86400000
+
+/* Longer than it takes to declare a server unresponsive. */
+#define VERDICT_MS 6000
+
+enum resolver_state {
+    RESOLVER_WORKS,
+    RESOLVER_FAILS,
+    RESOLVER_OUTDATED, /* returns an address on which nothing listens */
+    RESOLVER_HANGS,
+};
+
+static _Atomic bool is_clock_behind;
+static _Atomic enum resolver_state resolver;
+static char host[INET_ADDRSTRLEN];
+static char listen_address[32];
+static struct cut_links *proxy;
+
+long late_syscall(long number,
+                  long a,
+                  long op,
+                  long c,
+                  const struct timespec *until,
+                  long e,
+                  long f) __asm__("syscall");
+int fake_lookup(const char *name,
+                const char *service,
+                const struct addrinfo *hints,
+                struct addrinfo **ret_infos) __asm__("__wrap_getaddrinfo");
+int real_lookup(const char *name,
+                const char *service,
+                const struct addrinfo *hints,
+                struct addrinfo **ret_infos) __asm__("__real_getaddrinfo");
+
+/* Replaces syscall(2), with which Abseil waits for a time of the wall clock. */
+long late_syscall(long number,
+                  long a,
+                  long op,
+                  long c,
+                  const struct timespec *until,
+                  long e,
+                  long f)
+{
+    const struct timespec slice = { .tv_nsec = 50000000 };
+    void *symbol = dlsym(RTLD_NEXT, "syscall");
+    long (*next)(long, ...);
+
+    memcpy(&next, &symbol, sizeof next);
+    while (number == SYS_futex && (op & FUTEX_CLOCK_REALTIME) != 0 &&
+           until != NULL && until->tv_sec > 0 && is_clock_behind) {
+        long rc =
+            next(number, a, FUTEX_WAIT | (op & FUTEX_PRIVATE_FLAG), c, &slice);
+
+        if (rc == 0 || errno != ETIMEDOUT) {
+            return rc;
+        }
+    }
+    return next(number, a, op, c, until, e, f);
+}
+
+/* Plain text allows only the name "localhost". In capitals it always works. */
+int fake_lookup(const char *name,
+                const char *service,
+                const struct addrinfo *hints,
+                struct addrinfo **ret_infos)
+{
+    enum resolver_state state = RESOLVER_WORKS;
+
+    while (strcmp(name, "localhost") == 0 &&
+           (state = resolver) == RESOLVER_HANGS) {
+        (void)poll(NULL, 0, 10);
+    }
+    if (state == RESOLVER_FAILS) {
+        return EAI_AGAIN;
+    }
+    return real_lookup(state == RESOLVER_OUTDATED ? "127.63.0.1" : host,
+                       service, hints, ret_infos);
+}
+
+static void choose_peer(const char *name, int port)
+{
+    char address[64];
+
+    (void)snprintf(address, sizeof address, "%s:%d", name, port);
+    ck_assert_int_eq(rpc_client_node(client, 1, address, &peer), 0);
+}
+
+/* `peer` reaches the server through the proxy. */
+static void set_up(void)
+{
+    int ports[3] = { 0 };
+
+    is_clock_behind = true;
+    rpc_setup();
+    world_stop(&world);
+    (void)snprintf(host, sizeof host, "%s", loopback_host());
+    (void)snprintf(listen_address, sizeof listen_address, "%s:0", host);
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    ports[1] = rpc_server_port(world.server);
+    (void)snprintf(listen_address, sizeof listen_address, "%s:%d", host,
+                   ports[1]);
+    proxy = cut_links_new(2, ports);
+    choose_peer(host, cut_links_port(proxy, 2, 1));
+}
+
+static void tear_down(void)
+{
+    is_clock_behind = false;
+    cut_links_free(proxy);
+    rpc_teardown();
+    resolver = RESOLVER_WORKS;
+}
+
+START_TEST(grpc_sends_no_keepalive_pings)
+{
+    const grpc_channel_args *all[] = { &rpc_args_control, &rpc_args_data,
+                                       &rpc_args_server };
+    int time_ms = 0;
+
+    for (size_t i = 0; i < all[_i]->num_args; i++) {
+        if (strcmp(all[_i]->args[i].key, GRPC_ARG_KEEPALIVE_TIME_MS) == 0) {
+            time_ms = all[_i]->args[i].value.integer;
+        }
+    }
+    ck_assert_int_gt(time_ms, DAY_MS);
+}
+END_TEST
+
+START_TEST(calls_and_waits_time_out)
+{
+    rpc_sync_until_served(PATIENCE_MS);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, -1), -ETIMEDOUT);
+    ck_assert_int_eq(rpc_sync(ORDER_HOLD, 300), -ETIMEDOUT);
+    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 100), -ETIMEDOUT);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+}
+END_TEST
+
+START_TEST(a_restarted_server_is_reconnected)
+{
+    rpc_sync_until_served(PATIENCE_MS);
+    world_stop(&world);
+    for (int i = 0; i < 5; i++) {
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    }
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
+START_TEST(short_calls_detect_an_unresponsive_connection)
+{
+    rpc_sync_until_served(PATIENCE_MS);
+    cut_links_set(proxy, 1, true);
+    /* First the connection hangs, and then the attempt to make a new one. */
+    for (int n_failures = 0; n_failures < 3;) {
+        n_failures += rpc_sync(ORDER_ANSWER, 300) == -EHOSTUNREACH;
+    }
+    ck_assert(!rpc_peer_is_up(peer));
+    cut_links_set(proxy, 1, false);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
+START_TEST(held_calls_last_as_long_as_the_server_responds)
+{
+    struct rpc_call calls[RPC_CONCURRENT_CALLS_MAX] = { 0 };
+    size_t n = _i == 0 ? 1 : N(calls);
+
+    for (size_t i = 0; i < n; i++) {
+        rpc_start_sync(queue, peer, &calls[i], ORDER_HOLD,
+                       clock_mono_ms() + DAY_MS);
+    }
+    world_await_held(&world, n);
+    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + VERDICT_MS),
+                     -ETIMEDOUT);
+    cut_links_set(proxy, 1, true);
+    for (size_t i = 0; i < n; i++) {
+        rpc_await(&calls[i]);
+        ck_assert_int_eq(calls[i].rc, -EHOSTUNREACH);
+        rpc_call_clear(&calls[i]);
+    }
+}
+END_TEST
+
+START_TEST(a_name_is_looked_up_until_it_leads_to_the_server)
+{
+    resolver = _i == 0 ? RESOLVER_FAILS : RESOLVER_OUTDATED;
+    choose_peer("localhost", rpc_server_port(world.server));
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    resolver = RESOLVER_WORKS;
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
+START_TEST(a_slow_look_up_delays_only_the_calls_that_need_it)
+{
+    struct rpc_call waiting = { 0 };
+    struct rpc_call cancelled = { 0 };
+
+    resolver = RESOLVER_HANGS;
+    choose_peer("localhost", rpc_server_port(world.server));
+    rpc_start_sync(queue, peer, &waiting, ORDER_ANSWER,
+                   clock_mono_ms() + DAY_MS);
+    rpc_start_sync(queue, peer, &cancelled, ORDER_ANSWER,
+                   clock_mono_ms() + DAY_MS);
+    rpc_call_cancel(&cancelled);
+    rpc_await(&cancelled);
+    ck_assert_int_eq(cancelled.rc, -ECANCELED);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, 100), -ETIMEDOUT);
+    choose_peer("LOCALHOST", rpc_server_port(world.server));
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+    ck_assert(!waiting.is_finished);
+    resolver = RESOLVER_WORKS;
+    rpc_await(&waiting);
+    ck_assert_int_eq(waiting.rc, 0);
+    rpc_call_clear(&waiting);
+    rpc_call_clear(&cancelled);
+}
+END_TEST
+
+/* The client is then freed while its look-up still hangs. */
+START_TEST(known_addresses_outlast_the_resolver)
+{
+    choose_peer("localhost", rpc_server_port(world.server));
+    rpc_sync_until_served(PATIENCE_MS);
+    resolver = RESOLVER_HANGS;
+    world_stop(&world);
+    for (int i = 0; i < 5; i++) {
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    }
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("rpc_link");
+    TCase *tcase = tcase_create("rpc_link");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, grpc_sends_no_keepalive_pings, 0, 3);
+    tcase_add_test(tcase, calls_and_waits_time_out);
+    tcase_add_test(tcase, a_restarted_server_is_reconnected);
+    tcase_add_test(tcase, short_calls_detect_an_unresponsive_connection);
+    tcase_add_loop_test(tcase, held_calls_last_as_long_as_the_server_responds,
+                        0, 2);
+    tcase_add_loop_test(tcase, a_name_is_looked_up_until_it_leads_to_the_server,
+                        0, 2);
+    tcase_add_test(tcase, a_slow_look_up_delays_only_the_calls_that_need_it);
+    tcase_add_test(tcase, known_addresses_outlast_the_resolver);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
