@@ -17,5 +17,8 @@
 /* The Raft log has a redo log. */
 #define FEATURE_LEVEL_REDO_LOG FEATURE_LEVEL_WHOLE_FILES
 
+/* Shards keep the objects that a backup refers to. */
+#define FEATURE_LEVEL_HOLDS FEATURE_LEVEL_GRANTS
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS

@@ -13,6 +13,7 @@
 #include "ctl/join.h"
 #include "ctl/local_cluster.h"
 #include "proto/cluster_settings.h"
+#include "proto/hold_client.h"
 
 /* A longer operand without a dot is not a host name. */
 #define LABEL_LENGTH_MAX 63u
@@ -310,6 +311,8 @@ static const struct {
     { "weight", 'w', true, IN(NODE_ADD) },
     { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
     { "for", 'f', true, IN(NODE_MAINTENANCE) },
+    { "keep", 'k', true, IN(BACKUP) },
+    { "release", 'r', false, IN(BACKUP) },
     { "valid", 'V', true, IN(NODE_TOKEN) },
     { "dir", 'd', true, IN(NODE_JOIN) | ON_DISKS },
     { "path", 'p', true, ADD_CLIENTS },
@@ -357,6 +360,7 @@ static void take_plain(struct arguments *arguments, int key, const char *value)
     arguments->now |= key == 'n';
     arguments->allow_deletion |= key == 'D';
     arguments->cancel |= key == 'C';
+    arguments->release |= key == 'r';
     arguments->no_start |= key == 'S';
     arguments->dry_run |= key == 'y';
     arguments->no_wait |= key == 'W';
@@ -393,6 +397,9 @@ static int take_option(struct arguments *arguments,
                                       &arguments->valid_s, msg);
     case 'f':
         return argument_parse_seconds("--for", value, CLUSTER_MAINTENANCE_S_MAX,
+                                      &arguments->duration_s, msg);
+    case 'k':
+        return argument_parse_seconds("--keep", value, HOLD_S_MAX,
                                       &arguments->duration_s, msg);
     case 'p':
         return argument_parse_subtree(value, arguments, msg);
@@ -526,7 +533,7 @@ static bool is_optional(const struct arguments *arguments, enum operand operand)
     }
     return operand == ARG_NONE || operand == ARG_POLICY ||
            operand == ARG_WORDS || operand == ARG_DISKS ||
-           operand == ARG_NEW_DISK;
+           operand == ARG_NEW_DISK || arguments->release;
 }
 
 /* --------------------------------------------------------- the command line */
@@ -591,6 +598,9 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
         error = "--owner needs --path with a directory to create";
     } else if (arguments->recursive && arguments->policy == NULL) {
         error = "-R needs a policy to set";
+    } else if (arguments->release &&
+               (arguments->path != NULL || arguments->duration_s != 0)) {
+        error = "--release cannot be combined with a directory or --keep";
     } else if (arguments->cancel && arguments->duration_s != 0) {
         error = "--for and --cancel cannot be combined";
     } else if (arguments->command == COMMAND_NODE_ZONE &&

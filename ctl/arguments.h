@@ -113,7 +113,7 @@ struct arguments {
     uint32_t node;     /* node commands other than add and join */
     uint32_t n_disks;  /* cluster create, node add, node token; 0: not given */
     uint32_t valid_s;  /* node token */
-    uint32_t duration_s; /* node maintenance; 0: not given */
+    uint32_t duration_s; /* node maintenance, backup; 0: not given */
 
     bool json;                 /* print JSON */
     bool verbose;              /* status: list all shards */
@@ -123,6 +123,7 @@ struct arguments {
     bool now;                  /* scrub, repair: start a pass now */
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain, node maintenance: end it */
+    bool release;              /* backup: free the data kept for backups */
     bool no_start;             /* cluster create, node join, disk */
     bool dry_run;              /* shards: only print the plan */
     bool no_wait;              /* shards: do not wait for the moves */

@@ -255,6 +255,10 @@ static const char df_page[] =
     "parity, and count only space that can hold whole stripes, with each block on a\n"
     "different node.\n"
     "\n"
+    "The used space includes data that no file needs any more, but that is kept for a\n"
+    "backup. A further line shows its size and the time left; in JSON, these are\n"
+    "kept_for_backup and kept_for_backup_seconds. See gabion backup --help.\n"
+    "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION
     "\n"
     "Exit status: 0 success; 2 cluster unreachable; 3 usage error.\n"
@@ -507,7 +511,8 @@ static const char s3_page[] =
     "  gabion client limit web --ops 500 --bytes 20M\n";
 
 static const char backup_page[] =
-    "gabion backup DIR --cluster HOST\n"
+    "gabion backup DIR --cluster HOST [--keep TIME]\n"
+    "gabion backup --release --cluster HOST\n"
     "\n"
     "Write a consistent copy of all metadata to the new directory DIR: names,\n"
     "attributes, the locations of file data, and files of up to 16 KiB. The cluster\n"
@@ -519,9 +524,17 @@ static const char backup_page[] =
     "restore --help. It does not contain larger files. To protect those against\n"
     "deletion, or against more failures than their policy tolerates, copy them.\n"
     "\n"
+    "The cluster keeps the file data that the backup refers to until a later backup\n"
+    "succeeds, but at most for TIME. Until then, deleting or overwriting that data\n"
+    "frees no space. gabion df shows how much is kept.\n"
+    "\n"
     "This command needs gabion-storaged, from the package gabion-server.\n"
     "\n"
-    "Options:\n" CLUSTER_OPTIONS
+    "Options:\n"
+    "  --keep TIME      the longest to keep the data, up to 365d (default: 7d)\n"
+    "  --release        take no backup, and free the data kept for all backups. After\n"
+    "                   a restore of one, even unchanged files may be unreadable.\n"
+    CLUSTER_OPTIONS
     "\n"
     "Exit status: 0 success; 1 backup written, but the metadata is inconsistent or\n"
     "some small files could not be read (run gabion fsck); 2 failure, no backup\n"

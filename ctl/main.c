@@ -1,5 +1,6 @@
 /* gabion: the administrator's command. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,7 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "ctl/arguments.h"
 #include "ctl/client.h"
 #include "ctl/create.h"
@@ -31,6 +33,7 @@
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
 #include "proto/cluster_client.h"
+#include "proto/hold_client.h"
 
 #define MAP_TIMEOUT_MS   4000
 #define STATS_TIMEOUT_MS 3000
@@ -361,6 +364,25 @@ static int run_policy(const struct arguments *arguments)
     return finish(rc, &msg);
 }
 
+/* gabion backup --release */
+static int release_backups(struct rpc_client *rpc,
+                           const struct cluster_map *map)
+{
+    Gabion__ChangeHold change = GABION__CHANGE_HOLD__INIT;
+    struct errmsg msg = { "" };
+    int rc = 0;
+
+    change.action = GABION__HOLD_ACTION__HOLD_END_ALL;
+    if (map->feature_level >= FEATURE_LEVEL_HOLDS) {
+        rc = hold_client_change(rpc, map, &change, &msg);
+    }
+    if (rc == 0) {
+        (void)puts("the cluster no longer keeps data for existing backups: "
+                   "take a new one soon");
+    }
+    return finish(rc, &msg);
+}
+
 static int run_command(struct rpc_client *rpc,
                        struct cluster_map *map,
                        const struct arguments *arguments)
@@ -392,6 +414,8 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_NODE_ADD:
     case COMMAND_NODE_ZONE:
         return run_with_operands(rpc, map, arguments);
+    case COMMAND_BACKUP:
+        return release_backups(rpc, map);
     case COMMAND_DF:
         return finish(df_show(rpc, map, arguments->json, stdout, &msg), &msg);
     case COMMAND_CLIENT_ADD:
@@ -525,10 +549,12 @@ static int exec_storaged(enum command command, int argc, char **argv)
                 "gabion-server, or add the program to PATH");
 }
 
-/* Pass the directory, the identity and the seeds to gabion-storaged. */
+/* Pass the directory, the identity, --keep and the seeds to gabion-storaged. */
 static int run_backup(const struct arguments *arguments)
 {
-    size_t n = 4 + arguments->n_seeds;
+    size_t first_seed = arguments->duration_s != 0 ? 5 : 4;
+    size_t n = first_seed + arguments->n_seeds;
+    char keep[32];
     char **words = calloc(n, sizeof *words);
     char *dir = strdup(arguments->path);
     char *identity =
@@ -538,7 +564,12 @@ static int run_backup(const struct arguments *arguments)
     if (words != NULL && dir != NULL && identity != NULL) {
         words[2] = dir;
         words[3] = identity;
-        memcpy(words + 4, arguments->seeds,
+        if (arguments->duration_s != 0) {
+            (void)snprintf(keep, sizeof keep, "--keep=%" PRIu32,
+                           arguments->duration_s);
+            words[4] = keep;
+        }
+        memcpy(words + first_seed, arguments->seeds,
                arguments->n_seeds * sizeof *arguments->seeds);
         status = exec_storaged(COMMAND_BACKUP, (int)n, words);
     }
@@ -573,7 +604,7 @@ int main(int argc, char **argv)
                arguments.command == COMMAND_EXTRACT ||
                arguments.command == COMMAND_RESTORE) {
         status = exec_storaged(arguments.command, argc, argv);
-    } else if (arguments.command == COMMAND_BACKUP) {
+    } else if (arguments.command == COMMAND_BACKUP && !arguments.release) {
         status = run_backup(&arguments);
     } else if (arguments.command == COMMAND_DASHBOARD) {
         status = run_dashboard(&arguments);

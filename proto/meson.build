@@ -30,6 +30,7 @@ proto_sources = files(
   'failure_domain.c',
   'join_address.c',
   'key_client.c',
+  'hold_client.c',
   'leader_call.c',
   'legacy_map.c',
   'map_follow.c',

@@ -10,15 +10,20 @@
 #include "common/clock.h"
 #include "common/command_line.h"
 #include "common/config.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "proto/cluster_client.h"
+#include "proto/hold_client.h"
 #include "storaged/backup/backup.h"
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"
 #include "storaged/offline.h"
 
 #define MAP_TIMEOUT_MS 10000
+#define LEVEL_WAIT_MS  10000
+#define LEVEL_POLL_NS  250000000
 #define KEEP_DEFAULT   "7d"
+#define KEEP_OPTION    "--keep="
 
 /* Exit statuses, as listed in --help. */
 enum {
@@ -50,10 +55,11 @@ static void print_time(int64_t time_ns, char ret_text[32])
 
 static int take_backup(struct rpc_client *rpc,
                        struct cluster_map *map,
-                       const char *dir)
+                       const char *dir,
+                       uint32_t keep_s)
 {
     const struct backup backup = {
-        .rpc = rpc, .map = map, .dir = dir, .progress = stderr
+        .rpc = rpc, .map = map, .dir = dir, .keep_s = keep_s, .progress = stderr
     };
     struct backup_result result;
     struct errmsg msg = { "" };
@@ -67,6 +73,12 @@ static int take_backup(struct rpc_client *rpc,
     print_time(result.taken_ns, taken);
     (void)printf("%s: backup of all metadata as of %s, %" PRIu64 " KiB\n", dir,
                  taken, result.size >> 10);
+    if (map->feature_level < FEATURE_LEVEL_HOLDS) {
+        (void)fputs(
+            "warning: the cluster cannot keep the data that this backup refers "
+            "to: take another when all nodes have been upgraded and are up\n",
+            stderr);
+    }
     if (result.n_inconsistencies > 0) {
         (void)printf("the metadata has %" PRIu64
                      " inconsistencies: run gabion fsck --metadata\n",
@@ -81,28 +93,60 @@ static int take_backup(struct rpc_client *rpc,
                                                                  : EXIT_PART;
 }
 
+/* A new or upgraded cluster raises its feature level within seconds. Wait for
+ * that, so that it can hold the backup's objects. */
+static int get_map(struct rpc_client *rpc,
+                   struct cluster_query *query,
+                   struct cluster_map **ret_map,
+                   struct errmsg *msg)
+{
+    const struct timespec rest = { .tv_nsec = LEVEL_POLL_NS };
+    int64_t end_ms = clock_mono_ms() + LEVEL_WAIT_MS;
+
+    for (;;) {
+        int rc;
+
+        query->deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
+        rc = cluster_client_get_map(rpc, query, ret_map, msg);
+        if (rc != 0 || (*ret_map)->feature_level >= FEATURE_LEVEL_HOLDS ||
+            clock_mono_ms() >= end_ms) {
+            return rc;
+        }
+        cluster_map_unref(*ret_map);
+        *ret_map = NULL;
+        (void)nanosleep(&rest, NULL);
+    }
+}
+
 int backup_main(int argc, char *const *argv)
 {
-    struct cluster_query query = { .deadline_ms =
-                                       clock_mono_ms() + MAP_TIMEOUT_MS };
+    struct cluster_query query = { 0 };
     struct rpc_client *rpc = NULL;
     struct cluster_map *map = NULL;
     struct errmsg msg = { "" };
+    const char *keep = KEEP_DEFAULT;
+    uint32_t keep_s = 0;
+    int first_seed = 3;
     int status = EXIT_FAILED;
     int rc;
 
-    if (argc < 4) {
+    if (argc > first_seed &&
+        strncmp(argv[first_seed], KEEP_OPTION, strlen(KEEP_OPTION)) == 0) {
+        keep = argv[first_seed++] + strlen(KEEP_OPTION);
+    }
+    if (argc <= first_seed ||
+        config_parse_seconds(keep, 1, HOLD_S_MAX, &keep_s) != 0) {
         return fail("backup", EXIT_USAGE, "see gabion backup --help");
     }
     log_set_level(LOG_WARN);
-    query.seeds = (const char *const *)argv + 3;
-    query.n_seeds = (size_t)argc - 3;
+    query.seeds = (const char *const *)argv + first_seed;
+    query.n_seeds = (size_t)(argc - first_seed);
     rc = cluster_client_new(*argv[2] != '\0' ? argv[2] : NULL, &rpc, &msg);
     if (rc == 0) {
-        rc = cluster_client_get_map(rpc, &query, &map, &msg);
+        rc = get_map(rpc, &query, &map, &msg);
     }
     if (rc == 0) {
-        status = take_backup(rpc, map, argv[1]);
+        status = take_backup(rpc, map, argv[1], keep_s);
     } else {
         (void)fail("backup", status,
                    msg.text[0] != '\0' ? msg.text : err_text(rc));
@@ -131,17 +175,17 @@ static const char restore_usage[] =
 "  4. Start all nodes. The others copy the metadata from the restored node.\n"
 "  5. Run gabion fsck to list the damaged files.\n"
 "\n"
-"All names and attributes return to the time of the backup. Files that have not\n"
-"changed since then are intact. Data that was deleted or overwritten after the\n"
-"backup may be gone, which gabion fsck reports. Data written after the backup\n"
+"All names and attributes return to the time of the backup. All files are intact\n"
+"if the cluster still kept the backup's data: see gabion backup --help. Otherwise\n"
+"some data may be gone, which gabion fsck reports. Data written after the backup\n"
 "belongs to no file. Its blocks are kept for TIME, in case a newer backup is\n"
 "found, and are then deleted. Deleting many blocks requires confirmation: see\n"
 "--allow-deletion in gabion scrub --help.\n"
 "\n"
 "Options:\n"
 "  --config FILE  the node's storaged.conf\n"
-"  --keep TIME    how long to keep blocks that the backup does not reference,\n"
-"                 such as 12h (default: " KEEP_DEFAULT ")\n"
+"  --keep TIME    how long to keep blocks that the backup does not reference, and\n"
+"                 its own data as in gabion backup, such as 12h (default: " KEEP_DEFAULT ")\n"
 "  --help         show this help\n"
 "\n"
 "Exit status: 0 success; 2 failure, for example because the node is running or\n"

@@ -1,9 +1,60 @@
 #include "ctl/status/df.h"
 
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/config.h"
 #include "ctl/status/bottleneck.h"
+#include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/cluster_space.h"
+
+#define STATS_TIMEOUT_MS 2000
+
+/* The data that only backups need. */
+struct kept {
+    uint64_t size; /* net of the default policy's parity, like all figures */
+    uint64_t left_s;
+};
+
+/* Each shard's figures are those of its most advanced replica that replies.
+ * They ignore compression, so the sum is limited to `used`. */
+static struct kept sum_kept(const struct cluster_status *status, uint64_t used)
+{
+    const struct objio_policy *policy = &status->map->policy;
+    struct kept kept = { 0 };
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+        const struct replica_status *best = &shard->replicas[0];
+
+        for (size_t j = 1; j < shard->n_replicas; j++) {
+            if (shard->replicas[j].applied > best->applied) {
+                best = &shard->replicas[j];
+            }
+        }
+        kept.size += best->kept_size;
+        kept.left_s = MAX(kept.left_s, howmany(best->kept_ms, 1000));
+    }
+    kept.size = MIN(kept.size * policy->k / (policy->k + policy->m), used);
+    return kept;
+}
+
+static void print_kept(const struct kept *kept, FILE *file)
+{
+    uint64_t unit_s = kept->left_s > 3600 ? 3600 : 60;
+    uint64_t left_s = MIN(roundup(kept->left_s, unit_s), UINT32_MAX);
+
+    if (kept->size > 0 && left_s > 0) {
+        (void)fprintf(file,
+                      "%s of the used space is kept for a backup, until the "
+                      "next one or for %s.\n"
+                      "To free it now: gabion backup --release\n",
+                      size_text(kept->size).text,
+                      config_print_seconds((uint32_t)left_s).text);
+    }
+}
 
 static void print(uint64_t total, uint64_t available, FILE *file)
 {
@@ -17,13 +68,15 @@ static void print(uint64_t total, uint64_t available, FILE *file)
 }
 
 int df_show(struct rpc_client *rpc,
-            const struct cluster_map *map,
+            struct cluster_map *map,
             bool json,
             FILE *file,
             struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
+    struct cluster_status status;
     struct errmsg warning;
+    struct kept kept;
     uint64_t total;
     uint64_t available;
     int rc = cluster_space_query(rpc, map, &space);
@@ -40,13 +93,24 @@ int df_show(struct rpc_client *rpc,
     }
     cluster_space_clear(&space);
     available = available < total ? available : total;
+    rc = status_collect(rpc, map, clock_mono_ms() + STATS_TIMEOUT_MS, &status);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot query the shards: %s", err_text(rc));
+        return rc;
+    }
+    kept = sum_kept(&status, total - available);
+    status_clear(&status);
     if (json) {
-        json_print(json_pack("{s:o, s:o, s:o}", "total", json_uint(total),
-                             "used", json_uint(total - available), "available",
-                             json_uint(available)),
+        json_print(json_pack("{s:o, s:o, s:o, s:o, s:o}", "total",
+                             json_uint(total), "used",
+                             json_uint(total - available), "available",
+                             json_uint(available), "kept_for_backup",
+                             json_uint(kept.size), "kept_for_backup_seconds",
+                             json_uint(kept.left_s)),
                    file);
     } else {
         print(total, available, file);
+        print_kept(&kept, file);
     }
     return 0;
 }

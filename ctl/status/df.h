@@ -11,7 +11,7 @@
 /* Query the nodes and print the result as text or as one JSON object. Errors,
  * described in `msg`: no node replies; -ENOMEM */
 MUST_CHECK int df_show(struct rpc_client *rpc,
-                       const struct cluster_map *map,
+                       struct cluster_map *map,
                        bool json,
                        FILE *file,
                        struct errmsg *msg);

@@ -128,6 +128,8 @@ static void take_replica(struct replica_status *replica,
     replica->n_inodes = reply->n_inodes;
     replica->n_objects = reply->n_objects;
     replica->n_garbage = reply->n_garbage;
+    replica->kept_size = reply->kept_size;
+    replica->kept_ms = reply->kept_ms;
     replica->n_sessions = reply->n_sessions;
     replica->n_leases = reply->n_leases;
     replica->n_repair = reply->n_repair;

@@ -79,6 +79,7 @@ struct replica_status {
     uint64_t layout;
     uint64_t repair_bytes_per_s, repair_objects_per_hour;
     uint64_t n_lost, n_passes;
+    uint64_t kept_size, kept_ms;
     uint64_t n_rewrite, rewrite_bytes_per_s;
     /* Policies of its objects: bit m of element k is set for k+m. */
     uint16_t policies[EC_K_MAX + 1];

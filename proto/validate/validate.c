@@ -628,6 +628,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_OPEN_SESSION:
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:
+    case GABION__OP__BODY_CHANGE_HOLD:
     case GABION__OP__BODY_LEAP:
     case GABION__OP__BODY_MIGRATE:
         return 0;

@@ -62,6 +62,7 @@ static const struct rule {
     { "/gabion.Meta/ListMounts", LEVEL_ADMINS },
     { "/gabion.Meta/ListObjects", LEVEL_ADMINS },
     { "/gabion.Meta/Repair", LEVEL_ADMINS },
+    { "/gabion.Meta/Hold", LEVEL_ADMINS },
     { "/gabion.Meta/Pause", LEVEL_ADMINS },
     { "/gabion.Raft/FetchDatabase", LEVEL_ADMINS },
 

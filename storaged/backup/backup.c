@@ -10,13 +10,12 @@
 
 #include "common/container.h"
 #include "common/fd_io.h"
-#include "common/feature.h"
 #include "common/terminal/progress.h"
 #include "common/thread/thread_pool.h"
+#include "storaged/backup/backup_hold.h"
 #include "storaged/backup/backup_manifest.h"
 #include "storaged/backup/backup_packs.h"
 #include "storaged/backup/backup_point.h"
-#include "storaged/backup/garbage_hold.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "storaged/meta/query/meta_check.h"
@@ -46,6 +45,7 @@ struct backup_run {
     const struct backup *backup; /* borrowed */
     char *dir;                   /* owned: DIR.partial */
     char *meta;                  /* owned: DIR.partial/meta */
+    struct backup_hold *hold;    /* owned */
     struct backup_source sources[SHARDS_MAX];
     struct shard_job jobs[SHARDS_MAX];
     size_t n_shards;
@@ -384,10 +384,7 @@ static int publish(struct backup_run *run)
  */
 static int copy_all(struct backup_run *run)
 {
-    struct garbage_hold *hold = NULL;
-    int rc = run->backup->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES
-                 ? garbage_hold_new(run->backup->rpc, run->backup->map, &hold)
-                 : 0;
+    int rc = backup_hold_new(run->backup, &run->hold, run->msg);
 
     for (unsigned i = 1; rc == 0; i++) {
         rc = fetch_snapshot(run);
@@ -401,7 +398,6 @@ static int copy_all(struct backup_run *run)
         run->missed = (struct backup_packs_missed){ 0 };
         rc = make_partial(run);
     }
-    garbage_hold_free(hold);
     return rc;
 }
 
@@ -439,6 +435,7 @@ static void end(struct backup_run *run)
     for (size_t i = 0; i < run->n_shards; i++) {
         free(run->jobs[i].path);
     }
+    backup_hold_free(run->hold);
     free(run->meta);
     free(run->dir);
     (void)pthread_mutex_destroy(&run->lock);
@@ -472,7 +469,14 @@ int backup_take(const struct backup *backup,
         rc = write_list(run);
     }
     if (rc == 0) {
+        rc = backup_hold_seal(run->hold, run->msg);
+    }
+    if (rc == 0) {
         rc = publish(run);
+    }
+    if (rc == 0) { /* an earlier backup may have what this one lacks */
+        backup_hold_commit(run->hold, ret_result->n_missed == 0 &&
+                                          ret_result->n_inconsistencies == 0);
     }
     if (rc != 0 && is_begun) {
         remove_partial(run);

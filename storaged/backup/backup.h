@@ -12,7 +12,8 @@ struct backup {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* borrowed: the newest */
     const char *dir;         /* the directory to create (backup_manifest.h) */
-    FILE *progress;          /* receives progress output; NULL: none */
+    uint32_t keep_s; /* the longest that the cluster keeps its objects */
+    FILE *progress;  /* receives progress output; NULL: none */
 };
 
 /* Describes a completed backup. */
@@ -28,7 +29,7 @@ struct backup_result {
  * transaction that was in progress is either committed or aborted, and all
  * mount sessions are closed.
  * Errors, described in `msg`: -EEXIST `dir` exists; those of
- * backup_point_find() and copy_fetch_run() */
+ * backup_hold.h, backup_point_find() and copy_fetch_run() */
 MUST_CHECK int backup_take(const struct backup *backup,
                            struct backup_result *ret_result,
                            struct errmsg *msg);

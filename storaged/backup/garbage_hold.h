@@ -1,5 +1,6 @@
 /* Keeps the shards from deleting garbage while a backup runs, so that the packs
- * to which its databases refer stay readable (backup_packs.h).
+ * to which its databases refer stay readable (backup_packs.h). It is for
+ * clusters below FEATURE_LEVEL_HOLDS.
  *
  * A thread renews the hold at every replica, so it survives a change of leader
  * and ends soon after the process. It is best effort: a replica that has just

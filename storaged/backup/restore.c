@@ -478,6 +478,7 @@ static int make_all(struct work *work)
     int rc = map_edit_new_id(&work->shards.seed);
 
     work->shards.previous = load_record(work);
+    work->shards.hold_ms = (uint64_t)work->restore->keep_ms;
     work->shards.kept_until_ns =
         clock_real_ns() + work->restore->keep_ms * 1000000;
     for (uint32_t i = 0; i < work->list->n_shard && rc == 0; i++) {

@@ -149,6 +149,7 @@ static bool is_complete(const struct arguments *arguments)
     case COMMAND_NODE_ADD:
         return arguments->address != NULL && is_weight_valid(arguments->weight);
     case COMMAND_BACKUP:
+        return (arguments->path != NULL) != arguments->release;
     case COMMAND_POLICY:
     case COMMAND_CLUSTER_CREATE:
         return arguments->path != NULL;

@@ -113,5 +113,6 @@ rm -r "$work"/cluster/node*/data/meta
 up_and_mount
 check_copy "$mnt/$c" "restored"
 rm -r "${mnt:?}/$c"
+gabion backup --release >/dev/null
 wait_until 240 has 0 object || fail "objects are left"
 check_metadata

@@ -64,7 +64,6 @@ touch "$mnt/$locked"
 remount
 kept=$(fingerprint "$mnt/kept")
 wait_until 180 has_some "extent WHERE session >> 60 = 1 AND length < 16384" || fail "no file is packed"
-gabion config set rewrite_after never >/dev/null # the backup will need the objects
 
 echo "a lock follows its file"
 cluster mount "$other" "$MOUNT_OPTIONS" >/dev/null

@@ -166,6 +166,8 @@ unit_tests = {
     'lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_copy.c': ['lib/copy_liar.c', 'lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_db.c': ['lib/meta_fixture.c'],
+  'storaged/meta/db/test_meta_hold.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
+    'lib/whole_fixture.c'],
   'storaged/meta/db/test_meta_inline.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
   'storaged/meta/db/test_meta_migrate.c': ['lib/meta_fixture.c'],

@@ -19,6 +19,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
+#include "storaged/meta/db/meta_hold.h"
 
 #define ACK_STEP 64u
 
@@ -210,13 +211,18 @@ static bool is_whole(const Gabion__Op *op)
 
 uint32_t apply_feature_level(const Gabion__Op *op)
 {
+    if (op->body_case == GABION__OP__BODY_CHANGE_HOLD) {
+        return FEATURE_LEVEL_HOLDS;
+    }
     return is_whole(op) ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
 }
 
 uint32_t apply_version(const Gabion__Op *op)
 {
-    if (is_whole(op)) {
-        return 2 + FEATURE_LEVEL_WHOLE_FILES;
+    uint32_t level = apply_feature_level(op);
+
+    if (level != FEATURE_LEVEL_BASE) {
+        return 2 + level;
     }
     switch (op->body_case) {
     case GABION__OP__BODY_SET_ATTR:
@@ -310,6 +316,8 @@ static int dispatch_own(struct apply *apply)
         return apply_reap_orphans(apply, op->reap_orphans);
     case GABION__OP__BODY_FORGET_OBJECTS:
         return apply_forget_objects(apply, op->forget_objects);
+    case GABION__OP__BODY_CHANGE_HOLD:
+        return meta_hold_change(apply->db, op->change_hold);
     case GABION__OP__BODY_SET_MAP:
         return apply_set_map(apply, op->set_map);
     case GABION__OP__BODY_MARK_OBJECTS:

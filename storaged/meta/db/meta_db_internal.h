@@ -23,6 +23,8 @@
  *                          partial index of objects with live = 0, for the
  *                          garbage collector, and one of sparse objects, for
  *                          the rewriter
+ *   hold(number), kept(session, serial)   backups, and the objects that only
+ *                          they need, from feature level 3: see meta_hold.h
  *   rewrite(ino)           files that may have to be rewritten, and why:
  *                          meta_rewrite.h
  *   rewrite_region(ino, number)   the parts of large files that such a note
@@ -59,7 +61,8 @@
  *   I2 a directory's parent contains its dentry; parents form a tree
  *   I3 extents of a file do not overlap and end at or before its size, except
  *      within cuts; allocated is the sum of their lengths
- *   I4 an object's live is the sum of the lengths of the extents on it
+ *   I4 an object's live is the sum of the lengths of the extents on it, plus
+ *      its size for each loan; or its size if it is kept
  *   I5 an inode has nlink 0 if and only if it has an orphan row
  *   I6 a lock belongs to an intent and an intent has locks; an intent of this
  *      shard's own transactions has its record
@@ -96,6 +99,9 @@
  * than half is live, and at least 64 KiB is dead. SQLite uses the partial index
  * only if each comparison begins with a column. */
 #define META_IS_SPARSE "live > 0 AND size > live * 2 AND size - live >= 65536"
+
+/* SQL for the space that the object `o` takes, apart from compression. */
+#define META_SIZE_WITH_PARITY "o.size * (o.k + o.m) / o.k"
 
 /* Query for the bytes of the inline extent at offset ?2 of inode ?1. */
 #define META_INLINE_BYTES \
@@ -241,6 +247,25 @@ enum meta_statement {
     META_INLINE_UPGRADE_CLEAR,
     META_INLINE_UPGRADE_PUT,
     META_INLINE_UPGRADE_END,
+    META_WHOLE_STATEMENTS,
+    /* Prepared from FEATURE_LEVEL_GRANTS on. */
+    META_OBJECT_INSERT_BORN = META_WHOLE_STATEMENTS,
+    META_HOLD_OPEN,
+    META_HOLD_RENEW,
+    META_HOLD_SEAL,
+    META_HOLD_SUPERSEDE,
+    META_HOLD_END,
+    META_HOLD_END_ALL,
+    META_HOLD_AGE,
+    META_HOLD_COVERING,
+    META_HOLD_ENDED,
+    META_HOLD_COUNT,
+    META_HOLD_DELETE,
+    META_KEPT_GET,
+    META_KEPT_FIRST,
+    META_KEPT_INSERT,
+    META_KEPT_DELETE,
+    META_KEPT_COUNT,
     META_STATEMENTS
 };
 

@@ -32,7 +32,14 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE rewrite_region(ino INTEGER, number INTEGER,"
         " PRIMARY KEY (ino, number)) WITHOUT ROWID;"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
-    [FEATURE_LEVEL_GRANTS] = "UPDATE meta SET value = 12 WHERE key = 'format';",
+    [FEATURE_LEVEL_GRANTS] =
+        "ALTER TABLE object ADD COLUMN born INTEGER DEFAULT 0;"
+        "CREATE TABLE hold(number INTEGER PRIMARY KEY, id, sealed, left_ms,"
+        " stamp, size);"
+        "CREATE TABLE kept(session INTEGER, serial INTEGER, hold INTEGER,"
+        " died INTEGER, PRIMARY KEY (session, serial)) WITHOUT ROWID;"
+        "CREATE INDEX kept_hold ON kept(hold);"
+        "UPDATE meta SET value = 12 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.
@@ -81,7 +88,9 @@ int meta_migrate_load_level(struct meta_db *db)
 
     if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
         rc = meta_sql_prepare(&db->writer, meta_statement_texts,
-                              META_STATEMENTS);
+                              level >= FEATURE_LEVEL_GRANTS
+                                  ? META_STATEMENTS
+                                  : META_WHOLE_STATEMENTS);
     }
     if (rc == 0) {
         atomic_store(&db->feature_level, level);

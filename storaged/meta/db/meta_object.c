@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_hold.h"
 
 #define TALLY_CAPACITY_KEPT 4096u
 
@@ -108,7 +109,9 @@ static bool is_astray(const struct meta_db *db, const Gabion__ObjectInfo *info)
 
 static int insert(struct meta_db *db, const struct meta_object_change *change)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_INSERT);
+    bool has_born = meta_db_feature_level(db) >= FEATURE_LEVEL_HOLDS;
+    sqlite3_stmt *statement = meta_db_statement(
+        db, has_born ? META_OBJECT_INSERT_BORN : META_OBJECT_INSERT);
     const Gabion__ObjectInfo *info = change->created;
     /* Only the owner learns when missing blocks have been restored. */
     uint32_t missing = is_borrowed(db, &change->id) ? 0 : info->missing;
@@ -118,8 +121,8 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
                   (int64_t[]){ (int64_t)change->id.session,
                                (int64_t)change->id.serial, (int64_t)info->size,
                                info->k, info->m, info->unit, missing,
-                               change->live },
-                  8);
+                               change->live, (int64_t)db->counters.next_mark },
+                  has_born ? 9 : 8);
     db->counters.n_objects++;
     recent_objects_add(&db->recent, &change->id);
     rc = meta_sql_run(statement);
@@ -160,6 +163,8 @@ int meta_object_flush(struct meta_db *db)
             change->created != NULL ? insert(db, change) : add_live(db, change);
         if (rc == 0 && is_borrowed(db, &change->id)) {
             rc = meta_object_forget(db, &change->id);
+        } else if (rc == 0 && change->live < 0) {
+            rc = meta_hold_keep(db, &change->id);
         }
     }
     meta_object_tally_reset(tally);
@@ -200,11 +205,27 @@ int meta_object_is_known(struct meta_db *db, const struct object_id *id)
     return find(db, META_OBJECT_GET, id);
 }
 
+/* Whether neither extents nor loans refer to the object in the row of
+ * META_OBJECT_GET. */
+static int is_dead(struct meta_db *db,
+                   const struct object_id *id,
+                   sqlite3_stmt *row,
+                   bool *ret_is_dead)
+{
+    int64_t live = sqlite3_column_int64(row, 4);
+
+    *ret_is_dead = live == 0;
+    return live > 0 && live == sqlite3_column_int64(row, 0)
+               ? meta_hold_is_kept(db, id, ret_is_dead)
+               : 0;
+}
+
 int meta_object_live_size(struct meta_db *db,
                           const struct object_id *id,
                           uint64_t *ret_size)
 {
     sqlite3_stmt *row = meta_db_statement(db, META_OBJECT_GET);
+    bool is_garbage = false;
     int rc;
 
     meta_sql_bind(row, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial },
@@ -212,10 +233,10 @@ int meta_object_live_size(struct meta_db *db,
     rc = meta_sql_row(row);
     if (rc == 0) {
         *ret_size = (uint64_t)sqlite3_column_int64(row, 0);
-        rc = sqlite3_column_int64(row, 4) > 0 ? 0 : -ENOENT;
+        rc = is_dead(db, id, row, &is_garbage);
         (void)sqlite3_reset(row);
     }
-    return rc;
+    return is_garbage ? -ENOENT : rc;
 }
 
 /* Handle an object that has no row. */
@@ -267,7 +288,9 @@ int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
     }
     if (rc == 0) {
         rc = compare_known(statement, info);
-        change->is_garbage = sqlite3_column_int64(statement, 4) == 0;
+        if (rc == 0) {
+            rc = is_dead(db, &id, statement, &change->is_garbage);
+        }
         (void)sqlite3_reset(statement);
     }
     return rc;

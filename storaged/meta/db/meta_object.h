@@ -11,6 +11,9 @@
  * after that (apply_refuse.c). Objects that a shard creates itself are named
  * only once.
  *
+ * An object that is *kept* for a backup (meta_hold.h) counts as garbage here,
+ * except that it is marked for repair and is not forgotten.
+ *
  * A *borrowed* object is another shard's (apply_loan.c). It has a row here only
  * while it has live bytes, and is never garbage or marked for repair here. */
 #pragma once

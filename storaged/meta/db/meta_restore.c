@@ -5,6 +5,7 @@
 
 #include "common/mix64.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_hold.h"
 
 /* The range of one counter. */
 struct range {
@@ -184,6 +185,9 @@ int meta_restore(struct meta_db *db,
     rc = restart_counters(&db->counters, restore, highest);
     if (rc == 0) {
         rc = put_kept_until(db, restore->kept_until_ns);
+    }
+    if (rc == 0) {
+        rc = meta_hold_restart(db, restore->hold_ms);
     }
     if (rc == 0 && db->id.shard == 0) {
         rc = put_map(db, restore->map);

@@ -36,6 +36,7 @@ struct meta_ids {
 struct meta_restore {
     const Gabion__ClusterMap *map; /* borrowed: stored in shard 0 */
     int64_t kept_until_ns;         /* unknown blocks are kept until then */
+    uint64_t hold_ms;              /* of the hold on the backup's objects */
     uint64_t seed;                 /* random; selects the distances */
     struct meta_ids previous; /* where an earlier restore started the counters,
                                  which skip from there if they can; or zeros */

@@ -359,6 +359,44 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_INLINE_UPGRADE_PUT] =
         "UPDATE inline_upgrade SET ino = ?1, offset = ?2",
     [META_INLINE_UPGRADE_END] = "DELETE FROM inline_upgrade",
+    [META_OBJECT_INSERT_BORN] =
+        "INSERT INTO object(session, serial, size, k, m, unit, missing, live,"
+        " born) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
+    /* The actions of ChangeHold: ?1 id, ?2 ms, ?3 a new mark, ?4 stamp. */
+    [META_HOLD_OPEN] = "INSERT INTO hold SELECT ?3, ?1, NULL, ?2, ?3, 0"
+                       " WHERE NOT EXISTS (SELECT 1 FROM hold WHERE id = ?1)",
+    [META_HOLD_RENEW] = "UPDATE hold SET left_ms = ?2, stamp = ?3"
+                        " WHERE id = ?1 AND left_ms > 0 AND sealed IS NULL",
+    [META_HOLD_SEAL] =
+        "UPDATE hold SET left_ms = ?2, stamp = ?3,"
+        " sealed = coalesce(sealed, ?3) WHERE id = ?1 AND left_ms > 0",
+    [META_HOLD_SUPERSEDE] =
+        "UPDATE hold SET left_ms = 0 WHERE sealed < (SELECT number FROM hold"
+        " WHERE id = ?1 AND left_ms > 0 AND sealed IS NOT NULL)",
+    [META_HOLD_END] = "UPDATE hold SET left_ms = 0 WHERE id = ?1",
+    [META_HOLD_END_ALL] = "UPDATE hold SET left_ms = 0",
+    [META_HOLD_AGE] = "UPDATE hold SET left_ms = max(left_ms - ?2, 0),"
+                      " stamp = ?3 WHERE stamp <= ?4",
+    /* The newest hold on the object, if that has died at the mark ?3. */
+    [META_HOLD_COVERING] =
+        "SELECT number FROM hold CROSS JOIN object"
+        " WHERE left_ms > 0 AND number < ?3 AND session = ?1 AND serial = ?2"
+        " AND live = 0 AND (sealed IS NULL OR born <= sealed)"
+        " ORDER BY number DESC LIMIT 1",
+    [META_HOLD_ENDED] =
+        "SELECT number FROM hold WHERE left_ms = 0 ORDER BY number LIMIT 1",
+    [META_HOLD_COUNT] =
+        "UPDATE hold SET size = size + ?3 * (SELECT " META_SIZE_WITH_PARITY
+        " FROM object o WHERE session = ?1 AND serial = ?2) WHERE number = ?4",
+    [META_HOLD_DELETE] = "DELETE FROM hold WHERE number = ?1",
+    [META_KEPT_GET] = "SELECT 1 FROM kept WHERE session = ?1 AND serial = ?2",
+    [META_KEPT_FIRST] = "SELECT session, serial, died FROM kept WHERE hold = ?1"
+                        " ORDER BY session, serial LIMIT 1",
+    [META_KEPT_INSERT] = "INSERT INTO kept(session, serial, died, hold)"
+                         " VALUES (?1, ?2, ?3, ?4)",
+    [META_KEPT_COUNT] = "UPDATE object SET live = live + ?3 * size"
+                        " WHERE session = ?1 AND serial = ?2",
+    [META_KEPT_DELETE] = "DELETE FROM kept WHERE session = ?1 AND serial = ?2",
 };
 
 /* The statement that makes the root directory, where it belongs. NULL when out

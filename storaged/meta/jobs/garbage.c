@@ -14,6 +14,7 @@
 #include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
+#include "storaged/meta/jobs/hold_expiry.h"
 #include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/query/meta_read.h"
 
@@ -69,6 +70,7 @@ struct garbage {
     struct waiting_list next;    /* being gathered by this one */
     size_t waiting_index;        /* this pass's position in `waiting` */
 
+    struct hold_expiry holds;
     struct loans_schedule loans;
     int64_t loans_wait_ms; /* the result of the last loans_collect() */
 
@@ -507,6 +509,9 @@ static int pass(struct garbage *garbage)
     if (rc == 0) {
         rc = note_mark(garbage);
     }
+    if (rc == 0) {
+        rc = hold_expiry_run(&garbage->holds, garbage->config.shard);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -568,7 +573,7 @@ static int64_t garbage_step(void *context)
     }
     return earlier(garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
                                             : next_retry_ms(garbage),
-                   garbage->loans_wait_ms);
+                   earlier(garbage->loans_wait_ms, garbage->holds.wait_ms));
 }
 
 /* --------------------------------------------------------------- lifecycle */

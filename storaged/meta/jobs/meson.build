@@ -3,6 +3,7 @@ storaged_sources += files(
   'garbage.c',
   'heal_verify.c',
   'healer.c',
+  'hold_expiry.c',
   'inline_copy.c',
   'instance_poll.c',
   'loans.c',

@@ -15,6 +15,7 @@
 #include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/state/data_keys.h"
 
 /* The minimum time between steps, and the polling interval. */
@@ -116,10 +117,13 @@ static int look_at_objects(struct rewriter *rewriter, int64_t quiet_ms)
     return rc;
 }
 
+/* `*ret_is_held`: a backup needs some of the `*ret_n` planned objects, so
+ * emptying them frees no space yet. */
 static int plan_objects(struct rewriter *rewriter,
                         const struct object_id *ids,
                         size_t n,
-                        size_t *ret_n)
+                        size_t *ret_n,
+                        bool *ret_is_held)
 {
     struct shard *shard = rewriter->config.shard;
     struct meta_reader *reader;
@@ -128,6 +132,9 @@ static int plan_objects(struct rewriter *rewriter,
     if (rc == 0) {
         rc = rewrite_plan_objects(reader, &rewriter->map->policy, ids, n,
                                   rewriter->plan, ret_n);
+        if (rc == 0) {
+            rc = meta_read_any_covered(reader, ids, *ret_n, ret_is_held);
+        }
         shard_reader_release(shard, reader);
     }
     return rc;
@@ -145,14 +152,16 @@ static int empty_these(struct rewriter *rewriter,
 
     while (i < n && rc == 0) {
         size_t n_planned;
+        bool is_held;
 
         rc = plan_objects(rewriter, &ids[i],
-                          n_together < n - i ? n_together : n - i, &n_planned);
+                          n_together < n - i ? n_together : n - i, &n_planned,
+                          &is_held);
         if (rc != 0) {
             return rc;
         }
         rc = rewriter->plan->n > 0
-                 ? extent_mover_run(&rewriter->mover, rewriter->plan, true)
+                 ? extent_mover_run(&rewriter->mover, rewriter->plan, !is_held)
                  : 0;
         if ((rc == -EIO || rc == -ENOSPC) && n_planned > 1) {
             n_together = 1;
@@ -162,6 +171,10 @@ static int empty_these(struct rewriter *rewriter,
         if (rc == -EIO) {
             sparse_objects_postpone(&rewriter->sparse, &ids[i],
                                     clock_mono_ms() + UNREADABLE_MS);
+            rc = 0;
+        } else if (rc == -ENOSPC && is_held) {
+            sparse_objects_postpone(&rewriter->sparse, &ids[i],
+                                    clock_mono_ms() + QUIET_MS_MAX);
             rc = 0;
         }
         i += n_planned;

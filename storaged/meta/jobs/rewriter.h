@@ -5,7 +5,7 @@
  *                    overwritten or deleted. After a delay (sparse_objects.h)
  *                    the remainder is moved and the object becomes garbage.
  *                    Full nodes accept the copy, since it frees more space
- *                    than it takes.
+ *                    than it takes, unless a backup holds the object.
  *   noted files      Files queued by meta_rewrite.h: they have many small
  *                    extents, or their policy has a different erasure code
  *                    than their objects. Small extents are merged once the

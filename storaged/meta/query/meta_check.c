@@ -35,6 +35,11 @@
     " AND e.serial = o.serial"                                                 \
     " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
 
+/* The number of rows that a table has for the object `o`. */
+#define N_ROWS(table)              \
+    "(SELECT count(*) FROM " table \
+    " WHERE session = o.session AND serial = o.serial)"
+
 /* The rule that extents end within their file, apart from `cut_bytes` of an
  * extent `e` of the inode `i`. */
 #define SIZE_RULE(cut_bytes)                                            \
@@ -253,8 +258,6 @@ static const char *const older_rules[] = {
 
 /* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
 static const char *const whole_rules[] = {
-    LIVE_RULE("(SELECT count(*) FROM loan l"
-    " WHERE l.session = o.session AND l.serial = o.serial)"),
     SIZE_RULE("(SELECT coalesce(sum(min(c.end, e.offset + e.length)"
     " - max(c.start, e.offset, i.size)), 0) FROM cut c WHERE c.ino = e.ino"
     " AND c.end > max(e.offset, i.size) AND c.start < e.offset + e.length)"),
@@ -302,6 +305,24 @@ static const char *const whole_rules[] = {
     " mode, nlink)"
     " FROM inode_extra JOIN inode USING (ino)"
     " WHERE draft <> 0 AND (nlink <> 0 OR NOT " META_IS_REGULAR("mode") ")",
+};
+
+/* The additional rule at FEATURE_LEVEL_WHOLE_FILES only. */
+static const char loan_rule[] = LIVE_RULE(N_ROWS("loan"));
+
+/* The additional rules from FEATURE_LEVEL_HOLDS on. */
+static const char *const hold_rules[] = {
+    LIVE_RULE("(" N_ROWS("loan") " + " N_ROWS("kept") ")"),
+    "SELECT printf('object %x/%x: is kept for a backup, but is in use or"
+    " borrowed, or it or its hold does not exist', session, serial)"
+    " FROM kept LEFT JOIN object USING (session, serial)"
+    " WHERE size IS NULL OR live <> size OR " IS_BORROWED("serial")
+    " OR hold NOT IN (SELECT number FROM hold)",
+    "SELECT printf('hold %d: size %d, counted %d', number, size, counted)"
+    " FROM (SELECT number, size, (SELECT coalesce(sum(" META_SIZE_WITH_PARITY
+    "), 0) FROM kept JOIN object o USING (session, serial)"
+    " WHERE hold = number) AS counted FROM hold)"
+    " WHERE size <> counted",
 };
 /* clang-format on */
 
@@ -404,6 +425,12 @@ static int run_rules(struct check *check)
     } else if (rc == 0) {
         rc = run_list(check, older_rules,
                       sizeof older_rules / sizeof older_rules[0]);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_HOLDS) {
+        rc = run_list(check, hold_rules,
+                      sizeof hold_rules / sizeof hold_rules[0]);
+    } else if (rc == 0 && level == FEATURE_LEVEL_WHOLE_FILES) {
+        rc = meta_check_rule(check->sql.handle, loan_rule, check->findings);
     }
     return rc;
 }

@@ -77,6 +77,12 @@ enum reader_statement {
     READ_INLINE_UPGRADE,
     READ_NEXT_LIVE,
     READ_SMALL_ON_OBJECT,
+    READ_WHOLE_STATEMENTS,
+    /* Prepared by meta_reader_prepare_holds(). */
+    READ_HOLDS = READ_WHOLE_STATEMENTS,
+    READ_IS_COVERED,
+    READ_USED_OBJECTS,
+    READ_REPAIR_STATS,
     READ_STATEMENTS
 };
 
@@ -98,6 +104,9 @@ static inline bool meta_reader_owns(const struct meta_reader *reader,
 /* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
  * done. Errors: -EOPNOTSUPP the level is lower; those of SQLite */
 MUST_CHECK int meta_reader_prepare_whole(struct meta_reader *reader);
+
+/* Like meta_reader_prepare_whole(), for FEATURE_LEVEL_HOLDS. */
+MUST_CHECK int meta_reader_prepare_holds(struct meta_reader *reader);
 
 /* Return the statement with `values` bound to its first parameters. */
 sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,

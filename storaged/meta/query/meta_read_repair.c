@@ -36,24 +36,49 @@ static int read_rows(sqlite3_stmt *rows,
     return rc == -ENOENT ? 0 : rc;
 }
 
-int meta_read_objects(struct meta_reader *reader,
-                      const struct object_id *after,
-                      size_t limit,
-                      struct meta_stored_object *ret_objects,
-                      size_t *ret_n)
+static int read_objects(struct meta_reader *reader,
+                        enum reader_statement which,
+                        const struct object_id *after,
+                        size_t limit,
+                        struct meta_stored_object *ret_objects,
+                        size_t *ret_n)
 {
     static const struct object_id first = { 0, 0 };
 
     if (after == NULL) {
         after = &first;
     }
-    return read_rows(meta_reader_statement(reader, READ_OBJECTS,
+    return read_rows(meta_reader_statement(reader, which,
                                            (int64_t[]){ (int64_t)after->session,
                                                         (int64_t)after->serial,
                                                         (int64_t)limit,
                                                         reader->db->id.shard },
                                            4),
                      limit, ret_objects, ret_n);
+}
+
+int meta_read_objects(struct meta_reader *reader,
+                      const struct object_id *after,
+                      size_t limit,
+                      struct meta_stored_object *ret_objects,
+                      size_t *ret_n)
+{
+    return read_objects(reader, READ_OBJECTS, after, limit, ret_objects, ret_n);
+}
+
+int meta_read_used_objects(struct meta_reader *reader,
+                           const struct object_id *after,
+                           size_t limit,
+                           struct meta_stored_object *ret_objects,
+                           size_t *ret_n)
+{
+    int rc = meta_reader_prepare_holds(reader);
+
+    if (rc != 0 && rc != -EOPNOTSUPP) {
+        return rc;
+    }
+    return read_objects(reader, rc == 0 ? READ_USED_OBJECTS : READ_OBJECTS,
+                        after, limit, ret_objects, ret_n);
 }
 
 int meta_read_recent_objects(struct meta_reader *reader,

@@ -34,6 +34,13 @@ MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
+/* Like meta_read_objects(), without the objects that only a backup needs. */
+MUST_CHECK int meta_read_used_objects(struct meta_reader *reader,
+                                      const struct object_id *after,
+                                      size_t limit,
+                                      struct meta_stored_object *ret_objects,
+                                      size_t *ret_n);
+
 /* A position in a list of object ids. */
 struct meta_object_list {
     struct object_id *ids; /* owned: ascending, possibly with duplicates */

@@ -7,6 +7,7 @@
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* The policies of the objects, each found by one look at an index. */
@@ -64,6 +65,9 @@ int meta_read_stats(struct meta_reader *reader,
                            (uint64_t)sqlite3_column_int64(row, 12);
         (void)sqlite3_reset(row);
         rc = read_policies(reader, reply);
+    }
+    if (rc == 0) {
+        rc = meta_read_hold_stats(reader, reply);
     }
     if (rc != 0) {
         gabion__shard_stats_reply__free_unpacked(reply, NULL);

@@ -10,6 +10,19 @@
 
 #define READER_CACHE_KIB 16384u
 
+/* Up to ?3 objects `o` of shard ?4 after (?1, ?2) that meet the condition. */
+#define OWN_OBJECTS(condition)                                              \
+    "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark," \
+    " r.margin, o.missing FROM object o LEFT JOIN repair r"                 \
+    " ON r.session = o.session AND r.serial = o.serial"                     \
+    " WHERE (o.session, o.serial) > (?1, ?2) AND " condition                \
+    " AND o.serial >> 56 = ?4" /* OBJECT_SHARD_SHIFT */                     \
+    " ORDER BY o.session, o.serial LIMIT ?3"
+
+#define IS_KEPT                                            \
+    "EXISTS (SELECT 1 FROM kept WHERE session = o.session" \
+    " AND serial = o.serial)"
+
 static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_BEGIN] = "BEGIN",
     [READ_END] = "COMMIT",
@@ -55,13 +68,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                      " INDEXED BY object_garbage WHERE live = 0"
                      " AND (session, serial) > (?1, ?2)"
                      " ORDER BY session, serial LIMIT ?3",
-    [READ_OBJECTS] =
-        "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
-        " r.margin, o.missing FROM object o LEFT JOIN repair r"
-        " ON r.session = o.session AND r.serial = o.serial"
-        " WHERE (o.session, o.serial) > (?1, ?2) AND o.live > 0"
-        " AND o.serial >> 56 = ?4" /* OBJECT_SHARD_SHIFT */
-        " ORDER BY o.session, o.serial LIMIT ?3",
+    [READ_OBJECTS] = OWN_OBJECTS("o.live > 0"),
     [READ_ALL_EXTENTS] =
         "SELECT ino, offset, length, session, serial, object_offset FROM extent"
         " WHERE (ino, offset) > (?1, ?2) ORDER BY ino, offset",
@@ -184,6 +191,15 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " AND (e.ino, e.offset) > (?3, ?4)"
         " AND i.allocated <= 16384" /* META_INLINE_MAX */
         " ORDER BY e.ino, e.offset LIMIT ?5",
+    [READ_HOLDS] =
+        "SELECT max(stamp), min(left_ms), max(left_ms), total(size) FROM hold",
+    [READ_IS_COVERED] = "SELECT 1 FROM hold CROSS JOIN object"
+                        " WHERE left_ms > 0 AND session = ?1 AND serial = ?2"
+                        " AND (?3 OR sealed IS NULL OR born <= sealed)",
+    [READ_USED_OBJECTS] = OWN_OBJECTS("o.live > 0 AND NOT " IS_KEPT),
+    [READ_REPAIR_STATS] =
+        "SELECT count(*), sum(margin <= 0), min(margin), sum(margin < 0)"
+        " FROM repair o WHERE margin >= 0 OR NOT " IS_KEPT,
 };
 
 int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
@@ -207,21 +223,30 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     return 0;
 }
 
-int meta_reader_prepare_whole(struct meta_reader *reader)
+/* Prepare the first `n` statements, which need the level `needed`. */
+static int prepare(struct meta_reader *reader, uint32_t needed, size_t n)
 {
     uint32_t level = FEATURE_LEVEL_BASE;
     int rc;
 
-    if (reader->sql.n_statements == READ_STATEMENTS) {
+    if (reader->sql.n_statements >= n) {
         return 0;
     }
     rc = meta_migrate_read_level(&reader->sql, &level);
-    if (rc == 0 && level < FEATURE_LEVEL_WHOLE_FILES) {
+    if (rc == 0 && level < needed) {
         rc = -EOPNOTSUPP;
     }
-    return rc != 0
-               ? rc
-               : meta_sql_prepare(&reader->sql, reader_texts, READ_STATEMENTS);
+    return rc != 0 ? rc : meta_sql_prepare(&reader->sql, reader_texts, n);
+}
+
+int meta_reader_prepare_whole(struct meta_reader *reader)
+{
+    return prepare(reader, FEATURE_LEVEL_WHOLE_FILES, READ_WHOLE_STATEMENTS);
+}
+
+int meta_reader_prepare_holds(struct meta_reader *reader)
+{
+    return prepare(reader, FEATURE_LEVEL_HOLDS, READ_STATEMENTS);
 }
 
 void meta_reader_close(struct meta_reader *reader)

@@ -1,6 +1,7 @@
 storaged_sources += files(
   'checker.c',
   'meta_heartbeat.c',
+  'hold_service.c',
   'meta_mounts.c',
   'meta_verdict.c',
   'meta_moves.c',

@@ -20,6 +20,7 @@
 #include "storaged/meta/planner/planner.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/checker.h"
+#include "storaged/meta/service/hold_service.h"
 #include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/service/meta_mounts.h"
@@ -159,6 +160,7 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_REMOVE:
         case GABION__OP__BODY_REAP_ORPHANS:
         case GABION__OP__BODY_MOVE_EXTENTS:
+        case GABION__OP__BODY_CHANGE_HOLD:
             garbage_wake(service->garbage);
             break;
         case GABION__OP__BODY_MARK_OBJECTS:
@@ -297,6 +299,11 @@ static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
     } else {
         reply_not_leader(service, rpc, &gabion__list_mounts_reply__descriptor);
     }
+}
+
+static void serve_hold(struct meta_service *service, struct rpc_request *rpc)
+{
+    hold_service_serve(service->shard, rpc);
 }
 
 static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
@@ -633,6 +640,9 @@ static const struct {
     { { "/gabion.Meta/Pause", &gabion__pause_request__descriptor,
         &gabion__pause_reply__descriptor },
       serve_pause },
+    { { "/gabion.Meta/Hold", &gabion__hold_request__descriptor,
+        &gabion__hold_reply__descriptor },
+      serve_hold },
     { { "/gabion.Meta/ListMounts", &gabion__list_mounts_request__descriptor,
         &gabion__list_mounts_reply__descriptor },
       serve_mounts },

@@ -39,7 +39,7 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 35u
+#define META_SERVICE_METHODS 36u
 
 struct meta_heartbeat; /* meta_heartbeat.h */
 struct meta_service;

@@ -242,6 +242,7 @@ static const struct {
     { "/gabion.Meta/Lookup", true, true },
     { "/gabion.Cluster/Renew", true, true },
     { "/gabion.Meta/ListObjects", false, true },
+    { "/gabion.Meta/Hold", false, true },
     { "/gabion.Meta/Pause", false, true },
     { "/gabion.Raft/FetchDatabase", false, true },
     { "/gabion.Block/VerifyBlock", false, true },

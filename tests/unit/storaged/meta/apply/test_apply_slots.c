@@ -384,7 +384,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
         " session gone_session result orphan cluster_map txn intent lock"
-        " tombstone mark inline_upgrade ";
+        " tombstone mark inline_upgrade hold kept ";
     sqlite3_stmt *names = NULL;
 
     (void)sqlite3_prepare_v2(

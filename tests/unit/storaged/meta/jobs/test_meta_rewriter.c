@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/object/objio.h"
 #include "common/object/policy.h"
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
 #include "tests/lib/service_fixture.h"
@@ -441,6 +442,62 @@ START_TEST(objects_are_emptied_when_nodes_are_full)
 }
 END_TEST
 
+static void migrate(void)
+{
+    struct errmsg msg = { "" };
+    struct meta_shard_id id;
+    struct meta_db *db;
+    uint64_t cluster;
+
+    fixture_stop();
+    ck_assert_int_eq(meta_db_identify(fixture.path, &cluster, &id, &msg), 0);
+    ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
+    ck_assert_int_eq(meta_db_begin(db), 0);
+    ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_HOLDS), 0);
+    ck_assert_int_eq(meta_db_commit(db), 0);
+    meta_db_close(db);
+    fixture_start();
+}
+
+static int change_hold(Gabion__HoldAction action)
+{
+    Gabion__HoldRequest request = GABION__HOLD_REQUEST__INIT;
+    Gabion__ChangeHold change = GABION__CHANGE_HOLD__INIT;
+    Gabion__HoldReply *reply;
+    int error;
+
+    change.action = action;
+    change.ms = 3600000;
+    request.cluster = FIXTURE_CLUSTER;
+    request.change = &change;
+    reply = fixture_call("/gabion.Meta/Hold", &request.base,
+                         &gabion__hold_reply__descriptor);
+    error = reply->error;
+    free_reply(reply);
+    return error;
+}
+
+START_TEST(full_nodes_take_no_copy_of_what_a_backup_holds)
+{
+    struct object_id held = write_file(0, 200000);
+    struct object_id newer;
+
+    ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_OPEN), EOPNOTSUPP);
+    migrate();
+    ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_AGE), EINVAL);
+    ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_OPEN), 0);
+    ck_assert_int_eq(change_hold(GABION__HOLD_ACTION__HOLD_SEAL), 0);
+    newer = write_file(200000, 200000);
+    (void)write_file(50000, 300000);
+    for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
+        block_fake_set_mode(fake, node, FAKE_FULL);
+    }
+    begin();
+    wait_until_left(&newer);
+    ck_assert(refers_to(&held));
+}
+END_TEST
+
 /* An object whose last stripes no node has: the copy is given up half-way. */
 START_TEST(what_cannot_be_read_takes_no_space_and_not_all_the_time)
 {
@@ -480,6 +537,7 @@ int main(void)
     tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
     tcase_add_test(tcase, what_cannot_be_reached_holds_up_nothing_else);
     tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
+    tcase_add_test(tcase, full_nodes_take_no_copy_of_what_a_backup_holds);
     tcase_add_test(tcase,
                    what_cannot_be_read_takes_no_space_and_not_all_the_time);
     suite_add_tcase(suite, tcase);

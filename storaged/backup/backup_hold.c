@@ -1,0 +1,110 @@
+#include "storaged/backup/backup_hold.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#include "common/feature.h"
+#include "common/log.h"
+#include "common/thread/worker.h"
+#include "proto/hold_client.h"
+#include "storaged/backup/garbage_hold.h"
+
+#define OPEN_MS  60000
+#define RENEW_MS 5000
+
+struct backup_hold {
+    const struct backup *backup; /* borrowed */
+    uint64_t id;                 /* 0: there is no hold to change */
+    struct worker renewer;
+    struct garbage_hold *garbage; /* owned; NULL from FEATURE_LEVEL_HOLDS on */
+};
+
+static int change(const struct backup_hold *hold,
+                  Gabion__HoldAction action,
+                  uint64_t ms,
+                  struct errmsg *msg)
+{
+    Gabion__ChangeHold body = GABION__CHANGE_HOLD__INIT;
+
+    body.action = action;
+    body.id = hold->id;
+    body.ms = ms;
+    return hold->id == 0 ? 0
+                         : hold_client_change(hold->backup->rpc,
+                                              hold->backup->map, &body, msg);
+}
+
+/* worker_step. Sealing finds out whether a failure has mattered. */
+static int64_t renew(void *context)
+{
+    (void)change(context, GABION__HOLD_ACTION__HOLD_RENEW, OPEN_MS, NULL);
+    return RENEW_MS;
+}
+
+static int open_hold(struct backup_hold *hold, struct errmsg *msg)
+{
+    int rc;
+
+    if (getrandom(&hold->id, sizeof hold->id, 0) != sizeof hold->id) {
+        return -EIO;
+    }
+    hold->id |= 1; /* never 0 */
+    rc = change(hold, GABION__HOLD_ACTION__HOLD_OPEN, OPEN_MS, msg);
+    return rc != 0 ? rc
+                   : worker_start(&hold->renewer, "backup hold", renew, hold,
+                                  RENEW_MS);
+}
+
+int backup_hold_new(const struct backup *backup,
+                    struct backup_hold **ret_hold,
+                    struct errmsg *msg)
+{
+    struct backup_hold *hold = calloc(1, sizeof *hold);
+    int rc = 0;
+
+    if (hold == NULL) {
+        return -ENOMEM;
+    }
+    hold->backup = backup;
+    if (backup->map->feature_level >= FEATURE_LEVEL_HOLDS) {
+        rc = open_hold(hold, msg);
+    } else if (backup->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
+        rc = garbage_hold_new(backup->rpc, backup->map, &hold->garbage);
+    }
+    if (rc != 0) {
+        backup_hold_free(hold);
+        return rc;
+    }
+    *ret_hold = hold;
+    return 0;
+}
+
+int backup_hold_seal(struct backup_hold *hold, struct errmsg *msg)
+{
+    worker_stop(&hold->renewer);
+    return change(hold, GABION__HOLD_ACTION__HOLD_SEAL,
+                  (uint64_t)hold->backup->keep_s * 1000, msg);
+}
+
+void backup_hold_commit(struct backup_hold *hold, bool supersedes)
+{
+    struct errmsg msg = { "" };
+
+    if (supersedes &&
+        change(hold, GABION__HOLD_ACTION__HOLD_SUPERSEDE, 0, &msg) != 0) {
+        log_warn("cannot release the data of earlier backups error=\"%s\"",
+                 msg.text);
+    }
+    hold->id = 0;
+}
+
+void backup_hold_free(struct backup_hold *hold)
+{
+    if (hold != NULL) {
+        worker_stop(&hold->renewer);
+        (void)change(hold, GABION__HOLD_ACTION__HOLD_END, 0, NULL);
+        garbage_hold_free(hold->garbage);
+        free(hold);
+    }
+}

@@ -1,0 +1,70 @@
+#include "storaged/meta/query/meta_read_hold.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_holds = (struct meta_holds){ 0 };
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc;
+    }
+    row = meta_reader_statement(reader, READ_HOLDS, NULL, 0);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        ret_holds->stamp = (uint64_t)sqlite3_column_int64(row, 0);
+        ret_holds->left_ms_min = sqlite3_column_int64(row, 1);
+        ret_holds->left_ms_max = sqlite3_column_int64(row, 2);
+        ret_holds->kept_size = (uint64_t)sqlite3_column_int64(row, 3);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_read_any_covered(struct meta_reader *reader,
+                          const struct object_id *ids,
+                          size_t n,
+                          bool *ret_any)
+{
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_any = false;
+    for (size_t i = 0; rc == 0 && i < n && !*ret_any; i++) {
+        bool is_borrowed = object_id_shard(&ids[i]) != reader->db->id.shard;
+        const int64_t values[] = { (int64_t)ids[i].session,
+                                   (int64_t)ids[i].serial, is_borrowed };
+
+        rc = meta_reader_integer(reader, READ_IS_COVERED, values, 3, NULL);
+        *ret_any = rc == 0;
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    return rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+int meta_read_hold_stats(struct meta_reader *reader,
+                         Gabion__ShardStatsReply *stats)
+{
+    struct meta_holds holds;
+    sqlite3_stmt *row;
+    int rc = meta_read_holds(reader, &holds);
+
+    stats->kept_size = holds.kept_size;
+    stats->kept_ms = (uint64_t)holds.left_ms_max;
+    if (rc != 0 || holds.kept_size == 0 || stats->n_lost == 0) {
+        return rc;
+    }
+    row = meta_reader_statement(reader, READ_REPAIR_STATS, NULL, 0);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        stats->n_repair = (uint64_t)sqlite3_column_int64(row, 0);
+        stats->n_endangered = (uint64_t)sqlite3_column_int64(row, 1);
+        stats->margin = sqlite3_column_int(row, 2);
+        stats->n_lost = (uint64_t)sqlite3_column_int64(row, 3);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}

@@ -1,0 +1,35 @@
+/* Reads the holds of backups (meta_hold.h). Below FEATURE_LEVEL_HOLDS there are
+ * none. All functions can fail with the errors of SQLite. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/object_id.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/meta/db/meta_db.h"
+
+/* A summary of all holds; zeros if there are none. */
+struct meta_holds {
+    uint64_t stamp;      /* rises whenever the time of a hold is set */
+    int64_t left_ms_min; /* 0: a hold has ended and must be swept */
+    int64_t left_ms_max;
+    uint64_t kept_size; /* as in ShardStatsReply */
+};
+
+MUST_CHECK int meta_read_holds(struct meta_reader *reader,
+                               struct meta_holds *ret_holds);
+
+/* Whether any of the `n` live objects would be kept if it died now. That is
+ * assumed of a borrowed object while any hold lasts. */
+MUST_CHECK int meta_read_any_covered(struct meta_reader *reader,
+                                     const struct object_id *ids,
+                                     size_t n,
+                                     bool *ret_any);
+
+/* Add the figures of holds to `stats`. Unreadable objects that are kept are
+ * taken out of its figures of repair, because no file is affected. */
+MUST_CHECK int meta_read_hold_stats(struct meta_reader *reader,
+                                    Gabion__ShardStatsReply *stats);

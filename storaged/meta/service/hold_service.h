@@ -1,0 +1,8 @@
+/* "/gabion.Meta/Hold" (proto/metadata.proto). */
+#pragma once
+
+#include "common/rpc/rpc_server.h"
+#include "storaged/meta/shard/shard.h"
+
+/* Take over the request, and reply once its op is applied. Does not block. */
+void hold_service_serve(struct shard *shard, struct rpc_request *rpc);
