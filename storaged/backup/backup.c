@@ -18,7 +18,7 @@
 #include "storaged/backup/backup_point.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/copy_fetch.h"
 

@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "common/err.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 
 /* Check what meta_check() cannot see in one shard: that names lead to inodes
  * wherever these are, that an inode has as many names as its nlink says, a

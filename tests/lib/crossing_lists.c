@@ -6,7 +6,7 @@
 #include <check.h>
 
 #include "proto/validate.h"
-#include "storaged/meta/query/meta_crossings.h"
+#include "storaged/meta/check/meta_crossings.h"
 #include "storaged/meta/query/meta_read.h"
 
 void crossing_lists_add(struct crossings *crossings, struct meta_db *db)

@@ -12,7 +12,7 @@
 #include "common/object_id.h"
 #include "proto/slot_set.h"
 #include "proto/validate.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 
 const struct meta_shard_id meta_fixture_id = { 0, 0, 63 };
 

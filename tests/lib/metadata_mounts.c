@@ -9,7 +9,7 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 
 #define PATIENCE_MS 60000
 

@@ -22,10 +22,10 @@
 
 #include "proto/session_number.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/copy/meta_restore.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
-#include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
 

@@ -1,5 +1,4 @@
 storaged_sources += files(
-  'meta_copy.c',
   'meta_cut.c',
   'meta_db.c',
   'meta_dentry.c',
@@ -12,7 +11,6 @@ storaged_sources += files(
   'meta_lock.c',
   'meta_migrate.c',
   'meta_object.c',
-  'meta_restore.c',
   'meta_rewrite.c',
   'meta_schema.c',
   'meta_transaction.c',

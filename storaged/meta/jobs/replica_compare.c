@@ -9,7 +9,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/membership/replica_poll.h"
-#include "storaged/meta/query/meta_digest.h"
+#include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define PERIOD_MIN_MS 5000

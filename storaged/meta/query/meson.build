@@ -1,7 +1,4 @@
 storaged_sources += files(
-  'meta_check.c',
-  'meta_crossings.c',
-  'meta_digest.c',
   'meta_read.c',
   'meta_read_cut.c',
   'meta_read_file_lock.c',

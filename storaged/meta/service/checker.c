@@ -10,8 +10,8 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/query/meta_check.h"
-#include "storaged/meta/query/meta_crossings.h"
+#include "storaged/meta/check/meta_check.h"
+#include "storaged/meta/check/meta_crossings.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How long a list is kept for its client before another client may replace it.

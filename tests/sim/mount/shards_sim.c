@@ -12,7 +12,7 @@
 #include "common/feature.h"
 #include "proto/ino.h"
 #include "storaged/meta/apply/apply.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/lease_waits.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/checksum.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "tests/lib/cluster_oracle.h"
 #include "tests/sim/shard/shard_sim_witness.h"
 

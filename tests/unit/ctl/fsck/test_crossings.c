@@ -11,7 +11,7 @@
 #include <sqlite3.h>
 
 #include "proto/validate.h"
-#include "storaged/meta/query/meta_crossings.h"
+#include "storaged/meta/check/meta_crossings.h"
 #include "tests/lib/cluster_oracle.h"
 #include "tests/lib/crossing_lists.h"
 #include "tests/run_suite.h"

@@ -5,7 +5,7 @@
 
 #include <check.h>
 
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "tests/lib/lock_model.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"

@@ -13,7 +13,7 @@
 #include <check.h>
 
 #include "common/object_id.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "tests/lib/random_ops.h"
 #include "tests/run_suite.h"
 

@@ -11,8 +11,8 @@
 #include <check.h>
 
 #include "proto/ino.h"
+#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/query/meta_check.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_tables.h"

@@ -12,7 +12,7 @@
 
 #include "common/object/policy.h"
 #include "proto/validate.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "tests/lib/cluster_oracle.h"
 #include "tests/lib/meta_fixture.h"

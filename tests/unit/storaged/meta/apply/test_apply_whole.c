@@ -7,7 +7,7 @@
 
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"
 

@@ -8,8 +8,8 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
+#include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/query/meta_digest.h"
 #include "storaged/sql/page_cache.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"

@@ -14,7 +14,7 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/shard/shard_internal.h"
 #include "tests/lib/shard_world.h"
 #include "tests/run_suite.h"

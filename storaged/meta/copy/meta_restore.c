@@ -1,4 +1,4 @@
-#include "storaged/meta/db/meta_restore.h"
+#include "storaged/meta/copy/meta_restore.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include <sqlite3.h>
 
 #include "common/err.h"
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 
 /* File types, as in `mode & S_IFMT`. */
 #define META_IS_DIRECTORY(mode) "((" mode ") & 61440 = 16384)"

@@ -1,11 +1,11 @@
-#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/check/meta_check.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/query/meta_check_internal.h"
 
 #define CACHE_KIB 16384u
 

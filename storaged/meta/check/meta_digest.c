@@ -1,4 +1,4 @@
-#include "storaged/meta/query/meta_digest.h"
+#include "storaged/meta/check/meta_digest.h"
 
 #include <errno.h>
 #include <stdlib.h>

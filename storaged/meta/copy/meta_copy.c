@@ -1,4 +1,4 @@
-#include "storaged/meta/db/meta_copy.h"
+#include "storaged/meta/copy/meta_copy.h"
 
 #include <assert.h>
 #include <endian.h>

@@ -1,4 +1,4 @@
-#include "storaged/meta/query/meta_crossings.h"
+#include "storaged/meta/check/meta_crossings.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,0 +1,5 @@
+storaged_sources += files(
+  'meta_check.c',
+  'meta_crossings.c',
+  'meta_digest.c',
+)

@@ -1,0 +1,4 @@
+storaged_sources += files(
+  'meta_copy.c',
+  'meta_restore.c',
+)
