@@ -27,6 +27,23 @@ const char *status_health_name(enum status_health health)
     return health_names[health];
 }
 
+/* A reason for the health, such as 2 "node" "down". */
+struct reason {
+    uint64_t n;
+    const char *noun, *problem;
+};
+
+static void append_reason(const struct reason *reason, struct errmsg *text)
+{
+    const struct errmsg before = *text;
+
+    if (reason->n > 0) {
+        errmsg_set(text, "%s%s%" PRIu64 " %s%s %s", before.text,
+                   before.text[0] != '\0' ? ", " : "", reason->n, reason->noun,
+                   reason->n > 1 ? "s" : "", reason->problem);
+    }
+}
+
 void status_describe_health(const struct cluster_status *status,
                             struct errmsg *ret_text)
 {
@@ -46,10 +63,7 @@ void status_describe_health(const struct cluster_status *status,
         ALARM,
         N_REASONS
     };
-    struct {
-        uint64_t n;
-        const char *noun, *problem;
-    } reasons[N_REASONS] = {
+    struct reason reasons[N_REASONS] = {
         [FULL] = { space.n_full, "node", "full" },
         [DOWN] = { 0, "node", "down" },
         [MAINTENANCE] = { 0, "node", "down for maintenance" },
@@ -92,14 +106,7 @@ void status_describe_health(const struct cluster_status *status,
                repair->n_losable < 0 ? "some data may be unavailable"
                                      : status_space_verdict(&space));
     for (size_t i = 0; i < N_REASONS; i++) {
-        if (reasons[i].n > 0) {
-            const struct errmsg before = *ret_text;
-
-            errmsg_set(ret_text, "%s%s%" PRIu64 " %s%s %s", before.text,
-                       before.text[0] != '\0' ? ", " : "", reasons[i].n,
-                       reasons[i].noun, reasons[i].n > 1 ? "s" : "",
-                       reasons[i].problem);
-        }
+        append_reason(&reasons[i], ret_text);
     }
 }
 
