@@ -226,7 +226,7 @@ int group_send(struct raft_group *group, struct raft_message *message)
         return send_entries(group, message);
     }
     if (message->type == RAFT_TIMEOUT_NOW &&
-        message->server_id != group->successor) {
+        message->server_id != group->successor && GUARD(G20)) {
         return 0; /* G20: libraft's own choice */
     }
     if (group->is_stale_message &&

@@ -69,7 +69,7 @@ int group_advance_transfer(struct raft_group *group,
 {
     const struct raft_configuration *members = &group->raft.configuration;
 
-    if (!raft_group_is_transferring(group) ||
+    if (!raft_group_is_transferring(group) || !GUARD(G20) ||
         message->body_case !=
             GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES_RESULT ||
         (group->successor != 0 && group->successor != message->from)) {
@@ -95,16 +95,15 @@ int raft_group_transfer(struct raft_group *group,
     if (rc != 0) {
         return rc;
     }
-    if (raft_group_is_transferring(group)) {
-        return group_leave(group, -EAGAIN);
+    if (!raft_group_is_transferring(group)) { /* or else libraft refuses */
+        group->successor = replica;
     }
-    group->successor = replica;
     event.transfer.server_id = replica;
     rc = group_batch_flush(group); /* the successor needs the whole log */
     if (rc == 0) {
         rc = group_step(group, &event, true);
     }
-    if (rc == 0 && replica == 0) {
+    if (rc == 0 && replica == 0 && GUARD(G20)) {
         rc = request_replies(group);
     }
     return group_leave(group, rc);

@@ -307,6 +307,7 @@ shared_objects = {}
 raft_plants = static_library('raft_plants', '../sim/raft/raft_plants.c',
   '../../storaged/raft/raft_change.c', '../../storaged/raft/raft_group.c',
   '../../storaged/raft/raft_receive.c', '../../storaged/raft/raft_step.c',
+  '../../storaged/raft/raft_transfer.c',
   c_args: ['-include', 'tests/sim/raft/raft_plants.h'], dependencies: everything,
   build_by_default: false)
 shared_objects += { 'sim/raft/raft_plants.c': raft_plants.extract_all_objects(recursive: false) }

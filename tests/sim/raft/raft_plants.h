@@ -16,6 +16,7 @@
 #define RAFT_PLANT_OLD_REFUSAL  128u /* accept rejections of stored entries */
 #define RAFT_PLANT_SAME_TERM    256u /* a sole voter stays in its term */
 #define RAFT_PLANT_EARLY_SEND   1u   /* do not wait for term and vote */
+#define RAFT_PLANT_ASK_ONCE     512u /* transfer as libraft does */
 
 #define RAFT_PLANT_FOR_G1  RAFT_PLANT_OLD_APPEND
 #define RAFT_PLANT_FOR_G4  RAFT_PLANT_NO_SETTLING
@@ -26,6 +27,7 @@
 #define RAFT_PLANT_FOR_G15 RAFT_PLANT_OLD_REFUSAL
 #define RAFT_PLANT_FOR_G17 RAFT_PLANT_SAME_TERM
 #define RAFT_PLANT_FOR_G19 RAFT_PLANT_EARLY_SEND
+#define RAFT_PLANT_FOR_G20 RAFT_PLANT_ASK_ONCE
 
 /* The bugs planted in all groups of the process: a sum of RAFT_PLANT_*. */
 extern unsigned raft_plants;
