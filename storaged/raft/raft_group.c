@@ -348,6 +348,8 @@ int raft_group_tick(struct raft_group *group, uint64_t now_ms)
         group->ticked_ms = group->now_ms;
         if (was_follower) {
             enter_next_term(group);
+        } else if (group->raft.state == RAFT_CANDIDATE && GUARD(G21)) {
+            group->raft.candidate_state.disrupt_leader = false;
         }
         rc = group_step(group, &event, false);
         if (rc == 0 && was_follower &&

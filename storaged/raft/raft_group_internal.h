@@ -69,7 +69,10 @@
  * G20 A leader sends TIMEOUT_NOW whenever its successor acknowledges the whole
  *     log, and chooses a successor by such a reply. libraft sends it once,
  *     after any acknowledgement, but ignores it while entries are unsynced. It
- *     may also choose a dead voter. (raft_transfer.c, raft_step.c) */
+ *     may also choose a dead voter. (raft_transfer.c, raft_step.c)
+ * G21 Only a successor's first election may depose a working leader. libraft
+ *     allows that in all later ones, so a successor that has lost, and has been
+ *     demoted since, would depose every leader. (raft_group.c) */
 #pragma once
 
 #include <raft.h>

@@ -150,8 +150,8 @@ static const struct {
       SIM_LATE | SIM_RESTLESS, 186 },
     /* Few seeds show it, and this one needs the timing of libraft's transfers.
      */
-    { "apply while installing", RAFT_PLANT_APPLY_BLIND | RAFT_PLANT_ASK_ONCE, 0,
-      0, 1181 },
+    { "a failed successor that deposes leaders",
+      RAFT_PLANT_USURPER | RAFT_PLANT_ASK_ONCE, 0, 0, 1181 },
     { "a lone voter that stays in its term", RAFT_PLANT_SAME_TERM, 0, 0, 14 },
     { "no vote without knowing to be a voter", RAFT_PLANT_STRICT_VOTER, 0,
       SIM_RESTLESS, 98 },

@@ -373,6 +373,56 @@ START_TEST(nothing_is_applied_while_installing)
 }
 END_TEST
 
+/* G1 drops this message first, so it is disabled in both rounds. */
+START_TEST(without_g7_a_commit_during_an_install_fails_the_group)
+{
+    Gabion__RaftMessage message = GABION__RAFT_MESSAGE__INIT;
+    Gabion__RaftAppendEntries body = GABION__RAFT_APPEND_ENTRIES__INIT;
+    int rc;
+
+    bootstrap(3);
+    offer_snapshot(12, 2, 50);
+    body.term = body.prev_log_term = 2;
+    body.prev_log_index = body.leader_commit = 50;
+    message.group = config.group;
+    message.from = 12;
+    message.from_node = 2;
+    message.to = SELF;
+    message.append_entries = &body;
+    message.body_case = GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES;
+    raft_plants =
+        RAFT_PLANT_OLD_APPEND | (_i == 0 ? 0 : RAFT_PLANT_APPLY_BLIND);
+    rc = raft_group_receive(group, now, &message);
+    raft_plants = 0;
+    ck_assert_int_eq(rc, _i == 0 ? 0 : -EBADMSG);
+}
+END_TEST
+
+/* G21 */
+START_TEST(only_the_first_election_of_a_successor_deposes_a_leader)
+{
+    Gabion__RaftMessage message = GABION__RAFT_MESSAGE__INIT;
+    Gabion__RaftTimeoutNow body = GABION__RAFT_TIMEOUT_NOW__INIT;
+
+    bootstrap(3);
+    append(12, (struct append){ 2, 1, 1, 1 }, "o");
+    persist();
+    forget_sent();
+    body.term = body.last_log_term = body.last_log_index = 2;
+    message.timeout_now = &body;
+    message.body_case = GABION__RAFT_MESSAGE__BODY_TIMEOUT_NOW;
+    receive(&message, 12);
+    for (int election = 0; election < 2; election++) {
+        persist();
+        ck_assert(has_sent(GABION__RAFT_MESSAGE__BODY_REQUEST_VOTE));
+        ck_assert_int_eq(got.sent[0]->request_vote->disrupt_leader,
+                         election == 0);
+        forget_sent();
+        wait_for_timeout();
+    }
+}
+END_TEST
+
 /* G9 */
 START_TEST(leader_heeds_no_other_in_its_term)
 {
@@ -567,6 +617,10 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, snapshots_out_of_range_are_refused);
     tcase_add_test(tcase, bytes_bound_what_is_kept);
     tcase_add_test(tcase, nothing_is_applied_while_installing);
+    tcase_add_loop_test(
+        tcase, without_g7_a_commit_during_an_install_fails_the_group, 0, 2);
+    tcase_add_test(tcase,
+                   only_the_first_election_of_a_successor_deposes_a_leader);
     tcase_add_test(tcase, leader_heeds_no_other_in_its_term);
     tcase_add_test(tcase, stale_leader_is_told_no_nonsense);
     tcase_add_test(tcase, lone_voter_leads_in_a_new_term_after_a_restart);
