@@ -184,6 +184,8 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
         file_store_commit_rejected(client->files,
                                    op->commit_writes->file[0]->ino);
+    } else if (op->body_case == GABION__OP__BODY_CREATE) {
+        file_store_creation_rejected(client->files, op->create->ino);
     }
 }
 
@@ -354,12 +356,18 @@ static int follow_map(void *context, struct cluster_map *newer)
     return rc;
 }
 
+static bool has_leases(const struct client *client)
+{
+    return client->config.leases && !client->config.sync_data;
+}
+
 static int register_mount(struct client *client, struct errmsg *msg)
 {
     char host[256] = "";
     struct session_config session = {
         .meta = client->meta,
         .host = host,
+        .wants_grants = has_leases(client),
         .is_open = is_open,
         .is_referenced = is_referenced,
         .deferred = deferred,
@@ -517,9 +525,7 @@ static int open_leases(struct client *client)
                                           .recalled = recalled,
                                           .context = client };
 
-    return client->config.leases && !client->config.sync_data
-               ? leases_new(&config, &client->leases)
-               : 0;
+    return has_leases(client) ? leases_new(&config, &client->leases) : 0;
 }
 
 static int open_read_times(struct client *client)

@@ -18,7 +18,8 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
     return (struct file_attr){ .size = attr->size,
                                .allocated = attr->allocated,
                                .mtime_ns = attr->mtime_ns,
-                               .data_version = attr->data_version };
+                               .data_version = attr->data_version,
+                               .attr_version = attr->attr_version };
 }
 
 /* Drop the inode's cached data if it is older than the attributes.

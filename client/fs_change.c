@@ -172,7 +172,11 @@ int fs_truncate_data(struct client *client,
         rc = file_defer_truncate(file, size);
         inode_end_owned(inode);
     }
-    return rc == -EREMOTE ? file_truncate(file, size, clock_real_ns()) : rc;
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    rc = leases_flush_to_destroy(client->leases, inode_number(inode));
+    return rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
 }
 
 int fs_allocate_data(const struct fs_file *handle,
@@ -186,8 +190,12 @@ int fs_allocate_data(const struct fs_file *handle,
         rc = file_defer_allocate(handle->file, offset, length, how);
         inode_end_owned(handle->inode);
     }
-    return rc == -EREMOTE ? file_allocate(handle->file, offset, length, how)
-                          : rc;
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    rc = leases_flush_to_destroy(handle->client->leases,
+                                 inode_number(handle->inode));
+    return rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
 }
 
 /* -------------------------------------------------------------- privileges */

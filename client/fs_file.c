@@ -237,16 +237,21 @@ void fs_cache_cancel_open(struct fs_file *file)
  */
 static int flush_on_close(const struct fs_file *handle, bool has_locks)
 {
+    int rc;
+
     if (!fs_is_writable(handle)) {
         return has_locks ? file_flush_keep_errors(handle->file) : 0;
     }
     if (session_is_evicted(handle->client->session)) {
-        int rc = file_flush(handle->file);
-
+        rc = file_flush(handle->file);
         return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
     }
-    return inode_is_owned(handle->inode) ? file_close(handle->file)
-                                         : file_flush(handle->file);
+    rc = inode_is_owned(handle->inode) ? file_close(handle->file)
+                                       : file_flush(handle->file);
+    if (rc != 0) {
+        file_close_failed(handle->file);
+    }
+    return rc;
 }
 
 int fs_flush(struct fs_file *file, uint64_t lock_owner)

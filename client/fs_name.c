@@ -440,7 +440,10 @@ static int remove_name(struct client *client,
     if (rc != -EREMOTE) {
         return rc;
     }
-    rc = leases_flush(client->leases);
+    rc = is_directory
+             ? leases_flush(client->leases)
+             : leases_flush_to_destroy(client->leases,
+                                       fs_cached_ino(client, parent, name));
     if (rc != 0) {
         return rc;
     }

@@ -7,7 +7,7 @@
  * that. Unless the cache shows that the new name exists, the rename is first
  * tried with RENAME_NOREPLACE.
  *
- * Under leases, a new file's blocks are made durable at once, but their commit
+ * Under leases, the commit of a small new file, with its bytes,
  * is deferred with the rename. The shard refuses the rename unless the file has
  * the data version that this commit gives it. */
 #include <inttypes.h>
@@ -147,7 +147,11 @@ static int flush_before(struct client *client,
     if (rc == 0 && flags == RENAME_EXCHANGE) {
         rc = leases_expose(client->leases, rename->target, rename->parent);
     }
-    return rc != 0 ? rc : leases_flush(client->leases);
+    if (rc != 0) {
+        return rc;
+    }
+    return flags == 0 ? leases_flush_to_destroy(client->leases, rename->target)
+                      : leases_flush(client->leases);
 }
 
 static int submit_rename(struct client *client,
@@ -268,7 +272,7 @@ static int rename_and_replace(struct client *client, struct rename *rename)
     if (rc != 0) {
         return rc;
     }
-    if (is_regular && rename->target == 0) {
+    if (rename->target == 0) {
         rc = submit_rename(client, rename, RENAME_NOREPLACE);
         if (rc != -EEXIST) {
             return rc;

@@ -15,6 +15,7 @@
 #define XATTR_VALUE_MAX    65536u
 #define SYMLINK_LENGTH_MAX 4095u
 #define LINKS_MAX          65000u /* hard links per file */
+#define OP_SEEN_MAX        2u     /* Op.seen */
 #define BLOCK_LENGTH_MAX   (1u << 20)
 #define STRIPES_MAX        (OBJECT_SIZE_MAX / 4096u)
 #define METADATA_SLOTS     1024u

@@ -26,6 +26,7 @@ struct file_attr {
     uint64_t allocated; /* bytes covered by extents */
     int64_t mtime_ns;
     uint64_t data_version; /* changes whenever the data changes */
+    uint64_t attr_version; /* as in metadata.proto's Attr */
 };
 
 /* Bits of metadata.proto's SetAttr.valid. */
@@ -65,10 +66,11 @@ struct layout {
 
 /* The state of the file, as known to this mount, on which a write is based. */
 struct file_basis {
-    bool is_late; /* written before the session was lost: must not replace what
-                     other mounts have written since */
-    bool must_match;       /* -ESTALE unless the file still has data_version */
+    bool is_late;    /* it has outlived its lease, lock or session: must not
+                        replace what other mounts have written since */
+    bool must_match; /* -ESTALE unless the file still has data_version */
     uint64_t data_version; /* UINT64_MAX: unknown */
+    uint64_t attr_version;
     int64_t mtime_ns;
 };
 
@@ -88,6 +90,12 @@ struct file_write {
     bool is_encrypted; /* inline data must be encrypted */
 };
 
+/* The last write to a file by any client. */
+struct file_last_write {
+    uint64_t data_version; /* that it has left; 0: not known */
+    bool is_own;           /* it was by this mount */
+};
+
 /* New data of files of one shard, committed atomically. A commit is durable
  * once the shard has replied. */
 struct file_commit {
@@ -99,7 +107,12 @@ struct file_commit {
     /* Only queue the commit, after `op_position`, and predict its result. For
      * one file that has never been committed. -EAGAIN if that is impossible. */
     bool is_deferred;
-    uint64_t session; /* send only under this session; 0: the current one */
+    bool is_promised; /* some of the data has granted space */
+    bool destroys; /* -ECANCELED if file_meta.n_losses() exceeds `n_losses` */
+    uint64_t n_losses;
+    struct file_last_write
+        *ret_last_write; /* borrowed, or NULL: of the first file */
+    uint64_t session;    /* send only under this session; 0: the current one */
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (commit_ticket.h). */
     struct commit_ticket **ret_ticket;
@@ -135,8 +148,18 @@ struct file_meta {
     uint64_t (*last_change)(struct file_meta *meta,
                             uint64_t ino,
                             uint64_t last);
-    /* Whether such a change sets the inode's mtime. */
-    bool (*defers_mtime)(struct file_meta *meta, uint64_t ino);
+    /* The functions of client/meta/session_promise.h. They do not block. */
+    bool (*promise)(struct file_meta *meta,
+                    uint32_t shard,
+                    uint64_t size,
+                    bool destroys);
+    void (*promise_end)(struct file_meta *meta, uint32_t shard, uint64_t size);
+    void (*promise_broken)(struct file_meta *meta,
+                           uint64_t position,
+                           int rc,
+                           bool is_lost);
+    uint64_t (*n_losses)(struct file_meta *meta);
+
     /* Fetch a page of at most `limit` extents that end after `offset`. */
     int (*get_layout)(struct file_meta *meta,
                       uint64_t ino,

@@ -2,54 +2,77 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/data/log_impl.h"
+
+/* Append the object's next stripe to its copy. `space` has room for a stripe.
+ */
+static int copy_stripe(struct log_object *object,
+                       const struct object_info *info,
+                       uint8_t *space)
+{
+    uint64_t offset = log_object_size(object->copy);
+    size_t length = MIN(info->size - offset, object->env->stripe_length);
+    const uint8_t *data = space;
+    struct buf *buf;
+    int rc = 0;
+
+    log_object_locate(object, offset, length, &buf, &data, &length);
+    if (buf == NULL) {
+        rc = objio_read(object->env->objio, info, offset, length, space);
+    }
+    if (rc == 0) {
+        rc = log_object_append(object->copy, data, length, &offset);
+    }
+    buf_unref(buf);
+    return rc == -EIO ? -ESTALE : rc;
+}
 
 /* One stripe at a time, because appends are not subject to the memory limit. */
-static int copy_stripes(const struct object_info *info, struct log_object *copy)
+static int copy_stripes(struct log_object *object, enum log_wait wait)
 {
-    const struct log_env *env = log_object_env(copy);
-    uint8_t *data = malloc(env->stripe_length);
-    int rc = data != NULL ? 0 : -ENOMEM;
+    uint8_t *space = malloc(object->env->stripe_length);
+    struct object_info info;
+    int rc = space != NULL ? 0 : -ENOMEM;
 
-    for (uint64_t at = 0; rc == 0 && at < info->size;
-         at += env->stripe_length) {
-        size_t length = info->size - at < env->stripe_length
-                            ? (size_t)(info->size - at)
-                            : env->stripe_length;
-        uint64_t offset;
-
-        rc = objio_read(env->objio, info, at, length, data);
-        rc = rc == -EIO ? -ESTALE : rc;
+    (void)log_object_info(object, &info);
+    log_object_push(object->copy, false); /* what has failed before */
+    while (rc == 0 && log_object_size(object->copy) < info.size) {
+        rc = log_object_wait(object->copy, wait);
         if (rc == 0) {
-            rc = log_object_append(copy, data, length, &offset);
-        }
-        if (rc == 0) {
-            rc = log_object_wait(copy);
+            rc = copy_stripe(object, &info, space);
         }
     }
-    free(data);
+    free(space);
     return rc;
 }
 
-int log_copy_new(struct log_object *object,
+int log_copy_get(struct log_object *object,
                  uint32_t pool,
+                 enum log_wait wait,
                  struct log_object **ret_copy)
 {
-    struct log_object *copy = NULL;
-    struct object_info info;
-    int rc;
+    int rc = 0;
 
-    (void)log_object_info(object, &info);
-    rc = log_object_new(log_object_env(object), pool, NULL, NULL, &copy);
-    if (rc == 0) {
-        rc = copy_stripes(&info, copy);
+    if (object->copy != NULL &&
+        (object->copy->needs_copy ||
+         object_id_pool(&object->copy->source.info.id) != pool)) {
+        log_object_retire(object->copy);
+        log_object_unref(object->copy);
+        object->copy = NULL;
+    }
+    if (object->copy == NULL) {
+        rc = log_object_new(object->env, pool, NULL, NULL, &object->copy);
     }
     if (rc == 0) {
-        rc = log_object_store(copy);
+        rc = copy_stripes(object, wait);
     }
-    if (rc != 0) {
-        log_object_unref(copy);
-        return rc;
+    if (rc == 0) {
+        rc = log_object_store(object->copy, wait);
     }
-    *ret_copy = copy;
-    return 0;
+    if (rc == 0) {
+        *ret_copy = object->copy;
+    }
+    return rc;
 }

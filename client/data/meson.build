@@ -4,6 +4,8 @@ client_sources += files(
   'io_window.c',
   'layout_map.c',
   'log_copy.c',
+  'log_object.c',
+  'log_outage.c',
   'pending.c',
   'range_set.c',
   'read_cache.c',

@@ -33,7 +33,8 @@ void pending_discard(struct pending *pending)
     extent_map_clear(&pending->map);
     buf_unref(pending->small);
     *pending = (struct pending){ .objects = pending->objects,
-                                 .n_objects = pending->n_objects };
+                                 .n_objects = pending->n_objects,
+                                 .n_losses = UINT64_MAX };
 }
 
 uint64_t pending_bytes(const struct pending *pending)
@@ -46,6 +47,45 @@ uint64_t pending_bytes(const struct pending *pending)
         bytes += to - from;
     }
     return bytes;
+}
+
+uint64_t pending_logged_bytes(const struct pending *pending)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < pending->n_objects; i++) {
+        bytes += log_object_size(pending->objects[i]);
+    }
+    return bytes;
+}
+
+bool pending_pin(const struct pending *pending)
+{
+    bool is_whole = true;
+
+    for (size_t i = 0; is_whole && i < pending->n_objects; i++) {
+        is_whole = log_object_pin(pending->objects[i]);
+    }
+    return is_whole;
+}
+
+void pending_retire(const struct pending *pending)
+{
+    for (size_t i = 0; i < pending->n_objects; i++) {
+        log_object_retire(pending->objects[i]);
+    }
+}
+
+bool pending_changes_below(const struct pending *pending, uint64_t size)
+{
+    struct map_extent first;
+    size_t from;
+    size_t to;
+
+    return (extent_map_find(&pending->holes, 0, &first) &&
+            first.offset < size) ||
+           (extent_map_find(&pending->map, 0, &first) && first.offset < size) ||
+           (pending_find_small(pending, 0, &from, &to) && from < size);
 }
 
 /* ------------------------------------------------------------ small buffer */
@@ -351,6 +391,9 @@ int pending_merge_older(struct pending *pending, struct pending *older)
     if (older->basis.is_late) {
         pending->basis = older->basis;
     }
+    pending->is_exclusive = pending->is_exclusive || older->is_exclusive;
+    pending->promised += older->promised;
+    pending->n_losses = older->n_losses;
     pending_clear(older);
     return rc;
 }

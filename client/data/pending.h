@@ -33,6 +33,9 @@ struct pending {
     struct file_set set; /* its mtime is kept in mtime_ns */
     struct file_basis basis; /* used if some of the data is late */
     bool is_fenced;          /* its lock has expired: must not be resent */
+    bool is_exclusive; /* written under an exclusive lease, which is ending */
+    uint64_t promised; /* granted bytes for it: see file_promise.c; 0: none */
+    uint64_t n_losses; /* file_meta.n_losses() when it began */
 };
 
 bool pending_is_empty(const struct pending *pending);
@@ -44,6 +47,16 @@ void pending_discard(struct pending *pending);
 
 /* Bytes that have yet to be committed. */
 uint64_t pending_bytes(const struct pending *pending);
+
+/* The total size of its objects, including bytes that were overwritten. */
+uint64_t pending_logged_bytes(const struct pending *pending);
+
+/* log_object_pin() and log_object_retire() for all its objects. */
+bool pending_pin(const struct pending *pending);
+void pending_retire(const struct pending *pending);
+
+/* Whether it removes or overwrites any of the first `size` bytes. */
+bool pending_changes_below(const struct pending *pending, uint64_t size);
 
 /* Whether nodes may hold blocks of its objects. */
 bool pending_was_sent(const struct pending *pending);

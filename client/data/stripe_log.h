@@ -3,9 +3,10 @@
  * Appended data is assigned a location (object, offset) immediately and copied
  * to a stripe buffer. A full stripe is queued to the I/O threads and stored
  * while the writer continues. Its data stays readable in memory until it is
- * stored, and is kept there if storing fails.
+ * stored, and is kept there if storing fails. An object of up to LOG_KEPT_MAX
+ * bytes stays in memory until it is committed, unless memory is scarce.
  *
- *   FILLING ──full──────────▶ QUEUED ──▶ STORED   (memory released)
+ *   FILLING ──full──────────▶ QUEUED ──▶ STORED
  *      └─seal─▶ READY ─push──▶  ▲ └────▶ FAILED ──push again──▶ QUEUED
  *
  * The owner of a log (a file) serializes append, overwrite and seal calls with
@@ -19,19 +20,18 @@
 #include "common/object/objio.h"
 
 #include "client/data/io_window.h"
+#include "client/data/log_outage.h"
 #include "client/data/source.h"
 #include "client/data/write_memory.h"
 
 struct file_meta;
 
-/* The last failure to find enough nodes for a stripe. The members are
- * individually atomic and may describe different failures; they only decide
- * whether to attempt a store. Zero-initialise. */
-struct log_outage {
-    int64_t failed_ms; /* when it failed, clock_mono_ms(); 0: a later stripe was
-                          stored */
-    int64_t lasted_ms; /* how long it was tried */
-    int rc;            /* the error */
+#define LOG_KEPT_MAX ((uint64_t)4 << 20)
+
+/* How long a call waits for the nodes. */
+enum log_wait {
+    LOG_WAIT_FULL,  /* until the mount's timeout */
+    LOG_WAIT_BRIEF, /* until the wait stalls (log_outage.h): -ETIMEDOUT */
 };
 
 /* State shared by all logs of a mount that use the same policy. */
@@ -53,9 +53,9 @@ struct log_object;
 
 /* Create an object with a new id for files of `pool`. `failed(context, rc)` is
  * called from an I/O thread when a stripe could not be stored. `context` must
- * stay valid while stripes are in flight. The caller owns a reference to the
- * object's source. Errors: those of new_object_id() and object_writer_new();
- * -ENOMEM */
+ * stay valid while stripes are in flight, or until log_object_retire(). The
+ * caller owns a reference to the object's source. Errors: those of
+ * new_object_id() and object_writer_new(); -ENOMEM */
 MUST_CHECK int log_object_new(const struct log_env *env,
                               uint32_t pool,
                               void (*failed)(void *context, int rc),
@@ -82,14 +82,14 @@ uint64_t log_object_size(struct log_object *object);
  * log_object_push(). */
 void log_object_seal(struct log_object *object);
 
-/* Queue every stripe of the sealed object that is neither stored nor in flight.
- * With `help`, the calling thread stores one stripe itself, which avoids a
- * thread handoff when there is only one. */
+/* Queue every complete stripe of the object that is neither stored nor in
+ * flight. With `help`, the calling thread stores one stripe itself, which
+ * avoids a thread handoff when there is only one. */
 void log_object_push(struct log_object *object, bool help);
 
 /* Wait until no stripe of the object is in flight. Returns 0 if all pushed
  * stripes are stored, otherwise the error of a failed stripe. */
-MUST_CHECK int log_object_wait(struct log_object *object);
+MUST_CHECK int log_object_wait(struct log_object *object, enum log_wait wait);
 
 /* Whether the sealed object is a single short stripe that was never sent. If
  * so, `*ret_data` points to its data, which may be stored elsewhere instead. */
@@ -110,15 +110,27 @@ void log_object_set_committed(struct log_object *object);
 
 /* Make the object durable; repeating the call costs nothing. All its stripes
  * must be stored. Errors: those of object_writer_sync() */
-MUST_CHECK int log_object_sync(struct log_object *object);
+MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 bool log_object_is_synced(struct log_object *object);
 
-/* Whether the last log_object_sync() has failed. */
-bool log_object_has_sync_failed(struct log_object *object);
+/* Whether the object can be committed only as a copy (log_copy.h): its last
+ * log_object_sync() has failed, or log_object_set_refused() was called. */
+bool log_object_needs_copy(struct log_object *object);
+
+/* Record that the shard no longer accepts the object's id. */
+void log_object_set_refused(struct log_object *object);
+
+/* Keep an object of up to LOG_KEPT_MAX bytes in memory until
+ * log_object_retire(). Returns false if some have been released. */
+bool log_object_pin(struct log_object *object);
+
+/* Call when the object has been committed or given up. Stops storing it, and
+ * releases the bytes of a committed object. Does not wait. */
+void log_object_retire(struct log_object *object);
 
 /* Seal, store and sync the object. Errors: of log_object_wait() and
  * log_object_sync(). */
-MUST_CHECK int log_object_store(struct log_object *object);
+MUST_CHECK int log_object_store(struct log_object *object, enum log_wait wait);
 
 /* Get the object's current description, as needed to read it. Returns false if
  * the object is not committed; data read from it must then not be cached. */

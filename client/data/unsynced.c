@@ -181,11 +181,12 @@ static int refers(struct file_meta *meta,
 /* Returns 0 if the object is durable or the file no longer refers to it. */
 static int sync_one(struct unsynced *list,
                     const struct todo *todo,
+                    enum log_wait wait,
                     bool *ret_unused)
 {
     struct object_info info;
     bool is_used;
-    int rc = log_object_sync(todo->object);
+    int rc = log_object_sync(todo->object, wait);
 
     *ret_unused = false;
     if (rc != -EIO) {
@@ -300,6 +301,7 @@ static void forget_durable(struct unsynced *list)
 static int sync_all(struct unsynced *list,
                     const struct todo *todos,
                     size_t n,
+                    enum log_wait wait,
                     size_t *ret_failed)
 {
     int rc = 0;
@@ -308,7 +310,7 @@ static int sync_all(struct unsynced *list,
     for (i = 0; i < n; i++) {
         bool is_unused;
 
-        rc = sync_one(list, &todos[i], &is_unused);
+        rc = sync_one(list, &todos[i], wait, &is_unused);
         if (rc != 0) {
             break;
         }
@@ -344,7 +346,7 @@ static int sync_and_report(struct unsynced *list,
         return rc;
     }
     do {
-        rc = sync_all(list, todos, n, &failed);
+        rc = sync_all(list, todos, n, LOG_WAIT_FULL, &failed);
     } while (objio_must_retry(list->objio, rc));
     if (rc == -EIO) {
         mark_reported(list, &todos[failed]);
@@ -373,7 +375,7 @@ int unsynced_write_back(struct unsynced *list, int64_t before_ms)
     if (rc != 0) {
         return rc;
     }
-    rc = sync_all(list, todos, n, &failed);
+    rc = sync_all(list, todos, n, LOG_WAIT_BRIEF, &failed);
     if (rc == -EIO && count_try(list, &todos[failed])) {
         log_error("cannot sync committed data, the next fsync will retry and "
                   "report the result ino=%#llx",

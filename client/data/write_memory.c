@@ -220,3 +220,8 @@ uint64_t write_memory_used(struct write_memory *memory)
     (void)pthread_mutex_unlock(&memory->lock);
     return used;
 }
+
+bool write_memory_is_scarce(struct write_memory *memory)
+{
+    return write_memory_used(memory) > memory->limit / 2;
+}

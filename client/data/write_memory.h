@@ -60,3 +60,6 @@ void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms);
 
 /* Bytes currently allocated. */
 uint64_t write_memory_used(struct write_memory *memory);
+
+/* Whether more than half of the limit is in use. */
+bool write_memory_is_scarce(struct write_memory *memory);

@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/late_write.h"
 
 #include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
@@ -42,7 +41,8 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
 
 static void free_file(struct file *file)
 {
-    assert(pending_is_empty(&file->active) && !file->is_flushing);
+    assert(pending_is_empty(&file->active) && !file->is_flushing &&
+           file->promised == 0);
     stripe_log_seal(&file->log);
     pending_clear(&file->active);
     layout_map_clear(&file->layout);
@@ -121,6 +121,8 @@ void file_set_dirty_locked(struct file *file)
 
     if (file->active_since == OP_POSITION_NONE) {
         file->active_since = store->config.meta->now(store->config.meta);
+        file->active.n_losses =
+            store->config.meta->n_losses(store->config.meta);
     }
     if (file->is_dirty) {
         return;
@@ -129,6 +131,7 @@ void file_set_dirty_locked(struct file *file)
     file_set_base_locked(file);
     (void)pthread_mutex_lock(&store->lock);
     file->refs++;
+    file->dirty_number = ++store->n_dirtied;
     file->since = file->active_since;
     link_dirty(file);
     (void)pthread_mutex_unlock(&store->lock);
@@ -171,6 +174,9 @@ bool file_take_dirty_locked(struct file *file)
         file->is_closed_dirty = false;
         (void)__atomic_sub_fetch(&store->n_left, 1, __ATOMIC_SEQ_CST);
     }
+    assert(pending_is_empty(&file->active));
+    pending_clear(&file->active);
+    file_settle_promise_locked(file);
     file->is_dirty = false;
     file->active_since = OP_POSITION_NONE;
     (void)pthread_mutex_lock(&store->lock);
@@ -196,7 +202,7 @@ uint64_t file_size_locked(const struct file *file)
 
 int file_take_error_locked(struct file *file)
 {
-    int rc = file->lost_error;
+    int rc = file->is_gone ? -EIO : file->lost_error;
     int put_error = __atomic_exchange_n(&file->put_error, 0, __ATOMIC_RELAXED);
 
     file->lost_error = 0;
@@ -227,6 +233,7 @@ void file_set_base_locked(struct file *file)
         .is_late = true,
         .data_version = file->attr_known ? file->attr.data_version : UINT64_MAX,
         .mtime_ns = file->attr.mtime_ns,
+        .attr_version = file->attr.attr_version,
     };
 }
 
@@ -244,19 +251,6 @@ void file_set_conditional_locked(struct file *file)
     }
     set_late(&file->active, &file->base);
     set_late(&file->flushing, &file->base);
-}
-
-static void distrust_mtime(struct pending *pending)
-{
-    if (pending->basis.is_late) {
-        pending->basis.mtime_ns = LATE_MTIME_UNRELIABLE;
-    }
-}
-
-void file_distrust_mtime_locked(struct file *file)
-{
-    distrust_mtime(&file->active);
-    distrust_mtime(&file->flushing);
 }
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)
@@ -307,6 +301,7 @@ void file_revalidate(struct file *file, const struct file_attr *attr)
     if (!file->attr_known || attr->data_version > file->attr.data_version) {
         file_set_attr_locked(file, attr);
     }
+    file->attr.attr_version = MAX(file->attr.attr_version, attr->attr_version);
     /* During a flush the new version may be that flush's own. The flush then
      * updates the layout, unless it is needed earlier. */
     if (!file->is_flushing) {
@@ -352,8 +347,8 @@ bool file_defer_attr(struct file *file,
     bool is_held;
 
     (void)pthread_mutex_lock(&file->lock);
-    is_held =
-        file->is_new && !file->has_attr_ops && (is_alone || !file->is_closed);
+    is_held = file->is_new && !file->is_gone && !file->has_attr_ops &&
+              (is_alone || !file->is_closed);
     if (is_held) {
         pending_set(&file->active, set);
         file_set_dirty_locked(file);

@@ -53,16 +53,17 @@ void file_store_free(struct file_store *store);
 MUST_CHECK int file_store_sync(struct file_store *store, uint64_t *ret_lost);
 
 /* Commit the pending data of all files in `shard` (UINT32_MAX: all shards),
- * oldest first. Returns the first error. Each file's own error is also reported
- * to its next caller. */
+ * oldest first. Data that no close has promised is left behind while it waits
+ * for nodes. Returns a transient error if there is one, otherwise the first
+ * error. Each file's own error is also reported to its next caller. */
 MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
 /* Call file_flush() on the inode's file if file_close() has left it with
  * pending data. Otherwise do nothing. */
 MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
 
-/* Whether file_close() has left data pending in any file. Returns false while
- * commits are failing. */
+/* Whether file_close() has left data pending in any file. While commits are
+ * failing, only promised bytes count. */
 bool file_store_has_closed(struct file_store *store);
 
 /* For each of the first `n_shards` shards, which must include all that have
@@ -71,6 +72,15 @@ bool file_store_has_closed(struct file_store *store);
 void file_store_dirty_since(struct file_store *store,
                             size_t n_shards,
                             uint64_t *ret_since);
+
+/* The error with which a shard refuses promised data that is still pending, or
+ * 0. */
+int file_store_refusal(struct file_store *store);
+
+/* The lease under which the inode was owned is ending. Pending data that the
+ * next flush leaves behind is committed only if no other client writes first.
+ */
+void file_store_disowned(struct file_store *store, uint64_t ino);
 
 /* Whether too few nodes are reachable to store data. */
 bool file_store_lacks_nodes(struct file_store *store);
@@ -173,9 +183,14 @@ MUST_CHECK int file_flush(struct file *file);
 MUST_CHECK int file_flush_keep_errors(struct file *file);
 
 /* close(2) of a file that no other mount can access. Unlike file_flush(),
- * leaves the data pending and only reports background writeback errors. If
- * commits have been failing recently, calls file_flush() instead. */
+ * leaves the data pending and only reports background writeback errors. If the
+ * cluster might refuse the data (file_promise.c), calls file_flush() instead.
+ */
 MUST_CHECK int file_close(struct file *file);
+
+/* close(2) has failed. The pending data is committed only if no other client
+ * writes first. */
+void file_close_failed(struct file *file);
 
 /* fsync(2): flush the file and make all its data durable. */
 MUST_CHECK int file_fsync(struct file *file);
@@ -186,13 +201,18 @@ MUST_CHECK int file_fsync(struct file *file);
 MUST_CHECK int file_sync_to_replace(struct file *file);
 
 /* As file_sync_to_replace(), for a rename that will be deferred. If the file is
- * new and no other mount can access it, the commit of its data is deferred too.
- * The rename must be conditional on the data version in `*ret_version`. */
+ * new and small, and no other mount can access it, the commit of its data is
+ * deferred too. The rename must be conditional on the data version in
+ * `*ret_version`. */
 MUST_CHECK int file_prepare_replace(struct file *file, uint64_t *ret_version);
 
 /* The shard has rejected a deferred commit of the inode. Its data is lost,
  * which is reported like any other commit error. Does not wait. */
 void file_store_commit_rejected(struct file_store *store, uint64_t ino);
+
+/* The shard has rejected the inode's deferred creation. Its data is lost, and
+ * all further calls on it fail. Does not wait. */
+void file_store_creation_rejected(struct file_store *store, uint64_t ino);
 
 /* Whether the file's last flush has failed. */
 bool file_has_failed(struct file *file);

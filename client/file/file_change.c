@@ -57,6 +57,9 @@ static int changed_locked(struct file *file,
     if (from < to) {
         rc = pending_drop_range(&file->active, from, to);
     }
+    if (from == 0 && to == UINT64_MAX) {
+        file->active.basis.is_late = false; /* none of that data is left */
+    }
     if (file->layout_valid && attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
          * no effect, it came from another mount. */
@@ -214,6 +217,27 @@ static bool is_urgent_locked(const struct file *file, const struct cut *cut)
                 file->attr.allocated) > FREED_MAX);
 }
 
+/* Whether the shard is certain to accept the cut, and it can wait for all
+ * earlier promises. It needs no space. */
+static bool can_promise_locked(struct file *file, const struct cut *cut)
+{
+    struct file_meta *meta = file->store->config.meta;
+    bool drops_all = cut->from == 0 && cut->to == UINT64_MAX;
+
+    if (file->flushing.basis.is_late ||
+        (file->active.basis.is_late && !drops_all) ||
+        !meta->promise(meta, file_shard(file), 0,
+                       hides_more_locked(file, cut) &&
+                           file->attr.allocated > 0)) {
+        return false;
+    }
+    if (file->active.basis.is_late) {
+        file->active.basis.is_late = false;
+        file_set_base_locked(file);
+    }
+    return true;
+}
+
 static int cut_locked(struct file *file, const struct cut *cut)
 {
     struct pending *active = &file->active;
@@ -252,7 +276,8 @@ static int defer_cut(struct file *file, const struct cut *cut)
         rc = -EIO;
     }
     if (rc == 0) {
-        rc = file->attr_known && !is_urgent_locked(file, cut)
+        rc = file->attr_known && !is_urgent_locked(file, cut) &&
+                     can_promise_locked(file, cut)
                  ? cut_locked(file, cut)
                  : -EREMOTE;
     }

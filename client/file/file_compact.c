@@ -155,7 +155,7 @@ static int compact_held(struct file *file, struct compaction *compaction)
     if (rc != 0 || compaction->n_extents == 0) {
         return rc;
     }
-    rc = log_object_store(compaction->object);
+    rc = log_object_store(compaction->object, LOG_WAIT_BRIEF);
     return rc != 0 ? rc : commit(file, compaction);
 }
 
@@ -210,6 +210,7 @@ static int run(struct file *file)
         rc = compact_held(file, compaction);
         (void)pthread_mutex_unlock(&file->flush_lock);
     }
+    log_object_retire(compaction->object);
     log_object_unref(compaction->object);
     free(compaction);
     return rc;

@@ -5,8 +5,8 @@
 #include "client/file/file.h"
 
 /* As file_truncate() and file_allocate(). The shard must have feature level 2.
- * Errors: -EREMOTE the file's size is not known, or the change should free
- * space at once; -EINVAL; those of file_write() */
+ * Errors: -EREMOTE the file's size is not known, the change cannot be promised,
+ * or it should free space at once; -EINVAL; those of file_write() */
 MUST_CHECK int file_defer_truncate(struct file *file, uint64_t size);
 MUST_CHECK int file_defer_allocate(struct file *file,
                                    uint64_t offset,

@@ -10,7 +10,7 @@ int file_begin_change(struct file *file)
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
-    rc = file->is_fenced ? -EIO : 0;
+    rc = file->is_fenced || file->is_gone ? -EIO : 0;
     file->n_changes += rc == 0;
     (void)pthread_mutex_unlock(&file->lock);
     return rc;
@@ -41,6 +41,7 @@ void file_fence(struct file *file)
         file->lost_error = -EIO;
     }
     pending_discard(&file->active);
+    file_settle_promise_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
 }
 

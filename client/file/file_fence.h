@@ -12,7 +12,8 @@
 #include "client/file/file.h"
 
 /* Register a request that changes the file. Call before checking its locks.
- * Errors: -EIO  Fenced requests are still in progress; nothing is registered.
+ * Errors: -EIO  Fenced requests are still in progress, or the file does not
+ * exist; nothing is registered.
  */
 MUST_CHECK int file_begin_change(struct file *file);
 void file_end_change(struct file *file);

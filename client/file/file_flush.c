@@ -1,8 +1,11 @@
 /* The flush entry points: grouping files into batches, and reporting errors to
  * the right callers. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <time.h>
+
+#include "common/clock.h"
 
 #include "client/file/flush_batch.h"
 
@@ -10,8 +13,12 @@
 #define BATCH_EXTENTS_MAX 16384u
 #define BATCH_INLINE_MAX  (1u << 20)
 
-/* Attempts of one flush: the file may have changed, and the session too. */
-#define ATTEMPTS_MAX 3u
+/* Attempts of one flush: the file and the session may have changed, and its
+ * objects may have been refused. */
+#define ATTEMPTS_MAX 6u
+
+/* How often a wait for a flush_lock checks whether its holder has stalled. */
+#define LOCK_POLL_MS 50
 
 /* Pauses while a shard expires a lost session: twice as long as that takes.
  * They also serve to wait for the map after a file has moved to another shard.
@@ -24,20 +31,26 @@ bool file_error_is_transient(int rc)
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
 }
 
-/* The errno for applications. If the shard has expired objects before their
- * commit, the data is lost. */
+/* The errno for applications. */
 static int user_error(int rc)
 {
-    return rc == -ESTALE ? -EIO : rc;
+    return rc != -ENOENT && flush_error_is_permanent(rc) ? -EIO : rc;
+}
+
+/* The error to report for several flushes. */
+static int combine(int first_rc, int rc)
+{
+    return first_rc == 0 || file_error_is_transient(rc) ? rc : first_rc;
 }
 
 /* Flush the items, and record whether commits currently succeed. */
 static void run(struct file_store *store,
                 struct flush_item *items,
                 size_t n,
-                enum flush_how how)
+                enum flush_how how,
+                enum log_wait wait)
 {
-    flush_batch_run(store, items, n, how);
+    flush_batch_run(store, items, n, how, wait);
     for (size_t i = 0; i < n; i++) {
         int rc = items[i].rc;
 
@@ -50,38 +63,56 @@ static void run(struct file_store *store,
     }
 }
 
-/* As file_flush_held(), with the shard's own errors. */
-static int flush_one(struct file *file, enum flush_how how)
+/* Flush until the result is one for the caller. */
+static void repeat(struct flush_item *item,
+                   enum flush_how how,
+                   enum log_wait wait)
 {
+    struct file *file = item->file;
     unsigned n_pauses = 0;
 
     for (unsigned i = 0; i < ATTEMPTS_MAX;) {
-        struct flush_item item = { .file = file, .must_sync = i > 0 };
-
-        run(file->store, &item, 1, how);
-        if (item.is_clean) {
+        *item = (struct flush_item){ .file = file,
+                                     .must_sync = i > 0,
+                                     .was_refused = item->was_refused };
+        run(file->store, item, 1, how, wait);
+        if (item->is_clean) {
             /* Never the last reference: the caller holds one. */
             file_put(file);
         }
-        if (item.rc == -EBUSY) {
+        if (item->rc == -EBUSY) {
             (void)nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
             if (++n_pauses < PAUSES_MAX) {
                 continue;
             }
-            item.rc = -ETIMEDOUT;
+            item->rc = -ETIMEDOUT;
         }
-        if (item.rc == -ERESTART) {
+        if (item->rc == -ERESTART) {
             i++;
-        } else if (!objio_must_retry(file->store->config.objio, item.rc)) {
-            return item.rc;
+        } else if (!objio_must_retry(file->store->config.objio, item->rc)) {
+            return;
         }
     }
-    return -EIO;
+    item->rc = -EIO;
+}
+
+/* As file_flush_held(), with the shard's own errors. */
+static int flush_one(struct file *file, enum flush_how how, enum log_wait wait)
+{
+    struct flush_item item = { .file = file };
+
+    repeat(&item, how, wait);
+    assert(item.rc != FLUSH_STALLED || !item.is_promised); /* W1 */
+    if (item.rc != 0 && item.is_promised && !file_error_is_transient(item.rc) &&
+        !flush_error_is_permanent(item.rc)) {
+        file_promise_refused(file, item.rc);
+    }
+    return item.rc;
 }
 
 int file_flush_held(struct file *file, enum flush_how how)
 {
-    return user_error(flush_one(file, how));
+    return user_error(flush_one(file, how, LOG_WAIT_FULL));
 }
 
 /* Record the error for the file's next caller. */
@@ -90,42 +121,51 @@ static void note_error(struct file *file, int rc)
     (void)pthread_mutex_lock(&file->lock);
     if (flush_error_is_permanent(rc)) {
         file->lost_error = user_error(rc);
-    } else if (rc != -EINTR) { /* which concerns only the killed caller */
+    } else if (rc != -EINTR &&
+               rc != FLUSH_STALLED) { /* those concern only this caller */
         __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
     }
     (void)pthread_mutex_unlock(&file->lock);
 }
 
-/* Flush the files of the items, whose flush_locks are held. Returns the first
- * error. */
+/* Whether to flush a file again on its own, after its batch. The error of a
+ * batch does not identify the file. A full shard accepts the commit that frees
+ * the blocks of a removed file, unless other data comes with it. */
+static bool needs_own_flush(const struct flush_item *item)
+{
+    int rc = item->rc;
+
+    return rc == -ERESTART || rc == -EBUSY || flush_error_is_permanent(rc) ||
+           (rc == -ENOSPC && item->is_dropped) ||
+           (rc != 0 && item->is_promised && !file_error_is_transient(rc)) ||
+           objio_must_retry(item->file->store->config.objio, rc);
+}
+
+/* Flush the files of the items, whose flush_locks are held. */
 static int flush_batch(struct file_store *store,
                        struct flush_item *items,
                        size_t n,
-                       enum flush_how how,
-                       bool note)
+                       enum flush_how how)
 {
-    int first_rc = 0;
+    int batch_rc = 0;
 
-    run(store, items, n, how);
+    if (n > 1) {
+        run(store, items, n, how, LOG_WAIT_BRIEF);
+    }
     for (size_t i = 0; i < n; i++) {
-        struct file *file = items[i].file;
         int rc = items[i].rc;
 
-        if (rc == -ERESTART || rc == -EBUSY ||
-            (n > 1 && flush_error_is_permanent(rc)) ||
-            (n > 1 && rc == -ENOSPC && items[i].is_dropped) ||
-            objio_must_retry(store->config.objio, rc)) {
-            /* The error does not identify the file, so flush them one by
-             * one. A full shard accepts the commit that frees the blocks of a
-             * removed file, unless other data comes with it. */
-            rc = flush_one(file, how);
+        if (n == 1 || needs_own_flush(&items[i])) {
+            rc = file_error_is_transient(batch_rc)
+                     ? batch_rc
+                     : flush_one(items[i].file, how, LOG_WAIT_BRIEF);
         }
-        if (rc != 0 && note) {
-            note_error(file, rc);
+        if (rc != 0) {
+            note_error(items[i].file, rc);
         }
-        first_rc = first_rc != 0 ? first_rc : user_error(rc);
+        batch_rc = combine(batch_rc, user_error(rc));
     }
-    return first_rc;
+    return batch_rc;
 }
 
 /* What files add to a commit. */
@@ -207,6 +247,29 @@ static int lock_next(struct file_meta *meta,
     return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
 }
 
+/* Take the file's flush_lock. Returns false, and leaves the file behind, if its
+ * holder waits for nodes. */
+static bool lock_first(struct file *file)
+{
+    struct file_store *store = file->store;
+    bool is_stalled = false;
+    int64_t until_ms = clock_mono_ms();
+
+    while (!is_stalled && !clock_mutex_lock(&file->flush_lock, until_ms)) {
+        (void)pthread_mutex_lock(&file->lock);
+        is_stalled = file->storing_since_ms != 0 &&
+                     log_outage_check_stall(&store->outage, store->config.objio,
+                                            file->storing_since_ms);
+        if (is_stalled) {
+            assert(file->promised == 0); /* W1 */
+            file_left_behind_locked(file);
+        }
+        (void)pthread_mutex_unlock(&file->lock);
+        until_ms = clock_mono_ms() + LOCK_POLL_MS;
+    }
+    return !is_stalled;
+}
+
 /* Choose files of one pool and policy for a batch, and lock them. Blocks only
  * for the first file's lock. No file overtakes an older one of its shard, so
  * that a crash loses only the latest writes. The chosen entries are set to
@@ -214,7 +277,8 @@ static int lock_next(struct file_meta *meta,
 static size_t choose_batch(struct file_meta *meta,
                            struct file **files,
                            size_t n,
-                           struct flush_item *ret_items)
+                           struct flush_item *ret_items,
+                           bool *ret_has_stalled)
 {
     struct choice choice = { .items = ret_items,
                              .oldest = OP_POSITION_NONE,
@@ -228,8 +292,12 @@ static size_t choose_batch(struct file_meta *meta,
         if (file == NULL || (choice.n_items > 0 && file_shard(file) != shard)) {
             continue;
         }
+        if (choice.n_items == 0 && !lock_first(file)) {
+            files[i] = NULL;
+            *ret_has_stalled = true;
+            continue;
+        }
         if (choice.n_items == 0) {
-            (void)pthread_mutex_lock(&file->flush_lock);
             shard = file_shard(file);
         } else {
             rc = lock_next(meta, &choice, file);
@@ -257,7 +325,7 @@ static void release_batch(struct flush_item *items, size_t n)
     }
 }
 
-/* The shard or the nodes are unreachable: skip the files that would time out as
+/* The shard is unreachable: skip the files that would time out as
  * well. */
 static void skip_pool(struct file_meta *meta,
                       struct file **files,
@@ -274,30 +342,43 @@ static void skip_pool(struct file_meta *meta,
 int file_flush_many(struct file_store *store,
                     struct file **files,
                     size_t n,
-                    enum flush_how how,
-                    bool note)
+                    enum flush_how how)
 {
     struct file_meta *meta = store->config.meta;
     size_t max = n < FLUSH_FILES_MAX ? n : FLUSH_FILES_MAX;
     struct flush_item *items = calloc(max + 1, sizeof *items);
+    bool has_stalled = false;
     size_t n_items;
     int first_rc = 0;
 
     if (items == NULL) {
         return -ENOMEM;
     }
-    while ((n_items = choose_batch(meta, files, n, items)) > 0) {
+    while ((n_items = choose_batch(meta, files, n, items, &has_stalled)) > 0) {
         uint32_t pool = meta->pool(meta, items[0].file->ino);
-        int rc = flush_batch(store, items, n_items, how, note);
+        int rc = flush_batch(store, items, n_items, how);
 
         release_batch(items, n_items);
         if (file_error_is_transient(rc)) {
             skip_pool(meta, files, n, pool);
         }
-        first_rc = first_rc != 0 ? first_rc : rc;
+        first_rc = combine(first_rc, rc);
     }
     free(items);
-    return first_rc;
+    return combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
+}
+
+int file_flush_waiting(struct file *file, enum flush_how how)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&file->flush_lock);
+    rc = flush_one(file, how, LOG_WAIT_FULL);
+    (void)pthread_mutex_unlock(&file->flush_lock);
+    if (rc != 0) {
+        note_error(file, rc);
+    }
+    return user_error(rc);
 }
 
 /* ---------------------------------------------------------- one file's own */
@@ -309,7 +390,7 @@ static int flush_in_order(struct file *file, enum flush_how how)
 
     if (rc == 0) {
         (void)pthread_mutex_lock(&file->flush_lock);
-        rc = flush_one(file, how);
+        rc = flush_one(file, how, LOG_WAIT_FULL);
         (void)pthread_mutex_unlock(&file->flush_lock);
     }
     return rc;
@@ -324,7 +405,7 @@ static int flush_and_report(struct file *file, enum flush_how how)
 
     (void)pthread_mutex_lock(&file->lock);
     file->is_new = false;
-    told = file->lost_error;
+    told = file->is_gone ? -EIO : file->lost_error;
     file->lost_error = 0;
     /* Data that failed earlier is now stored, or `rc` has the error. */
     __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
@@ -349,17 +430,18 @@ int file_flush_keep_errors(struct file *file)
 
 int file_close(struct file *file)
 {
-    int rc;
+    bool is_promised;
+    int rc = 0;
 
-    if (__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED)) {
-        return file_flush(file);
-    }
     (void)pthread_mutex_lock(&file->lock);
-    file->is_closed = true;
-    file_mark_closed_dirty_locked(file);
-    rc = file_take_error_locked(file);
+    is_promised = file_promise_locked(file);
+    if (is_promised) {
+        file->is_closed = true;
+        file_mark_closed_dirty_locked(file);
+        rc = file_take_error_locked(file);
+    }
     (void)pthread_mutex_unlock(&file->lock);
-    return rc;
+    return is_promised ? rc : file_flush(file);
 }
 
 int file_commit_deferred_attr(struct file *file)
@@ -396,7 +478,7 @@ int file_sync_to_replace(struct file *file)
                    : unsynced_sync_strict(file->store->unsynced, file->ino);
 }
 
-/* Store and sync the blocks of a new file, and defer their commit. On success,
+/* Defer the commit of a new and small file. On success,
  * data that could not be committed in this way is still pending. */
 static int defer_commit(struct file *file)
 {
@@ -405,19 +487,17 @@ static int defer_commit(struct file *file)
 
     (void)pthread_mutex_lock(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
-    is_new = file->is_new;
+    is_new = file->is_new &&
+             pending_logged_bytes(&file->active) <= FILE_INLINE_WRITE_MAX;
     (void)pthread_mutex_unlock(&file->lock);
     if (is_new) {
-        run(file->store, &item, 1, FLUSH_DEFER);
+        run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
     }
     (void)pthread_mutex_unlock(&file->flush_lock);
     if (item.is_clean) {
         file_put(file);
     }
-    return item.rc == -ERESTART ||
-                   objio_must_retry(file->store->config.objio, item.rc)
-               ? 0
-               : user_error(item.rc);
+    return item.rc == -ERESTART ? 0 : user_error(item.rc);
 }
 
 int file_prepare_replace(struct file *file, uint64_t *ret_version)

@@ -12,6 +12,7 @@
  * under a flush_lock, because that request may wait for a flush. */
 #pragma once
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -38,6 +39,13 @@
 #define FILE_SIZE_MAX   ((uint64_t)INT64_MAX)
 #define FLUSH_FILES_MAX 256u
 
+/* A synced or deferred commit of at most this many bytes has them inline. */
+#define FILE_INLINE_WRITE_MAX (64u << 10)
+
+/* The result of a flush that has stopped waiting for nodes (LOG_WAIT_BRIEF). It
+ * is not an error for applications. */
+#define FLUSH_STALLED (-EINPROGRESS)
+
 /* Numbers of pending extents in a file at which background writeback flushes it
  * immediately (MANY), and at which its writers must flush it (TOO_MANY). */
 #define EXTENTS_MANY     8192u
@@ -52,7 +60,7 @@ enum flush_how {
     FLUSH_COMMIT, /* the data is visible to other mounts */
     FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
     FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_compact.c */
-    FLUSH_DEFER,  /* as FLUSH_SYNC, with file_commit.is_deferred */
+    FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
 struct file {
@@ -64,6 +72,9 @@ struct file {
     int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
     uint64_t since; /* position of the oldest pending data, or OP_POSITION_NONE;
                        changed under both the store's and the file's lock */
+
+    uint64_t
+        dirty_number; /* ascends as files become dirty; changed like `since` */
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
@@ -90,8 +101,13 @@ struct file {
     uint64_t fetched_size;    /* file size when layout was fetched */
     uint64_t truncated_size;  /* largest size before a local truncation */
     uint64_t n_losses;        /* see file_check_losses() */
+    uint64_t promised;        /* the granted bytes that it holds */
+    int64_t storing_since_ms; /* start of a flush's LOG_WAIT_FULL; 0: none */
+    uint32_t promise_shard;   /* that has granted `promised` */
     unsigned n_changes;       /* see file_begin_change() */
     bool is_fenced;           /* see file_is_fenced() */
+    _Atomic bool is_refused;  /* see file_promise_refused() */
+    bool is_gone;             /* the shard does not have the inode */
     bool has_failed;          /* the last flush failed */
     bool layout_valid;        /* layout_version is set */
     bool
@@ -134,6 +150,9 @@ struct file_store {
     struct read_cache *cache;      /* owned */
     struct unsynced *unsynced;     /* owned */
     bool is_failing;               /* atomic: the last commit attempt failed */
+    _Atomic int refusal_rc;        /* see file_store_refusal() */
+    _Atomic size_t n_refused;      /* files with is_refused set */
+    _Atomic uint64_t promised;     /* the sum over the files */
     size_t n_left;                 /* atomic: files with is_closed_dirty set */
     uint64_t short_bytes;          /* atomic: buffers held by short objects */
     uint64_t n_cursors;            /* atomic: layout cursors that may cache */
@@ -143,6 +162,7 @@ struct file_store {
     struct log_limit sync_limit;  /* for background sync failures */
     pthread_mutex_t lock;         /* guards all below */
     TAILQ_HEAD(, file) dirty;     /* counted, oldest first */
+    uint64_t n_dirtied;           /* the last dirty_number */
     struct policy_env *policies;  /* owned list; lives as long as the store */
     struct hash_table files;      /* by inode number */
 };
@@ -193,9 +213,36 @@ void file_set_base_locked(struct file *file);
  * other mount writes to the file first. */
 void file_set_conditional_locked(struct file *file);
 
-/* Let only the data version decide on conditional data. For a file whose mtime
- * a replayed op will set, which hides the write of another mount. */
-void file_distrust_mtime_locked(struct file *file);
+/* file_promise.c ------------------------------------------------------------
+ */
+
+/* Promise all pending data. Returns false if it must be committed now. */
+MUST_CHECK bool file_promise_locked(struct file *file);
+
+/* Whether promised data must be committed before `length` more bytes are
+ * written. */
+bool file_outgrows_promise_locked(const struct file *file, size_t length);
+
+/* Return the granted space of data that is no longer pending. */
+void file_settle_promise_locked(struct file *file);
+
+/* A flush of promised data has been refused with `rc`, and will be retried. */
+void file_promise_refused(struct file *file, int rc);
+
+/* Whether the generation removes or overwrites committed data. */
+bool file_destroys_locked(const struct file *file,
+                          const struct pending *pending);
+
+/* Whether `flushing` may do so (W2). Errors: -ECANCELED never; those of
+ * file_store_refusal() not yet */
+MUST_CHECK int file_check_destroy_locked(const struct file *file);
+
+/* The shard does not have the inode, so all further calls fail. */
+void file_set_gone_locked(struct file *file);
+
+/* A flush has not committed the pending data. If a lease has protected that
+ * data, it may end now, so the data becomes conditional (W3). */
+void file_left_behind_locked(struct file *file);
 
 /* file_outcome.c ------------------------------------------------------------
  */
@@ -284,14 +331,17 @@ MUST_CHECK int file_store_fetch(struct file_store *store,
  */
 
 /* Flush the files, oldest first. The calling thread must not hold their
- * flush_locks. Files of the same shard share objects and commits. Returns the
- * first error. With `note`, each file's error is also recorded for its next
- * caller. */
+ * flush_locks. Files of the same shard share objects and commits. Files whose
+ * data waits for nodes are left behind (W4). Each file's error is recorded for
+ * its next caller. Returns a transient error if there is one, otherwise the
+ * first error. */
 MUST_CHECK int file_flush_many(struct file_store *store,
                                struct file **files,
                                size_t n,
-                               enum flush_how how,
-                               bool note);
+                               enum flush_how how);
+
+/* As file_flush_many() for one file, but wait for the nodes. */
+MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);
 
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
@@ -333,9 +383,10 @@ MUST_CHECK int file_store_wait_memory(struct file_store *store,
                                       uint64_t changes);
 
 /* Commit data that was written before the namespace changes that this file's
- * commit will carry. Call before flushing the file on its own. No lock may be
- * held. Errors: those that file_error_is_transient() matches; other errors are
- * reported to the callers of the affected files. */
+ * commit will carry, and all older data if the commit destroys any. Call before
+ * flushing the file on its own. No lock may be held. Errors: those that
+ * file_error_is_transient() matches; other errors are reported to the callers
+ * of the affected files. */
 MUST_CHECK int file_store_commit_older(struct file *file);
 
 /* See file_set_policy(). */

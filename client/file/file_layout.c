@@ -134,6 +134,9 @@ void file_committed(struct file *file,
     file_rebase_locked(file, attr);
     file_set_attr_locked(file, attr);
     file_set_base_locked(file);
+    if (attr->data_version == 0 && write->n_extents > 0) {
+        file_set_gone_locked(file);
+    }
     (void)pthread_mutex_unlock(&file->lock);
 }
 

@@ -17,8 +17,9 @@
  * 4. The data of a removed file is dropped only if no message lies between
  *    the data and the removal (flush_batch.c, file_store_discard()).
  *
- * The invariant is waived for data that cannot be stored. Its converse does not
- * hold: a commit includes all data of its files, however recent. */
+ * The invariant is waived for data that cannot be stored and has not been
+ * promised (file_promise.c). Its converse does not hold: a commit includes all
+ * data of its files, however recent. */
 #include "client/file/flush_batch.h"
 
 uint32_t file_shard(const struct file *file)

@@ -12,7 +12,6 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "common/late_write.h"
 #include "common/log.h"
 
 #include "client/file/file_impl.h"
@@ -25,6 +24,9 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
               " reason=\"%s\"",
               file->ino, size, reason);
     file->n_losses++;
+    if (file->promised > 0) {
+        meta->promise_broken(meta, file->since, -EIO, true);
+    }
     if (meta->discarded != NULL) {
         meta->discarded(meta, file->ino);
     }
@@ -34,7 +36,9 @@ void file_end_flush_locked(struct file *file)
 {
     commit_ticket_unref(file->ticket);
     file->ticket = NULL;
+    pending_retire(&file->flushing);
     pending_clear(&file->flushing);
+    file_settle_promise_locked(file);
     file->is_flushing = false;
 }
 
@@ -55,35 +59,43 @@ void file_rebase_locked(struct file *file, const struct file_attr *attr)
     if (basis->is_late && attr->data_version == basis->data_version + 1 &&
         attr->mtime_ns == file->flushing.mtime_ns) {
         basis->data_version = attr->data_version;
-        if (basis->mtime_ns != LATE_MTIME_UNRELIABLE) {
-            basis->mtime_ns = attr->mtime_ns;
-        }
+        basis->mtime_ns = attr->mtime_ns;
     }
 }
 
 /* Fetch the file's attributes with an empty commit. Unlike a read, that never
  * waits for a flush, so the caller may hold flush_lock. */
-static int fetch_attr(struct file *file, struct file_attr *ret_attr)
+static int fetch_attr(struct file *file,
+                      struct file_attr *ret_attr,
+                      struct file_last_write *ret_last)
 {
     struct file_meta *meta = file->store->config.meta;
     const struct file_write nothing = { .ino = file->ino };
-    const struct file_commit commit = { .writes = &nothing, .n_writes = 1 };
+    const struct file_commit commit = { .writes = &nothing,
+                                        .n_writes = 1,
+                                        .ret_last_write = ret_last };
 
     return meta->commit(meta, &commit, ret_attr);
 }
 
 /* Derive the outcome of a commit that the shard has forgotten from the file's
- * attributes. An applied commit raises the version and sets its own mtime. */
+ * last write. If that is unknown or another client's, the commit's own mtime
+ * may still show it, unless a program has chosen that mtime. */
 static enum commit_outcome infer_locked(const struct file *file,
-                                        const struct file_attr *attr)
+                                        const struct file_attr *attr,
+                                        const struct file_last_write *last)
 {
     const struct pending *sent = &file->flushing;
 
-    if (attr->data_version <= file->ticket_version) {
+    if ((last->data_version != 0 ? last->data_version : attr->data_version) <=
+        file->ticket_version) {
         return COMMIT_NOT_APPLIED;
     }
-    return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns &&
-                   sent->basis.mtime_ns != LATE_MTIME_UNRELIABLE
+    if (last->is_own ||
+        (last->data_version != 0 && (sent->set.valid & FILE_SET_MTIME) != 0)) {
+        return last->is_own ? COMMIT_APPLIED : COMMIT_FORGOTTEN;
+    }
+    return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns
                ? COMMIT_APPLIED
                : COMMIT_FORGOTTEN;
 }
@@ -92,10 +104,9 @@ static void conclude_locked(struct file *file,
                             enum commit_outcome outcome,
                             const struct file_attr *attr)
 {
-    if (outcome == COMMIT_FORGOTTEN) {
-        outcome = infer_locked(file, attr);
-    }
-    if (outcome == COMMIT_APPLIED) {
+    if (outcome == COMMIT_APPLIED && attr->data_version == 0) {
+        file->is_gone = true;
+    } else if (outcome == COMMIT_APPLIED) {
         file_rebase_locked(file, attr);
     } else if (outcome == COMMIT_NOT_APPLIED && !file->flushing.is_fenced) {
         file_redirty_locked(file);
@@ -121,6 +132,7 @@ static void conclude_locked(struct file *file,
 int file_resolve_held(struct file *file)
 {
     struct file_attr attr = { 0 };
+    struct file_last_write last = { 0 };
     enum commit_outcome outcome;
     int rc;
 
@@ -130,12 +142,15 @@ int file_resolve_held(struct file *file)
     assert(file->is_flushing);
     rc = commit_ticket_resolve(file->ticket, &outcome);
     if (rc == 0 && outcome != COMMIT_NOT_APPLIED) {
-        rc = fetch_attr(file, &attr);
+        rc = fetch_attr(file, &attr, &last);
     }
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(&file->lock);
+    if (outcome == COMMIT_FORGOTTEN) {
+        outcome = infer_locked(file, &attr, &last);
+    }
     conclude_locked(file, outcome, &attr);
     (void)pthread_mutex_unlock(&file->lock);
     return 0;

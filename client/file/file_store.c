@@ -27,10 +27,11 @@
 
 /* A selection of dirty files. */
 struct wanted {
-    uint32_t shard;    /* UINT32_MAX: all shards */
-    int64_t before_ms; /* files dirty since this time or earlier */
-    size_t max;        /* limit on the number of those files */
-    uint64_t before;   /* also all files with an earlier `since` */
+    uint32_t shard;        /* UINT32_MAX: all shards */
+    int64_t before_ms;     /* files dirty since this time or earlier */
+    size_t max;            /* limit on the number of those files */
+    uint64_t before;       /* also all files with an earlier `since` */
+    uint64_t below_number; /* also all with a lower dirty_number */
 };
 
 /* `*n_due` counts those that are selected because of their age. */
@@ -45,7 +46,8 @@ static bool is_wanted_locked(const struct file *file,
         return false;
     }
     *n_due += is_due;
-    return is_due || file->since < wanted->before;
+    return is_due || file->since < wanted->before ||
+           file->dirty_number < wanted->below_number;
 }
 
 /* List the selected files and all older ones, oldest first, each with a
@@ -90,7 +92,8 @@ static int collect(struct file_store *store,
 static int flush_collected(struct file_store *store,
                            struct file **files,
                            size_t n,
-                           enum flush_how how)
+                           enum flush_how how,
+                           enum log_wait wait)
 {
     struct file **left = calloc(n + 1, sizeof(struct file *));
     int rc = left != NULL ? 0 : -ENOMEM;
@@ -99,7 +102,13 @@ static int flush_collected(struct file_store *store,
         left[i] = files[i];
     }
     if (rc == 0 && n > 0) {
-        rc = file_flush_many(store, left, n, how, true);
+        rc = file_flush_many(store, left, n, how);
+    }
+    if (rc == FLUSH_STALLED && wait == LOG_WAIT_FULL) {
+        rc = 0;
+        for (size_t i = 0; i < n && rc == 0; i++) {
+            rc = file_flush_waiting(files[i], how);
+        }
     }
     for (size_t i = 0; i < n; i++) {
         file_put(files[i]);
@@ -112,6 +121,7 @@ static int flush_collected(struct file_store *store,
  * all older ones. `*ret_n` is their number. */
 static int commit_oldest(struct file_store *store,
                          int64_t before_ms,
+                         enum log_wait wait,
                          size_t *ret_n)
 {
     const struct wanted wanted = { .shard = UINT32_MAX,
@@ -121,7 +131,7 @@ static int commit_oldest(struct file_store *store,
     int rc = collect(store, wanted, &files, ret_n);
 
     if (rc == 0) {
-        rc = flush_collected(store, files, *ret_n, FLUSH_COMMIT);
+        rc = flush_collected(store, files, *ret_n, FLUSH_COMMIT, wait);
         free(files);
     }
     return rc;
@@ -139,12 +149,19 @@ int file_store_commit_older(struct file *file)
     if (file_since(file) != OP_POSITION_NONE) {
         wanted.before = meta->last_change(meta, file->ino, OP_POSITION_NONE);
     }
-    if (wanted.before == 0 || file_store_lacks_nodes(store)) {
+    (void)pthread_mutex_lock(&file->lock);
+    if (store->promised > file->promised &&
+        file_destroys_locked(file, &file->active)) {
+        wanted.shard = UINT32_MAX;
+        wanted.below_number = file->dirty_number;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (wanted.before == 0 && wanted.below_number == 0) {
         return 0;
     }
     rc = collect(store, wanted, &files, &n);
     if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_COMMIT);
+        rc = flush_collected(store, files, n, FLUSH_COMMIT, LOG_WAIT_BRIEF);
         free(files);
     }
     return file_error_is_transient(rc) ? rc : 0;
@@ -180,10 +197,12 @@ static int64_t write_back(void *context)
     int rc;
 
     do {
-        rc = commit_oldest(store, now_ms - store->config.writeback_ms, &n);
+        rc = commit_oldest(store, now_ms - store->config.writeback_ms,
+                           LOG_WAIT_BRIEF, &n);
     } while (rc == 0 && n >= FLUSH_FILES_MAX);
     if (rc != 0) {
-        log_failure(&store->flush_limit, "data writeback failed", rc);
+        log_failure(&store->flush_limit, "data writeback failed",
+                    rc == FLUSH_STALLED ? -EHOSTUNREACH : rc);
     }
     rc = unsynced_write_back(store->unsynced, now_ms - UNSYNCED_MS_MAX);
     if (rc != 0) {
@@ -213,7 +232,7 @@ int file_store_wait_memory(struct file_store *store, uint64_t changes)
     if (write_memory_wait(store->memory, changes)) {
         return 0;
     }
-    rc = commit_oldest(store, INT64_MAX, &n);
+    rc = commit_oldest(store, INT64_MAX, LOG_WAIT_FULL, &n);
     write_memory_made_room(store->memory);
     if (n == 0) {
         write_memory_wait_release(store->memory, RELEASE_WAIT_MS);
@@ -427,14 +446,8 @@ void file_store_session_lost(struct file_store *store)
         return;
     }
     for (size_t i = 0; i < n; i++) {
-        struct file_meta *meta = store->config.meta;
-        bool replays_mtime = meta->defers_mtime(meta, files[i]->ino);
-
         (void)pthread_mutex_lock(&files[i]->lock);
         file_set_conditional_locked(files[i]);
-        if (replays_mtime) {
-            file_distrust_mtime_locked(files[i]);
-        }
         (void)pthread_mutex_unlock(&files[i]->lock);
         file_put(files[i]);
     }
@@ -448,7 +461,7 @@ int file_store_commit(struct file_store *store, uint32_t shard)
     int rc = collect_all(store, shard, &files, &n);
 
     if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_COMMIT);
+        rc = flush_collected(store, files, n, FLUSH_COMMIT, LOG_WAIT_BRIEF);
         free(files);
     }
     return rc;
@@ -473,8 +486,9 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
 
 bool file_store_has_closed(struct file_store *store)
 {
-    return __atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
-           !__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED);
+    return store->promised > 0 ||
+           (__atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
+            !__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED));
 }
 
 bool file_store_lacks_nodes(struct file_store *store)
@@ -495,11 +509,7 @@ static void drop_pending(struct file *file)
     memset(&file->active, 0, sizeof file->active);
     was_dirty = file_take_dirty_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
-    for (size_t i = 0; i < dropped.n_objects; i++) {
-        int rc = log_object_wait(dropped.objects[i]);
-
-        (void)rc; /* stripes in flight refer to the file */
-    }
+    pending_retire(&dropped);
     pending_clear(&dropped);
     (void)pthread_mutex_unlock(&file->flush_lock);
     if (was_dirty) {
@@ -546,7 +556,7 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
     int sync_rc;
 
     if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_SYNC);
+        rc = flush_collected(store, files, n, FLUSH_SYNC, LOG_WAIT_FULL);
         free(files);
     }
     sync_rc = unsynced_sync(store->unsynced, UNSYNCED_ALL);

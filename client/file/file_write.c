@@ -1,5 +1,6 @@
 /* Writing a file: to the small buffer if the file is small, otherwise to the
  * stripe log. */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -11,8 +12,9 @@
 
 #define SMALL_MIN 1024u
 
-/* Result: retry once the layout is loaded. */
+/* Results: retry once the layout is loaded; once the file is flushed. */
 #define NEED_LAYOUT 1
+#define NEED_FLUSH  2
 
 /* A write of at most PIECE_MAX bytes. */
 struct request {
@@ -202,7 +204,15 @@ static int write_log(struct file *file, const struct request *request)
     if (rc != 0 || overwrite(file, request)) {
         return rc;
     }
+    if (file_outgrows_promise_locked(file, request->length + moving)) {
+        return NEED_FLUSH;
+    }
     rc = stripe_log_reserve(&file->log, request->length + moving, false);
+    if (rc == 0 && file->promised > 0) {
+        bool is_whole = log_object_pin(file->log.current);
+
+        assert(is_whole);
+    }
     if (rc == 0 && moving > 0) {
         rc = move_small(file);
     }
@@ -214,8 +224,8 @@ static int write_log(struct file *file, const struct request *request)
 
 /* -------------------------------------------------------------------- both */
 
-/* One attempt. Returns NEED_LAYOUT or -EAGAIN if the caller must retry after
- * loading the layout or waiting for memory. */
+/* One attempt. Returns NEED_LAYOUT, NEED_FLUSH, or -EAGAIN if the caller must
+ * wait for memory. */
 static int try_write(struct file *file, struct request *request, bool append_to)
 {
     struct pending *active = &file->active;
@@ -261,7 +271,7 @@ static void limit_extents(struct file *file, size_t n)
     }
     file_store_expedite(file->store, file);
     if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
-        int rc = file_flush_many(file->store, &file, 1, FLUSH_COMMIT, true);
+        int rc = file_flush_waiting(file, FLUSH_COMMIT);
 
         (void)rc; /* recorded for the next call */
     }
@@ -283,9 +293,10 @@ static int write_piece(struct file *file,
         rc = try_write(file, request, append_to);
         if (rc == NEED_LAYOUT) {
             rc = file_load_layout_locked(file, 0, FILE_INLINE_MAX);
-        } else if (rc == -EAGAIN) {
+        } else if (rc == -EAGAIN || rc == NEED_FLUSH) {
             (void)pthread_mutex_unlock(&file->lock);
-            rc = file_store_wait_memory(store, changes);
+            rc = rc == NEED_FLUSH ? file_flush_keep_errors(file)
+                                  : file_store_wait_memory(store, changes);
             (void)pthread_mutex_lock(&file->lock);
         } else {
             break;

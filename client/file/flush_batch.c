@@ -7,54 +7,14 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/object/policy.h"
 
-#include "client/data/log_copy.h"
+#include "client/file/flush_impl.h"
 
-/* Objects up to this size are packed, up to that many bytes together. */
-#define PACK_OBJECT_MAX (256u << 10)
-#define PACK_TOTAL_MAX  (8u << 20)
+/* ------------------------------------------------------------------- taking */
 
-/* A synced write of at most this size is stored inline. */
-#define INLINE_WRITE_MAX (64u << 10)
-
-#define NO_INDEX UINT32_MAX
-
-/* An object that a file of the batch wrote to, or the pack. */
-struct flush_object {
-    struct log_object *log;  /* borrowed: the file's, or `copy` */
-    struct log_object *copy; /* counted: committed in its place; or NULL */
-    size_t item;             /* index of its item; n_items for the pack */
-    bool is_live;            /* extents refer to it */
-    bool is_packed;          /* its bytes are committed as part of the pack */
-    uint64_t pack_offset;    /* of its bytes in the pack */
-    uint32_t info_index;     /* in the commit's objects, or NO_INDEX */
-};
-
-struct flush {
-    struct file_store *store;
-    enum flush_how how;
-    struct flush_item *items; /* owned */
-    size_t n_items;
-    struct flush_object *objects; /* owned; the tag of a log object is its index
-                                     here */
-    size_t n_objects;
-    struct log_object *pack; /* counted, or NULL */
-    uint32_t pack_index;     /* in objects */
-    struct extent *extents;  /* owned: what is to be committed */
-    struct source **sources; /* owned, each borrowed: of the extents; NULL for
-                                inline ones */
-    size_t n_extents;
-    struct object_info *infos;    /* owned: objects to be committed */
-    size_t n_infos;               /* at most n_objects */
-    uint64_t op_position;         /* see struct file_commit */
-    uint64_t session;             /* under which the data was taken */
-    struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
-};
-
-/* ---------------------------------------------------------------- 1. taking */
-
-static int add_object(struct flush *flush, struct log_object *log, size_t item)
+int flush_add_object(struct flush *flush, struct log_object *log, size_t item)
 {
     int rc = ARRAY_GROW(&flush->objects, flush->n_objects);
 
@@ -100,37 +60,40 @@ static void choose_basis_locked(const struct flush *flush,
         item->basis.data_version =
             file->attr_known ? file->attr.data_version : UINT64_MAX;
         item->basis.mtime_ns = file->attr.mtime_ns;
+        item->basis.attr_version = file->attr.attr_version;
     }
 }
 
-/* The bytes of the only object that is being flushed, if they are to go inline;
- * else NULL. */
-static const uint8_t *choose_inline_locked(struct file *file)
+/* Whether the bytes are few enough to go inline, and all in memory. */
+static bool choose_inline_locked(const struct flush *flush, struct file *file)
 {
     const uint8_t *data;
     size_t length;
 
-    if (file->flushing.n_objects != 1 ||
+    if ((flush->how != FLUSH_INLINE && flush->how != FLUSH_DEFER) ||
+        file->flushing.n_objects != 1 ||
         !log_object_is_short(file->flushing.objects[0], &data, &length) ||
-        length > INLINE_WRITE_MAX) {
-        return NULL;
+        length > FILE_INLINE_WRITE_MAX) {
+        return false;
+    }
+    if (flush->how == FLUSH_DEFER) {
+        return true;
     }
     file->is_synced_here = true;
-    return file_may_inline_locked(file) ? data : NULL;
+    return file_may_inline_locked(file);
 }
 
-/* The pool of an item's file, which changes if its slot moves. */
-static uint32_t pool_of(const struct flush *flush, size_t index)
+uint32_t flush_pool_of(const struct flush *flush, size_t index)
 {
     return flush->store->config.meta->pool(flush->store->config.meta,
                                            flush->items[index].file->ino);
 }
 
-static bool is_in_pool(const struct flush *flush,
-                       const struct flush_object *object)
+bool flush_is_in_pool(const struct flush *flush,
+                      const struct flush_object *object)
 {
     return object_id_pool(&log_object_source(object->log)->info.id) ==
-           pool_of(flush, object->item);
+           flush_pool_of(flush, object->item);
 }
 
 /* Move the file's pending bytes to `flushing`. */
@@ -143,7 +106,7 @@ static void take(struct flush *flush, size_t index)
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
-        file->log.pool = pool_of(flush, index);
+        file->log.pool = flush_pool_of(flush, index);
         file->flushing = file->active;
         memset(&file->active, 0, sizeof file->active);
         file->active_since = OP_POSITION_NONE;
@@ -151,8 +114,17 @@ static void take(struct flush *flush, size_t index)
         file->is_new = false;
         file_restart_age_locked(file);
         choose_basis_locked(flush, item);
-        item->inline_data =
-            flush->how == FLUSH_INLINE ? choose_inline_locked(file) : NULL;
+        item->is_inline = choose_inline_locked(flush, file);
+        item->is_promised = file->flushing.promised > 0;
+        item->destroys = file_destroys_locked(file, &file->flushing);
+        item->rc = item->destroys ? file_check_destroy_locked(file) : 0;
+        if (flush->how == FLUSH_DEFER && !item->is_inline &&
+            file->flushing.n_objects > 0) {
+            flush_fail_item(item, -ERESTART);
+        }
+        flush->wait = item->is_promised ? LOG_WAIT_BRIEF : flush->wait;
+        file->storing_since_ms =
+            flush->wait == LOG_WAIT_FULL ? clock_mono_ms() : 0;
     }
     (void)pthread_mutex_unlock(&file->lock);
 }
@@ -180,13 +152,13 @@ static void list_objects(struct flush *flush, size_t index)
     struct map_extent extent;
     uint64_t offset = 0;
 
-    if (!item->is_taken || item->inline_data != NULL) {
+    if (!item->is_taken || item->is_inline || item->rc != 0) {
         return;
     }
     item->is_dropped = may_drop(flush, item->file);
     /* Only the holder of flush_lock changes `flushing`. */
     for (size_t i = 0; i < pending->n_objects && item->rc == 0; i++) {
-        item->rc = add_object(flush, pending->objects[i], index);
+        item->rc = flush_add_object(flush, pending->objects[i], index);
     }
     while (item->rc == 0 && !item->is_dropped &&
            extent_map_find(&pending->map, offset, &extent)) {
@@ -195,176 +167,7 @@ static void list_objects(struct flush *flush, size_t index)
     }
 }
 
-/* --------------------------------------------------------------- 2. storing */
-
-static int pack_object(struct flush *flush, struct flush_object *object)
-{
-    const uint8_t *data;
-    size_t length;
-    uint64_t size;
-    const struct log_env *env = log_object_env(object->log);
-    int rc = 0;
-
-    if (!log_object_is_short(object->log, &data, &length) ||
-        length > PACK_OBJECT_MAX ||
-        (flush->pack != NULL && log_object_env(flush->pack) != env)) {
-        return 0;
-    }
-    if (flush->pack == NULL) {
-        rc = log_object_new(env, pool_of(flush, object->item), NULL, NULL,
-                            &flush->pack);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    size = log_object_size(flush->pack) + length;
-    if (size <= PACK_TOTAL_MAX && size <= env->object_size_max) {
-        rc = log_object_append(flush->pack, data, length, &object->pack_offset);
-        object->is_packed = rc == 0;
-    }
-    return rc;
-}
-
-/* Pack the short objects of several files into one. Objects that cannot be
- * packed, such as those of a file's previous policy, are stored separately. */
-static void pack_objects(struct flush *flush)
-{
-    size_t n = flush->n_objects;
-    int rc = 0;
-
-    for (size_t i = 0; i < n && rc == 0; i++) {
-        if (flush->objects[i].is_live) {
-            rc = pack_object(flush, &flush->objects[i]);
-        }
-    }
-    if (flush->pack == NULL) {
-        return;
-    }
-    log_object_seal(flush->pack);
-    if (log_object_size(flush->pack) > 0 && rc == 0) {
-        flush->pack_index = (uint32_t)flush->n_objects;
-        rc = add_object(flush, flush->pack, flush->n_items);
-    }
-    for (size_t i = 0; i < n && rc != 0; i++) {
-        flush->objects[i].is_packed = false;
-    }
-}
-
-static void push_objects(struct flush *flush)
-{
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        struct flush_object *object = &flush->objects[i];
-        bool is_pack = object->item == flush->n_items;
-        bool is_last = i + 1 == flush->n_objects;
-
-        if (is_pack || (object->is_live && !object->is_packed)) {
-            log_object_push(object->log, is_last);
-        }
-    }
-}
-
-static void fail_item(struct flush_item *item, int rc)
-{
-    if (item->rc == 0) {
-        item->rc = rc;
-    }
-}
-
-/* Fail all items that have data in the pack. */
-static void fail_packed(struct flush *flush, int rc)
-{
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        if (flush->objects[i].is_packed) {
-            fail_item(&flush->items[flush->objects[i].item], rc);
-        }
-    }
-}
-
-/* Wait for all stripes, also those of unused objects, because their I/O refers
- * to the file. */
-static void wait_objects(struct flush *flush)
-{
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        struct flush_object *object = &flush->objects[i];
-        int rc = log_object_wait(object->log);
-
-        if (rc != 0 && object->item == flush->n_items) {
-            fail_packed(flush, rc);
-        } else if (rc != 0 && object->is_live) {
-            fail_item(&flush->items[object->item], rc);
-        }
-    }
-}
-
-/* Commit a durable copy in place of the object. */
-static int replace_object(const struct flush *flush,
-                          struct flush_object *object)
-{
-    int rc =
-        log_copy_new(object->log, pool_of(flush, object->item), &object->copy);
-
-    if (rc == 0) {
-        object->log = object->copy;
-    }
-    return rc;
-}
-
-/* Only the shard in an object's id can record it. Objects that were begun
- * before their file moved to another shard are therefore copied. */
-static void move_objects(struct flush *flush)
-{
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        struct flush_object *object = &flush->objects[i];
-
-        if (object->is_live && !object->is_packed &&
-            flush->items[object->item].rc == 0 && !is_in_pool(flush, object)) {
-            flush->items[object->item].rc = replace_object(flush, object);
-        }
-    }
-}
-
-/* Sync the object, or send it again if nodes have lost blocks of it. Nodes that
- * were unreachable may never return, so a later flush sends it again too. */
-static int make_durable(const struct flush *flush, struct flush_object *object)
-{
-    struct log_object *log = object->log;
-    int rc = log_object_has_sync_failed(log) ? -EIO : log_object_sync(log);
-
-    return rc == -EIO && object->copy == NULL ? replace_object(flush, object)
-                                              : rc;
-}
-
-/* Sync the objects of the items that need it; an item whose sync fails is not
- * committed. */
-static void sync_objects(struct flush *flush)
-{
-    int transient_rc = 0; /* the other syncs would time out too */
-
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        struct flush_object *object = &flush->objects[i];
-        struct flush_item *item =
-            object->is_live ? &flush->items[object->item] : NULL;
-        int rc = transient_rc;
-
-        if (item == NULL || !item->must_sync || item->rc != 0) {
-            continue;
-        }
-        if (rc == 0) {
-            rc = object->is_packed ? log_object_sync(flush->pack)
-                                   : make_durable(flush, object);
-        }
-        transient_rc = file_error_is_transient(rc) ? rc : 0;
-        if (rc != 0 && object->is_packed) {
-            fail_packed(flush, rc); /* the files still have their bytes */
-        }
-        if (rc == -ESTALE) {
-            item->loss = "nodes lost the blocks before they were synced";
-        }
-        item->rc = rc;
-    }
-}
-
-/* ------------------------------------------------------------ 3. committing */
+/* --------------------------------------------------------------- committing */
 
 static int emit(struct flush *flush,
                 const struct extent *extent,
@@ -408,22 +211,22 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
     return emit(flush, &extent, log_object_source(object->log));
 }
 
-/* Commit an extent of the map inline. `data` is the content of its object. */
-static int emit_inline(struct flush *flush,
-                       const struct map_extent *mapped,
-                       const uint8_t *data)
+/* Commit an extent of the map inline. Its object keeps the bytes in memory. */
+static int emit_inline(struct flush *flush, const struct map_extent *mapped)
 {
+    size_t length = 0;
     int rc = 0;
 
-    for (uint64_t at = 0; rc == 0 && at < mapped->length;
-         at += FILE_INLINE_MAX) {
-        uint64_t left = mapped->length - at;
-        struct extent extent = {
-            .offset = mapped->offset + at,
-            .length = MIN(left, FILE_INLINE_MAX),
-            .data = data + mapped->source_offset + at,
-        };
+    for (uint64_t at = 0; rc == 0 && at < mapped->length; at += length) {
+        struct extent extent = { .offset = mapped->offset + at };
+        struct buf *buf;
 
+        log_object_locate(mapped->source->log, mapped->source_offset + at,
+                          MIN(mapped->length - at, FILE_INLINE_MAX), &buf,
+                          &extent.data, &length);
+        assert(buf != NULL); /* W1 */
+        buf_unref(buf);
+        extent.length = length;
         rc = emit(flush, &extent, NULL);
     }
     return rc;
@@ -471,9 +274,8 @@ static int emit_pending(struct flush *flush, const struct flush_item *item)
         }
         small_done = offset;
         if (rc == 0) {
-            rc = item->inline_data != NULL
-                     ? emit_inline(flush, &extent, item->inline_data)
-                     : emit_mapped(flush, &extent);
+            rc = item->is_inline ? emit_inline(flush, &extent)
+                                 : emit_mapped(flush, &extent);
         }
     }
     if (rc == 0 && small_done < pending->small_size) {
@@ -492,7 +294,8 @@ static void name_dropped_objects(struct flush *flush,
         struct flush_object *object = &flush->objects[i];
 
         if (&flush->items[object->item] == item &&
-            log_object_was_sent(object->log) && is_in_pool(flush, object)) {
+            log_object_was_sent(object->log) &&
+            flush_is_in_pool(flush, object)) {
             flush->infos[name_object(flush, object)].missing = 0;
         }
     }
@@ -509,7 +312,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
         name_dropped_objects(flush, item);
         return true; /* an empty write, which carries the removal */
     }
-    fail_item(item, emit_pending(flush, item));
+    flush_fail_item(item, emit_pending(flush, item));
     if (item->rc != 0) {
         flush->n_extents = item->first_extent;
         return false;
@@ -531,7 +334,7 @@ static void note_unsynced(struct flush *flush,
     int rc = unsynced_add(flush->store->unsynced, file->ino, log);
 
     if (rc != 0) {
-        rc = log_object_sync(log);
+        rc = log_object_sync(log, flush->wait);
     }
     if (rc != 0) {
         (void)pthread_mutex_lock(&file->lock);
@@ -565,6 +368,32 @@ static void objects_committed(struct flush *flush)
     }
 }
 
+static void add_write(const struct flush *flush,
+                      const struct flush_item *item,
+                      struct file_commit *commit,
+                      struct file_write *ret_write)
+{
+    const struct pending *pending = &item->file->flushing;
+
+    *ret_write = (struct file_write){
+        .ino = item->file->ino,
+        .extents = flush->extents + item->first_extent,
+        .n_extents = item->n_extents,
+        .end = item->is_dropped ? 0 : pending->end,
+        .sets_size = pending->sets_size && !item->is_dropped,
+        .holes = item->is_dropped ? NULL : &pending->holes,
+        .mtime_ns = pending->mtime_ns,
+        .set = pending->set,
+        .basis = item->basis,
+        .is_encrypted = policy_is_encrypted(file_policy(item->file)),
+    };
+    commit->is_promised = commit->is_promised || item->is_promised;
+    if (item->destroys) {
+        commit->destroys = true;
+        commit->n_losses = MIN(commit->n_losses, pending->n_losses);
+    }
+}
+
 static int call_commit(struct flush *flush,
                        struct flush_item **committing,
                        size_t n)
@@ -572,35 +401,22 @@ static int call_commit(struct flush *flush,
     struct file_meta *meta = flush->store->config.meta;
     struct file_write *writes = calloc(n, sizeof *writes);
     struct file_attr *attrs = calloc(n, sizeof *attrs);
+    struct file_commit commit = { .objects = flush->infos,
+                                  .n_objects = flush->n_infos,
+                                  .writes = writes,
+                                  .n_writes = n,
+                                  .op_position = flush->op_position,
+                                  .is_deferred = flush->how == FLUSH_DEFER,
+                                  .n_losses = UINT64_MAX,
+                                  .session = flush->session,
+                                  .ret_ticket = &flush->ticket };
     int rc = writes != NULL && attrs != NULL ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        const struct pending *pending = &committing[i]->file->flushing;
-
-        writes[i].ino = committing[i]->file->ino;
-        writes[i].extents = flush->extents + committing[i]->first_extent;
-        writes[i].n_extents = committing[i]->n_extents;
-        writes[i].end = committing[i]->is_dropped ? 0 : pending->end;
-        writes[i].sets_size = pending->sets_size && !committing[i]->is_dropped;
-        writes[i].holes = committing[i]->is_dropped ? NULL : &pending->holes;
-        writes[i].mtime_ns = pending->mtime_ns;
-        writes[i].set = pending->set;
-        writes[i].basis = committing[i]->basis;
-        writes[i].is_encrypted =
-            policy_is_encrypted(file_policy(committing[i]->file));
+        add_write(flush, committing[i], &commit, &writes[i]);
     }
     if (rc == 0) {
-        rc = meta->commit(
-            meta,
-            &(struct file_commit){ .objects = flush->infos,
-                                   .n_objects = flush->n_infos,
-                                   .writes = writes,
-                                   .n_writes = n,
-                                   .op_position = flush->op_position,
-                                   .is_deferred = flush->how == FLUSH_DEFER,
-                                   .session = flush->session,
-                                   .ret_ticket = &flush->ticket },
-            attrs);
+        rc = meta->commit(meta, &commit, attrs);
     }
     if (rc == 0 || flush->ticket != NULL) {
         objects_committed(flush);
@@ -626,21 +442,67 @@ static bool has_object_of_lost_session(const struct flush *flush)
     return false;
 }
 
+/* The shard has refused a commit as stale. Returns whether another attempt may
+ * succeed: without the condition, or with the bytes under new ids. */
+static bool recover_stale(const struct flush *flush, struct flush_item *item)
+{
+    if (flush->n_items > 1 || item->is_dropped || item->was_refused) {
+        return false;
+    }
+    if (item->basis.must_match) {
+        return true;
+    }
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        log_object_set_refused(flush->objects[i].log);
+    }
+    item->was_refused = flush->n_infos > 0;
+    return item->was_refused;
+}
+
 static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
 {
     struct file_meta *meta = flush->store->config.meta;
-    bool is_restart = rc == -ESTALE
-                          ? flush->n_items == 1 && item->basis.must_match
-                          : meta->session(meta) != flush->session;
+    bool is_restart = rc == -ESTALE ? recover_stale(flush, item)
+                                    : meta->session(meta) != flush->session;
 
     if (rc == -EBADSLT ||
         (rc == -EINVAL && has_object_of_lost_session(flush))) {
         rc = -EBUSY;
     }
-    is_restart = is_restart || (rc == -EAGAIN && flush->how == FLUSH_DEFER);
+    is_restart = is_restart || rc == -ECANCELED ||
+                 (rc == -EAGAIN && flush->how == FLUSH_DEFER);
     item->rc = is_restart ? -ERESTART : rc;
     if (flush->ticket != NULL) {
         item->file->ticket = commit_ticket_ref(flush->ticket);
+    }
+}
+
+/* The data may have outlived its lease while it was being stored. */
+static void end_storing(struct flush_item *item)
+{
+    struct file *file = item->file;
+
+    (void)pthread_mutex_lock(&file->lock);
+    file->storing_since_ms = 0;
+    if (item->is_taken && file->flushing.basis.is_late &&
+        !item->basis.is_late) {
+        flush_fail_item(item, -ERESTART);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+}
+
+/* The commit carries the ops that follow the data of all items. If promised
+ * data is missing from it, the files must be flushed one by one (W2). */
+static void keep_order(struct flush *flush)
+{
+    bool is_incomplete = false;
+
+    for (size_t i = 0; i < flush->n_items; i++) {
+        is_incomplete = is_incomplete || (flush->items[i].rc != 0 &&
+                                          flush->items[i].is_promised);
+    }
+    for (size_t i = 0; is_incomplete && i < flush->n_items; i++) {
+        flush_fail_item(&flush->items[i], -ERESTART);
     }
 }
 
@@ -658,7 +520,7 @@ static void commit(struct flush *flush)
             continue;
         }
         if (committing == NULL || flush->infos == NULL) {
-            fail_item(item, -ENOMEM);
+            flush_fail_item(item, -ENOMEM);
         }
         if (item->rc == 0 && build_item(flush, item)) {
             committing[n++] = item;
@@ -674,7 +536,19 @@ static void commit(struct flush *flush)
     free(committing);
 }
 
-/* ------------------------------------------------------------ 4. finishing */
+/* --------------------------------------------------------------- finishing */
+
+static const char *describe_loss(const struct flush_item *item)
+{
+    if (item->rc == -EUCLEAN) {
+        return "another client has written to the file since";
+    }
+    if (item->rc == -ECANCELED) {
+        return "they would overwrite data after an earlier change was lost";
+    }
+    return item->loss != NULL ? item->loss
+                              : "the shard rejected the commit as stale";
+}
 
 /* The taken data has not been committed, and is not in doubt. */
 static void finish_failed_locked(const struct flush *flush,
@@ -683,16 +557,16 @@ static void finish_failed_locked(const struct flush *flush,
     struct file *file = item->file;
     uint64_t size = pending_bytes(&file->flushing);
 
+    if (file->is_gone) {
+        return;
+    }
     if (file->flushing.is_fenced) {
         file_discarded_locked(file, size, "lock expired");
         file->lost_error = -EIO;
     } else if (!flush_error_is_permanent(item->rc) || flush->n_items > 1) {
         file_redirty_locked(file);
-    } else if (item->rc == -ESTALE) {
-        file_discarded_locked(file, size,
-                              item->loss != NULL
-                                  ? item->loss
-                                  : "the shard rejected the commit as stale");
+    } else if (item->rc != -ENOENT && !item->is_dropped) {
+        file_discarded_locked(file, size, describe_loss(item));
     }
 }
 
@@ -702,11 +576,14 @@ static void finish_item(struct flush *flush, struct flush_item *item)
 
     (void)pthread_mutex_lock(&file->lock);
     file->has_failed = item->rc != 0;
+    if (item->rc != 0 && item->rc != -ERESTART) {
+        file_left_behind_locked(file);
+    }
     if (file->ticket != NULL) {
         (void)pthread_mutex_unlock(&file->lock);
         return;
     }
-    if (item->rc != 0) {
+    if (item->rc != 0 && item->is_taken) {
         finish_failed_locked(flush, item);
     } else if (item->is_taken) {
         /* What could not be stored before is stored now. */
@@ -723,9 +600,7 @@ static void finish_item(struct flush *flush, struct flush_item *item)
 
 static void clean_up(struct flush *flush)
 {
-    for (size_t i = 0; i < flush->n_objects; i++) {
-        log_object_unref(flush->objects[i].copy);
-    }
+    log_object_retire(flush->pack);
     commit_ticket_unref(flush->ticket);
     log_object_unref(flush->pack);
     free(flush->objects);
@@ -750,22 +625,24 @@ static void resolve(struct flush_item *items, size_t n)
 
 bool flush_error_is_permanent(int rc)
 {
-    return rc == -ENOENT || rc == -ESTALE;
+    return rc == -ENOENT || rc == -ESTALE || rc == -EUCLEAN || rc == -ECANCELED;
 }
 
 void flush_batch_run(struct file_store *store,
                      struct flush_item *items,
                      size_t n,
-                     enum flush_how how)
+                     enum flush_how how,
+                     enum log_wait wait)
 {
     struct file_meta *meta = store->config.meta;
     struct flush batch = {
-        .store = store, .how = how, .items = items, .n_items = n
+        .store = store, .how = how, .wait = wait, .items = items, .n_items = n
     };
     struct flush *flush = &batch;
     bool is_any_taken = false;
     uint64_t now;
 
+    assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
     resolve(items, n);
     now = meta->now(meta);
     /* Before the data is taken: if the session is lost from here on, the data
@@ -783,13 +660,11 @@ void flush_batch_run(struct file_store *store,
     for (size_t i = 0; i < flush->n_items; i++) {
         list_objects(flush, i);
     }
-    if (flush->n_items > 1) {
-        pack_objects(flush);
+    flush_store(flush);
+    for (size_t i = 0; i < flush->n_items; i++) {
+        end_storing(&items[i]);
     }
-    push_objects(flush);
-    wait_objects(flush);
-    move_objects(flush);
-    sync_objects(flush);
+    keep_order(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
         finish_item(flush, &flush->items[i]);

@@ -23,15 +23,20 @@ struct flush_item {
     /* Set by the caller, which zeroes the other members. */
     struct file *file; /* borrowed; its flush_lock is held */
     bool must_sync;    /* sync the blocks even if they replace nothing */
+    bool was_refused; /* also a result: the shard has refused objects, which are
+                         then copied */
 
     /* Results. */
-    bool is_clean;   /* nothing is pending any more; the caller must drop a file
-                        reference after releasing flush_lock */
-    bool is_taken;   /* the file had pending data */
-    bool is_dropped; /* the file is removed, and its data was not stored */
+    bool is_clean; /* nothing is pending any more; the caller must drop a file
+                      reference after releasing flush_lock */
+    bool is_taken; /* the file had pending data */
+    bool is_promised; /* that data had been promised */
+    bool is_dropped;  /* the file is removed, and its data was not stored */
     /* 0, or
-     * -ENOENT, -ESTALE  The data can never be committed. It has been discarded
+     * -ENOENT, -ESTALE, -EUCLEAN, -ECANCELED
+     *                   The data can never be committed. It has been discarded
      *                   if the file was alone; else it is pending.
+     * FLUSH_STALLED     The data is pending, and waits for nodes.
      * -ERESTART         The file or the session has changed. Flush again, with
      *                   must_sync.
      * -EBUSY            The shard does not accept the data's objects yet. Flush
@@ -43,16 +48,19 @@ struct flush_item {
     struct file_basis basis;
     size_t first_extent;
     size_t n_extents;
-    const uint8_t *inline_data;
+    bool is_inline;   /* the bytes travel in the commit */
+    bool destroys;    /* it removes or overwrites committed data */
     const char *loss; /* why rc is -ESTALE, unless the shard has refused */
 };
 
-/* Flush the files. The outcomes are in the items. */
+/* Flush the files. The outcomes are in the items. Promised data always waits
+ * briefly. */
 void flush_batch_run(struct file_store *store,
                      struct flush_item *items,
                      size_t n,
-                     enum flush_how how);
+                     enum flush_how how,
+                     enum log_wait wait);
 
 /* Whether an item's data can never be committed: the file or its blocks are
- * gone, or the commit is stale. */
+ * gone, or the commit would destroy newer data or the source of lost data. */
 bool flush_error_is_permanent(int rc);

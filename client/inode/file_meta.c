@@ -10,6 +10,7 @@
 #include "client/inode/file_meta_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/meta/borrow.h"
+#include "client/meta/session_promise.h"
 
 /* SetAttr.valid */
 #define VALID_SIZE  8u
@@ -29,6 +30,7 @@ void file_meta_convert_attr(const Gabion__Attr *attr,
         ret_attr->allocated = attr->allocated;
         ret_attr->mtime_ns = attr->mtime_ns;
         ret_attr->data_version = attr->data_version;
+        ret_attr->attr_version = attr->attr_version;
     }
 }
 
@@ -49,9 +51,30 @@ static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
     return session_last_deferred_on(of(base)->session, ino, last);
 }
 
-static bool defers_mtime(struct file_meta *base, uint64_t ino)
+static bool promise(struct file_meta *base,
+                    uint32_t shard,
+                    uint64_t size,
+                    bool destroys)
 {
-    return session_defers_mtime(of(base)->session, ino);
+    return session_promise(of(base)->session, shard, size, destroys);
+}
+
+static void promise_end(struct file_meta *base, uint32_t shard, uint64_t size)
+{
+    session_promise_end(of(base)->session, shard, size);
+}
+
+static void promise_broken(struct file_meta *base,
+                           uint64_t position,
+                           int rc,
+                           bool is_lost)
+{
+    session_promise_broken(of(base)->session, position, rc, is_lost);
+}
+
+static uint64_t n_losses(struct file_meta *base)
+{
+    return session_n_data_losses(of(base)->session);
 }
 
 static uint64_t current_session(struct file_meta *base)
@@ -360,7 +383,10 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.pool = pool_of;
     meta->base.reach = reach;
     meta->base.last_change = last_change;
-    meta->base.defers_mtime = defers_mtime;
+    meta->base.promise = promise;
+    meta->base.promise_end = promise_end;
+    meta->base.promise_broken = promise_broken;
+    meta->base.n_losses = n_losses;
     meta->base.session = current_session;
     meta->base.now = now;
     meta->base.get_layout = get_layout;

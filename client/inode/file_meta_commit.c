@@ -1,4 +1,5 @@
 /* Commits of written data: encoding them, and submitting or deferring them. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -144,6 +145,7 @@ static void fill_files(struct commit *commit,
         to->is_late = writes[i].basis.is_late;
         to->is_copy = writes[i].basis.must_match;
         to->known_version = writes[i].basis.data_version;
+        to->known_attr_version = writes[i].basis.attr_version;
         to->known_mtime_ns = writes[i].basis.mtime_ns;
         to->extent = &commit->extent_list[next];
         to->n_extent = writes[i].n_extents;
@@ -324,17 +326,21 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
         return -EBADSLT;
     }
     op->session = what->session;
+    op->is_granted = what->is_promised;
     if (what->ret_ticket != NULL) {
         rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
     }
     if (rc == 0) {
-        rc = session_submit_writes(meta->session, shard, op, what->op_position,
-                                   ret_result);
+        const struct session_commit commit = { shard, op, what->op_position,
+                                               what->destroys ? what->n_losses
+                                                              : UINT64_MAX };
+
+        rc = session_submit_writes(meta->session, &commit, ret_result);
     }
-    /* -ESTALE and -EBADSLT are results of the op itself. Other errors may only
-     * be those of the last attempt to send it. */
-    if (ticket != NULL && rc != 0 && rc != -ESTALE && rc != -EBADSLT &&
-        op->sequence != 0) {
+    /* -ESTALE, -EUCLEAN and -EBADSLT are results of the op itself. Other errors
+     * may only be those of the last attempt to send it. */
+    if (ticket != NULL && rc != 0 && rc != -ESTALE && rc != -EUCLEAN &&
+        rc != -EBADSLT && op->sequence != 0) {
         commit_ticket_set_in_doubt(ticket, op->sequence);
         *what->ret_ticket = ticket;
     } else {
@@ -373,6 +379,11 @@ static int submit_commit(struct file_meta_rpc *meta,
         if (rc == 0) {
             file_meta_convert_attr(attr, &ret_attrs[i]);
         }
+    }
+    if (rc == 0 && what->ret_last_write != NULL) {
+        *what->ret_last_write =
+            (struct file_last_write){ result.op->written_version,
+                                      result.op->is_own_write };
     }
     session_result_clear(&result);
     return rc;
@@ -437,10 +448,7 @@ static int defer_commit(const struct file_meta_rpc *meta,
     Gabion__Attr attr;
     int rc = -EAGAIN;
 
-    /* A replay of that op could hide another mount's write from this commit. */
-    if (session_defers_mtime(meta->session, write->ino)) {
-        return -EAGAIN;
-    }
+    assert(what->n_objects == 0); /* which the shard could refuse (W1) */
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
     change->has_extents = write->n_extents > 0;
     if (change->inode != NULL && !write->basis.is_late &&

@@ -90,7 +90,14 @@ void inode_later_attr(struct inode *inode, Gabion__Attr *attr);
 
 /* The last known type and permissions, however old; 0 if unknown. */
 uint32_t inode_mode(struct inode *inode);
-uint32_t inode_n_links(struct inode *inode); /* last known; 0 if unknown */
+uint32_t inode_n_links(struct inode *inode);
+
+/* The versions in the last attributes of the inode, even if those are stale; 0
+ * if there are none. */
+void inode_seen_versions(
+    struct inode_table *table,
+    uint64_t ino,
+    Gabion__SeenVersions *ret_seen); /* last known; 0 if unknown */
 
 /* The directory's last known parent; 0 if unknown. */
 uint64_t inode_parent(struct inode_table *table, uint64_t ino);

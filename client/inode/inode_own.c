@@ -195,6 +195,23 @@ bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
 
 /* ---------------------------------------------------------------- deferred */
 
+void inode_seen_versions(struct inode_table *table,
+                         uint64_t ino,
+                         Gabion__SeenVersions *ret_seen)
+{
+    const struct inode *inode;
+
+    gabion__seen_versions__init(ret_seen);
+    ret_seen->ino = ino;
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode != NULL) {
+        ret_seen->data_version = inode->attr.data_version;
+        ret_seen->attr_version = inode->attr.attr_version;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
 int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
 {
     for (size_t i = 0; i < n; i++) {

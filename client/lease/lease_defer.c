@@ -105,10 +105,10 @@ static int defer_across(const struct leases *leases,
                                 dirty_since);
 }
 
-int lease_defer(const struct leases *leases,
-                const Gabion__Op *op,
-                const uint64_t *inos,
-                size_t n_inos)
+static int enqueue(const struct leases *leases,
+                   const Gabion__Op *op,
+                   const uint64_t *inos,
+                   size_t n_inos)
 {
     int rc = lease_can_defer(leases, inos, n_inos)
                  ? inode_defer(leases->config.inodes, inos, n_inos)
@@ -127,6 +127,49 @@ int lease_defer(const struct leases *leases,
     inode_deferred(leases->config.inodes, inos, n_inos,
                    session_last_deferred(leases->config.session));
     return 0;
+}
+
+/* List the inodes that Op.seen must cover. Returns their number. */
+static size_t list_subjects(const Gabion__Op *op,
+                            const uint64_t *inos,
+                            uint64_t ret_inos[OP_SEEN_MAX])
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+    case GABION__OP__BODY_LINK:
+        return 0;
+    case GABION__OP__BODY_UNLINK:
+        ret_inos[0] = op->unlink->ino;
+        return 1;
+    case GABION__OP__BODY_RENAME:
+        ret_inos[0] = op->rename->ino;
+        ret_inos[1] = op->rename->replaces;
+        return op->rename->replaces != 0 ? 2 : 1;
+    default:
+        ret_inos[0] = inos[0];
+        return 1;
+    }
+}
+
+/* Every op states the versions that the mount has seen, in case it outlives its
+ * lease (W3). */
+int lease_defer(const struct leases *leases,
+                const Gabion__Op *op,
+                const uint64_t *inos,
+                size_t n_inos)
+{
+    Gabion__SeenVersions seen[OP_SEEN_MAX];
+    Gabion__SeenVersions *list[OP_SEEN_MAX];
+    uint64_t subjects[OP_SEEN_MAX];
+    Gabion__Op copy = *op;
+
+    copy.seen = list;
+    copy.n_seen = list_subjects(op, inos, subjects);
+    for (size_t i = 0; i < copy.n_seen; i++) {
+        inode_seen_versions(leases->config.inodes, subjects[i], &seen[i]);
+        list[i] = &seen[i];
+    }
+    return enqueue(leases, &copy, inos, n_inos);
 }
 
 int lease_own_attr(const struct leases *leases,

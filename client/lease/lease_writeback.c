@@ -1,6 +1,6 @@
 /* Metadata writeback. One worker flushes local changes to the shards in rounds,
  * once a second and on request. Other threads wait for a round instead of
- * flushing themselves, so that they can stop waiting while nodes are
+ * flushing themselves, so that they can stop waiting while shards are
  * unreachable.
  *
  * An unreachable shard blocks this worker, and that of the file store, until
@@ -19,8 +19,8 @@
 #define OPS_MANY 2048u
 #define TICK_MS  250
 
-/* How long a thread waits for a round if nodes are unreachable or it needs only
- * one shard; and how often it checks that. */
+/* How long a thread waits for a round if shards are unreachable or it needs
+ * only one shard; and how often it checks that. */
 #define PATIENCE_MS 500
 #define LOOK_MS     50
 
@@ -92,15 +92,12 @@ void leases_op_deferred(struct leases *leases)
     }
 }
 
-/* A worker_step: flush to the reachable shards while another is unreachable. If
- * too few nodes are up to store data, this thread would only block as well. */
+/* A worker_step: flush to the reachable shards while another is unreachable. */
 static int64_t flush_reachable(void *context)
 {
     struct leases *leases = context;
     uint32_t shards[SHARDS_MAX];
-    size_t n = file_store_lacks_nodes(leases->config.files)
-                   ? 0
-                   : session_list_reachable(leases->config.session, shards);
+    size_t n = session_list_reachable(leases->config.session, shards);
 
     for (size_t i = 0; i < n; i++) {
         int rc = leases_flush_shard(leases, shards[i]);
@@ -122,7 +119,7 @@ static void want_round_locked(struct leases *leases, uint32_t shard)
 }
 
 /* Whether to stop waiting for a slow round: the caller needs only one shard, or
- * nodes or shards are unreachable. */
+ * shards are unreachable. */
 static bool is_held_up(const struct leases *leases,
                        uint32_t shard,
                        int64_t now_ms)
@@ -132,7 +129,7 @@ static bool is_held_up(const struct leases *leases,
     return flush_state->n_done != flush_state->n_begun &&
            now_ms - flush_state->since_ms >= PATIENCE_MS &&
            (shard != UINT32_MAX || file_error_is_transient(flush_state->rc) ||
-            file_store_lacks_nodes(leases->config.files) ||
+
             session_has_unreachable_shard(leases->config.session));
 }
 

@@ -10,6 +10,7 @@
 #include "common/log.h"
 
 #include "client/lease/leases_internal.h"
+#include "client/meta/session_promise.h"
 
 /* Minimum interval between messages about rejected ops. */
 #define REFUSALS_MS 1000
@@ -87,7 +88,7 @@ int leases_flush_shard(struct leases *leases, uint32_t shard)
     return session_flush(leases->config.session, shard, last);
 }
 
-/* Flush everything. If nodes or shards are unreachable, send only the namespace
+/* Flush everything. If shards are unreachable, send only the namespace
  * changes, and only to the reachable shards. */
 static int flush_all(struct leases *leases)
 {
@@ -112,6 +113,33 @@ static bool has_unflushed(struct leases *leases)
 int leases_flush(struct leases *leases)
 {
     return has_unflushed(leases) ? flush_all(leases) : 0;
+}
+
+static bool may_have_data(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    Gabion__Attr attr;
+    bool may_have =
+        inode == NULL || !inode_attr(inode, &attr) || attr.allocated > 0;
+
+    inode_put(inode);
+    return may_have;
+}
+
+int leases_flush_to_destroy(struct leases *leases, uint64_t victim)
+{
+    int rc = leases_flush(leases);
+
+    if (rc != 0 || leases == NULL || !may_have_data(leases, victim)) {
+        return rc;
+    }
+    for (uint32_t i = 0;
+         rc == 0 && i < meta_client_n_shards(leases->config.meta); i++) {
+        if (session_has_promises(leases->config.session, i)) {
+            rc = leases_flush_shard(leases, i);
+        }
+    }
+    return rc != 0 ? rc : session_check_destroy(leases->config.session);
 }
 
 uint64_t leases_error_seq(struct leases *leases)
@@ -144,7 +172,7 @@ int leases_sync(struct leases *leases, uint64_t *seq)
         leases->error_seq = *seq;
     }
     (void)pthread_mutex_unlock(&leases->lock);
-    return rc;
+    return rc != 0 ? rc : file_store_refusal(leases->config.files);
 }
 
 int leases_flush_inode(struct leases *leases, uint64_t ino)
@@ -157,17 +185,17 @@ int leases_flush_inode(struct leases *leases, uint64_t ino)
     }
     shard = meta_client_shard(leases->config.meta, ino);
     rc = lease_writeback_flush(leases, shard);
-    if (rc == -EAGAIN && !file_store_lacks_nodes(leases->config.files)) {
-        return leases_flush_shard(leases,
-                                  shard); /* the worker is busy with others */
-    }
-    return rc == -EAGAIN
-               ? session_flush(leases->config.session, shard,
-                               session_last_deferred(leases->config.session))
-               : rc;
+    return rc == -EAGAIN ? leases_flush_shard(leases, shard) : rc;
 }
 
 /* ------------------------------------------------------------------ lookup */
+
+static void disown(const struct leases *leases, uint64_t ino)
+{
+    if (inode_disown(leases->config.inodes, ino)) {
+        file_store_disowned(leases->config.files, ino);
+    }
+}
 
 static void disown_child(void *context, uint64_t ino)
 {
@@ -175,14 +203,14 @@ static void disown_child(void *context, uint64_t ino)
 
     if (!leased_dirs_has(leases->dirs, ino) &&
         !inode_has_file_lease(leases->config.inodes, ino)) {
-        (void)inode_disown(leases->config.inodes, ino);
+        disown(leases, ino);
     }
 }
 
 void leases_forget_locked(struct leases *leases, uint64_t ino)
 {
     (void)leased_dirs_remove(leases->dirs, ino, disown_child, leases);
-    (void)inode_disown(leases->config.inodes, ino);
+    disown(leases, ino);
 }
 
 bool leases_are_valid(const struct leases *leases)
@@ -299,7 +327,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }
-    (void)inode_disown(leases->config.inodes, ino);
+    disown(leases, ino);
     inode_await_disowned(leases->config.inodes,
                          meta_client_shard(leases->config.meta, ino));
     return file_store_commit_closed(leases->config.files, ino);
@@ -346,6 +374,15 @@ static uint64_t directory_of(const Gabion__Op *op)
     }
 }
 
+static const char *describe_refusal(int rc)
+{
+    if (rc == -EUCLEAN) {
+        return "\"the file has changed since\"";
+    }
+    return rc == -ECANCELED ? "\"an earlier change was refused\""
+                            : err_text(rc);
+}
+
 /* Later requests for the op's inodes go to the shard. */
 void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
 {
@@ -358,12 +395,15 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
             "metadata change lost: the shard rejected it after the system call "
             "had succeeded op=%d directory=%#llx ino=%#llx error=%s more=%llu",
             (int)op->body_case, (unsigned long long)directory,
-            (unsigned long long)subject, err_text(rc),
+            (unsigned long long)subject, describe_refusal(rc),
             (unsigned long long)dropped);
     }
     leased_dirs_lock(leases->dirs);
     leases_forget_locked(leases, directory);
     leases_forget_locked(leases, subject);
+    if (op->body_case == GABION__OP__BODY_UNLINK) {
+        inode_recall(leases->config.inodes, subject);
+    }
     if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
         leases_forget_locked(leases, op->rename->replaces);
         inode_recall(leases->config.inodes, op->rename->replaces);

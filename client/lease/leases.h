@@ -59,12 +59,17 @@ void leases_free(struct leases *leases); /* stop first; NULL is allowed */
  * makes a change, so that a crash of this mount never preserves a change
  * without the earlier ones.
  *
- * While too few nodes are up to store data, namespace changes are sent without
- * the data. None are sent to unresponsive shards. While a shard is unreachable,
- * the other shards also get namespace changes first, and the data about a
- * second later.
- * Errors: those of file_store_commit() and session_flush() */
+ * Data that no close has promised is left behind if it cannot be stored.
+ * Nothing is sent to unresponsive shards. While a shard is unreachable, the
+ * other shards get namespace changes first, and removals and data about a
+ * second later. Errors: those of file_store_commit() and session_flush() */
 MUST_CHECK int leases_flush(struct leases *leases);
+
+/* As leases_flush(), before a shard removes a name or data of the inode
+ * `victim` (0: not known). That must wait until all promises have been kept,
+ * unless the inode has no committed data. Errors: those of leases_flush() and
+ * session_check_destroy() */
+MUST_CHECK int leases_flush_to_destroy(struct leases *leases, uint64_t victim);
 
 /* The number of lost changes reported so far: the initial value of a handle's
  * counter for leases_sync(). */
@@ -75,7 +80,8 @@ uint64_t leases_error_seq(struct leases *leases);
  * `seq` is the handle's counter, set to leases_error_seq() at open. Each
  * loss is reported once per handle. A loss that has not been reported yet is
  * also reported to handles opened later.
- * Errors: -EIO a change was lost; those of leases_flush() */
+ * Errors: -EIO a change was lost; those of leases_flush() and
+ * file_store_refusal() */
 MUST_CHECK int leases_sync(struct leases *leases, uint64_t *seq);
 
 /* As leases_flush(), but only for the inode's shard, and only if a local

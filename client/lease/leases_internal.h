@@ -292,6 +292,6 @@ size_t lease_spares_list(struct leases *leases,
 MUST_CHECK int lease_writeback_start(struct leases *leases);
 
 /* Run leases_flush_shard() on the writeback thread and wait for it.
- * Errors: -EAGAIN the thread is waiting for nodes; those of
+ * Errors: -EAGAIN the thread is waiting for other shards; those of
  * leases_flush_shard() */
 MUST_CHECK int lease_writeback_flush(struct leases *leases, uint32_t shard);

@@ -14,7 +14,9 @@ client_sources += files(
   'session_loans.c',
   'session_marker.c',
   'session_numbers.c',
+  'session_promise.c',
   'session_queue.c',
+  'session_replay.c',
   'session_slots.c',
   'shard_routes.c',
 )

@@ -712,6 +712,7 @@ int meta_client_submit(struct meta_client *client,
     request.shard = submission->shard;
     request.op = submission->ops;
     request.n_op = submission->n_ops;
+    request.wants_grant = submission->wants_grant;
     rc = meta_call_run(&client->caller, &call, &message);
     submission->attempts = call.attempts;
     if (rc != 0) {

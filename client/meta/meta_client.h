@@ -238,6 +238,7 @@ struct meta_submission {
     Gabion__Op **ops; /* borrowed: applied in their order */
     size_t n_ops;
     int64_t deadline_ms; /* clock_mono_ms(); 0: use the configured timeout */
+    bool wants_grant;    /* as in SubmitRequest */
     uint64_t first_ino;  /* result: OpResult.ino of the first op */
     unsigned attempts;   /* result, also on failure: number of times sent; after
                             the first, the ops may have been applied even if the

@@ -29,6 +29,8 @@
 /* Timeout of session_set_idle(), whose reply may wait for a lease term. */
 #define IDLENESS_MS 5000
 
+#define VALID_SIZE 8u /* in SetAttr.valid */
+
 /* --------------------------------------------------------------- submitting */
 
 void session_result_clear(struct session_result *result)
@@ -82,6 +84,7 @@ static int wait_for_room_locked(struct session *session, int64_t deadline_ms)
 
 /* Ops that do not fit in the window are dropped from the submission. */
 static void number_ops_locked(struct session_shard *shard,
+                              uint64_t writer,
                               struct meta_submission *submission)
 {
     size_t n = 0;
@@ -90,6 +93,7 @@ static void number_ops_locked(struct session_shard *shard,
         Gabion__Op *op = submission->ops[n++];
 
         op->session = shard->number;
+        op->writer = writer;
         op->sequence = sequence_window_begin(&shard->window);
         op->acked = sequence_window_acked(&shard->window);
         op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
@@ -133,7 +137,7 @@ static int begin_ops(struct session *session,
     }
     *ret_attached = shard->number == session->number;
     if (rc == 0 && *ret_attached) {
-        number_ops_locked(shard, submission);
+        number_ops_locked(shard, session->writer, submission);
         session_add_abandoned_locked(shard, submission->ops[0], space);
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -201,8 +205,7 @@ static int submit_once(struct session *session,
                  session->config.is_fenced(session->config.context,
                                            submission->ops[0])
              ? -EIO
-             : meta_client_submit(session->config.meta, submission,
-                                  &ret_result->reply);
+             : session_call(session, submission, &ret_result->reply);
     end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;
@@ -297,6 +300,7 @@ static void attached_locked(struct session *session,
     }
     add_shards(session, index + 1);
     shard->number = number;
+    shard->grant = 0;
     shard->numbers = (struct ino_range){ 0 };
     shard->spare = (struct ino_range){ 0 };
     shard->next_beat_ms = clock_mono_ms();
@@ -554,15 +558,16 @@ int session_replace_if_lost(struct session *session,
     return rc == -EEXIST ? -EIO : rc;
 }
 
-/* Whether deferred data must be flushed before this op. Callers that change
- * names, attributes or extents have flushed already, and may hold a lock that
+/* Whether the deferred ops before this op can be flushed with their data.
+ * Callers that change extents have flushed already, and hold a lock that
  * flushing needs. */
 static bool needs_flush(const Gabion__Op *op)
 {
-    return op->body_case == GABION__OP__BODY_LOCK_FILE ||
-           op->body_case == GABION__OP__BODY_TAKE_LEASE ||
-           op->body_case == GABION__OP__BODY_GIVE_LEASES ||
-           op->body_case == GABION__OP__BODY_NOTE_READS;
+    return op->body_case == GABION__OP__BODY_SET_ATTR
+               ? (op->set_attr->valid & VALID_SIZE) == 0
+               : op->body_case != GABION__OP__BODY_ALLOCATE &&
+                     op->body_case != GABION__OP__BODY_CLONE &&
+                     op->body_case != GABION__OP__BODY_LEND_OBJECTS;
 }
 
 int session_submit_batch(struct session *session,
@@ -595,26 +600,6 @@ int session_submit(struct session *session,
                    struct session_result *ret_result)
 {
     return session_submit_batch(session, ino, op, 1, ret_result);
-}
-
-int session_submit_writes(struct session *session,
-                          uint32_t index,
-                          Gabion__Op *op,
-                          uint64_t last,
-                          struct session_result *ret_result)
-{
-    struct session_shard *shard = &session->shards[index];
-    bool must_queue;
-
-    memset(ret_result, 0, sizeof *ret_result);
-    (void)pthread_mutex_lock(&session->lock);
-    must_queue = shard->n_deferred > 0 || shard->is_sending;
-    (void)pthread_mutex_unlock(&session->lock);
-    if (!must_queue) {
-        return session_submit_to(session, index, op, 0, ret_result);
-    }
-    op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
-    return session_submit_queued(session, index, op, last, ret_result);
 }
 
 /* --------------------------------------------------------------- its number */
@@ -722,6 +707,7 @@ int session_open(const struct session_config *config,
         free_session(session);
         return rc;
     }
+    session->writer = number;
     adopt_number_locked(session, number, since_ms);
     session_notify_alive(session);
     rc = worker_start(&session->heartbeat, "heartbeat", session_heartbeat_step,

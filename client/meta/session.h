@@ -30,6 +30,7 @@ struct session_config {
     struct meta_client *meta; /* borrowed for the life of the session, which
                                  sets its attach callback */
     const char *host;         /* for display; copied */
+    bool wants_grants;        /* the client defers changes: session_promise.h */
     /* Whether an inode that has lost its last name is in use here. If not, it
      * must not be opened again. Called frequently by the worker. */
     bool (*is_open)(void *context, uint64_t ino);
@@ -160,18 +161,25 @@ MUST_CHECK int session_submit_batch(struct session *session,
                                     size_t n,
                                     struct session_result *ret_result);
 
-/* As session_submit(), for a CommitWrites op on files of the shard `index`.
- * That shard's deferred ops up to `last` (session_last_deferred()) are sent
- * first, the last of them in the same message: see session_message_limit().
+/* A CommitWrites op on files of one shard. */
+struct session_commit {
+    uint32_t shard;
+    Gabion__Op *op; /* borrowed */
+    uint64_t last;  /* from session_last_deferred() */
+    uint64_t
+        losses_max; /* -ECANCELED if session_n_data_losses() exceeds this */
+};
+
+/* As session_submit(), for a commit. The shard's deferred ops up to `last` are
+ * sent first, the last of them in the same message: see
+ * session_message_limit().
  *
  * The op is sent under one session only, which is `op->session` unless that is
  * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
  * 0 if it was never sent. After -EBADSLT a file has moved to another shard, and
  * the op has had no effect. */
 MUST_CHECK int session_submit_writes(struct session *session,
-                                     uint32_t index,
-                                     Gabion__Op *op,
-                                     uint64_t last,
+                                     const struct session_commit *commit,
                                      struct session_result *ret_result);
 
 /* Record at the shard that the session `number` has become idle there, or that
@@ -188,7 +196,9 @@ MUST_CHECK int session_set_idle(struct session *session,
 #define SESSION_OP_INODES_MAX 4u
 
 /* The greatest `last` for which session_submit_writes() to the inode's shard
- * sends all deferred ops from `first` on in one message. */
+ * sends all deferred ops from `first` on in one message. That excludes a
+ * removal that is replayed, because the shard may refuse the commit before it.
+ */
 uint64_t session_message_limit(struct session *session,
                                uint64_t ino,
                                uint64_t first);
@@ -203,9 +213,9 @@ uint64_t session_last_deferred_on(struct session *session,
  * copied and stamped with the current time. It must involve only one shard.
  * `inos` lists the affected inodes; the first one selects the shard. Does not
  * block.
- * Errors: -EAGAIN the queue is full, the shard has recently failed to accept
- *         it, or the shard is lent (session_defer_across()): submit the op
- * directly instead -ENOMEM */
+ * Errors: -EAGAIN the queue is full, the op cannot be promised
+ *         (session_promise.h), or the shard is lent (session_defer_across()):
+ *         submit the op directly instead; -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
@@ -258,15 +268,11 @@ bool session_has_unreachable_shard(struct session *session);
 size_t session_list_reachable(struct session *session,
                               uint32_t ret_shards[SHARDS_MAX]);
 
-/* The total number of deferred ops that shards have rejected. The applications'
- * calls had already returned success. */
+/* The total number of promises (session_promise.h) that have been lost. */
 uint64_t session_n_lost(struct session *session);
 
 /* Whether a deferred op affects the inode. False positives are possible. */
 bool session_has_deferred(struct session *session, uint64_t ino);
-
-/* Whether a deferred SetAttr op sets the inode's mtime. */
-bool session_defers_mtime(struct session *session, uint64_t ino);
 
 /* Call session_config.flush_deferred for all shards. */
 MUST_CHECK int session_flush_all(struct session *session);
@@ -275,7 +281,8 @@ MUST_CHECK int session_flush_all(struct session *session);
 uint64_t session_last_deferred(struct session *session);
 
 /* Submit the deferred ops up to `last` to the responsive shards, without
- * waiting for the other shards. */
+ * waiting for the other shards. Each queue stops before an op that has a
+ * victim. */
 void session_flush_reachable(struct session *session, uint64_t last);
 
 /* Submit the deferred ops up to `last` to `shard` (UINT32_MAX: all shards). On

@@ -7,17 +7,15 @@
  * applies ops in call order. A sent op keeps its sequence number across
  * retries, and is applied once.
  *
- * When the session is lost, so are the leases that allowed deferring, and it is
- * unknown which ops the shard has applied. All are replayed under the new
- * session. Each op names the inodes that it expects, so a replay cannot affect
- * what other mounts have created since, and an op that was already applied is
- * recognized. */
+ * Each op of a message depends on the one before it (Op.depends_on), so nothing
+ * is applied after a failure until the mount has seen it. The mount then
+ * cancels what would destroy data (session_promise.c), and sends the rest as
+ * new ops. */
+#include <assert.h>
 #include <errno.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 
 #include "client/meta/session_impl.h"
 
@@ -61,7 +59,7 @@ static void end_sending_locked(struct session *session,
                                int rc)
 {
     shard->is_sending = false;
-    shard->is_stuck = rc != 0;
+    shard->is_stuck = rc != 0 && shard->n_deferred > 0;
     (void)pthread_cond_broadcast(&session->room);
 }
 
@@ -74,11 +72,14 @@ static void complete_first(struct session *session,
     struct deferred *first = TAILQ_FIRST(&shard->queue);
 
     (void)pthread_mutex_lock(&session->lock);
-    session->n_lost += rc != 0 && first->result == NULL;
+    if (rc != 0 && first->result == NULL) {
+        session_op_refused_locked(session, first, rc);
+    }
     shard->sending_since_ms = clock_mono_ms(); /* sending makes progress */
     session_queue_take_locked(session, shard);
     if (first->op->sequence != 0 && first->op->session == shard->number) {
-        sequence_window_end(&shard->window, first->op->sequence);
+        (rc == 0 ? sequence_window_end : sequence_window_abandon)(
+            &shard->window, first->op->sequence);
         (void)pthread_cond_broadcast(&session->room);
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -97,149 +98,6 @@ static void complete_first(struct session *session,
     session_deferred_free(first);
 }
 
-static bool is_same_name(const ProtobufCBinaryData *a,
-                         const ProtobufCBinaryData *b)
-{
-    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
-}
-
-/* Whether the op gives the renamed file its old name again. */
-static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
-{
-    if (op->body_case == GABION__OP__BODY_LINK) {
-        return op->link->ino == rename->ino &&
-               op->link->parent == rename->parent &&
-               is_same_name(&op->link->name, &rename->name);
-    }
-    return op->body_case == GABION__OP__BODY_RENAME &&
-           op->rename->ino == rename->ino &&
-           op->rename->new_parent == rename->parent &&
-           is_same_name(&op->rename->new_name, &rename->name);
-}
-
-/* Whether the replay creates the file that the op renames, under a name that it
- * does not get back. Only then may the shard remove it: Rename.is_repeated. */
-static bool renames_temporary(const struct deferred *deferred)
-{
-    const Gabion__Rename *rename = deferred->op->rename;
-    const struct deferred *other = deferred;
-
-    while ((other = TAILQ_NEXT(other, link)) != NULL) {
-        if (restores_name(other->op, rename)) {
-            return false;
-        }
-    }
-    other = deferred;
-    while ((other = TAILQ_PREV(other, deferred_queue, link)) != NULL) {
-        if (other->op->body_case == GABION__OP__BODY_CREATE &&
-            other->op->create->ino == rename->ino) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Move an op of a lost session to the new one. The replay must not lease a
- * directory again, because its names are no longer cached. */
-static void take_over(struct deferred *deferred, uint64_t number)
-{
-    Gabion__Op *op = deferred->op;
-
-    deferred->number = number;
-    deferred->is_replay = true;
-    deferred->was_sent = deferred->was_sent || op->sequence != 0;
-    op->session = 0;
-    op->sequence = 0;
-    if (op->body_case == GABION__OP__BODY_CREATE) {
-        op->create->lease = false;
-    }
-    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
-        op->rename->is_repeated =
-            deferred->was_sent && renames_temporary(deferred);
-    }
-}
-
-/* Errors: -EIO this thread's own op was of an earlier session: it may have been
- * applied or not */
-static int take_over_lost(struct session *session, struct session_shard *shard)
-{
-    size_t n = 0;
-    int rc = 0;
-
-    (void)pthread_mutex_lock(&session->lock);
-    for (struct deferred *d = TAILQ_FIRST(&shard->queue);
-         d != NULL && shard->queue_number != session->number;
-         d = TAILQ_NEXT(d, link)) {
-        if (d->number != session->number && d->result != NULL) {
-            rc = -EIO;
-        } else if (d->number != session->number) {
-            take_over(d, session->number);
-            n++;
-        }
-    }
-    shard->queue_number = rc == 0 ? session->number : 0;
-    (void)pthread_mutex_unlock(&session->lock);
-    if (n > 0) {
-        log_warn("replaying the metadata changes of the lost session ops=%zu",
-                 n);
-    }
-    return rc;
-}
-
-/* Whether the name that the op creates is created again by a later op that the
- * lost session may have applied. Programs reuse temporary names. */
-static bool is_name_reused(struct session *session,
-                           const struct deferred *deferred)
-{
-    const Gabion__Create *create = deferred->op->create;
-    bool is_reused = false;
-
-    (void)pthread_mutex_lock(&session->lock);
-    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
-         later != NULL && later->was_sent && !is_reused;
-         later = TAILQ_NEXT(later, link)) {
-        const Gabion__Op *op = later->op;
-
-        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
-                    op->create->parent == create->parent &&
-                    is_same_name(&op->create->name, &create->name);
-    }
-    (void)pthread_mutex_unlock(&session->lock);
-    return is_reused;
-}
-
-/* Whether the rejection loses nothing: the op was applied before, or the inode
- * whose attributes it sets is gone. */
-static bool is_no_loss(struct session *session,
-                       const struct deferred *deferred,
-                       const Gabion__OpResult *result)
-{
-    const Gabion__Op *op = deferred->op;
-
-    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
-        op->body_case == GABION__OP__BODY_SET_XATTR ||
-        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
-        return result->error == ENOENT || result->error == ENODATA;
-    }
-    if (!deferred->is_replay) {
-        return false;
-    }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return result->error == EEXIST && (result->ino == op->create->ino ||
-                                           is_name_reused(session, deferred));
-    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
-        return result->error == ESTALE && deferred->was_sent;
-    case GABION__OP__BODY_LINK:
-        return result->error == EEXIST && result->ino == op->link->ino;
-    case GABION__OP__BODY_UNLINK:
-    case GABION__OP__BODY_RENAME:
-        return result->error == ENOENT;
-    default:
-        return false;
-    }
-}
-
 /* Whether the op's session is attached to the shard. */
 static bool is_known_locked(const struct session *session,
                             const struct session_shard *shard,
@@ -249,24 +107,23 @@ static bool is_known_locked(const struct session *session,
            deferred->number == session->number;
 }
 
-/* The inode that loses a name by the op; 0: none. */
-static uint64_t victim_of(const Gabion__Op *op)
-{
-    if (op->body_case == GABION__OP__BODY_RENAME) {
-        return op->rename->replaces;
-    }
-    return op->body_case == GABION__OP__BODY_UNLINK ? op->unlink->ino : 0;
-}
-
 /* The kernel refers to the victim during every unlink, and usually forgets it
  * right afterwards. The shard can then free it without making it an orphan. */
 static void update_held_open(const struct session *session, Gabion__Op *op)
 {
-    if (victim_of(op) != 0 && op->held_open &&
+    if (session_op_victim(op) != 0 && op->held_open &&
         session->config.is_referenced != NULL) {
         op->held_open = session->config.is_referenced(session->config.context,
-                                                      victim_of(op));
+                                                      session_op_victim(op));
     }
+}
+
+static bool is_cancelled_locked(const struct session *session,
+                                const struct deferred *deferred)
+{
+    return deferred->is_cancelled ||
+           (deferred->result != NULL &&
+            session->n_data_losses > deferred->losses_max);
 }
 
 /* Assign a sequence number to the op, unless it has one. Returns false if its
@@ -289,28 +146,31 @@ static bool begin_one_locked(struct session *session,
     if (!is_known_locked(session, shard, deferred)) {
         return false;
     }
+    assert(!deferred->was_sent || op->is_late); /* W3 */
     if (op->sequence == 0) {
         update_held_open(session, op);
         op->session = session->number;
+        op->writer = session->writer;
         op->sequence = sequence_window_begin(&shard->window);
     }
     return true;
 }
 
 /* Assign sequence numbers to the first `n` ops of the queue. Returns how many
- * have one, or 0 if the session is no longer attached. Ops that were sent
- * before come first, and may need a reply before the window has room for
- * more. */
+ * have one, or 0 if the session is no longer attached or the first is
+ * cancelled. Ops that were sent before come first, and may need a reply before
+ * the window has room for more. */
 static size_t begin_ops(struct session *session,
                         struct session_shard *shard,
                         size_t n,
                         struct given_up *space)
 {
     struct deferred *next = TAILQ_FIRST(&shard->queue);
+    uint64_t previous = 0;
     size_t n_begun = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    while (n_begun < n &&
+    while (n_begun < n && !is_cancelled_locked(session, next) &&
            begin_one_locked(session, shard, next, n_begun == 0)) {
         next = TAILQ_NEXT(next, link);
         n_begun++;
@@ -321,6 +181,8 @@ static size_t begin_ops(struct session *session,
     }
     for (size_t i = 0; i < n_begun; i++, next = TAILQ_NEXT(next, link)) {
         next->op->acked = sequence_window_acked(&shard->window);
+        next->op->depends_on = previous;
+        previous = next->op->sequence;
     }
     (void)pthread_mutex_unlock(&session->lock);
     return n_begun;
@@ -339,6 +201,7 @@ static size_t list_front(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     next = TAILQ_FIRST(&shard->queue);
+    limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
     while (n < limit && n < SESSION_MESSAGE_OPS && size < MESSAGE_BYTES) {
         ops[n++] = next->op;
         size += next->size;
@@ -348,15 +211,32 @@ static size_t list_front(struct session *session,
     return n;
 }
 
-/* Count the results that precede the first ESTALE (unknown session). */
-static size_t count_known(const Gabion__SubmitReply *reply)
+/* The number of results before the first failure. */
+static size_t count_applied(const Gabion__SubmitReply *reply)
 {
     size_t n = 0;
 
-    while (n < reply->n_result && reply->result[n]->error != ESTALE) {
+    while (n < reply->n_result && reply->result[n]->error == 0) {
         n++;
     }
     return n;
+}
+
+/* The queued ops that were sent depend on one that has failed, so none has been
+ * applied. Give up their sequence numbers, so that they are sent as new ops. */
+static void take_back(struct session *session, struct session_shard *shard)
+{
+    (void)pthread_mutex_lock(&session->lock);
+    for (const struct deferred *next = TAILQ_FIRST(&shard->queue);
+         next != NULL && next->op->sequence != 0;
+         next = TAILQ_NEXT(next, link)) {
+        if (next->op->session == shard->number) {
+            sequence_window_abandon(&shard->window, next->op->sequence);
+        }
+        next->op->sequence = 0;
+    }
+    (void)pthread_cond_broadcast(&session->room);
+    (void)pthread_mutex_unlock(&session->lock);
 }
 
 /* Complete the first `n` ops with their results. If a thread waits for the last
@@ -367,17 +247,13 @@ static void take_reply(struct session *session,
                        size_t n)
 {
     bool is_taken = false;
-    bool has_moved = false;
 
     for (size_t i = 0; i < n; i++) {
         const struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *answer = reply->result[i];
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
 
-        /* An op may also have failed for lack of one that was not applied. */
-        has_moved = has_moved || answer->error == EBADSLT;
-        if (has_moved && answer->error != 0 && first->result == NULL &&
-            !is_no_loss(session, first, answer)) {
+        if (answer->error == EBADSLT && first->result == NULL) {
             session_resubmit(session, first, &repeated);
             answer = &repeated;
         }
@@ -386,12 +262,39 @@ static void take_reply(struct session *session,
             first->result->op = answer;
             is_taken = true;
         }
-        complete_first(session, shard,
-                       is_no_loss(session, first, answer) ? 0 : -answer->error);
+        complete_first(
+            session, shard,
+            session_is_no_loss(session, first, answer) ? 0 : -answer->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
     }
+}
+
+/* Complete the ops of the session `number` that have a final result. Consumes
+ * `reply`. Errors: those of session_replace_if_lost() */
+static int take_results(struct session *session,
+                        uint32_t index,
+                        uint64_t number,
+                        Gabion__SubmitReply *reply,
+                        size_t *ret_done)
+{
+    size_t n = count_applied(reply);
+    int error = n < reply->n_result ? reply->result[n]->error : 0;
+    int rc = 0;
+
+    if (error == ESTALE) {
+        rc = session_replace_if_lost(session, index, number);
+        /* After -EIO the session is alive, and the op's target is stale. */
+        error = rc == -EIO ? error : 0;
+        rc = rc == -EIO ? 0 : rc;
+    }
+    *ret_done = n + (error != 0 && error != ECANCELED);
+    take_reply(session, &session->shards[index], reply, *ret_done);
+    if (error != 0) {
+        take_back(session, &session->shards[index]);
+    }
+    return rc;
 }
 
 /* Send the first ops of the queue in one message, at most `limit` of them.
@@ -422,7 +325,7 @@ static int send_front(struct session *session,
     }
     submission.n_ops = n;
     number = ops[0]->session;
-    rc = meta_client_submit(session->config.meta, &submission, &reply);
+    rc = session_call(session, &submission, &reply);
     session_clear_abandoned(ops[0]);
     session_notify_abandoned(session, index, rc);
     if (rc == -ESTALE) {
@@ -431,22 +334,46 @@ static int send_front(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    *ret_done = count_known(reply);
-    if (*ret_done < n) {
-        rc = session_replace_if_lost(session, index, number);
-    }
-    if (rc == -EIO) { /* the session is alive; the op's target is stale */
-        *ret_done = n;
-        rc = 0;
-    }
-    take_reply(session, shard, reply, *ret_done);
-    return rc;
+    return take_results(session, index, number, reply, ret_done);
 }
 
 /* Whether the shard has rejected the message as a whole. */
 static bool is_refusal(int rc)
 {
     return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL;
+}
+
+/* Complete the first op if it is cancelled. Returns whether it is. */
+static bool drop_cancelled(struct session *session, struct session_shard *shard)
+{
+    bool is_cancelled;
+
+    (void)pthread_mutex_lock(&session->lock);
+    is_cancelled = is_cancelled_locked(session, TAILQ_FIRST(&shard->queue));
+    (void)pthread_mutex_unlock(&session->lock);
+    if (is_cancelled) {
+        complete_first(session, shard, -ECANCELED);
+    }
+    return is_cancelled;
+}
+
+/* The message of the first `n` ops has been rejected. If it ends with a commit
+ * of promised data, that may be older than the ops before it, which must not
+ * destroy anything without it. */
+static void protect_commit(struct session *session,
+                           const struct session_shard *shard,
+                           size_t n)
+{
+    const struct deferred *last = TAILQ_FIRST(&shard->queue);
+
+    (void)pthread_mutex_lock(&session->lock);
+    while (--n > 0) {
+        last = TAILQ_NEXT(last, link);
+    }
+    if (last->result != NULL && last->op->is_granted) {
+        session_cancel_removals_locked(session, 0);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
 }
 
 /* A full shard rejects whole messages, including ops that would free space. So
@@ -481,18 +408,22 @@ static int send_first(struct session *session,
                       int64_t deadline_ms)
 {
     struct session_shard *shard = &session->shards[index];
-    int rc = take_over_lost(session, shard);
+    int rc = session_take_over_lost(session, shard);
 
     while (rc == 0 && n > 0) {
-        size_t n_done;
+        size_t n_done = 1;
 
-        rc = send_front(session, index, next_limit(n), deadline_ms, &n_done);
+        if (!drop_cancelled(session, shard)) {
+            rc =
+                send_front(session, index, next_limit(n), deadline_ms, &n_done);
+        }
         if (is_refusal(rc)) {
+            protect_commit(session, shard, n);
             rc = send_one(session, index, deadline_ms, &n_done);
         }
         n -= n_done;
         if (rc == 0) {
-            rc = take_over_lost(session, shard);
+            rc = session_take_over_lost(session, shard);
         }
     }
     return rc;
@@ -563,16 +494,29 @@ int session_flush(struct session *session, uint32_t shard, uint64_t last)
     return first_rc;
 }
 
+/* The position up to which the queue has no op with a victim. */
+static uint64_t last_harmless_locked(const struct session_shard *shard)
+{
+    const struct deferred *next = TAILQ_FIRST(&shard->queue);
+
+    while (next != NULL && session_op_victim(next->op) == 0) {
+        next = TAILQ_NEXT(next, link);
+    }
+    return next != NULL ? next->order - 1 : UINT64_MAX;
+}
+
 void session_flush_reachable(struct session *session, uint64_t last)
 {
     for (uint32_t i = 0; i < session->n_shards; i++) {
+        uint64_t harmless;
         bool is_stuck;
 
         (void)pthread_mutex_lock(&session->lock);
         is_stuck = session_queue_is_stuck_locked(&session->shards[i]);
+        harmless = last_harmless_locked(&session->shards[i]);
         (void)pthread_mutex_unlock(&session->lock);
         if (!is_stuck) {
-            int rc = flush_queue(session, i, last,
+            int rc = flush_queue(session, i, MIN(last, harmless),
                                  clock_mono_ms() + SESSION_SLOW_MS);
 
             (void)rc; /* they stay deferred */
@@ -598,28 +542,29 @@ int session_flush_inode(struct session *session,
     return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
 
-int session_submit_queued(struct session *session,
-                          uint32_t index,
-                          Gabion__Op *op,
-                          uint64_t last,
-                          struct session_result *ret_result)
+static int submit_queued(struct session *session,
+                         const struct session_commit *commit,
+                         struct session_result *ret_result)
 {
-    struct session_shard *shard = &session->shards[index];
+    struct session_shard *shard = &session->shards[commit->shard];
     int64_t deadline_ms = meta_client_deadline_ms(session->config.meta);
-    struct deferred waiting = { .op = op, .result = ret_result };
+    struct deferred waiting = { .op = commit->op,
+                                .losses_max = commit->losses_max,
+                                .result = ret_result };
     size_t place = 0;
     int rc;
 
     (void)pthread_mutex_lock(&session->lock);
     rc = begin_sending_locked(session, shard, deadline_ms);
     if (rc == 0) {
-        place = session_queue_put_locked(session, shard, last, &waiting);
+        place =
+            session_queue_put_locked(session, shard, commit->last, &waiting);
     }
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {
         return rc;
     }
-    rc = send_first(session, index, place, deadline_ms);
+    rc = send_first(session, commit->shard, place, deadline_ms);
     (void)pthread_mutex_lock(&session->lock);
     if (!waiting.is_done) {
         session_queue_withdraw_locked(shard, &waiting);
@@ -631,4 +576,26 @@ int session_submit_queued(struct session *session,
         session_result_clear(ret_result);
     }
     return rc;
+}
+
+int session_submit_writes(struct session *session,
+                          const struct session_commit *commit,
+                          struct session_result *ret_result)
+{
+    const struct session_shard *shard = &session->shards[commit->shard];
+    Gabion__Op *op = commit->op;
+    bool must_queue;
+
+    *ret_result = (struct session_result){ NULL, NULL };
+    (void)pthread_mutex_lock(&session->lock);
+    must_queue = shard->n_deferred > 0 || shard->is_sending;
+    (void)pthread_mutex_unlock(&session->lock);
+    if (session->n_data_losses > commit->losses_max) {
+        return -ECANCELED;
+    }
+    if (!must_queue) {
+        return session_submit_to(session, commit->shard, op, 0, ret_result);
+    }
+    op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
+    return submit_queued(session, commit, ret_result);
 }

@@ -174,6 +174,7 @@ static void set_next_beat(struct session *session,
         }
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
+        session_take_grant_locked(shard, beat->reply->grant);
         shard->n_writers = beat->reply->n_writers;
         shard->is_at_rest = is_at_rest;
         pause_ms = regular_pause_ms(shard, now_ms);
@@ -239,6 +240,8 @@ void session_send_heartbeats(struct session *session,
     (void)pthread_mutex_lock(&session->beat_lock);
     for (size_t i = 0; i < n; i++) {
         fill_beat(session, number, shards[i], &known, &beats[i]);
+        beats[i].request.wants_grant =
+            session->config.wants_grants && !is_at_rest;
     }
     meta_client_heartbeat(session->config.meta, beats, n,
                           clock_mono_ms() + BEAT_MS);

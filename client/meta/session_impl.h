@@ -57,7 +57,9 @@ struct session_shard {
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */
     struct session_loan loan;
-    bool is_stuck; /* the last send failed */
+    bool is_stuck;     /* the last send failed */
+    uint64_t grant;    /* SubmitReply.grant */
+    uint64_t promised; /* bytes: see session_promise.h */
 
     /* Guarded by beat_lock. */
     uint64_t beat_number;  /* session that the members below refer to */
@@ -101,8 +103,10 @@ struct deferred {
     struct shard_set borrowed; /* the shards that it borrows */
     bool borrows;              /* any */
     uint64_t number;           /* of the session */
-    bool was_sent;  /* in a lost session, which may have applied it */
-    bool is_replay; /* resubmitted after a lost session */
+    bool was_sent;       /* in a lost session, which may have applied it */
+    bool is_cancelled;   /* it must not be sent (W2) */
+    uint64_t promised;   /* the granted bytes that it uses */
+    uint64_t losses_max; /* for the waiter: see struct session_commit */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
     struct session_result *result;        /* the waiter's, borrowed; or NULL */
     int rc;                               /* for the waiter */
@@ -135,6 +139,11 @@ struct session {
     int renewal_rc;      /* result of the last renewal */
     uint64_t n_lost;     /* see session_n_lost() */
     uint64_t last_order; /* see session_last_deferred() */
+    uint64_t writer;     /* Op.writer */
+    uint64_t promised;   /* the sum over the shards */
+    _Atomic uint64_t n_data_losses; /* also read without the lock */
+    int protect_rc;                 /* see session_check_destroy() */
+    int64_t protect_until_ms;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
     uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
 };
@@ -264,6 +273,52 @@ void session_queue_withdraw_locked(struct session_shard *shard,
 /* Free the deferred ops that will never be sent. */
 void session_drop_deferred(struct session *session);
 
+/* session_promise.c ---------------------------------------------------------
+ */
+
+/* meta_client_submit(), which also renews the shard's grant. */
+MUST_CHECK int session_call(struct session *session,
+                            struct meta_submission *submission,
+                            Gabion__SubmitReply **ret_reply);
+
+/* Record the grant in a reply of the shard. */
+void session_take_grant_locked(struct session_shard *shard, uint64_t grant);
+
+/* The inode that loses a name by the op; 0: none. */
+uint64_t session_op_victim(const Gabion__Op *op);
+
+/* session_promise() for an op that is about to join the shard's queue, and
+ * session_promise_end(). */
+MUST_CHECK bool session_promise_op_locked(struct session *session,
+                                          struct session_shard *shard,
+                                          struct deferred *deferred);
+void session_promise_end_locked(struct session *session,
+                                struct session_shard *shard,
+                                uint64_t size);
+
+/* Cancel the ops of all queues that have a victim and follow `position`. */
+void session_cancel_removals_locked(struct session *session, uint64_t position);
+
+/* A deferred op has failed with `rc`. */
+void session_op_refused_locked(struct session *session,
+                               const struct deferred *deferred,
+                               int rc);
+
+/* session_replay.c ----------------------------------------------------------
+ */
+
+/* Move the queued ops of a lost session to the new one. For the sending thread.
+ * Errors: -EIO this thread's own op was of an earlier session: it may have been
+ * applied or not */
+MUST_CHECK int session_take_over_lost(struct session *session,
+                                      struct session_shard *shard);
+
+/* Whether the op's failure loses nothing: the op was applied before, or what
+ * it changes is gone. */
+bool session_is_no_loss(struct session *session,
+                        const struct deferred *deferred,
+                        const Gabion__OpResult *result);
+
 /* session_loans.c -----------------------------------------------------------
  */
 
@@ -302,13 +357,6 @@ MUST_CHECK int session_flush_inode(struct session *session,
                                    uint64_t ino,
                                    bool with_data,
                                    int64_t deadline_ms);
-
-/* As session_submit_writes(), when ops are deferred. */
-MUST_CHECK int session_submit_queued(struct session *session,
-                                     uint32_t index,
-                                     Gabion__Op *op,
-                                     uint64_t last,
-                                     struct session_result *ret_result);
 
 /* session_heartbeat.c
  * ----------------------------------------------------------

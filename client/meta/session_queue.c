@@ -156,6 +156,7 @@ void session_queue_take_locked(struct session *session,
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
     session_loan_end_locked(session, first);
+    session_promise_end_locked(session, shard, first->promised);
 }
 
 /* Whether the current send has had no reply for this long. */
@@ -257,9 +258,9 @@ static int enqueue_locked(struct session *session,
         before = TAILQ_PREV(before, deferred_queue, link);
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
-        session_queue_is_stuck_locked(shard) ||
         session_loan_excludes_locked(shard) ||
-        (next != NULL && (shard->is_sending || next->op->sequence != 0))) {
+        (next != NULL && (shard->is_sending || next->op->sequence != 0)) ||
+        !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;
     }
     insert_locked(session, shard, before, deferred);
@@ -377,31 +378,6 @@ uint64_t session_last_deferred_on(struct session *session,
     return found;
 }
 
-static bool sets_mtime(const Gabion__Op *op, uint64_t ino)
-{
-    const uint32_t valid_mtime = 32; /* in SetAttr.valid */
-
-    return op->body_case == GABION__OP__BODY_SET_ATTR &&
-           op->set_attr->ino == ino && (op->set_attr->valid & valid_mtime) != 0;
-}
-
-bool session_defers_mtime(struct session *session, uint64_t ino)
-{
-    uint32_t index = meta_client_shard(session->config.meta, ino);
-    const struct deferred *next = NULL;
-
-    (void)pthread_mutex_lock(&session->lock);
-    if (may_have_deferred_locked(session, ino)) {
-        index = session_loan_queue_locked(session, index);
-        next = TAILQ_FIRST(&session->shards[index].queue);
-    }
-    while (next != NULL && !sets_mtime(next->op, ino)) {
-        next = TAILQ_NEXT(next, link);
-    }
-    (void)pthread_mutex_unlock(&session->lock);
-    return next != NULL;
-}
-
 size_t session_queue_put_locked(struct session *session,
                                 struct session_shard *shard,
                                 uint64_t last,
@@ -411,7 +387,9 @@ size_t session_queue_put_locked(struct session *session,
     struct deferred *before = NULL;
     size_t place = 1;
 
-    while (next != NULL && (next->op->sequence != 0 || next->order <= last)) {
+    while (next != NULL &&
+           (next->order <= last ||
+            (next->op->sequence != 0 && next->number == session->number))) {
         before = next;
         next = TAILQ_NEXT(next, link);
         place++;
@@ -422,6 +400,13 @@ size_t session_queue_put_locked(struct session *session,
         shard->queue_number = 0;
     }
     return place;
+}
+
+static bool is_late_removal_locked(const struct session *session,
+                                   const struct deferred *deferred)
+{
+    return (deferred->number != session->number || deferred->op->is_late) &&
+           session_op_victim(deferred->op) != 0;
 }
 
 uint64_t session_message_limit(struct session *session,
@@ -440,7 +425,8 @@ uint64_t session_message_limit(struct session *session,
     }
     /* A few older ops do not justify a separate message. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
-    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1;
+    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1 &&
+           !(next->order > first && is_late_removal_locked(session, next));
          next = TAILQ_NEXT(next, link)) {
         n++;
     }

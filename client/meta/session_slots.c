@@ -74,6 +74,7 @@ void session_resubmit(struct session *session,
     int rc;
 
     op.session = 0;
+    op.depends_on = 0;
     rc =
         session_submit_routed(session, deferred->inos[0], &submission, &result);
     ret_result->error = -rc;

@@ -348,7 +348,7 @@ static void give_up_retired_nodes(struct object_writer *writer)
     }
 }
 
-static int run(struct sync *sync)
+static int run(struct sync *sync, bool is_patient)
 {
     struct object_writer *writer = sync->writer;
     struct block_io *io = writer->objio->config.io;
@@ -370,6 +370,12 @@ static int run(struct sync *sync)
                 io, sync->queue,
                 earlier(clock_mono_ms() + pause_ms, sync->deadline_ms));
         }
+        if (!is_patient && sync->failed != 0) {
+            sync->deadline_ms =
+                earlier(sync->deadline_ms,
+                        clock_mono_ms() + (sync->running != 0 ? SYNC_GRACE_MS
+                                                              : RETRY_MS_MIN));
+        }
         pause_ms = objio_next_backoff(pause_ms);
         if (clock_mono_ms() < sync->deadline_ms) {
             continue;
@@ -382,7 +388,7 @@ static int run(struct sync *sync)
     }
 }
 
-int object_writer_sync(struct object_writer *writer)
+static int sync_writer(struct object_writer *writer, bool is_patient)
 {
     const struct objio_config *config = &writer->objio->config;
     uint32_t states = 1u << PLACED_NOWHERE | 1u << PLACED_LOST;
@@ -401,7 +407,7 @@ int object_writer_sync(struct object_writer *writer)
     }
     (void)pthread_mutex_lock(&writer->lock); /* no put runs; for visibility */
     (void)pthread_mutex_unlock(&writer->lock);
-    rc = run(&sync);
+    rc = run(&sync, is_patient);
     end_syncs(&sync);
     if (rc == 0) {
         states |= 1u << PLACED_STORED;
@@ -409,4 +415,14 @@ int object_writer_sync(struct object_writer *writer)
     __atomic_store_n(&writer->missing, blocks_in(writer, states),
                      __ATOMIC_RELAXED);
     return rc;
+}
+
+int object_writer_sync(struct object_writer *writer)
+{
+    return sync_writer(writer, true);
+}
+
+int object_writer_try_sync(struct object_writer *writer)
+{
+    return sync_writer(writer, false);
 }

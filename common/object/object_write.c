@@ -124,6 +124,11 @@ void object_writer_use_reserve(struct object_writer *writer)
     writer->makes_room = true;
 }
 
+void object_writer_cancel(struct object_writer *writer)
+{
+    writer->is_cancelled = true;
+}
+
 uint32_t object_writer_missing(const struct object_writer *writer)
 {
     return __atomic_load_n(&writer->missing, __ATOMIC_RELAXED);
@@ -440,8 +445,9 @@ static int64_t wait_for_puts(struct put *put, int64_t now_ms)
 
     plan_retry(put, now_ms);
     until_ms = earlier(until_ms, put->retry_ms);
-    if (until_ms <= now_ms) {
-        until_ms = now_ms + RETRY_MS_MAX; /* wait for cancelled puts */
+    /* Wait for cancelled puts, and notice object_writer_cancel(). */
+    if (until_ms <= now_ms || until_ms > now_ms + RETRY_MS_MAX) {
+        until_ms = now_ms + RETRY_MS_MAX;
     }
     (void)io->wait(io, put->queue, until_ms);
     now_ms = clock_mono_ms();
@@ -486,6 +492,9 @@ static int store(struct put *put)
     int64_t now_ms = clock_mono_ms();
 
     for (;;) {
+        if (put->writer->is_cancelled) {
+            put->deadline_ms = now_ms;
+        }
         if (now_ms < put->deadline_ms) {
             start_puts(put, false);
         }
@@ -496,6 +505,8 @@ static int store(struct put *put)
             now_ms = wait_for_puts(put, now_ms);
         } else if (is_enough(put)) {
             return 0;
+        } else if (put->writer->is_cancelled) {
+            return -ECANCELED;
         } else if (now_ms >= put->deadline_ms &&
                    objio_must_retry(put->writer->objio, put_error(put))) {
             put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;

@@ -32,8 +32,9 @@ struct object_writer {
     struct objio_place place; /* at creation; holds a reference */
     const uint32_t *nodes;    /* borrowed: ids in placement order */
     uint32_t n_nodes;
-    uint32_t n_blocks;     /* k + m */
-    bool makes_room;       /* see object_writer_use_reserve() */
+    uint32_t n_blocks; /* k + m */
+    bool makes_room;   /* see object_writer_use_reserve() */
+    _Atomic bool is_cancelled;
     struct cipher_key key; /* if policy.is_encrypted */
 
     pthread_mutex_t lock;  /* protects the fields below */

@@ -181,6 +181,12 @@ MUST_CHECK int object_writer_put(struct object_writer *writer,
  *         -ENOMEM  Out of memory. */
 MUST_CHECK int object_writer_sync(struct object_writer *writer);
 
+/* As object_writer_sync(), but do not wait for nodes that have failed. */
+MUST_CHECK int object_writer_try_sync(struct object_writer *writer);
+
+/* Make all puts that still lack blocks fail with -ECANCELED within a second. */
+void object_writer_cancel(struct object_writer *writer);
+
 /* Bit i set: block i of at least one stripe is not stored. */
 uint32_t object_writer_missing(const struct object_writer *writer);
 

@@ -689,6 +689,11 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
     if (op->body_case != GABION__OP__BODY__NOT_SET && op->create == NULL) {
         return INVALID(msg, "op has no body");
     }
+    if (op->n_seen > OP_SEEN_MAX) {
+        return INVALID(
+            msg, "op states the versions of %zu inodes, at most %u are allowed",
+            op->n_seen, OP_SEEN_MAX);
+    }
     if (validate_given_up(op, msg) != 0) {
         return -EINVAL;
     }

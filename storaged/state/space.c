@@ -79,6 +79,18 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     return rc;
 }
 
+uint64_t space_available(struct space *space)
+{
+    uint64_t bytes = 0;
+
+    if (space_take(space, 0, false) == 0) {
+        (void)pthread_mutex_lock(&space->lock);
+        bytes = space->budget;
+        (void)pthread_mutex_unlock(&space->lock);
+    }
+    return bytes;
+}
+
 /* FNV-1a. */
 static uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t size)
 {

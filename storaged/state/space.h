@@ -36,6 +36,9 @@ void space_close(struct space *space);
  * Errors: -ENOSPC; -EIO and others of fstatvfs(3). */
 MUST_CHECK int space_take(struct space *space, uint64_t size, bool makes_room);
 
+/* The bytes that space_take() would allow now; 0 after an error. */
+uint64_t space_available(struct space *space);
+
 /* Errors: -EIO and others of fstatvfs(3). */
 MUST_CHECK int space_measure(struct space *space,
                              struct space_usage *ret_figures);

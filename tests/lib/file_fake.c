@@ -347,11 +347,32 @@ static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
     return 0;
 }
 
-static bool defers_mtime(struct file_meta *meta, uint64_t ino)
+static bool promise(struct file_meta *meta,
+                    uint32_t shard,
+                    uint64_t size,
+                    bool destroys)
+{
+    (void)meta, (void)shard, (void)size, (void)destroys;
+    return true;
+}
+
+static void promise_end(struct file_meta *meta, uint32_t shard, uint64_t size)
+{
+    (void)meta, (void)shard, (void)size;
+}
+
+static void promise_broken(struct file_meta *meta,
+                           uint64_t position,
+                           int rc,
+                           bool is_lost)
+{
+    (void)meta, (void)position, (void)rc, (void)is_lost;
+}
+
+static uint64_t n_losses(struct file_meta *meta)
 {
     (void)meta;
-    (void)ino;
-    return false;
+    return 0;
 }
 
 static int flush_deferred(struct file_meta *meta)
@@ -613,7 +634,10 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     mount->meta.pool = shard_of;
     mount->meta.reach = reach;
     mount->meta.last_change = last_change;
-    mount->meta.defers_mtime = defers_mtime;
+    mount->meta.promise = promise;
+    mount->meta.promise_end = promise_end;
+    mount->meta.promise_broken = promise_broken;
+    mount->meta.n_losses = n_losses;
     mount->meta.session = session;
     mount->meta.now = now;
     mount->meta.get_layout = get_layout;

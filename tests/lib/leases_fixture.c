@@ -18,7 +18,6 @@ void (*when_listing)(void);
 unsigned n_commits;
 uint32_t committed;
 uint64_t exposed;
-bool lacks_nodes;
 int64_t timeout_ms = 5000;
 size_t n_shards = 1;
 int listing_error;
@@ -28,7 +27,8 @@ int listing_error;
 int __wrap_file_store_commit(struct file_store *store, uint32_t shard);
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino);
 bool __wrap_file_store_has_closed(struct file_store *store);
-bool __wrap_file_store_lacks_nodes(struct file_store *store);
+int __wrap_file_store_refusal(struct file_store *store);
+void __wrap_file_store_disowned(struct file_store *store, uint64_t ino);
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino);
 int __wrap_meta_client_read_dir(struct meta_client *client,
                                 const Gabion__ReadDirRequest *query,
@@ -58,10 +58,16 @@ bool __wrap_file_store_has_closed(struct file_store *store)
     return false;
 }
 
-bool __wrap_file_store_lacks_nodes(struct file_store *store)
+int __wrap_file_store_refusal(struct file_store *store)
 {
     (void)store;
-    return lacks_nodes;
+    return 0;
+}
+
+void __wrap_file_store_disowned(struct file_store *store, uint64_t ino)
+{
+    (void)store;
+    (void)ino;
 }
 
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino)
@@ -171,7 +177,6 @@ void set_up(void)
 
     when_committing = NULL;
     when_listing = NULL;
-    lacks_nodes = false;
     n_commits = 0;
     meta_fake_init(&fake, 1, n_shards);
     map = meta_fake_map(&fake);

@@ -21,7 +21,6 @@ extern void (*when_listing)(void);    /* likewise */
 extern unsigned n_commits;            /* of bytes; atomic */
 extern uint32_t committed;            /* of which shard, the last time */
 extern uint64_t exposed;              /* file whose bytes others may see now */
-extern bool lacks_nodes;              /* bytes cannot be stored */
 extern int64_t timeout_ms;            /* of calls */
 extern size_t n_shards;
 extern int listing_error;

@@ -283,11 +283,15 @@ static void handle_submit(struct rpc_request *request, void *context)
     }
     for (size_t i = 0; i < submit->n_op; i++) {
         gabion__op_result__init(&results[i]);
-        results[i].error = apply_op(fake, shard, submit->op[i], &results[i]);
+        results[i].error =
+            i > 0 && submit->op[i]->depends_on != 0 && results[i - 1].error != 0
+                ? ECANCELED
+                : apply_op(fake, shard, submit->op[i], &results[i]);
         list[i] = &results[i];
         describe(fake, submit->op[i], &attrs[i], &attr_lists[i], &results[i]);
     }
     reply.result = list;
+    reply.grant = fake->grant;
     reply.n_result = submit->n_op;
     if (fake->holds_answers) {
         hold_locked(fake, node->id, request);
@@ -316,6 +320,7 @@ static void handle_heartbeat(struct rpc_request *request, void *context)
     shard->orphans_seen = beat->orphans_seen;
     shard->held = beat->n_held > 0 ? beat->held[0] : 0;
     reply.expiry_ms = 50;
+    reply.grant = node->fake->grant;
     if (beat->session <= shard->lost_session ||
         beat->session > shard->attached) {
         reply.error = ESTALE;
@@ -501,6 +506,7 @@ void meta_fake_init(struct meta_fake *fake, size_t n_nodes, size_t n_shards)
     memset(fake, 0, sizeof *fake);
     fake->n_nodes = n_nodes;
     fake->n_shards = n_shards;
+    fake->grant = UINT32_MAX;
     fake->map_version = 1;
     for (size_t i = 0; i < n_shards; i++) {
         fake->shards[i].next_sequence = 1000;

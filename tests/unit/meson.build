@@ -2,7 +2,7 @@ fs = import('fs')
 
 mount_sim = ['lib/file_nodes.c', 'sim/mount/calls_sim.c', 'sim/mount/mount_sim.c',
   'sim/mount/replies_sim.c', 'sim/mount/results_sim.c', 'sim/mount/shards_sim.c',
-  'sim/mount/shares_sim.c', 'sim/mount/thread_sim.c']
+  'sim/mount/shares_sim.c', 'sim/mount/space_sim.c', 'sim/mount/thread_sim.c']
 
 # Each test, and the sources below tests/ that it shares with others.
 unit_tests = {
@@ -236,7 +236,9 @@ unit_tests = {
   'storaged/state/test_state_file.c': [],
   'storaged/state/test_superblock.c': [],
   '../sim/mount/test_mount_fencing.c': mount_sim,
+  '../sim/mount/test_mount_promises.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_replace.c': mount_sim,
+  '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_cross.c': mount_sim,
   '../sim/mount/test_mount_order.c': mount_sim,
@@ -258,7 +260,7 @@ unit_tests = {
 thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_trylock',
               'pthread_mutex_unlock', 'pthread_cond_wait', 'pthread_cond_timedwait',
               'pthread_cond_signal', 'pthread_cond_broadcast', 'nanosleep', 'clock_gettime',
-              'pthread_getspecific', 'pthread_setspecific']
+              'pthread_getspecific', 'pthread_setspecific', 'pthread_mutex_clocklock']
 
 # Functions of the product that a test looks in on.
 wrapped = {
@@ -271,11 +273,12 @@ wrapped = {
   'hash_table': ['calloc'],
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64'],
-  'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed', 'file_store_lacks_nodes', 'meta_client_read_dir'],
+  'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
+             'file_store_disowned', 'file_store_refusal', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'meta_call_run', 'meta_call_scatter',
-    'rpc_client_free',
+    'map_watch_expiry', 'rpc_client_free',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms'],
@@ -297,6 +300,9 @@ wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
+wrapped += { 'mount_promises': wrapped['mount_sim'] }
+wrapped += { 'mount_tools': wrapped['mount_sim'] + [
+  'apply_check_late', 'file_promise_locked', 'log_outage_check_stall', 'session_op_refused_locked'] }
 
 subdir('gateway')
 

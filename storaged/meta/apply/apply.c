@@ -543,6 +543,26 @@ static int end_given_up(struct meta_db *db,
     return rc;
 }
 
+/* dispatch(), unless the op that this one depends on has failed. */
+static int dispatch_dependent(struct apply *apply)
+{
+    const struct meta_session *session =
+        meta_db_session(apply->db, apply->op->session);
+    Gabion__OpResult *kept = NULL;
+    int rc = 0;
+
+    if (apply->op->depends_on != 0 && !apply->is_dependency_met &&
+        session != NULL &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS) {
+        rc = get_kept(apply->db, session, apply->op->depends_on, &kept);
+        if (rc == -ENOENT || (rc == 0 && kept->error != 0)) {
+            rc = -ECANCELED;
+        }
+        result_free(kept);
+    }
+    return rc != 0 ? rc : dispatch(apply);
+}
+
 static bool is_close_by_shard(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_CLOSE_SESSION &&
@@ -588,7 +608,7 @@ static int apply_once(struct apply *apply)
         apply->result->error = EINPROGRESS;
         return 0;
     }
-    rc = run_handler(apply, dispatch);
+    rc = run_handler(apply, dispatch_dependent);
     if (rc != 0 || is_passing(apply->result) || apply->result->txn != 0) {
         return rc;
     }
@@ -630,13 +650,18 @@ static bool tells_of_locked(const struct meta_db *db,
 
 /* Apply an op, unless it follows one that failed with a transient error. */
 static int apply_op(struct meta_db *db,
-                    uint32_t version,
-                    const Gabion__Op *op,
+                    const Gabion__Batch *batch,
+                    size_t index,
                     const Gabion__OpResult *before,
                     Gabion__OpResult **ret_result)
 {
-    struct apply apply = { .db = db, .op = op, .version = version };
+    const Gabion__Op *op = batch->op[index];
+    struct apply apply = { .db = db, .op = op, .version = batch->version };
     int rc;
+
+    apply.is_dependency_met = before != NULL && before->error == 0 &&
+                              batch->op[index - 1]->session == op->session &&
+                              batch->op[index - 1]->sequence == op->depends_on;
 
     apply.result = malloc(sizeof *apply.result);
     if (apply.result == NULL) {
@@ -685,8 +710,7 @@ int apply_entry(struct meta_db *db,
         }
     }
     for (size_t i = 0; rc == 0 && i < batch->n_op; i++) {
-        rc = apply_op(db, batch->version, batch->op[i],
-                      i > 0 ? ret_results->results[i - 1] : NULL,
+        rc = apply_op(db, batch, i, i > 0 ? ret_results->results[i - 1] : NULL,
                       &ret_results->results[i]);
         ret_results->n = i + 1;
     }

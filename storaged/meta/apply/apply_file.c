@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 
 #include "common/crypto/inline_cipher.h"
-#include "common/late_write.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
@@ -32,6 +31,7 @@
 static void touch_data(const struct apply *apply, struct meta_inode *inode)
 {
     inode->data_version++;
+    apply_mark_write(apply, inode);
     inode->mtime_ns = apply->op->now_ns;
     inode->ctime_ns = apply->op->now_ns;
 }
@@ -101,6 +101,7 @@ static int set_size(struct apply *apply,
     }
     if (size != inode->size) {
         inode->data_version++;
+        apply_mark_write(apply, inode);
     }
     inode->size = size;
     inode->mtime_ns = apply->op->now_ns;
@@ -136,6 +137,7 @@ int apply_set_plain(struct apply *apply,
     if ((op->valid & VALID_MTIME) != 0) {
         inode->mtime_ns = op->mtime_ns;
     }
+    apply_mark_set(apply, inode);
     return rc;
 }
 
@@ -159,6 +161,9 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
 
     if (rc == 0) {
         rc = check_set_attr(op, &inode);
+    }
+    if (rc == 0) {
+        rc = apply_check_late(apply, &inode);
     }
     if (rc == 0 && (op->valid & VALID_SIZE) != 0) {
         rc = set_size(apply, &inode, op->size);
@@ -255,25 +260,6 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
                op->object[extent->object - 1]->size - extent->length;
 }
 
-/* Whether the write is late and another client has written to the file
- * meanwhile. A new version alone may be a move of the data, and a new mtime
- * alone need not be a write. If the mtime is this write's, it has already been
- * applied. */
-static bool is_overtaken(const struct apply *apply,
-                         const Gabion__FileWrite *file,
-                         const struct meta_inode *inode)
-{
-    if (!file->is_late || inode->data_version <= file->known_version) {
-        return false;
-    }
-    if (file->known_mtime_ns == LATE_MTIME_UNRELIABLE &&
-        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
-        return true;
-    }
-    return inode->mtime_ns != file->known_mtime_ns &&
-           inode->mtime_ns != file->mtime_ns;
-}
-
 static int check_file(struct apply *apply,
                       const Gabion__CommitWrites *op,
                       const Gabion__FileWrite *file)
@@ -306,11 +292,11 @@ static int check_file(struct apply *apply,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
     }
-    if (is_overtaken(apply, file, &inode) ||
-        (file->is_copy && inode.data_version != file->known_version)) {
+    if (file->is_copy && inode.data_version != file->known_version) {
         return -ESTALE;
     }
-    return check_regular(&inode, -EINVAL);
+    rc = apply_check_late_write(apply, file, &inode);
+    return rc != 0 ? rc : check_regular(&inode, -EINVAL);
 }
 
 /* Whether the extent's object is already garbage. The data was then committed
@@ -460,11 +446,24 @@ static int write_data(struct apply *apply,
         rc = write_extents(apply, op, file, inode);
     }
     inode->data_version++;
+    apply_mark_write(apply, inode);
     if (rc != 0 || !keeps_content(apply, file)) {
         return rc;
     }
     return meta_extra_keep_version(apply->db, inode->ino,
                                    inode->data_version - version);
+}
+
+/* Set the attributes that travel with the data. `set` may stand for the mtime
+ * alone. */
+static int set_with_data(struct apply *apply,
+                         const Gabion__FileWrite *file,
+                         struct meta_inode *inode)
+{
+    if (file->mtime_ns != 0) {
+        inode->mtime_ns = file->mtime_ns;
+    }
+    return file->set != NULL ? apply_set_plain(apply, file->set, inode) : 0;
 }
 
 static int commit_file(struct apply *apply,
@@ -484,14 +483,14 @@ static int commit_file(struct apply *apply,
     if (rc == 0) {
         rc = apply_note_rewrite(apply->db, op, file, &inode);
     }
-    if (rc == 0 && file->set != NULL) {
-        rc = apply_set_plain(apply, file->set, &inode);
+    if (rc == 0 && !apply_is_set_outdated(apply, file, &inode)) {
+        rc = set_with_data(apply, file, &inode);
     }
     if (rc != 0) {
         return rc;
     }
-    if (file->mtime_ns != 0) {
-        inode.mtime_ns = file->mtime_ns;
+    if (file == op->file[0]) {
+        apply_report_last_write(apply, &inode);
     }
     if (file->ctime_ns > inode.ctime_ns) {
         inode.ctime_ns = file->ctime_ns;

@@ -30,9 +30,11 @@
 
 /* An op being applied. */
 struct apply {
-    struct meta_db *db;       /* borrowed */
-    const Gabion__Op *op;     /* borrowed */
-    uint32_t version;         /* of the batch */
+    struct meta_db *db;   /* borrowed */
+    const Gabion__Op *op; /* borrowed */
+    uint32_t version;     /* of the batch */
+    bool
+        is_dependency_met; /* Op.depends_on has just succeeded, in this batch */
     Gabion__OpResult *result; /* borrowed: being filled */
     bool is_done;             /* its handler has run, and succeeded */
 };
@@ -150,6 +152,34 @@ MUST_CHECK int apply_check_content(struct apply *apply,
 MUST_CHECK int apply_write_content(struct apply *apply,
                                    const Gabion__CommitWrites *content,
                                    struct meta_inode *inode);
+
+/* Late changes (apply_late.c).
+ *
+ * Record that the op has written the inode's data, whose version it has raised,
+ * or has set attributes or xattrs. The caller writes the inode. */
+void apply_mark_write(const struct apply *apply, struct meta_inode *inode);
+void apply_mark_set(const struct apply *apply, struct meta_inode *inode);
+
+/* Whether Op.is_late is set and in effect. */
+bool apply_is_late(const struct apply *apply);
+
+/* Check the condition of Op.is_late for an inode. Errors: -EUCLEAN */
+MUST_CHECK int apply_check_late(const struct apply *apply,
+                                const struct meta_inode *inode);
+
+/* Check the condition of FileWrite.is_late. Errors: -EUCLEAN, -ESTALE */
+MUST_CHECK int apply_check_late_write(const struct apply *apply,
+                                      const Gabion__FileWrite *file,
+                                      const struct meta_inode *inode);
+
+/* Whether the write must set no attributes: FileWrite.known_attr_version. */
+bool apply_is_set_outdated(const struct apply *apply,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode);
+
+/* Set OpResult.written_version and is_own_write. */
+void apply_report_last_write(const struct apply *apply,
+                             const struct meta_inode *inode);
 
 /* Whole-file helpers (apply_publish.c).
  *

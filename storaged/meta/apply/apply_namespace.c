@@ -96,7 +96,9 @@ static int create_existing(struct apply *apply,
     int rc;
 
     if (op->exclusive || !S_ISREG(op->mode) || !S_ISREG(dentry->type)) {
-        return dentry->ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
+        return dentry->ino == op->ino || apply_is_late(apply)
+                   ? done_before(apply, dentry->ino)
+                   : -EEXIST;
     }
     if (meta_db_owns(apply->db, dentry->ino)) {
         rc = apply_get_inode(apply, dentry->ino, &inode);
@@ -376,6 +378,9 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
     if (rc == 0) {
         rc = check_unlink(apply, &victim, op->directory);
     }
+    if (rc == 0) {
+        rc = apply_check_late(apply, &victim);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -508,7 +513,13 @@ static int check_rename(struct apply *apply,
     if (flags == FLAG_EXCHANGE && !to->exists) {
         return -ENOENT;
     }
-    rc = check_ring(apply, from, to);
+    rc = apply_check_late(apply, &from->inode);
+    if (rc == 0 && to->exists) {
+        rc = apply_check_late(apply, &to->inode);
+    }
+    if (rc == 0) {
+        rc = check_ring(apply, from, to);
+    }
     if (rc != 0 || !to->exists || to->inode.ino == from->inode.ino) {
         return rc;
     }
@@ -635,6 +646,26 @@ static int drop_source(struct apply *apply, const Gabion__Rename *op)
     return apply_unlink(apply, &unlink);
 }
 
+/* Whether the target of a repeated rename has been removed since. Errors: those
+ * of SQLite */
+static int is_target_removed(struct apply *apply,
+                             const Gabion__Rename *op,
+                             const struct meta_inode *moved,
+                             bool *ret_is)
+{
+    struct meta_inode victim = { .nlink = 0 };
+    int rc;
+
+    /* The repeated commit has found its objects deleted: see is_past(). */
+    *ret_is = op->data_version != 0 && moved->data_version > op->data_version;
+    if (!apply_is_late(apply)) {
+        return 0;
+    }
+    rc = meta_inode_get(apply->db, op->replaces, &victim);
+    *ret_is = victim.nlink == 0;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 /* Rename if the conditions of a deferred rename hold. */
 static int rename_if_expected(struct apply *apply,
                               const Gabion__Rename *op,
@@ -648,10 +679,13 @@ static int rename_if_expected(struct apply *apply,
     if (from->exists && from->inode.data_version < op->data_version) {
         return -EUCLEAN;
     }
-    /* The repeated commit has found its objects deleted: see is_past(). */
-    if (from->exists && op->is_repeated && op->data_version != 0 &&
-        from->inode.data_version > op->data_version && !to->exists) {
-        return drop_source(apply, op);
+    if (from->exists && op->is_repeated && !to->exists) {
+        bool is_removed;
+        int rc = is_target_removed(apply, op, &from->inode, &is_removed);
+
+        if (rc != 0 || is_removed) {
+            return rc != 0 ? rc : drop_source(apply, op);
+        }
     }
     return rename_ends(apply, op->flags, from, to);
 }

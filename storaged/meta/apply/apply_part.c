@@ -81,6 +81,9 @@ static int get_target(struct work *work,
         meta_lock_below(work->apply->db, ino, &work->id)) {
         rc = -EINPROGRESS;
     }
+    if (rc == 0) {
+        rc = apply_check_late(work->apply, &(*ret_inode)->inode);
+    }
     return rc == -ENOENT ? -EAGAIN : rc;
 }
 
@@ -528,6 +531,10 @@ static int go_through(struct apply *apply,
 
         header.now_ns = step->op != 0 ? step->now_ns : prepare->now_ns;
         header.held_open = step->op != 0 ? step->held_open : prepare->held_open;
+        header.writer = step->writer;
+        header.is_late = step->n_seen > 0 && !is_execution;
+        header.seen = step->seen;
+        header.n_seen = step->n_seen;
         rc = go_through_op(&work, prepare, first, end, ret_answers);
         first = rc == 0 ? end : first;
     }

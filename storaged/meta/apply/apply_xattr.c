@@ -104,6 +104,7 @@ static int finish(struct apply *apply, struct meta_inode *inode)
     int rc;
 
     inode->ctime_ns = apply->op->now_ns;
+    apply_mark_set(apply, inode);
     rc = meta_inode_put(apply->db, inode);
     return rc != 0 ? rc : apply_add_attr(apply, inode);
 }
@@ -188,11 +189,21 @@ static int set_plain(struct apply *apply,
     return rc != 0 ? rc : finish(apply, inode);
 }
 
+/* Errors: those of apply_get_inode() and apply_check_late() */
+static int get_inode(struct apply *apply,
+                     uint64_t ino,
+                     struct meta_inode *ret_inode)
+{
+    int rc = apply_get_inode(apply, ino, ret_inode);
+
+    return rc != 0 ? rc : apply_check_late(apply, ret_inode);
+}
+
 int apply_set_xattr(struct apply *apply, const Gabion__SetXattr *op)
 {
     enum xattr_kind kind = kind_of(&op->name);
     struct meta_inode inode;
-    int rc = apply_get_inode(apply, op->ino, &inode);
+    int rc = get_inode(apply, op->ino, &inode);
 
     if (rc != 0) {
         return rc;
@@ -212,7 +223,7 @@ int apply_remove_xattr(struct apply *apply, const Gabion__RemoveXattr *op)
 {
     struct meta_inode inode;
     bool there;
-    int rc = apply_get_inode(apply, op->ino, &inode);
+    int rc = get_inode(apply, op->ino, &inode);
 
     if (rc == 0) {
         rc = is_there(apply->db, &inode, &op->name, &there);

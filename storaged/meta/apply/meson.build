@@ -2,6 +2,7 @@ storaged_sources += files(
   'apply.c',
   'apply_file.c',
   'apply_file_lock.c',
+  'apply_late.c',
   'apply_lease.c',
   'apply_loan.c',
   'apply_map.c',

@@ -266,6 +266,7 @@ enum meta_statement {
     META_KEPT_INSERT,
     META_KEPT_DELETE,
     META_KEPT_COUNT,
+    META_INODE_PUT_MARKED,
     META_STATEMENTS
 };
 

@@ -7,6 +7,8 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 
+#define ALL_COLUMNS (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS)
+
 static struct meta_inode *cache_slot(struct meta_db *db, uint64_t ino)
 {
     return &db->inodes[ino % META_INODE_CACHE_SIZE];
@@ -23,9 +25,10 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
                          int first,
                          struct meta_inode *ret_inode)
 {
-    int64_t c[META_INODE_N_COLUMNS];
+    int n = MIN(sqlite3_column_count(row) - first, ALL_COLUMNS);
+    int64_t c[ALL_COLUMNS] = { 0 };
 
-    for (int i = 0; i < META_INODE_N_COLUMNS; i++) {
+    for (int i = 0; i < n; i++) {
         c[i] = sqlite3_column_int64(row, first + i);
     }
     *ret_inode = (struct meta_inode){
@@ -47,6 +50,8 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
         .orphan = (uint64_t)c[15],
         .policy = (uint32_t)c[16],
         .lease = (uint64_t)c[17],
+        .last_write = { (uint64_t)c[18], (uint64_t)c[19], (uint64_t)c[20] },
+        .last_set = { (uint64_t)c[21], (uint64_t)c[22], (uint64_t)c[23] },
     };
 }
 
@@ -56,16 +61,32 @@ static int run_with_inode(struct meta_db *db,
                           const struct meta_inode *inode,
                           size_t n_columns)
 {
-    return meta_db_run(
-        db, which,
-        (int64_t[]){
-            (int64_t)inode->ino, inode->mode, inode->nlink, inode->uid,
-            inode->gid, (int64_t)inode->rdev, (int64_t)inode->size,
-            (int64_t)inode->allocated, inode->atime_ns, inode->mtime_ns,
-            inode->ctime_ns, (int64_t)inode->data_version, inode->n_xattrs,
-            (int64_t)inode->parent, (int64_t)inode->next_cookie,
-            (int64_t)inode->orphan, inode->policy, (int64_t)inode->lease },
-        n_columns);
+    return meta_db_run(db, which,
+                       (int64_t[]){ (int64_t)inode->ino,
+                                    inode->mode,
+                                    inode->nlink,
+                                    inode->uid,
+                                    inode->gid,
+                                    (int64_t)inode->rdev,
+                                    (int64_t)inode->size,
+                                    (int64_t)inode->allocated,
+                                    inode->atime_ns,
+                                    inode->mtime_ns,
+                                    inode->ctime_ns,
+                                    (int64_t)inode->data_version,
+                                    inode->n_xattrs,
+                                    (int64_t)inode->parent,
+                                    (int64_t)inode->next_cookie,
+                                    (int64_t)inode->orphan,
+                                    inode->policy,
+                                    (int64_t)inode->lease,
+                                    (int64_t)inode->last_write.version,
+                                    (int64_t)inode->last_write.writer,
+                                    (int64_t)inode->last_write.before,
+                                    (int64_t)inode->last_set.version,
+                                    (int64_t)inode->last_set.writer,
+                                    (int64_t)inode->last_set.before },
+                       n_columns);
 }
 
 int meta_inode_get(struct meta_db *db,
@@ -112,8 +133,10 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
 
 int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 {
-    int rc =
-        run_with_inode(db, META_INODE_PUT, inode, META_INODE_N_COLUMNS - 1);
+    int rc = inode->last_write.writer != 0 || inode->last_set.writer != 0
+                 ? run_with_inode(db, META_INODE_PUT_MARKED, inode, ALL_COLUMNS)
+                 : run_with_inode(db, META_INODE_PUT, inode,
+                                  META_INODE_N_COLUMNS - 1);
 
     if (rc == 0) {
         assert(sqlite3_changes(db->writer.handle) == 1);
@@ -177,6 +200,7 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->mtime_ns = inode->mtime_ns;
     attr->ctime_ns = inode->ctime_ns;
     attr->data_version = inode->data_version;
+    attr->attr_version = inode->last_set.version;
     attr->has_xattrs = inode->n_xattrs > 0;
     attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;

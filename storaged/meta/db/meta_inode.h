@@ -14,12 +14,22 @@
 struct meta_db;
 struct sqlite3_stmt;
 
-/* Columns of an inode row, in the order of struct meta_inode. */
+/* Columns of an inode row, in the order of struct meta_inode. From
+ * FEATURE_LEVEL_GRANTS on, those of its change marks follow. */
 #define META_INODE_COLUMNS                                                 \
     "ino, mode, nlink, uid, gid, rdev, size, allocated, atime, mtime, "    \
     "ctime, data_version, n_xattrs, parent, next_cookie, orphan, policy, " \
     "lease"
-#define META_INODE_N_COLUMNS 18
+#define META_INODE_N_COLUMNS      18
+#define META_INODE_N_MARK_COLUMNS 6
+
+/* The last change of one kind that a client has made to an inode; all 0 if none
+ * is recorded. See storaged/meta/apply/apply_late.c. */
+struct meta_change_mark {
+    uint64_t version; /* that the change has left */
+    uint64_t writer;  /* Op.writer */
+    uint64_t before;  /* the version of the last change by any other writer */
+};
 
 struct meta_inode {
     uint64_t ino;
@@ -45,6 +55,8 @@ struct meta_inode {
      * this directory; 0: the cluster's default. */
     uint32_t policy;
     uint64_t lease; /* directories: session holding the lease; 0: none */
+    struct meta_change_mark last_write; /* of the data, in data versions */
+    struct meta_change_mark last_set;   /* of attributes or xattrs */
 };
 
 /* All functions can fail with the errors of SQLite, in addition to those
@@ -70,7 +82,7 @@ MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
 /* Invalidate the cache after a rollback. */
 void meta_inode_cache_clear(struct meta_db *db);
 
-/* Read a row whose columns from `first` on are META_INODE_COLUMNS. */
+/* Read a row whose columns from `first` to its end are `inode.*`. */
 void meta_inode_from_row(struct sqlite3_stmt *row,
                          int first,
                          struct meta_inode *ret_inode);

@@ -33,6 +33,12 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         " PRIMARY KEY (ino, number)) WITHOUT ROWID;"
         "UPDATE meta SET value = 11 WHERE key = 'format';",
     [FEATURE_LEVEL_GRANTS] =
+        "ALTER TABLE inode ADD COLUMN write_version;"
+        "ALTER TABLE inode ADD COLUMN write_writer;"
+        "ALTER TABLE inode ADD COLUMN write_before;"
+        "ALTER TABLE inode ADD COLUMN attr_version;"
+        "ALTER TABLE inode ADD COLUMN attr_writer;"
+        "ALTER TABLE inode ADD COLUMN attr_before;"
         "ALTER TABLE object ADD COLUMN born INTEGER DEFAULT 0;"
         "CREATE TABLE hold(number INTEGER PRIMARY KEY, id, sealed, left_ms,"
         " stamp, size);"

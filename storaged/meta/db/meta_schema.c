@@ -81,6 +81,12 @@ static const char schema[] =
     "(ino, offset) >= (?1, ?2) AND (ino, offset) < (?3, ?4) AND length(data) " \
     "> ?5"
 
+#define UPDATE_INODE                                                  \
+    "UPDATE inode SET mode = ?2, nlink = ?3, uid = ?4, gid = ?5,"     \
+    " rdev = ?6, size = ?7, allocated = ?8, atime = ?9, mtime = ?10," \
+    " ctime = ?11, data_version = ?12, n_xattrs = ?13, parent = ?14," \
+    " next_cookie = ?15, orphan = ?16, policy = ?17"
+
 const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_BEGIN] = "BEGIN IMMEDIATE",
     [META_COMMIT] = "COMMIT",
@@ -94,17 +100,15 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         " next_session = ?3, next_orphan = ?4, n_inodes = ?5, n_objects = ?6,"
         " gone_below = ?7, next_txn = ?8, next_mark = ?9, layout = ?10,"
         " pass = ?11, next_object = ?12 WHERE id = 1",
-    [META_INODE_GET] =
-        "SELECT " META_INODE_COLUMNS " FROM inode WHERE ino = ?1",
+    [META_INODE_GET] = "SELECT * FROM inode WHERE ino = ?1",
     [META_INODE_INSERT] =
         "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS ") VALUES"
         " (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17,"
         "?18)",
-    [META_INODE_PUT] =
-        "UPDATE inode SET mode = ?2, nlink = ?3, uid = ?4, gid = ?5,"
-        " rdev = ?6, size = ?7, allocated = ?8, atime = ?9, mtime = ?10,"
-        " ctime = ?11, data_version = ?12, n_xattrs = ?13, parent = ?14,"
-        " next_cookie = ?15, orphan = ?16, policy = ?17 WHERE ino = ?1",
+    [META_INODE_PUT] = UPDATE_INODE " WHERE ino = ?1",
+    [META_INODE_PUT_MARKED] = UPDATE_INODE
+    ", write_version = ?19, write_writer = ?20, write_before = ?21,"
+    " attr_version = ?22, attr_writer = ?23, attr_before = ?24 WHERE ino = ?1",
     [META_INODE_LEASE] = "UPDATE inode SET lease = ?2 WHERE ino = ?1",
     [META_INODE_END_LEASES] =
         "UPDATE inode SET lease = 0 WHERE lease = ?1 AND lease <> 0",

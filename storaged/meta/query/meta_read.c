@@ -59,11 +59,11 @@ static int lookup_name(struct meta_reader *reader,
     meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        lease = (uint64_t)sqlite3_column_int64(row, META_INODE_N_COLUMNS);
+        lease = (uint64_t)sqlite3_column_int64(row, 0);
         if (lease != 0 && lease != request->session) {
             rc = -ENOENT; /* take the slow path */
         }
-        meta_inode_from_row(row, 0, ret_inode);
+        meta_inode_from_row(row, 1, ret_inode);
         (void)sqlite3_reset(row);
     }
     return rc;

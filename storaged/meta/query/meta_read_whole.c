@@ -8,9 +8,9 @@
 #include "proto/name_order.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
-/* The columns of READ_INFO and READ_BY_NAME that follow those of the inode. */
+/* The columns of READ_INFO and READ_BY_NAME that precede those of the inode. */
 enum column {
-    COLUMN_VERSION_OFFSET = META_INODE_N_COLUMNS,
+    COLUMN_VERSION_OFFSET,
     COLUMN_ANNOTATION,
     COLUMN_NAME, /* from here on READ_BY_NAME only */
     COLUMN_ENTRY_INO,
@@ -141,7 +141,7 @@ static int inspect_inode(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    meta_inode_from_row(row, 0, &inode);
+    meta_inode_from_row(row, COLUMN_ANNOTATION + 1, &inode);
     if (!meta_reader_is_leased(&inode, session)) {
         rc = set_complete(info, &inode, row, 0);
     } else if (query->name.len > 0) {
@@ -324,7 +324,7 @@ static int add_entry(const struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    meta_inode_from_row(row, 0, &inode);
+    meta_inode_from_row(row, COLUMN_ENTRY_TYPE + 1, &inode);
     if (inode.ino != 0 && meta_reader_owns(reader, inode.ino) &&
         !meta_reader_is_leased(&inode, request->session)) {
         return set_complete(info, &inode, row, request->annotation_max);

@@ -26,11 +26,11 @@
 static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_BEGIN] = "BEGIN",
     [READ_END] = "COMMIT",
-    [READ_INODE] = "SELECT " META_INODE_COLUMNS " FROM inode WHERE ino = ?1",
-    [READ_LOOKUP] = "SELECT " META_INODE_COLUMNS
-                    ", (SELECT p.lease FROM inode AS p WHERE p.ino = ?1)"
-                    " FROM inode WHERE ino = (SELECT d.ino FROM dentry AS d"
-                    " WHERE d.parent = ?1 AND d.name = ?2)",
+    [READ_INODE] = "SELECT * FROM inode WHERE ino = ?1",
+    [READ_LOOKUP] =
+        "SELECT (SELECT p.lease FROM inode AS p WHERE p.ino = ?1), *"
+        " FROM inode WHERE ino = (SELECT d.ino FROM dentry AS d"
+        " WHERE d.parent = ?1 AND d.name = ?2)",
     [READ_ENTRY] = "SELECT ino, type FROM dentry"
                    " WHERE parent = ?1 AND name = ?2",
     [READ_NEXT_NAME] = "SELECT name FROM dentry WHERE parent = ?1"
@@ -40,8 +40,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                  " WHERE parent = ?1 AND cookie > ?2 ORDER BY cookie LIMIT ?3",
     [READ_DIR_PLUS] =
         "SELECT d.name, d.ino, d.cookie, d.type, i.* FROM dentry AS d"
-        " INDEXED BY dentry_cookie LEFT JOIN"
-        " (SELECT " META_INODE_COLUMNS " FROM inode) AS i ON i.ino = d.ino"
+        " INDEXED BY dentry_cookie LEFT JOIN inode AS i ON i.ino = d.ino"
         " WHERE d.parent = ?1 AND d.cookie > ?2 ORDER BY d.cookie LIMIT ?3",
     [READ_SYMLINK] = "SELECT target FROM symlink WHERE ino = ?1",
     [READ_XATTR] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
@@ -146,13 +145,12 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                      " ORDER BY coordinator, number, part",
     [READ_SLOTS] = META_SLOTS_QUERY,
     [READ_INFO] =
-        "SELECT " META_INODE_COLUMNS ", version_offset, annotation"
+        "SELECT version_offset, annotation, inode.*"
         " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
     /* A range scan of the primary key, which the caller ends. */
     [READ_BY_NAME] =
-        "SELECT i.*, x.version_offset, x.annotation, d.name, d.ino, d.type"
-        " FROM dentry AS d LEFT JOIN"
-        " (SELECT " META_INODE_COLUMNS " FROM inode) AS i ON i.ino = d.ino"
+        "SELECT x.version_offset, x.annotation, d.name, d.ino, d.type, i.*"
+        " FROM dentry AS d LEFT JOIN inode AS i ON i.ino = d.ino"
         " LEFT JOIN inode_extra AS x ON x.ino = d.ino"
         " WHERE d.parent = ?1 AND d.name >= ?2 ORDER BY d.name",
     [READ_COSTLY_LOANS] =

@@ -1,5 +1,6 @@
 storaged_sources += files(
   'checker.c',
+  'meta_admission.c',
   'meta_heartbeat.c',
   'hold_service.c',
   'meta_mounts.c',

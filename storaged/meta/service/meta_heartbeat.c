@@ -53,19 +53,6 @@ static int list_orphans(struct shard *shard, struct meta_heartbeat *heartbeat)
     return rc;
 }
 
-/* 0 if the database is closed. */
-static uint32_t feature_level(struct shard *shard)
-{
-    const struct meta_db *db = shard_hold(shard);
-    uint32_t level = 0;
-
-    if (db != NULL) {
-        level = meta_db_feature_level(db);
-        shard_release(shard);
-    }
-    return level;
-}
-
 /* Record what the mount reports. Errors: -EINVAL; those of
  * sessions_heartbeat() */
 static int record(const struct meta_heartbeat_target *target,
@@ -108,7 +95,9 @@ static int run_as_leader(const struct meta_heartbeat_target *target,
     if (rc == 0) {
         reply->expiry_ms = (uint32_t)target->expiry_ms;
         reply->n_writers = sessions_count_writers(target->sessions, session);
-        reply->feature_level = feature_level(target->shard);
+        reply->feature_level = shard_feature_level(target->shard);
+        reply->grant = meta_admission_grant(target->admission, session,
+                                            heartbeat->request->wants_grant);
         reply->wants_known = sessions_request_known(target->sessions, session);
     }
     return rc;

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/rpc/rpc_server.h"
+#include "storaged/meta/service/meta_admission.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
@@ -19,6 +20,7 @@
 struct meta_heartbeat_target {
     struct shard *shard;
     struct sessions *sessions;
+    struct meta_admission *admission;
     const struct cluster_view *view; /* may be NULL */
     int64_t expiry_ms;
     bool serves; /* it is the leader, and has loaded the sessions */

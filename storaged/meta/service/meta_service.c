@@ -47,6 +47,7 @@ struct meta_service {
     struct shared_leases *shared_leases; /* owned */
     struct lease_service *lease_service; /* owned */
     struct meta_submit *submit;          /* owned */
+    struct meta_admission *admission;    /* owned */
     struct meta_reads *reads;            /* owned */
     struct meta_pause *pause;            /* owned */
     struct reaper *reaper;               /* owned */
@@ -63,9 +64,6 @@ struct meta_service {
     int begin_rc;                /* result of `begin` */
     bool is_beginning;           /* apply thread: `begin` is in flight */
     uint64_t begin_term;         /* apply thread: the term of `begin` */
-    int dir;                     /* owned: database directory, or -1 */
-    bool has_space;              /* `space` is to be closed */
-    struct space space;          /* of the filesystem of `dir` */
 };
 
 static void reply_not_leader(const struct meta_service *service,
@@ -191,8 +189,8 @@ void meta_service_heartbeat(struct meta_service *service,
                             struct meta_heartbeat *heartbeat)
 {
     const struct meta_heartbeat_target target = {
-        service->shard, service->sessions, service->view, service->expiry_ms,
-        serves(service)
+        service->shard, service->sessions,  service->admission,
+        service->view,  service->expiry_ms, serves(service)
     };
 
     meta_heartbeat_run(&target, heartbeat);
@@ -455,24 +453,24 @@ static int jobs_new(struct meta_service *service,
     return rc;
 }
 
-static int space_new(struct meta_service *service,
-                     const struct meta_service_config *config)
+static int admission_new(struct meta_service *service,
+                         const struct meta_service_config *config)
 {
-    service->dir = fd_open_parent(config->shard.path);
-    if (service->dir < 0) {
-        return service->dir;
-    }
-    service->has_space = true;
-    return space_init(&service->space, service->dir, config->reserve);
+    const struct meta_admission_config admission = {
+        service->shard, config->shard.path, config->reserve, config->resign,
+        config->resign_context
+    };
+
+    return meta_admission_new(&admission, &service->admission);
 }
 
 static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,         service->sessions, &service->space,
-        config->txns,           service->recall,   service->shared_leases,
-        service->lease_service, config->resign,    config->resign_context
+        service->shard,        service->sessions, service->admission,
+        config->txns,          service->recall,   service->shared_leases,
+        service->lease_service
     };
 
     return meta_submit_new(&submit, &service->submit);
@@ -482,7 +480,7 @@ static int submit_new(struct meta_service *service,
 static int parts_new(struct meta_service *service,
                      const struct meta_service_config *config)
 {
-    int rc = space_new(service, config);
+    int rc = admission_new(service, config);
 
     if (rc == 0) {
         rc = sessions_new(service->expiry_ms,
@@ -537,7 +535,6 @@ int meta_service_new(const struct meta_service_config *config,
         errmsg_set(msg, "out of memory");
         return -ENOMEM;
     }
-    service->dir = -1;
     service->view = config->view;
     service->expiry_ms =
         config->expiry_ms != 0 ? config->expiry_ms : META_EXPIRY_MS;
@@ -587,12 +584,7 @@ void meta_service_free(struct meta_service *service)
     shard_free(service->shard);
     shared_leases_free(service->shared_leases);
     sessions_free(service->sessions);
-    if (service->has_space) {
-        space_close(&service->space);
-    }
-    if (service->dir >= 0) {
-        (void)close(service->dir);
-    }
+    meta_admission_free(service->admission);
     free(service);
 }
 

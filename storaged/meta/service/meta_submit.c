@@ -14,10 +14,6 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_serve.h"
 
-/* Estimated maximum disk space for an op, and for each of its extents. */
-#define OP_BYTES     8192u
-#define EXTENT_BYTES 128u
-
 struct meta_submit {
     struct meta_submit_config config;
     struct txn_shard *txns; /* owned */
@@ -32,6 +28,7 @@ struct submission {
                                      NULL as long as none is done */
     size_t n_done;
     uint64_t session; /* of the ops; 0: they open one */
+    bool wants_grant;
 };
 
 /* ------------------------------------------------------------------ checks */
@@ -116,96 +113,6 @@ static int check_level(struct shard *shard,
     return rc;
 }
 
-static uint64_t room_for_extents(const Gabion__CommitWrites *op)
-{
-    uint64_t bytes = 0;
-
-    for (size_t i = 0; i < op->n_file; i++) {
-        const Gabion__FileWrite *file = op->file[i];
-
-        bytes += EXTENT_BYTES * file->n_extent;
-        for (size_t j = 0; j < file->n_extent; j++) {
-            bytes += file->extent[j]->data.len;
-        }
-    }
-    return bytes;
-}
-
-/* A commit without extents may be a truncation. */
-static uint64_t room_for_commit(const Gabion__CommitWrites *op)
-{
-    uint64_t bytes = room_for_extents(op);
-
-    return bytes > 0 ? OP_BYTES + bytes : 0;
-}
-
-static uint64_t room_for_publish(const Gabion__Publish *op)
-{
-    return (op->properties != NULL ? op->properties->annotation.len : 0) +
-           (op->content != NULL ? room_for_extents(op->content) : 0);
-}
-
-/* Bytes that the op adds to the database; 0 if it may free space. */
-static uint64_t room_for(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return op->create->presets != NULL
-                   ? OP_BYTES + op->create->presets->annotation.len
-                   : OP_BYTES;
-    case GABION__OP__BODY_LINK:
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return OP_BYTES;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->borrowed != NULL
-                   ? OP_BYTES + room_for_extents(op->clone->borrowed->content)
-                   : OP_BYTES;
-    case GABION__OP__BODY_LEND_OBJECTS:
-        return OP_BYTES + EXTENT_BYTES * op->lend_objects->n_id;
-    case GABION__OP__BODY_LOCK_FILE:
-        return op->lock_file->type != 0 ? OP_BYTES : 0;
-    case GABION__OP__BODY_SET_XATTR:
-        return OP_BYTES + op->set_xattr->value.len;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return room_for_commit(op->commit_writes);
-    case GABION__OP__BODY_PUBLISH:
-        return OP_BYTES + room_for_publish(op->publish);
-    case GABION__OP__BODY_ANNOTATE:
-        return op->annotate->annotation.len > op->annotate->expected.len
-                   ? OP_BYTES + op->annotate->annotation.len
-                   : 0;
-    default:
-        return 0;
-    }
-}
-
-/* Reserve disk space for the ops. Errors: -ENOSPC; -EREMCHG this node is full,
- * but one with free space may become the leader; those of space_take() */
-static int take_room(struct meta_submit *submit,
-                     const Gabion__SubmitRequest *request)
-{
-    const struct meta_submit_config *config = &submit->config;
-    static struct log_limit limit;
-    uint64_t bytes = 0;
-    uint64_t dropped;
-    int rc;
-
-    for (size_t i = 0; i < request->n_op; i++) {
-        bytes += room_for(request->op[i]);
-    }
-    rc = bytes > 0 ? space_take(config->space, bytes, false) : 0;
-    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("not enough disk space for metadata error=\"%s\"",
-                 err_text(rc));
-    }
-    if (rc == -ENOSPC && config->resign != NULL &&
-        config->resign(config->resign_context, shard_number(config->shard),
-                       bytes)) {
-        return -EREMCHG;
-    }
-    return rc;
-}
-
 /* ----------------------------------------------------------------- replies */
 
 /* Record the inodes that the op makes known to its session, beyond those that
@@ -269,6 +176,10 @@ static void reply_results(struct submission *submission,
     gabion__submit_reply__init(&reply);
     reply.n_result = n;
     reply.result = results;
+    if (submission->wants_grant) {
+        reply.grant = meta_admission_grant(submission->submit->config.admission,
+                                           submission->session, true);
+    }
     lease_service_reply(submission->submit->config.lease_service,
                         submission->session, submission->rpc, &reply.base);
     submission_free(submission);
@@ -439,6 +350,7 @@ static void begin(struct meta_submit *submit,
     submission->submit = submit;
     submission->rpc = rpc;
     submission->session = session;
+    submission->wants_grant = request->wants_grant && session != 0;
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };
@@ -485,7 +397,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
                                   request);
     }
     if (rc == 0) {
-        rc = take_room(submit, request);
+        rc = meta_admission_take(submit->config.admission, request);
     }
     if (rc == -EREMCHG) {
         meta_reply_not_leader(rpc, type, 0);
@@ -526,33 +438,6 @@ static bool is_foreign_op(const Gabion__TxnRequest *request)
            validate_is_of_move(request->op);
 }
 
-/* Reserve disk space for the rows of moving slots, in the log and in the
- * database. The last chunk is never refused, because its slots are frozen.
- * Errors: those of space_take() */
-static int take_room_for_chunk(struct meta_submit *submit,
-                               const Gabion__TxnRequest *request)
-{
-    static struct log_limit limit;
-    uint64_t dropped;
-    int rc;
-
-    if (request->body_case != GABION__TXN_REQUEST__BODY_OP ||
-        request->op->body_case != GABION__OP__BODY_MOVE_SLOTS ||
-        request->op->move_slots->chunk == NULL ||
-        request->op->move_slots->chunk->is_last) {
-        return 0;
-    }
-    rc = space_take(submit->config.space,
-                    OP_BYTES + 3 * gabion__op__get_packed_size(request->op),
-                    false);
-    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("a move of slots waits for disk space on this node "
-                 "shard=%" PRIu32 " error=\"%s\"",
-                 shard_number(submit->config.shard), err_text(rc));
-    }
-    return rc;
-}
-
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
 {
     const ProtobufCMessageDescriptor *type = &gabion__txn_reply__descriptor;
@@ -570,7 +455,7 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
                          "clients may not submit this internal op");
         return;
     }
-    if (take_room_for_chunk(submit, request) != 0) {
+    if (meta_admission_take_chunk(submit->config.admission, request) != 0) {
         meta_reply_error(rpc, type, ENOSPC, NULL);
         return;
     }

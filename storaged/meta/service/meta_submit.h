@@ -15,11 +15,11 @@
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/service/lease_service.h"
+#include "storaged/meta/service/meta_admission.h"
 #include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
-#include "storaged/state/space.h"
 
 struct meta_submit;
 
@@ -27,17 +27,11 @@ struct meta_submit;
 struct meta_submit_config {
     struct shard *shard;
     struct sessions *sessions;
-    struct space *space; /* of the filesystem that the database is on */
+    struct meta_admission *admission;
     struct txn_runner *txns;
     struct recall *recall; /* tracks directories that must not be leased now */
     struct shared_leases *shared_leases;
     struct lease_service *lease_service; /* replies are sent through it */
-
-    /* Called when this node has no space for `bytes` more. Returns whether
-     * another node may have space, in which case this node transfers the
-     * leadership to it. Must not block. NULL: no other node has space. */
-    bool (*resign)(void *context, uint32_t shard, uint64_t bytes);
-    void *resign_context; /* for resign */
 };
 
 /* Errors: -ENOMEM */

@@ -7,4 +7,5 @@ storaged_sources += files(
   'lease_rules.c',
   'lease_waits.c',
   'shared_leases.c',
+  'space_grants.c',
 )

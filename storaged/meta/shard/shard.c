@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
 #define WAL_PAGES_MAX 16384u
@@ -311,4 +312,16 @@ void shard_get_stats(struct shard *shard, struct shard_stats *ret_stats)
     (void)pthread_mutex_lock(&shard->lock);
     *ret_stats = shard->stats;
     (void)pthread_mutex_unlock(&shard->lock);
+}
+
+uint32_t shard_feature_level(struct shard *shard)
+{
+    const struct meta_db *db = shard_hold(shard);
+    uint32_t level = 0;
+
+    if (db != NULL) {
+        level = meta_db_feature_level(db);
+        shard_release(shard);
+    }
+    return level;
 }

@@ -244,3 +244,6 @@ struct shard_stats {
     uint64_t installs;
 };
 void shard_get_stats(struct shard *shard, struct shard_stats *ret_stats);
+
+/* The feature level of the database; 0 while it is closed. Any thread. */
+uint32_t shard_feature_level(struct shard *shard);

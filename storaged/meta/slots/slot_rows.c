@@ -142,6 +142,10 @@ static int check_row(struct slot_tables *tables,
     rc = slot_tables_get(tables, row->table,
                          row->is_removal ? SLOT_DELETE : SLOT_INSERT,
                          &statement);
+    if (row->table == SLOT_TABLE_INODE && !row->is_removal &&
+        strlen(row->types) == META_INODE_N_COLUMNS) {
+        return rc; /* the source has no change marks yet */
+    }
     return rc == 0 && strlen(row->types) !=
                           (size_t)sqlite3_bind_parameter_count(statement)
                ? -EINVAL

@@ -47,6 +47,7 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     begin.session = op->session;
     begin.sequence = op->sequence;
     begin.acked = op->acked;
+    begin.depends_on = op->depends_on;
     begin.now_ns = op->now_ns;
     begin.held_open = op->held_open;
     begin.body_case = GABION__OP__BODY_TXN_BEGIN;

@@ -458,11 +458,11 @@ static const ProtobufCBinaryData *find_name(const Gabion__Op *op,
     }
 }
 
-enum txn_need txn_plan(const Gabion__Op *op,
-                       const struct txn_map *map,
-                       const struct txn_peeks *peeks,
-                       Gabion__TxnPeek *ret_peek,
-                       struct txn_plan *ret_plan)
+static enum txn_need plan_op(const Gabion__Op *op,
+                             const struct txn_map *map,
+                             const struct txn_peeks *peeks,
+                             Gabion__TxnPeek *ret_peek,
+                             struct txn_plan *ret_plan)
 {
     uint64_t parent = 0;
     const ProtobufCBinaryData *name = find_name(op, &parent);
@@ -493,4 +493,29 @@ enum txn_need txn_plan(const Gabion__Op *op,
     default:
         return plan_whole(op, map, &peeks->here, ret_plan);
     }
+}
+
+void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op)
+{
+    if (op->is_late) {
+        step->writer = op->writer;
+        step->seen = op->seen;
+        step->n_seen = op->n_seen;
+    }
+}
+
+enum txn_need txn_plan(const Gabion__Op *op,
+                       const struct txn_map *map,
+                       const struct txn_peeks *peeks,
+                       Gabion__TxnPeek *ret_peek,
+                       struct txn_plan *ret_plan)
+{
+    enum txn_need need = plan_op(op, map, peeks, ret_peek, ret_plan);
+
+    for (size_t i = 0; i < ret_plan->n_parts; i++) {
+        for (size_t j = 0; j < ret_plan->parts[i].n; j++) {
+            txn_step_set_late(&ret_plan->parts[i].steps[j], op);
+        }
+    }
+    return need;
 }

@@ -89,3 +89,6 @@ enum txn_need txn_plan(const Gabion__Op *op,
 /* Where to store the result of the next peek: the first member of `facts` that
  * is not known. */
 struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks);
+
+/* Give a step of the op the conditions of Op.is_late, which it borrows. */
+void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op);

@@ -66,6 +66,7 @@ __typeof__(block_client_free) __wrap_block_client_free;
 __typeof__(block_client_io) __wrap_block_client_io;
 __typeof__(map_watch_new) __wrap_map_watch_new;
 __typeof__(map_watch_newest) __wrap_map_watch_newest;
+__typeof__(map_watch_expiry) __wrap_map_watch_expiry;
 
 static uint32_t shards_of_map;
 static struct file_nodes *nodes; /* of all mounts */
@@ -149,6 +150,14 @@ int __wrap_map_watch_new(struct rpc_client *rpc,
     (void)context;
     *ret_watch = NULL;
     return 0;
+}
+
+const struct expiry *__wrap_map_watch_expiry(const struct map_watch *watch)
+{
+    static const struct expiry none;
+
+    (void)watch;
+    return &none;
 }
 
 struct cluster_map *__wrap_map_watch_newest(struct map_watch *watch)

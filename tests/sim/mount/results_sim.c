@@ -61,3 +61,13 @@ void results_sim_forget(struct results_sim *results, uint64_t acked)
         }
     }
 }
+
+bool results_sim_has_succeeded(const struct results_sim *results,
+                               uint64_t sequence)
+{
+    Gabion__OpResult *result = results_sim_repeat(results, sequence);
+    bool has = result != NULL && result->error == 0;
+
+    gabion__op_result__free_unpacked(result, NULL);
+    return has;
+}

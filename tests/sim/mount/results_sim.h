@@ -2,6 +2,7 @@
  * sent again. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/metadata.pb-c.h"
@@ -22,3 +23,7 @@ Gabion__OpResult *results_sim_repeat(const struct results_sim *results,
 
 /* Frees the results up to that sequence. */
 void results_sim_forget(struct results_sim *results, uint64_t acked);
+
+/* Whether the op has a result without an error. */
+bool results_sim_has_succeeded(const struct results_sim *results,
+                               uint64_t sequence);

@@ -19,6 +19,7 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/results_sim.h"
 #include "tests/sim/mount/shares_sim.h"
+#include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
 #include "client/meta/meta_call.h"
@@ -209,7 +210,13 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     copy.acked = known->sequence;
     copy.n_given_up = 0;
     copy.cross_shard = NULL; /* one database has all shards */
-    result = apply(&copy);
+    copy.depends_on = 0;
+    if (op->depends_on != 0 &&
+        !results_sim_has_succeeded(&place->results, op->depends_on)) {
+        result = new_result(ECANCELED);
+    } else {
+        result = space_sim_refuses_op(op) ? new_result(ENOSPC) : apply(&copy);
+    }
     if (result->error == EINPROGRESS) {
         return result;
     }
@@ -306,6 +313,7 @@ static int submit(const struct leader *leader,
 
     assert(reply != NULL);
     gabion__submit_reply__init(reply);
+    reply->grant = space_sim_grant(request->wants_grant);
     reply->result = calloc(request->n_op + 1, sizeof *reply->result);
     while (rc == 0 && reply->n_result < request->n_op) {
         Gabion__Op *op = request->op[reply->n_result];
@@ -362,6 +370,7 @@ static int beat(uint32_t shard,
     gabion__heartbeat_reply__init(reply);
     reply->expiry_ms = EXPIRY_MS;
     reply->feature_level = FEATURE_LEVEL_MAX;
+    reply->grant = space_sim_grant(request->wants_grant);
     reply->orphan = calloc(HELD_MAX, sizeof *reply->orphan);
     thread_sim_stay(true);
     (void)!meta_read_orphans(service.reader, request->orphans_seen, HELD_MAX,
@@ -485,7 +494,8 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
         return -EREMCHG;
     }
     if (strcmp(call->method, "/gabion.Meta/Submit") == 0) {
-        return submit(&leader, request, ret_reply);
+        return space_sim_refuses(request) ? -ENOSPC
+                                          : submit(&leader, request, ret_reply);
     }
     if (strcmp(call->method, "/gabion.Meta/Heartbeat") == 0) {
         return beat(call->shard, request, ret_reply);
@@ -678,6 +688,22 @@ void shards_sim_kill(uint32_t shard, int64_t ms)
             i++;
         }
     }
+}
+
+void shards_sim_refuse_objects(const struct object_id *last)
+{
+    Gabion__RefuseObjects body = GABION__REFUSE_OBJECTS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    uint8_t id[OBJECT_ID_SIZE];
+
+    object_id_encode(last, id);
+    body.id = &(ProtobufCBinaryData){ sizeof id, id };
+    body.n_id = 1;
+    op.body_case = GABION__OP__BODY_REFUSE_OBJECTS;
+    op.refuse_objects = &body;
+    thread_sim_stay(true);
+    gabion__op_result__free_unpacked(apply(&op), NULL);
+    thread_sim_stay(false);
 }
 
 void shards_sim_lose(unsigned of_1024)

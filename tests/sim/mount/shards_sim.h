@@ -9,6 +9,7 @@
 
 #include <stdint.h>
 
+#include "common/object_id.h"
 #include "storaged/meta/db/meta_db.h"
 
 #include "client/meta/meta_call.h"
@@ -28,6 +29,10 @@ void shards_sim_kill(uint32_t shard, int64_t ms);
  * end, inodes without names that nobody has open go, requests arrive that
  * nobody waits for any more. */
 void shards_sim_keep(void);
+
+/* Refuse the session's uncommitted objects up to this one, as after
+ * orphan_after. */
+void shards_sim_refuse_objects(const struct object_id *last);
 
 /* Of 1024 answers so many get lost. */
 void shards_sim_lose(unsigned of_1024);

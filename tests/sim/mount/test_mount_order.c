@@ -219,6 +219,8 @@ END_TEST
 START_TEST(bytes_of_files_that_come_and_go_in_one_message_are_not_stored)
 {
     begin(1, 0);
+    make(3, LARGE); /* its close shows that the nodes store data */
+    seen.n_extents = 0;
     make(0, SMALL);
     make(1, LARGE);
     make(2, LARGE);

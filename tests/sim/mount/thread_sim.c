@@ -1,5 +1,6 @@
 #include "tests/sim/mount/thread_sim.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -71,6 +72,7 @@ int __wrap_pthread_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex);
 int __wrap_pthread_cond_timedwait(pthread_cond_t *cond,
                                   pthread_mutex_t *mutex,
                                   const struct timespec *until);
+__typeof__(pthread_mutex_clocklock) __wrap_pthread_mutex_clocklock;
 int __wrap_pthread_cond_signal(pthread_cond_t *cond);
 int __wrap_pthread_cond_broadcast(pthread_cond_t *cond);
 int __wrap_nanosleep(const struct timespec *time, struct timespec *ret_left);
@@ -220,6 +222,24 @@ int __wrap_pthread_mutex_trylock(pthread_mutex_t *mutex)
         maybe_pass();
     }
     return __real_pthread_mutex_trylock(mutex);
+}
+
+int __wrap_pthread_mutex_clocklock(pthread_mutex_t *mutex,
+                                   clockid_t clock,
+                                   const struct timespec *until)
+{
+    (void)clock;
+    assert(self != NULL);
+    maybe_pass();
+    while (__real_pthread_mutex_trylock(mutex) != 0) {
+        int64_t until_ns = until->tv_sec * NS_PER_S + until->tv_nsec;
+
+        if (now_ns >= until_ns) {
+            return ETIMEDOUT;
+        }
+        (void)wait_for(mutex, until_ns);
+    }
+    return 0;
 }
 
 int __wrap_pthread_mutex_unlock(pthread_mutex_t *mutex)

@@ -10,6 +10,8 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
+#include "client/data/stripe_log.h"
+
 #define STRIPE ((size_t)1 << 20)
 #define NEW    (bytes + 4 * STRIPE) /* differs from what write_at() writes */
 
@@ -24,18 +26,26 @@ static struct file *synced_file(struct file_store *store,
     return file;
 }
 
-/* Write one stripe, which leaves the mount's memory, and cut the power. */
-static void write_and_lose(struct file *file, uint64_t offset)
+/* Write the same stripe `n` times, and cut the power. */
+static void write_and_cut(struct file *file, uint64_t offset, uint64_t n)
 {
     int64_t until_ms = clock_mono_ms() + PATIENCE_MS;
-    uint64_t n_puts = counts_now().n_puts + FAKE_FILE_NODES;
+    uint64_t n_puts = counts_now().n_puts + n * FAKE_FILE_NODES;
 
-    ck_assert_int_eq(file_write(file, offset, STRIPE, NEW, false), 0);
+    while (n-- > 0) {
+        ck_assert_int_eq(file_write(file, offset, STRIPE, NEW, false), 0);
+    }
     while (counts_now().n_puts < n_puts) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
         (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
     }
     file_fake_restart_all(fake, true);
+}
+
+/* So many stripes leave the mount's memory. */
+static void write_and_lose(struct file *file, uint64_t offset)
+{
+    write_and_cut(file, offset, LOG_KEPT_MAX / STRIPE + 1);
 }
 
 /* As another mount sees the file, without any cached block. */
@@ -79,6 +89,24 @@ START_TEST(a_lost_overwrite_fails_and_keeps_the_old_data)
     ck_assert(!file_check_losses(file, &n_seen));
     ck_assert(reads_back(file, 0, 2 * STRIPE));
     check_stored(INO, 2 * STRIPE);
+    file_put(file);
+}
+END_TEST
+
+START_TEST(lost_blocks_that_the_mount_still_has_are_stored_again)
+{
+    static uint8_t read[STRIPE];
+    size_t length;
+    struct file *file = create_file(INO);
+
+    write_and_cut(file, 0, 1);
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+    file_fake_restart_all(fake, true);
+    file = open_in(file_fake_second_store(fake), INO);
+    ck_assert_int_eq(file_read(file, 0, STRIPE, read, &length), 0);
+    ck_assert_uint_eq(length, STRIPE);
+    ck_assert_mem_eq(read, NEW, STRIPE);
     file_put(file);
 }
 END_TEST
@@ -283,6 +311,8 @@ int main(void)
 
     tcase_add_loop_test(tcase, a_lost_overwrite_fails_and_keeps_the_old_data, 0,
                         sizeof flushes / sizeof flushes[0]);
+    tcase_add_test(tcase,
+                   lost_blocks_that_the_mount_still_has_are_stored_again);
     tcase_add_test(tcase, a_lost_overwrite_spares_the_other_files_of_its_batch);
     tcase_add_loop_test(
         tcase, data_of_another_mount_is_not_overwritten_unsynced, 0, 2);

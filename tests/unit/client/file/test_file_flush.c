@@ -341,13 +341,13 @@ START_TEST(a_file_that_is_gone_does_not_keep_others_from_being_saved)
 }
 END_TEST
 
-START_TEST(bytes_that_the_shard_has_given_up_are_told_to_be_lost)
+START_TEST(overtaken_bytes_are_reported_as_lost)
 {
     struct file *file = create_file(INO);
     uint64_t lost;
 
     ck_assert_int_eq(write_at(file, 0, 30000), 0);
-    file_fake_fail_commits(fake, 1, -ESTALE, false);
+    file_fake_fail_commits(fake, 1, -EUCLEAN, false);
     if (_i == 0) {
         ck_assert_int_eq(file_fsync(file), -EIO);
     } else { /* in the background: told by the next call */
@@ -368,8 +368,8 @@ START_TEST(who_gives_back_a_lock_leaves_errors_to_who_writes)
     struct file *file = create_file(INO);
 
     ck_assert_int_eq(write_at(file, 0, 30000), 0);
-    /* The first refusal could mean that the file has changed. */
-    file_fake_fail_commits(fake, 2, -ESTALE, false);
+    /* The commit is tried again without a condition, and then with a copy. */
+    file_fake_fail_commits(fake, 3, -ESTALE, false);
     ck_assert_int_eq(file_flush_keep_errors(file), -EIO);
     ck_assert_int_eq(file_flush_keep_errors(file), 0);
     ck_assert_int_eq(file_fsync(file), -EIO);
@@ -723,8 +723,7 @@ static void add_writing(Suite *suite)
                    fsync_after_close_syncs_the_blocks_of_earlier_commits);
     tcase_add_loop_test(
         tcase, a_file_that_is_gone_does_not_keep_others_from_being_saved, 0, 2);
-    tcase_add_loop_test(
-        tcase, bytes_that_the_shard_has_given_up_are_told_to_be_lost, 0, 2);
+    tcase_add_loop_test(tcase, overtaken_bytes_are_reported_as_lost, 0, 2);
     tcase_add_test(tcase, who_gives_back_a_lock_leaves_errors_to_who_writes);
     tcase_add_loop_test(
         tcase, a_lost_session_keeps_its_bytes_from_replacing_newer_ones, 0, 2);

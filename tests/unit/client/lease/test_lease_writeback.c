@@ -8,29 +8,6 @@
 #include "tests/lib/leases_fixture.h"
 #include "tests/run_suite.h"
 
-static void wait_for_nodes(void)
-{
-    while (__atomic_load_n(&lacks_nodes, __ATOMIC_SEQ_CST)) {
-        (void)usleep(1000);
-    }
-}
-
-/* One program's large file does not hold up what others do. */
-START_TEST(names_do_not_wait_for_bytes_that_lack_nodes)
-{
-    know(DIR);
-    know(900);
-    work_in(DIR);
-    lacks_nodes = true;
-    when_committing = wait_for_nodes;
-    ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_flush(leases), 0);
-    ck_assert(lacks_nodes);
-    ck_assert_uint_eq(session_n_deferred(session), 0);
-    __atomic_store_n(&lacks_nodes, false, __ATOMIC_SEQ_CST);
-}
-END_TEST
-
 /* Shards that have lost their majority do not hold up changes at others. Calls
  * to them end long after this test has been given up. */
 START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
@@ -154,7 +131,6 @@ int main(void)
 
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, names_do_not_wait_for_bytes_that_lack_nodes);
     tcase_add_test(tcase, changes_do_not_wait_for_a_shard_without_a_leader);
     tcase_add_test(tcase,
                    changes_do_not_wait_for_bytes_of_a_shard_without_a_leader);

@@ -6,6 +6,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 #include "tests/lib/meta_fake.h"
@@ -13,6 +14,7 @@
 
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
+#include "client/meta/session_impl.h"
 
 /* In one commit. */
 #define FILES_MAX 256u
@@ -57,6 +59,15 @@ static int flush_deferred(void *context, uint64_t ino)
     return 0;
 }
 
+/* The first heartbeat brings it. */
+static void await_grant(uint32_t shard)
+{
+    ck_assert_int_eq(session_attach(session, shard, 0), 0);
+    while (session_feature_level(session, shard) < FEATURE_LEVEL_GRANTS) {
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+    }
+}
+
 static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
 {
     struct meta_client_config config = { .timeout_ms = timeout_ms,
@@ -81,6 +92,9 @@ static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
     session_config.meta = meta;
     ck_assert_msg(session_open(&session_config, &session, &msg) == 0, "%s",
                   msg.text);
+    for (uint32_t i = 0; i < n_shards; i++) {
+        await_grant(i);
+    }
 }
 
 static void connect_to_fake(size_t n_nodes, int64_t timeout_ms)
@@ -144,8 +158,11 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
     body.n_file = n;
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     op.commit_writes = &body;
-    rc = session_submit_writes(session, meta_client_shard(meta, first), &op,
-                               last, &result);
+    rc = session_submit_writes(
+        session,
+        &(struct session_commit){ meta_client_shard(meta, first), &op, last,
+                                  UINT64_MAX },
+        &result);
     session_result_clear(&result);
     return rc;
 }

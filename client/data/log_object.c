@@ -1,0 +1,479 @@
+/* Storing, syncing and reading the objects of stripe_log.h. stripe_log.c
+ * appends to them. */
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+
+#include "client/data/file_types.h"
+#include "client/data/log_impl.h"
+
+/* How often a brief wait checks whether it has stalled. */
+#define STALL_POLL_MS 50
+
+void log_stripe_free(struct stripe *stripe)
+{
+    buf_unref(stripe->buf);
+    free(stripe);
+}
+
+static void free_stripes(struct log_object *object)
+{
+    for (size_t i = 0; i < object->n_stripes; i++) {
+        assert(object->stripes[i]->state != STRIPE_QUEUED);
+        log_stripe_free(object->stripes[i]);
+    }
+    free(object->stripes);
+    object->stripes = NULL;
+    object->n_stripes = 0;
+}
+
+static void destroy(struct source *source)
+{
+    struct log_object *object = source->log;
+
+    free_stripes(object);
+    object_writer_free(object->writer);
+    log_object_unref(object->copy);
+    (void)pthread_cond_destroy(&object->stored);
+    (void)pthread_mutex_destroy(&object->sync_lock);
+    (void)pthread_mutex_destroy(&object->lock);
+    free(object);
+}
+
+int log_object_new(const struct log_env *env,
+                   uint32_t pool,
+                   void (*failed)(void *context, int rc),
+                   void *context,
+                   struct log_object **ret_object)
+{
+    struct log_object *object = calloc(1, sizeof *object);
+    struct object_info *info;
+    int rc;
+
+    if (object == NULL) {
+        return -ENOMEM;
+    }
+    info = &object->source.info;
+    rc = env->meta->new_object_id(env->meta, pool, &info->id);
+    if (rc == 0) {
+        rc = object_writer_new(env->objio, &env->policy, &info->id,
+                               &object->writer);
+    }
+    if (rc != 0) {
+        free(object);
+        return rc;
+    }
+    info->k = env->policy.k;
+    info->m = env->policy.m;
+    info->unit = objio_policy_object_unit(&env->policy);
+    object->source.refs = 1;
+    object->source.log = object;
+    object->source.destroy = destroy;
+    object->env = env;
+    object->failed = failed;
+    object->context = context;
+    (void)pthread_mutex_init(&object->lock, NULL);
+    (void)pthread_mutex_init(&object->sync_lock, NULL);
+    clock_cond_init(&object->stored);
+    *ret_object = object;
+    return 0;
+}
+
+struct source *log_object_source(struct log_object *object)
+{
+    return &object->source;
+}
+
+const struct log_env *log_object_env(const struct log_object *object)
+{
+    return object->env;
+}
+
+struct log_object *log_object_ref(struct log_object *object)
+{
+    (void)source_ref(&object->source);
+    return object;
+}
+
+void log_object_unref(struct log_object *object)
+{
+    if (object != NULL) {
+        source_unref(&object->source);
+    }
+}
+
+/* ------------------------------------------------------------------ storing */
+
+/* Store the stripe from a buffer that has room for parity. */
+static int put_stripe(struct stripe *stripe)
+{
+    struct log_object *object = stripe->object;
+    const struct log_env *env = object->env;
+    struct buf *buf;
+    int rc;
+
+    if (stripe->buf->size >= env->stripe_buf_size) {
+        return object_writer_put(object->writer, stripe->index, stripe->buf,
+                                 stripe->length);
+    }
+    rc = write_memory_take(env->memory, env->stripe_buf_size, true, &buf);
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(buf->data, stripe->buf->data, stripe->length);
+    rc = object_writer_put(object->writer, stripe->index, buf, stripe->length);
+    buf_unref(buf);
+    return rc;
+}
+
+static int try_put(struct stripe *stripe)
+{
+    const struct log_env *env = stripe->object->env;
+    int64_t start_ms = clock_mono_ms();
+    struct io_sample sample;
+    int rc = log_outage_shared_error(env->outage, stripe->queued_ms);
+
+    if (rc != 0) {
+        return rc;
+    }
+    sample = io_window_begin(env->window, clock_mono_ns());
+    rc = put_stripe(stripe);
+    io_window_end(env->window, &sample,
+                  rc == 0 && stripe->length == env->stripe_length,
+                  clock_mono_ns());
+    write_memory_set_window(env->memory, io_window_size(env->window));
+    log_outage_note(env->outage, start_ms, rc);
+    return rc;
+}
+
+/* Release the memory of the stored stripes, now and from now on. */
+static void release_locked(struct log_object *object)
+{
+    object->keeping = LOG_RELEASED;
+    for (size_t i = 0; i < object->n_stripes; i++) {
+        if (object->stripes[i]->state == STRIPE_STORED) {
+            buf_unref(object->stripes[i]->buf);
+            object->stripes[i]->buf = NULL;
+        }
+    }
+    if (object->writer == NULL) {
+        free_stripes(object);
+    }
+}
+
+static bool keeps_locked(const struct log_object *object)
+{
+    return object->size <= LOG_KEPT_MAX &&
+           (object->keeping == LOG_PINNED ||
+            (object->keeping == LOG_KEPT &&
+             !write_memory_is_scarce(object->env->memory)));
+}
+
+static void run_put(struct pool_job *job)
+{
+    struct stripe *stripe = (struct stripe *)job;
+    struct log_object *object = stripe->object;
+    struct write_memory *memory = object->env->memory;
+    int rc = try_put(stripe);
+
+    (void)pthread_mutex_lock(&object->lock);
+    if (rc != 0 && object->failed != NULL) {
+        object->failed(object->context, rc);
+    }
+    stripe->rc = rc;
+    stripe->state = rc == 0 ? STRIPE_STORED : STRIPE_FAILED;
+    object->n_unstored -= rc == 0;
+    if (rc == 0 && !keeps_locked(object)) {
+        release_locked(object);
+    }
+    object->n_queued--;
+    (void)pthread_cond_broadcast(&object->stored);
+    (void)pthread_mutex_unlock(&object->lock);
+    write_memory_done(memory);
+    log_object_unref(object);
+}
+
+static void mark_queued_locked(struct stripe *stripe)
+{
+    struct log_object *object = stripe->object;
+
+    stripe->state = STRIPE_QUEUED;
+    stripe->queued_ms = clock_mono_ms();
+    object->is_synced = false;
+    stripe->job.run = run_put;
+    object->n_queued++;
+    (void)log_object_ref(object);
+    write_memory_queued(object->env->memory);
+}
+
+void log_stripe_queue_locked(struct stripe *stripe)
+{
+    mark_queued_locked(stripe);
+    io_window_submit(stripe->object->env->window, &stripe->job);
+}
+
+void log_object_push(struct log_object *object, bool help)
+{
+    struct stripe *own = NULL;
+
+    (void)pthread_mutex_lock(&object->lock);
+    for (size_t i = 0; object->n_unstored > 0 && i < object->n_stripes; i++) {
+        struct stripe *stripe = object->stripes[i];
+
+        if (stripe->state != STRIPE_READY && stripe->state != STRIPE_FAILED) {
+            continue;
+        }
+        if (help && own == NULL) {
+            mark_queued_locked(stripe);
+            own = stripe;
+        } else {
+            log_stripe_queue_locked(stripe);
+        }
+    }
+    (void)pthread_mutex_unlock(&object->lock);
+    if (own != NULL) {
+        run_put(&own->job);
+    }
+}
+
+/* Some stripe must be queued. */
+static bool is_stalled_locked(const struct log_object *object)
+{
+    size_t i = 0;
+
+    while (object->stripes[i]->state != STRIPE_QUEUED) {
+        i++;
+    }
+    return log_outage_check_stall(object->env->outage, object->env->objio,
+                                  object->stripes[i]->queued_ms);
+}
+
+int log_object_wait(struct log_object *object, enum log_wait wait)
+{
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&object->lock);
+    while (rc == 0 && object->n_queued > 0) {
+        if (wait == LOG_WAIT_FULL) {
+            (void)pthread_cond_wait(&object->stored, &object->lock);
+        } else if (is_stalled_locked(object)) {
+            rc = -ETIMEDOUT;
+        } else {
+            (void)clock_cond_wait(&object->stored, &object->lock,
+                                  clock_mono_ms() + STALL_POLL_MS);
+        }
+    }
+    for (size_t i = 0; object->n_unstored > 0 && i < object->n_stripes; i++) {
+        if (object->stripes[i]->state == STRIPE_FAILED) {
+            rc = object->stripes[i]->rc;
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&object->lock);
+    return rc;
+}
+
+bool log_object_was_sent(struct log_object *object)
+{
+    bool was_sent;
+
+    (void)pthread_mutex_lock(&object->lock);
+    was_sent = object->n_stripes > 0 &&
+               object->stripes[0]->state != STRIPE_FILLING &&
+               object->stripes[0]->state != STRIPE_READY;
+    (void)pthread_mutex_unlock(&object->lock);
+    return was_sent;
+}
+
+bool log_object_is_short(struct log_object *object,
+                         const uint8_t **ret_data,
+                         size_t *ret_length)
+{
+    const struct stripe *stripe = NULL;
+
+    (void)pthread_mutex_lock(&object->lock);
+    if (object->n_stripes == 1 && object->stripes[0]->state == STRIPE_READY) {
+        stripe = object->stripes[0];
+        *ret_data = stripe->buf->data;
+        *ret_length = stripe->length;
+    }
+    (void)pthread_mutex_unlock(&object->lock);
+    return stripe != NULL;
+}
+
+void log_object_set_tag(struct log_object *object, uint32_t tag)
+{
+    object->tag = tag;
+}
+
+uint32_t log_object_tag(const struct log_object *object)
+{
+    return object->tag;
+}
+
+/* ------------------------------------------------------ committing, reading */
+
+void log_object_set_committed(struct log_object *object)
+{
+    (void)pthread_mutex_lock(&object->lock);
+    object->committed = true;
+    (void)pthread_mutex_unlock(&object->lock);
+}
+
+/* The location of the blocks. A concurrent sync may change it. */
+static void describe(const struct object_writer *writer,
+                     struct object_info *info)
+{
+    uint64_t layout = object_writer_layout(writer);
+
+    info->missing = object_writer_missing(writer);
+    info->layout = info->missing == 0 ? layout : 0;
+}
+
+/* Release what is needed only while the object is written. Returns its writer,
+ * which the caller frees without the lock. */
+static struct object_writer *finish_locked(struct log_object *object)
+{
+    struct object_writer *writer = object->writer;
+
+    assert(object->n_unstored == 0);
+    describe(writer, &object->source.info);
+    object->writer = NULL;
+    if (object->keeping == LOG_RELEASED) {
+        free_stripes(object);
+    }
+    return writer;
+}
+
+int log_object_sync(struct log_object *object, enum log_wait wait)
+{
+    struct object_writer *done = NULL;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&object->sync_lock);
+    if (!log_object_is_synced(object)) {
+        rc = wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
+                                   : object_writer_try_sync(object->writer);
+        object->needs_copy = rc != 0;
+        if (rc == 0) {
+            (void)pthread_mutex_lock(&object->lock);
+            object->is_synced = true;
+            done = finish_locked(object);
+            (void)pthread_mutex_unlock(&object->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&object->sync_lock);
+    object_writer_free(done);
+    return rc;
+}
+
+bool log_object_is_synced(struct log_object *object)
+{
+    bool is_synced;
+
+    (void)pthread_mutex_lock(&object->lock);
+    is_synced = object->is_synced;
+    (void)pthread_mutex_unlock(&object->lock);
+    return is_synced;
+}
+
+bool log_object_needs_copy(struct log_object *object)
+{
+    return object->needs_copy;
+}
+
+void log_object_set_refused(struct log_object *object)
+{
+    object->needs_copy = true;
+}
+
+bool log_object_pin(struct log_object *object)
+{
+    bool is_whole;
+
+    (void)pthread_mutex_lock(&object->lock);
+    is_whole = object->keeping != LOG_RELEASED;
+    object->keeping = is_whole ? LOG_PINNED : LOG_RELEASED;
+    (void)pthread_mutex_unlock(&object->lock);
+    return is_whole;
+}
+
+void log_object_retire(struct log_object *object)
+{
+    for (; object != NULL; object = object->copy) {
+        (void)pthread_mutex_lock(&object->lock);
+        object->failed = NULL;
+        if (object->n_queued > 0) {
+            object_writer_cancel(object->writer);
+        }
+        if (object->committed) {
+            release_locked(object);
+        }
+        (void)pthread_mutex_unlock(&object->lock);
+    }
+}
+
+int log_object_store(struct log_object *object, enum log_wait wait)
+{
+    int rc;
+
+    log_object_seal(object);
+    log_object_push(object, wait == LOG_WAIT_FULL);
+    rc = log_object_wait(object, wait);
+    return rc != 0 ? rc : log_object_sync(object, wait);
+}
+
+bool log_object_info(struct log_object *object, struct object_info *ret_info)
+{
+    bool committed;
+
+    (void)pthread_mutex_lock(&object->lock);
+    *ret_info = object->source.info;
+    ret_info->size = object->size;
+    if (object->writer != NULL) {
+        describe(object->writer, ret_info);
+    }
+    committed = object->committed;
+    (void)pthread_mutex_unlock(&object->lock);
+    return committed;
+}
+
+void log_object_locate(struct log_object *object,
+                       uint64_t offset,
+                       size_t length,
+                       struct buf **ret_buf,
+                       const uint8_t **ret_data,
+                       size_t *ret_length)
+{
+    size_t stripe_length = object->env->stripe_length;
+    bool first = true;
+    size_t n = 0;
+
+    *ret_buf = NULL;
+    (void)pthread_mutex_lock(&object->lock);
+    assert(offset + length <= object->size);
+    while (n < length && object->n_stripes > 0) {
+        uint64_t pos = offset + n;
+        struct stripe *stripe = object->stripes[pos / stripe_length];
+        size_t in_stripe = pos % stripe_length;
+
+        if (stripe->buf != NULL) {
+            if (first) {
+                *ret_buf = buf_ref(stripe->buf);
+                *ret_data = stripe->buf->data + in_stripe;
+                n = stripe->length - in_stripe;
+            }
+            break;
+        }
+        first = false;
+        n += stripe_length - in_stripe;
+    }
+    (void)pthread_mutex_unlock(&object->lock);
+    *ret_length = n < length && n > 0 ? n : length;
+}

@@ -1,0 +1,204 @@
+/* The pending data of closed files, and the invariants W1 to W3 of
+ * docs/design/leases.md as they apply to file data.
+ *
+ * A close that does not commit *promises* the file's pending data. Promised
+ * data has granted space at its shard, and stays in memory until it is
+ * committed. It can therefore be committed inline if the nodes fail after the
+ * close, and under new ids if its objects have been refused. */
+#include <assert.h>
+#include <errno.h>
+#include <sys/param.h>
+
+#include "client/file/file_impl.h"
+#include "client/meta/session_promise.h"
+
+/* ---------------------------------------------------------------- promising */
+
+static uint64_t logged_bytes_locked(const struct file *file)
+{
+    return pending_logged_bytes(&file->active) +
+           pending_logged_bytes(&file->flushing);
+}
+
+/* The space that the generation needs if it is committed inline. */
+static uint64_t space_for(const struct pending *pending)
+{
+    uint64_t bytes = pending->map.bytes + pending->small_size;
+
+    return bytes > 0 ? SESSION_PROMISE_BYTES + bytes : 0;
+}
+
+/* Whether nothing but a lack of granted space can keep the pending data from
+ * being committed. If so, it is pinned. */
+static bool is_certain_locked(struct file *file)
+{
+    struct file_store *store = file->store;
+    uint64_t logged = logged_bytes_locked(file);
+
+    if (__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED) ||
+        file->has_failed || file->storing_since_ms != 0 ||
+        file->active.basis.is_late || file->flushing.basis.is_late) {
+        return false;
+    }
+    return logged == 0 ||
+           (logged <= LOG_KEPT_MAX &&
+            log_outage_is_excluded(&store->outage, store->config.objio) &&
+            pending_pin(&file->active) && pending_pin(&file->flushing));
+}
+
+bool file_promise_locked(struct file *file)
+{
+    struct file_meta *meta = file->store->config.meta;
+    uint64_t active = space_for(&file->active);
+    uint64_t flushing = space_for(&file->flushing);
+    uint64_t more = active + flushing - MIN(active + flushing, file->promised);
+
+    if (active == file->active.promised &&
+        flushing == file->flushing.promised && !file->has_failed) {
+        return true;
+    }
+    if (file->promised == 0) {
+        file->promise_shard = file_shard(file);
+    }
+    if (!is_certain_locked(file) ||
+        !meta->promise(meta, file->promise_shard, more,
+                       file_destroys_locked(file, &file->active))) {
+        return false;
+    }
+    file->promised += more;
+    file->store->promised += more;
+    file->active.promised = active;
+    file->flushing.promised = flushing;
+    file_settle_promise_locked(file);
+    return true;
+}
+
+bool file_outgrows_promise_locked(const struct file *file, size_t length)
+{
+    return file->promised > 0 &&
+           logged_bytes_locked(file) + length > LOG_KEPT_MAX;
+}
+
+void file_settle_promise_locked(struct file *file)
+{
+    struct file_meta *meta = file->store->config.meta;
+    uint64_t left = file->active.promised + file->flushing.promised;
+
+    assert(left <= file->promised);
+    if (left < file->promised) {
+        meta->promise_end(meta, file->promise_shard, file->promised - left);
+        file->store->promised -= file->promised - left;
+        file->promised = left;
+    }
+    if (left == 0 && file->is_refused) {
+        file->is_refused = false;
+        file->store->n_refused--;
+    }
+}
+
+/* ----------------------------------------------------------------- refusals */
+
+void file_promise_refused(struct file *file, int rc)
+{
+    struct file_meta *meta = file->store->config.meta;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (file->promised > 0) {
+        meta->promise_broken(meta, file->since, rc, false);
+        file->store->refusal_rc = rc;
+        file->store->n_refused += !file->is_refused;
+        file->is_refused = true;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+}
+
+int file_store_refusal(struct file_store *store)
+{
+    return store->n_refused > 0 ? store->refusal_rc : 0;
+}
+
+bool file_destroys_locked(const struct file *file,
+                          const struct pending *pending)
+{
+    return (!file->attr_known || file->attr.allocated > 0) &&
+           pending_changes_below(pending, file->attr_known ? file->attr.size
+                                                           : UINT64_MAX);
+}
+
+int file_check_destroy_locked(const struct file *file)
+{
+    struct file_store *store = file->store;
+    int rc = 0;
+
+    if (store->config.meta->n_losses(store->config.meta) >
+        file->flushing.n_losses) {
+        return -ECANCELED;
+    }
+    if (store->n_refused == 0) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&store->lock);
+    for (const struct file *other = TAILQ_FIRST(&store->dirty); other != NULL;
+         other = TAILQ_NEXT(other, dirty_link)) {
+        if (other->is_refused && other->dirty_number < file->dirty_number) {
+            rc = store->refusal_rc;
+        }
+    }
+    (void)pthread_mutex_unlock(&store->lock);
+    return rc;
+}
+
+void file_set_gone_locked(struct file *file)
+{
+    file->is_gone = true;
+    file->attr_known = false;
+    file_drop_layout_locked(file);
+}
+
+void file_store_creation_rejected(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+
+    if (file != NULL) {
+        (void)pthread_mutex_lock(&file->lock);
+        file_discarded_locked(
+            file, pending_bytes(&file->active) + pending_bytes(&file->flushing),
+            "the shard rejected the file's creation");
+        pending_discard(&file->active);
+        file->flushing.is_fenced = file->is_flushing;
+        file_settle_promise_locked(file);
+        file_set_gone_locked(file);
+        (void)pthread_mutex_unlock(&file->lock);
+        file_put(file);
+    }
+}
+
+/* ---------------------------------------------------------------- late data */
+
+void file_store_disowned(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+
+    if (file != NULL) {
+        (void)pthread_mutex_lock(&file->lock);
+        file->active.is_exclusive = !pending_is_empty(&file->active);
+        file->flushing.is_exclusive = file->is_flushing;
+        (void)pthread_mutex_unlock(&file->lock);
+        file_put(file);
+    }
+}
+
+void file_left_behind_locked(struct file *file)
+{
+    if (file->active.is_exclusive || file->flushing.is_exclusive ||
+        file->is_closed_dirty) {
+        file_set_conditional_locked(file);
+    }
+}
+
+void file_close_failed(struct file *file)
+{
+    (void)pthread_mutex_lock(&file->lock);
+    file_set_conditional_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+}

@@ -1,0 +1,56 @@
+/* Private to flush_batch.c and flush_store.c. */
+#pragma once
+
+#include "client/file/flush_batch.h"
+
+#define NO_INDEX UINT32_MAX
+
+/* An object that a file of the batch wrote to, or the pack. */
+struct flush_object {
+    struct log_object *log; /* borrowed: the file's, or its copy */
+    size_t item;            /* index of its item; n_items for the pack */
+    bool is_live;           /* extents refer to it */
+    bool is_packed;         /* its bytes are committed as part of the pack */
+    uint64_t pack_offset;   /* of its bytes in the pack */
+    uint32_t info_index;    /* in the commit's objects, or NO_INDEX */
+};
+
+struct flush {
+    struct file_store *store;
+    enum flush_how how;
+    enum log_wait wait;
+    struct flush_item *items; /* owned */
+    size_t n_items;
+    struct flush_object *objects; /* owned; the tag of a log object is its index
+                                     here */
+    size_t n_objects;
+    struct log_object *pack; /* counted, or NULL */
+    uint32_t pack_index;     /* in objects */
+    struct extent *extents;  /* owned: what is to be committed */
+    struct source **sources; /* owned, each borrowed: of the extents; NULL for
+                                inline ones */
+    size_t n_extents;
+    struct object_info *infos;    /* owned: objects to be committed */
+    size_t n_infos;               /* at most n_objects */
+    uint64_t op_position;         /* see struct file_commit */
+    uint64_t session;             /* under which the data was taken */
+    struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
+};
+
+/* Add an object of the item with this index. Errors: -ENOMEM */
+MUST_CHECK int flush_add_object(struct flush *flush,
+                                struct log_object *log,
+                                size_t item);
+
+/* The pool of an item's file, which changes if its slot moves; and whether an
+ * object has the pool of its file. */
+uint32_t flush_pool_of(const struct flush *flush, size_t index);
+bool flush_is_in_pool(const struct flush *flush,
+                      const struct flush_object *object);
+
+/* Set the item's error, unless it has one. */
+void flush_fail_item(struct flush_item *item, int rc);
+
+/* Store the objects, and sync those that need it. Items for which that fails
+ * get an error, or are marked to go inline. */
+void flush_store(struct flush *flush);

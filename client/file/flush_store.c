@@ -1,0 +1,225 @@
+/* The step of a flush that puts its data on the nodes. */
+#include <errno.h>
+
+#include "client/data/log_copy.h"
+#include "client/file/flush_impl.h"
+
+/* Objects up to this size are packed, up to that many bytes together. */
+#define PACK_OBJECT_MAX (256u << 10)
+#define PACK_TOTAL_MAX  (8u << 20)
+
+static int pack_object(struct flush *flush, struct flush_object *object)
+{
+    const uint8_t *data;
+    size_t length;
+    uint64_t size;
+    const struct log_env *env = log_object_env(object->log);
+    int rc = 0;
+
+    if (!log_object_is_short(object->log, &data, &length) ||
+        length > PACK_OBJECT_MAX ||
+        (flush->pack != NULL && log_object_env(flush->pack) != env)) {
+        return 0;
+    }
+    if (flush->pack == NULL) {
+        rc = log_object_new(env, flush_pool_of(flush, object->item), NULL, NULL,
+                            &flush->pack);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    size = log_object_size(flush->pack) + length;
+    if (size <= PACK_TOTAL_MAX && size <= env->object_size_max) {
+        rc = log_object_append(flush->pack, data, length, &object->pack_offset);
+        object->is_packed = rc == 0;
+    }
+    return rc;
+}
+
+/* Pack the short objects of several files into one. Objects that cannot be
+ * packed, such as those of a file's previous policy, are stored separately. So
+ * are those whose flush has failed before: each pack has a new id, so retries
+ * with packs would fill the nodes that have space (W4). */
+static void pack_objects(struct flush *flush)
+{
+    size_t n = flush->n_objects;
+    int rc = 0;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        if (flush->objects[i].is_live &&
+            !file_has_failed(flush->items[flush->objects[i].item].file)) {
+            rc = pack_object(flush, &flush->objects[i]);
+        }
+    }
+    if (flush->pack == NULL) {
+        return;
+    }
+    log_object_seal(flush->pack);
+    if (log_object_size(flush->pack) > 0 && rc == 0) {
+        flush->pack_index = (uint32_t)flush->n_objects;
+        rc = flush_add_object(flush, flush->pack, flush->n_items);
+    }
+    for (size_t i = 0; i < n && rc != 0; i++) {
+        flush->objects[i].is_packed = false;
+    }
+}
+
+static void push_objects(struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+        bool is_pack = object->item == flush->n_items;
+        bool is_last = i + 1 == flush->n_objects;
+
+        if (is_pack || (object->is_live && !object->is_packed)) {
+            log_object_push(object->log,
+                            is_last && flush->wait == LOG_WAIT_FULL);
+        }
+    }
+}
+
+void flush_fail_item(struct flush_item *item, int rc)
+{
+    if (item->rc == 0) {
+        item->rc = rc;
+    }
+}
+
+/* Fail all items that have data in the pack. */
+static void fail_packed(struct flush *flush, int rc)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        if (flush->objects[i].is_packed) {
+            flush_fail_item(&flush->items[flush->objects[i].item], rc);
+        }
+    }
+}
+
+/* Wait for all stripes, also those of unused objects, so that no block arrives
+ * after its object has become garbage. */
+static void wait_objects(struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+        int rc = log_object_wait(object->log, flush->wait);
+
+        if (rc != 0 && object->item == flush->n_items) {
+            fail_packed(flush, rc);
+        } else if (rc != 0 && object->is_live) {
+            flush_fail_item(&flush->items[object->item], rc);
+        }
+    }
+}
+
+/* Commit a durable copy in place of the object. */
+static int replace_object(const struct flush *flush,
+                          struct flush_object *object)
+{
+    return log_copy_get(object->log, flush_pool_of(flush, object->item),
+                        flush->wait, &object->log);
+}
+
+/* Only the shard in an object's id can record it. Objects that were begun
+ * before their file moved to another shard are therefore copied. */
+static void move_objects(struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+
+        if (object->is_live && !object->is_packed &&
+            flush->items[object->item].rc == 0 &&
+            !flush_is_in_pool(flush, object)) {
+            flush->items[object->item].rc = replace_object(flush, object);
+        }
+    }
+}
+
+/* Sync the object, or send it again if nodes have lost blocks of it or the
+ * shard has refused it. Nodes that were unreachable may never return, so a
+ * later flush sends it again too. */
+static int make_durable(const struct flush *flush, struct flush_object *object)
+{
+    struct log_object *log = object->log;
+    int rc =
+        log_object_needs_copy(log) ? -EIO : log_object_sync(log, flush->wait);
+
+    return rc == -EIO ? replace_object(flush, object) : rc;
+}
+
+/* Sync the objects of the items that need it; an item whose sync fails is not
+ * committed. */
+static void sync_objects(struct flush *flush)
+{
+    int transient_rc = 0; /* the other syncs would time out too */
+
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+        struct flush_item *item =
+            object->is_live ? &flush->items[object->item] : NULL;
+        int rc = transient_rc;
+
+        if (item == NULL || !item->must_sync || item->rc != 0) {
+            continue;
+        }
+        if (rc == 0) {
+            rc = object->is_packed ? log_object_sync(flush->pack, flush->wait)
+                                   : make_durable(flush, object);
+        }
+        transient_rc = file_error_is_transient(rc) ? rc : 0;
+        if (rc != 0 && object->is_packed) {
+            fail_packed(flush, rc); /* the files still have their bytes */
+        }
+        if (rc == -ESTALE) {
+            item->loss = "nodes lost the blocks before they were synced";
+        }
+        item->rc = rc;
+    }
+}
+
+/* Whether the batch is one file with promised data that is not inline yet. */
+static bool is_one_promise(const struct flush *flush)
+{
+    const struct flush_item *item = &flush->items[0];
+
+    return flush->n_items == 1 && item->is_promised && item->rc == 0 &&
+           !item->is_dropped && flush->n_objects > 0;
+}
+
+static void store_objects(struct flush *flush)
+{
+    if (flush->n_items > 1) {
+        pack_objects(flush);
+    }
+    push_objects(flush);
+    wait_objects(flush);
+    move_objects(flush);
+    sync_objects(flush);
+    for (size_t i = 0; i < flush->n_items && flush->wait == LOG_WAIT_BRIEF;
+         i++) {
+        struct flush_item *item = &flush->items[i];
+
+        item->rc = item->is_taken && file_error_is_transient(item->rc)
+                       ? FLUSH_STALLED
+                       : item->rc;
+    }
+}
+
+/* Promised data that the nodes do not take goes to the shard, which has granted
+ * the space for it (W1). The shard packs it later. */
+void flush_store(struct flush *flush)
+{
+    struct flush_item *item = &flush->items[0];
+    bool is_promise = is_one_promise(flush);
+    bool is_hopeless =
+        is_promise && log_outage_is_likely(&flush->store->outage);
+
+    if (!is_hopeless) {
+        store_objects(flush);
+    }
+    if (is_hopeless || (is_promise && item->rc != 0)) {
+        item->is_inline = true;
+        item->basis.must_match = false;
+        item->loss = NULL;
+        item->rc = 0;
+    }
+}

@@ -1,0 +1,226 @@
+/* W2 needs every earlier promise to have its result before a change destroys
+ * data. Within a shard's queue, each op depends on the one before it
+ * (session_defer.c). Queues are independent of each other, so such a change is
+ * not promised while another shard has promises that add something. */
+#include "client/meta/session_promise.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+
+#include "client/meta/session_impl.h"
+
+/* ------------------------------------------------------------------ grants */
+
+void session_take_grant_locked(struct session_shard *shard, uint64_t grant)
+{
+    shard->grant = grant;
+    if (grant > 0) {
+        shard->feature_level = MAX(shard->feature_level, FEATURE_LEVEL_GRANTS);
+    }
+}
+
+int session_call(struct session *session,
+                 struct meta_submission *submission,
+                 Gabion__SubmitReply **ret_reply)
+{
+    int rc;
+
+    submission->wants_grant = session->config.wants_grants;
+    rc = meta_client_submit(session->config.meta, submission, ret_reply);
+    if (rc == 0 || rc == -ENOSPC) {
+        (void)pthread_mutex_lock(&session->lock);
+        session_take_grant_locked(&session->shards[submission->shard],
+                                  rc == 0 ? (*ret_reply)->grant : 0);
+        (void)pthread_mutex_unlock(&session->lock);
+    }
+    return rc;
+}
+
+/* Shards share the nodes' disks, so the promises to all shards count against
+ * each grant. Only shard 0 divides the space among all mounts. */
+static bool is_granted_locked(const struct session *session,
+                              const struct session_shard *shard,
+                              uint64_t size)
+{
+    uint64_t overall = session->shards[0].grant;
+
+    return size == 0 ||
+           session->promised + size <=
+               (overall > 0 ? MIN(overall, shard->grant) : shard->grant);
+}
+
+static bool is_protecting_locked(const struct session *session)
+{
+    return session->protect_rc != 0 &&
+           clock_mono_ms() < session->protect_until_ms;
+}
+
+static bool promise_locked(struct session *session,
+                           struct session_shard *shard,
+                           uint64_t size,
+                           bool destroys)
+{
+    if (shard->feature_level < FEATURE_LEVEL_GRANTS ||
+        !is_granted_locked(session, shard, size) ||
+        session_queue_is_stuck_locked(shard) ||
+        (destroys && (session->promised != shard->promised ||
+                      is_protecting_locked(session)))) {
+        return false;
+    }
+    shard->promised += size;
+    session->promised += size;
+    return true;
+}
+
+bool session_promise(struct session *session,
+                     uint32_t shard,
+                     uint64_t size,
+                     bool destroys)
+{
+    bool is_promised;
+
+    (void)pthread_mutex_lock(&session->lock);
+    is_promised =
+        promise_locked(session, &session->shards[shard], size, destroys);
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_promised;
+}
+
+void session_promise_end_locked(struct session *session,
+                                struct session_shard *shard,
+                                uint64_t size)
+{
+    assert(size <= shard->promised && shard->promised <= session->promised);
+    shard->promised -= size;
+    session->promised -= size;
+}
+
+void session_promise_end(struct session *session, uint32_t shard, uint64_t size)
+{
+    (void)pthread_mutex_lock(&session->lock);
+    session_promise_end_locked(session, &session->shards[shard], size);
+    (void)pthread_mutex_unlock(&session->lock);
+}
+
+bool session_has_promises(struct session *session, uint32_t shard)
+{
+    bool has;
+
+    (void)pthread_mutex_lock(&session->lock);
+    has = session->shards[shard].promised > 0;
+    (void)pthread_mutex_unlock(&session->lock);
+    return has;
+}
+
+/* --------------------------------------------------------------------- ops */
+
+uint64_t session_op_victim(const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_RENAME) {
+        return op->rename->replaces;
+    }
+    return op->body_case == GABION__OP__BODY_UNLINK ? op->unlink->ino : 0;
+}
+
+/* Whether data may be lost with the op. */
+static bool holds_data(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_CREATE ||
+           op->body_case == GABION__OP__BODY_LINK ||
+           op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+}
+
+/* An inode keeps its first data version until data is committed to it. */
+static bool has_written_victim(const Gabion__Op *op)
+{
+    uint64_t victim = session_op_victim(op);
+
+    for (size_t i = 0; i < op->n_seen; i++) {
+        if (op->seen[i]->ino == victim) {
+            return op->seen[i]->data_version != 1;
+        }
+    }
+    return victim != 0;
+}
+
+bool session_promise_op_locked(struct session *session,
+                               struct session_shard *shard,
+                               struct deferred *deferred)
+{
+    Gabion__Op *op = deferred->op;
+
+    if (session_op_victim(op) != 0 && is_protecting_locked(session)) {
+        return false;
+    }
+    op->is_granted =
+        holds_data(op) || op->body_case == GABION__OP__BODY_SET_XATTR;
+    deferred->promised =
+        op->is_granted ? SESSION_PROMISE_BYTES + deferred->size : 0;
+    return promise_locked(session, shard, deferred->promised,
+                          has_written_victim(op));
+}
+
+/* ---------------------------------------------------------------- refusals */
+
+void session_cancel_removals_locked(struct session *session, uint64_t position)
+{
+    for (size_t i = 0; i < session->n_shards; i++) {
+        for (struct deferred *later =
+                 TAILQ_LAST(&session->shards[i].queue, deferred_queue);
+             later != NULL && later->order > position;
+             later = TAILQ_PREV(later, deferred_queue, link)) {
+            later->is_cancelled = session_op_victim(later->op) != 0;
+        }
+    }
+}
+
+static void protect_locked(struct session *session, int rc, bool is_lost)
+{
+    session->n_data_losses += is_lost;
+    session->protect_rc = rc == -ENOSPC ? rc : -EIO;
+    session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
+}
+
+void session_op_refused_locked(struct session *session,
+                               const struct deferred *deferred,
+                               int rc)
+{
+    session->n_lost++;
+    if (!deferred->is_cancelled) {
+        session_cancel_removals_locked(session, deferred->order);
+    }
+    if (holds_data(deferred->op)) {
+        protect_locked(session, rc, true);
+    }
+}
+
+void session_promise_broken(struct session *session,
+                            uint64_t position,
+                            int rc,
+                            bool is_lost)
+{
+    (void)pthread_mutex_lock(&session->lock);
+    session->n_lost += is_lost;
+    session_cancel_removals_locked(session, position);
+    protect_locked(session, rc, is_lost);
+    (void)pthread_mutex_unlock(&session->lock);
+}
+
+uint64_t session_n_data_losses(struct session *session)
+{
+    return session->n_data_losses;
+}
+
+int session_check_destroy(struct session *session)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&session->lock);
+    rc = is_protecting_locked(session) ? session->protect_rc : 0;
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}

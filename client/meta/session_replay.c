@@ -1,0 +1,156 @@
+/* Replaying deferred ops after a lost session.
+ *
+ * The leases that allowed deferring are lost too, and it is unknown which of
+ * the ops that were sent the shard has applied. All are sent again under the
+ * new session, as late ops (invariant W3 of docs/design/leases.md). Each names
+ * the inodes and versions that it expects, so it cannot undo what other mounts
+ * have done since, and an op that was already applied is recognized. */
+#include <errno.h>
+#include <string.h>
+
+#include "common/log.h"
+
+#include "client/meta/session_impl.h"
+
+static bool is_same_name(const ProtobufCBinaryData *a,
+                         const ProtobufCBinaryData *b)
+{
+    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
+}
+
+/* Whether the op gives the renamed file its old name again. */
+static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
+{
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        return op->link->ino == rename->ino &&
+               op->link->parent == rename->parent &&
+               is_same_name(&op->link->name, &rename->name);
+    }
+    return op->body_case == GABION__OP__BODY_RENAME &&
+           op->rename->ino == rename->ino &&
+           op->rename->new_parent == rename->parent &&
+           is_same_name(&op->rename->new_name, &rename->name);
+}
+
+/* Whether the replay creates the file that the op renames, under a name that it
+ * does not get back. Only then may the shard remove it: Rename.is_repeated. */
+static bool renames_temporary(const struct deferred *deferred)
+{
+    const Gabion__Rename *rename = deferred->op->rename;
+    const struct deferred *other = deferred;
+
+    while ((other = TAILQ_NEXT(other, link)) != NULL) {
+        if (restores_name(other->op, rename)) {
+            return false;
+        }
+    }
+    other = deferred;
+    while ((other = TAILQ_PREV(other, deferred_queue, link)) != NULL) {
+        if (other->op->body_case == GABION__OP__BODY_CREATE &&
+            other->op->create->ino == rename->ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Move an op of a lost session to the new one. The replay must not lease a
+ * directory again, because its names are no longer cached. */
+static void take_over(struct deferred *deferred, uint64_t number)
+{
+    Gabion__Op *op = deferred->op;
+
+    deferred->number = number;
+    op->is_late = true;
+    deferred->was_sent = deferred->was_sent || op->sequence != 0;
+    op->session = 0;
+    op->sequence = 0;
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        op->create->lease = false;
+    }
+    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
+        op->rename->is_repeated =
+            deferred->was_sent && renames_temporary(deferred);
+    }
+}
+
+int session_take_over_lost(struct session *session, struct session_shard *shard)
+{
+    size_t n = 0;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (struct deferred *d = TAILQ_FIRST(&shard->queue);
+         d != NULL && shard->queue_number != session->number;
+         d = TAILQ_NEXT(d, link)) {
+        if (d->number != session->number && d->result != NULL) {
+            rc = -EIO;
+        } else if (d->number != session->number) {
+            take_over(d, session->number);
+            n++;
+        }
+    }
+    shard->queue_number = rc == 0 ? session->number : 0;
+    (void)pthread_mutex_unlock(&session->lock);
+    if (n > 0) {
+        log_warn("replaying the metadata changes of the lost session ops=%zu",
+                 n);
+    }
+    return rc;
+}
+
+/* Whether the name that the op creates is given to `ino` by a later op that the
+ * lost session may have applied. Programs reuse temporary names. */
+static bool is_name_reused(struct session *session,
+                           const struct deferred *deferred,
+                           uint64_t ino)
+{
+    const Gabion__Create *create = deferred->op->create;
+    bool is_reused = false;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
+         later != NULL && later->was_sent && !is_reused;
+         later = TAILQ_NEXT(later, link)) {
+        const Gabion__Op *op = later->op;
+
+        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
+                    op->create->ino == ino &&
+                    op->create->parent == create->parent &&
+                    is_same_name(&op->create->name, &create->name);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_reused;
+}
+
+bool session_is_no_loss(struct session *session,
+                        const struct deferred *deferred,
+                        const Gabion__OpResult *result)
+{
+    const Gabion__Op *op = deferred->op;
+
+    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
+        op->body_case == GABION__OP__BODY_SET_XATTR ||
+        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+        return result->error == ENOENT || result->error == ENODATA;
+    }
+    if (!op->is_late) {
+        return false;
+    }
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return result->error == EEXIST &&
+               (result->ino == op->create->ino ||
+                is_name_reused(session, deferred, result->ino));
+    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
+        return result->error == EUCLEAN && deferred->was_sent;
+    case GABION__OP__BODY_LINK:
+        return result->error == EEXIST && result->ino == op->link->ino;
+    case GABION__OP__BODY_UNLINK:
+        return result->error == ENOENT;
+    case GABION__OP__BODY_RENAME:
+        return result->error == ENOENT && deferred->was_sent;
+    default:
+        return false;
+    }
+}

@@ -1,0 +1,131 @@
+/* Conditions on *late* changes: those that a mount has made under a lease, and
+ * sends after the lease has ended (invariant W3 of docs/design/leases.md).
+ *
+ * A late change states the versions of the inode that the mount saw. It must
+ * fail if another client has changed the inode since. It must not fail because
+ * the shard has moved the data, or because of the mount's own changes, of which
+ * the mount may not know how many were applied. So an inode has a *change mark*
+ * for its data and one for its attributes. A mark gives, for any writer, the
+ * version of the last change by a different writer. */
+#include <assert.h>
+#include <errno.h>
+
+#include "common/late_write.h"
+#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_migrate.h"
+
+static bool has_marks(const struct apply *apply)
+{
+    return meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS;
+}
+
+/* 0: the shard itself. */
+static uint64_t writer_of(const Gabion__Op *op)
+{
+    return op->writer != 0 ? op->writer : op->session;
+}
+
+static void set_mark(const struct apply *apply,
+                     struct meta_change_mark *mark,
+                     uint64_t version)
+{
+    uint64_t writer = writer_of(apply->op);
+
+    if (writer == 0 || !has_marks(apply)) {
+        return;
+    }
+    if (mark->writer != writer) {
+        mark->before = mark->version;
+        mark->writer = writer;
+    }
+    mark->version = version;
+}
+
+void apply_mark_write(const struct apply *apply, struct meta_inode *inode)
+{
+    set_mark(apply, &inode->last_write, inode->data_version);
+}
+
+void apply_mark_set(const struct apply *apply, struct meta_inode *inode)
+{
+    set_mark(apply, &inode->last_set, inode->last_set.version + 1);
+}
+
+/* Whether another writer than the op's has made a change after `seen`. */
+static bool is_changed(const struct apply *apply,
+                       const struct meta_change_mark *mark,
+                       uint64_t seen)
+{
+    return seen < (mark->writer == writer_of(apply->op) ? mark->before
+                                                        : mark->version);
+}
+
+bool apply_is_late(const struct apply *apply)
+{
+    return apply->op->is_late && has_marks(apply);
+}
+
+int apply_check_late(const struct apply *apply, const struct meta_inode *inode)
+{
+    if (!apply_is_late(apply)) {
+        return 0;
+    }
+    for (size_t i = 0; i < apply->op->n_seen; i++) {
+        const Gabion__SeenVersions *seen = apply->op->seen[i];
+
+        if (seen->ino == inode->ino &&
+            !is_changed(apply, &inode->last_write, seen->data_version) &&
+            !is_changed(apply, &inode->last_set, seen->attr_version)) {
+            return 0;
+        }
+    }
+    return -EUCLEAN;
+}
+
+/* The rule for mounts of earlier releases, and for files without a mark. A new
+ * version alone may be a move of the data, and a new mtime alone need not be a
+ * write. If the mtime is this write's, it has already been applied. */
+static bool has_other_mtime(const struct apply *apply,
+                            const Gabion__FileWrite *file,
+                            const struct meta_inode *inode)
+{
+    if (file->known_mtime_ns == LATE_MTIME_UNRELIABLE &&
+        meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
+        return true;
+    }
+    return inode->mtime_ns != file->known_mtime_ns &&
+           inode->mtime_ns != file->mtime_ns;
+}
+
+int apply_check_late_write(const struct apply *apply,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode)
+{
+    if (!file->is_late || inode->data_version <= file->known_version) {
+        return 0;
+    }
+    if (apply->op->writer == 0 || inode->last_write.writer == 0) {
+        return has_other_mtime(apply, file, inode) ? -ESTALE : 0;
+    }
+    assert(has_marks(apply));
+    return is_changed(apply, &inode->last_write, file->known_version) ? -EUCLEAN
+                                                                      : 0;
+}
+
+bool apply_is_set_outdated(const struct apply *apply,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode)
+{
+    return file->is_late && file->set != NULL && apply->op->writer != 0 &&
+           is_changed(apply, &inode->last_set, file->known_attr_version);
+}
+
+void apply_report_last_write(const struct apply *apply,
+                             const struct meta_inode *inode)
+{
+    if (apply->op->writer != 0) {
+        apply->result->written_version = inode->last_write.version;
+        apply->result->is_own_write =
+            inode->last_write.writer == apply->op->writer;
+    }
+}

@@ -1,0 +1,201 @@
+#include "storaged/meta/service/meta_admission.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/fd_io.h"
+#include "common/log.h"
+#include "proto/session_number.h"
+#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/session/space_grants.h"
+#include "storaged/state/space.h"
+
+/* Estimated maximum disk space for an op, and for each of its extents. */
+#define OP_BYTES     8192u
+#define EXTENT_BYTES 128u
+
+struct meta_admission {
+    struct meta_admission_config config; /* without its path */
+    struct space space;                  /* owns its descriptor */
+    struct space_grants *grants;         /* owned */
+};
+
+static uint64_t room_for_extents(const Gabion__CommitWrites *op)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < op->n_file; i++) {
+        const Gabion__FileWrite *file = op->file[i];
+
+        bytes += EXTENT_BYTES * file->n_extent;
+        for (size_t j = 0; j < file->n_extent; j++) {
+            bytes += file->extent[j]->data.len;
+        }
+    }
+    return bytes;
+}
+
+/* A commit without extents may be a truncation. */
+static uint64_t room_for_commit(const Gabion__CommitWrites *op)
+{
+    uint64_t bytes = room_for_extents(op);
+
+    return bytes > 0 ? OP_BYTES + bytes : 0;
+}
+
+static uint64_t room_for_publish(const Gabion__Publish *op)
+{
+    return (op->properties != NULL ? op->properties->annotation.len : 0) +
+           (op->content != NULL ? room_for_extents(op->content) : 0);
+}
+
+/* Bytes that the op adds to the database; 0 if it may free space. */
+static uint64_t room_for(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return op->create->presets != NULL
+                   ? OP_BYTES + op->create->presets->annotation.len
+                   : OP_BYTES;
+    case GABION__OP__BODY_LINK:
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return OP_BYTES;
+    case GABION__OP__BODY_CLONE:
+        return op->clone->borrowed != NULL
+                   ? OP_BYTES + room_for_extents(op->clone->borrowed->content)
+                   : OP_BYTES;
+    case GABION__OP__BODY_LEND_OBJECTS:
+        return OP_BYTES + EXTENT_BYTES * op->lend_objects->n_id;
+    case GABION__OP__BODY_LOCK_FILE:
+        return op->lock_file->type != 0 ? OP_BYTES : 0;
+    case GABION__OP__BODY_SET_XATTR:
+        return OP_BYTES + op->set_xattr->value.len;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return room_for_commit(op->commit_writes);
+    case GABION__OP__BODY_PUBLISH:
+        return OP_BYTES + room_for_publish(op->publish);
+    case GABION__OP__BODY_ANNOTATE:
+        return op->annotate->annotation.len > op->annotate->expected.len
+                   ? OP_BYTES + op->annotate->annotation.len
+                   : 0;
+    default:
+        return 0;
+    }
+}
+
+/* Granted ops may use the reserve. A confined client is not trusted to stay
+ * within its grant, so it may use only a part. */
+static int take_granted(struct space *space, uint64_t session, uint64_t bytes)
+{
+    int rc = space_take(space, bytes, true);
+
+    if (rc == -ENOSPC) {
+        rc = session_number_client(session) != 0 ? space_take(space, 1, true)
+                                                 : 0;
+    }
+    return rc;
+}
+
+int meta_admission_take(struct meta_admission *admission,
+                        const Gabion__SubmitRequest *request)
+{
+    const struct meta_admission_config *config = &admission->config;
+    static struct log_limit limit;
+    uint64_t granted = 0;
+    uint64_t bytes = 0;
+    uint64_t dropped;
+    int rc;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        *(request->op[i]->is_granted ? &granted : &bytes) +=
+            room_for(request->op[i]);
+    }
+    rc = bytes > 0 ? space_take(&admission->space, bytes, false) : 0;
+    if (rc == 0 && granted > 0) {
+        rc = take_granted(&admission->space, request->op[0]->session, granted);
+    }
+    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
+        log_warn("not enough disk space for metadata error=\"%s\"",
+                 err_text(rc));
+    }
+    if (rc == -ENOSPC && config->resign != NULL &&
+        config->resign(config->resign_context, shard_number(config->shard),
+                       bytes + granted)) {
+        return -EREMCHG;
+    }
+    return rc;
+}
+
+int meta_admission_take_chunk(struct meta_admission *admission,
+                              const Gabion__TxnRequest *request)
+{
+    static struct log_limit limit;
+    uint64_t dropped;
+    int rc;
+
+    if (request->body_case != GABION__TXN_REQUEST__BODY_OP ||
+        request->op->body_case != GABION__OP__BODY_MOVE_SLOTS ||
+        request->op->move_slots->chunk == NULL ||
+        request->op->move_slots->chunk->is_last) {
+        return 0;
+    }
+    rc = space_take(&admission->space,
+                    OP_BYTES + 3 * gabion__op__get_packed_size(request->op),
+                    false);
+    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
+        log_warn("a move of slots waits for disk space on this node "
+                 "shard=%" PRIu32 " error=\"%s\"",
+                 shard_number(admission->config.shard), err_text(rc));
+    }
+    return rc;
+}
+
+uint64_t meta_admission_grant(struct meta_admission *admission,
+                              uint64_t session,
+                              bool is_wanted)
+{
+    bool grants = is_wanted && shard_feature_level(admission->config.shard) >=
+                                   FEATURE_LEVEL_GRANTS;
+
+    return space_grants_renew(admission->grants, session,
+                              grants ? space_available(&admission->space) : 0,
+                              clock_mono_ms());
+}
+
+int meta_admission_new(const struct meta_admission_config *config,
+                       struct meta_admission **ret_admission)
+{
+    struct meta_admission *admission = calloc(1, sizeof *admission);
+    int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
+    int rc;
+
+    if (dir < 0) {
+        free(admission);
+        return dir;
+    }
+    admission->config = *config;
+    admission->config.path = NULL;
+    rc = space_init(&admission->space, dir, config->reserve);
+    if (rc == 0) {
+        rc = space_grants_new(config->reserve, &admission->grants);
+    }
+    if (rc != 0) {
+        meta_admission_free(admission);
+        return rc;
+    }
+    *ret_admission = admission;
+    return 0;
+}
+
+void meta_admission_free(struct meta_admission *admission)
+{
+    if (admission != NULL) {
+        space_grants_free(admission->grants);
+        space_close(&admission->space);
+        (void)close(admission->space.fd);
+        free(admission);
+    }
+}

@@ -1,0 +1,96 @@
+#include "storaged/meta/session/space_grants.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+
+/* A byte is written to the Raft log, its redo log, the WAL and the database. */
+#define COPIES 4u
+
+/* A disk does not fill up between two renewals while this many times the
+ * granted bytes are free. */
+#define MARGIN 64u
+
+struct grant {
+    uint64_t session;
+    uint64_t size;
+    int64_t until_ms;
+};
+
+struct space_grants {
+    uint64_t reserve;
+    pthread_mutex_t lock; /* guards what follows */
+    struct grant *list;   /* owned */
+    size_t n;
+    size_t capacity;
+};
+
+int space_grants_new(uint64_t reserve, struct space_grants **ret_grants)
+{
+    struct space_grants *grants = calloc(1, sizeof *grants);
+
+    if (grants == NULL) {
+        return -ENOMEM;
+    }
+    grants->reserve = reserve;
+    (void)pthread_mutex_init(&grants->lock, NULL);
+    *ret_grants = grants;
+    return 0;
+}
+
+void space_grants_free(struct space_grants *grants)
+{
+    if (grants != NULL) {
+        (void)pthread_mutex_destroy(&grants->lock);
+        free(grants->list);
+        free(grants);
+    }
+}
+
+/* Remove the session's grant and the expired ones. Returns the sum of the rest.
+ */
+static uint64_t keep_others_locked(struct space_grants *grants,
+                                   uint64_t session,
+                                   int64_t now_ms)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = grants->n; i-- > 0;) {
+        struct grant *grant = &grants->list[i];
+
+        if (grant->session == session || grant->until_ms <= now_ms) {
+            *grant = grants->list[--grants->n];
+        } else {
+            sum += grant->size;
+        }
+    }
+    return sum;
+}
+
+/* Each session gets an equal share, and one share stays for the next session.
+ */
+uint64_t space_grants_renew(struct space_grants *grants,
+                            uint64_t session,
+                            uint64_t available,
+                            int64_t now_ms)
+{
+    uint64_t pool =
+        MIN(available, grants->reserve) / COPIES + available / MARGIN;
+    uint64_t granted;
+    uint64_t size = 0;
+
+    (void)pthread_mutex_lock(&grants->lock);
+    granted = keep_others_locked(grants, session, now_ms);
+    if (pool > 0 &&
+        ARRAY_RESERVE(&grants->list, &grants->capacity, grants->n + 1) == 0) {
+        size = MIN(pool / (grants->n + 2), SPACE_GRANT_MAX);
+        size = MIN(size, pool - MIN(pool, granted));
+        grants->list[grants->n++] =
+            (struct grant){ session, size, now_ms + SPACE_GRANT_MS };
+    }
+    (void)pthread_mutex_unlock(&grants->lock);
+    return size;
+}

@@ -1,0 +1,32 @@
+/* The disk space that a shard's leader has granted to mounts for the changes
+ * that they defer (invariant W1 of docs/design/leases.md).
+ *
+ * A grant limits how many bytes a mount may have deferred at a time. Each
+ * heartbeat or Submit reply replaces it. The shard accepts granted ops even if
+ * the disk has filled up meanwhile, so all grants together must fit into the
+ * reserve. A new leader knows no grants, and honours those of the old one.
+ *
+ * Thread-safe; nothing blocks. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* The largest grant, and how long one counts without a renewal. */
+#define SPACE_GRANT_MAX ((uint64_t)256 << 20)
+#define SPACE_GRANT_MS  15000
+
+struct space_grants;
+
+/* `reserve`: the bytes that other ops must leave free. Errors: -ENOMEM */
+MUST_CHECK int space_grants_new(uint64_t reserve,
+                                struct space_grants **ret_grants);
+void space_grants_free(struct space_grants *grants); /* NULL is allowed */
+
+/* Replace the session's grant, and return its size. `available` is the free
+ * space above the reserve; 0 ends the grant. */
+uint64_t space_grants_renew(struct space_grants *grants,
+                            uint64_t session,
+                            uint64_t available,
+                            int64_t now_ms);

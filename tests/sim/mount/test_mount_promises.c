@@ -1,0 +1,326 @@
+/* The invariants of write-back (docs/design/leases.md), one case at a time. */
+#define FUSE_USE_VERSION 312 /* as fusefs/meson.build says */
+
+#include <errno.h>
+#include <fcntl.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "tests/run_suite.h"
+#include "tests/sim/mount/pair_sim.h"
+#include "tests/sim/mount/space_sim.h"
+#include "tests/sim/mount/thread_sim.h"
+
+#include "client/client.h"
+#include "client/meta/session_promise.h"
+
+#define SMALL 300u    /* inline */
+#define LARGE 100000u /* in an object */
+#define MIB   ((size_t)1 << 20)
+
+#define OK(call)      ck_assert_int_eq(call, 0)
+#define CALLER(mount) (&(struct fs_caller){ .client = pair_client(mount) })
+
+static const enum file_fake_mode failures[] = { FAKE_NOSPC, FAKE_GONE };
+
+/* The writer owns the durable file "old". */
+static void begin(void)
+{
+    pair_begin(4, 1);
+    OK(pair_put(writer, "old", 'o', LARGE));
+    OK(pair_sync());
+}
+
+static uint64_t ino_of(struct mount_sim *mount, const char *path)
+{
+    uint64_t ino;
+
+    OK(mount_sim_find(mount, path, &ino));
+    return ino;
+}
+
+static void set_mtime(struct mount_sim *mount, const char *path)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MTIME, .mtime.tv_sec = 7 };
+    struct fs_attr attr;
+
+    OK(fs_setattr(CALLER(mount), ino_of(mount, path), &set, &attr));
+}
+
+static void expire_session(void)
+{
+    pair_set_paused(true);
+    pair_wait_s(20);
+}
+
+static int resume(void)
+{
+    pair_set_paused(false);
+    return pair_sync();
+}
+
+/* Write to a new file while two nodes have failed, and leave it open. */
+static struct fs_file *begin_stuck_write(const char *path,
+                                         enum file_fake_mode failure)
+{
+    static const uint8_t data[LARGE];
+    struct fs_file *file;
+
+    pair_set_nodes(2, failure);
+    OK(pair_put(writer, path, 'n', 0));
+    pair_wait_s(4);
+    OK(fs_open(CALLER(writer), ino_of(writer, path), O_RDWR, &file));
+    OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
+    return file;
+}
+
+/* --------------------------------------------------------------------- W1 */
+
+START_TEST(without_a_grant_calls_return_the_real_error)
+{
+    begin();
+    space_sim_set(SPACE_SIM_FULL);
+    pair_wait_s(4);
+    ck_assert_int_eq(pair_put(writer, "new", 'n', SMALL), -ENOSPC);
+    ck_assert_int_eq(mount_sim_link(writer, "old", "new"), -ENOSPC);
+    OK(mount_sim_remove(writer, "old", false));
+    pair_end();
+}
+END_TEST
+
+START_TEST(a_close_fails_while_nodes_cannot_store_its_data)
+{
+    int rc;
+
+    begin();
+    pair_set_nodes(2, failures[_i]);
+    pair_wait_s(4);
+    rc = pair_put(writer, "new", 'n', LARGE);
+    ck_assert(_i == 0 ? rc == -ENOSPC : file_error_is_transient(rc));
+    pair_set_nodes(2, FAKE_OK);
+    pair_end();
+}
+END_TEST
+
+START_TEST(closed_data_is_saved_although_nodes_fail_afterwards)
+{
+    begin();
+    OK(pair_put(writer, "new", 'n', 3 * MIB + 1));
+    ck_assert(file_store_has_closed(pair_client(writer)->files));
+    pair_set_nodes(FAKE_FILE_NODES, failures[_i]);
+    ck_assert(pair_has("new", 'n', 3 * MIB + 1));
+    pair_end();
+}
+END_TEST
+
+START_TEST(a_close_commits_what_the_mount_no_longer_has)
+{
+    begin();
+    OK(pair_put(writer, "new", 'n', 5 * MIB));
+    ck_assert(!file_store_has_closed(pair_client(writer)->files));
+    pair_end();
+}
+END_TEST
+
+START_TEST(bytes_of_refused_objects_are_stored_again)
+{
+    begin();
+    OK(pair_put(writer, "new", 'n', 2 * MIB));
+    thread_sim_sleep_ms(10);
+    pair_refuse_objects();
+    file_nodes_restart(mount_sim_nodes(), true); /* the blocks are deleted */
+    OK(mount_sim_remove(writer, "old", false));
+    OK(pair_sync());
+    ck_assert(pair_has("new", 'n', 2 * MIB));
+    pair_end();
+}
+END_TEST
+
+/* --------------------------------------------------------------------- W2 */
+
+START_TEST(a_file_whose_creation_was_lost_fails_every_call)
+{
+    struct fs_file *file;
+
+    begin();
+    OK(pair_put(writer, "new", 'n', 0));
+    OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDWR, &file));
+    expire_session();
+    OK(pair_put(other, "/d/new", 'x', SMALL));
+    ck_assert_int_eq(resume(), -EIO);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_int_eq(fs_write(CALLER(writer), file, 0, "a", 1), -EIO);
+        ck_assert_int_eq(fs_fsync(file), -EIO);
+    }
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    pair_end();
+}
+END_TEST
+
+START_TEST(calls_that_destroy_data_fail_for_a_while_after_a_loss)
+{
+    begin();
+    OK(pair_put(writer, "copy", 'o', LARGE));
+    expire_session();
+    OK(pair_put(other, "/d/copy", 'x', SMALL));
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert_int_eq(mount_sim_remove(writer, "old", false), -EIO);
+    ck_assert_int_eq(mount_sim_rename(writer, "copy", "old"), -EIO);
+    ck_assert_int_eq(pair_overwrite(writer, "old", 'e', SMALL), -EIO);
+    ck_assert(pair_has("old", 'o', LARGE));
+    pair_wait_s(SESSION_PROTECT_MS / 1000);
+    OK(mount_sim_remove(writer, "old", false));
+    pair_end();
+}
+END_TEST
+
+/* --------------------------------------------------------------------- W3 */
+
+START_TEST(late_data_yields_to_a_write_that_has_restored_the_mtime)
+{
+    begin();
+    set_mtime(writer, "old");
+    OK(pair_sync());
+    OK(pair_overwrite(writer, "old", 'w', SMALL));
+    expire_session();
+    OK(pair_overwrite(other, "/d/old", 'x', LARGE));
+    set_mtime(other, "/d/old");
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("old", 'x', LARGE));
+    pair_end();
+}
+END_TEST
+
+START_TEST(late_data_does_not_yield_to_new_attributes)
+{
+    begin();
+    OK(pair_overwrite(writer, "old", 'w', SMALL));
+    expire_session();
+    set_mtime(other, "/d/old");
+    OK(resume());
+    ck_assert(pair_has("old", 'w', SMALL));
+    pair_end();
+}
+END_TEST
+
+START_TEST(late_attributes_yield_to_newer_ones)
+{
+    struct stat stat;
+    size_t size;
+    char value;
+
+    begin();
+    OK(mount_sim_chmod(writer, "old", 0666));
+    OK(fs_setxattr(CALLER(writer), ino_of(writer, "old"), "user.a", "w", 1, 0));
+    expire_session();
+    if (_i == 1) {
+        OK(mount_sim_chmod(other, "/d/old", 0600));
+        OK(fs_setxattr(CALLER(other), ino_of(other, "/d/old"), "user.a", "x", 1,
+                       0));
+    }
+    ck_assert_int_eq(resume(), _i == 1 ? -EIO : 0);
+    OK(mount_sim_stat(other, "/d/old", &stat));
+    ck_assert_uint_eq(stat.st_mode & 0777, _i == 1 ? 0600 : 0666);
+    OK(fs_getxattr(CALLER(other), ino_of(other, "/d/old"), "user.a", &value, 1,
+                   &size));
+    ck_assert_int_eq(value, _i == 1 ? 'x' : 'w');
+    pair_end();
+}
+END_TEST
+
+/* The file is closed with an error, or is still open when its lease ends. */
+START_TEST(data_that_was_stuck_yields_to_a_later_write)
+{
+    struct fs_file *file;
+
+    begin();
+    file = begin_stuck_write("new", failures[_i % 2]);
+    if (_i / 2 == 0) {
+        ck_assert_int_ne(fs_flush(file, 0), 0);
+    }
+    OK(pair_overwrite(other, "/d/new", 'x', SMALL));
+    pair_set_nodes(2, FAKE_OK);
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert(pair_has("new", 'x', SMALL));
+    pair_end();
+}
+END_TEST
+
+/* --------------------------------------------------------------------- W4 */
+
+START_TEST(other_work_does_not_wait_for_a_stuck_write)
+{
+    struct fs_file *file;
+    int64_t start_ms;
+
+    begin();
+    file = begin_stuck_write("new", failures[_i]);
+    start_ms = clock_mono_ms(); /* which is simulated */
+    OK(mount_sim_write(writer, "synced", true, true, (const uint8_t *)"s", 1));
+    OK(mount_sim_mkdir(writer, "/elsewhere"));
+    ck_assert(pair_has("old", 'o', LARGE));
+    OK(mount_sim_remove(writer, "old", false));
+    ck_assert_int_lt(clock_mono_ms() - start_ms, 3000);
+    pair_set_nodes(2, FAKE_OK);
+    OK(fs_fsync(file));
+    OK(fs_close(file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
+static uint64_t next_object(void)
+{
+    struct object_id id;
+
+    session_new_object(pair_client(writer)->session, 0, &id);
+    return id.serial;
+}
+
+START_TEST(retries_store_no_new_objects)
+{
+    struct fs_file *files[2];
+    uint64_t serial;
+
+    begin();
+    files[0] = begin_stuck_write("a", FAKE_NOSPC);
+    files[1] = begin_stuck_write("b", FAKE_NOSPC);
+    pair_wait_s(3);
+    serial = next_object();
+    pair_wait_s(20);
+    ck_assert_uint_eq(next_object(), serial + 1);
+    pair_set_nodes(2, FAKE_OK);
+    OK(fs_close(files[0], NULL, NULL));
+    OK(fs_close(files[1], NULL, NULL));
+    pair_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("mount_promises");
+    TCase *tcase = tcase_create("promises");
+
+    tcase_add_test(tcase, without_a_grant_calls_return_the_real_error);
+    tcase_add_loop_test(tcase, a_close_fails_while_nodes_cannot_store_its_data,
+                        0, 2);
+    tcase_add_loop_test(
+        tcase, closed_data_is_saved_although_nodes_fail_afterwards, 0, 2);
+    tcase_add_test(tcase, a_close_commits_what_the_mount_no_longer_has);
+    tcase_add_test(tcase, bytes_of_refused_objects_are_stored_again);
+    tcase_add_test(tcase, a_file_whose_creation_was_lost_fails_every_call);
+    tcase_add_test(tcase,
+                   calls_that_destroy_data_fail_for_a_while_after_a_loss);
+    tcase_add_test(tcase,
+                   late_data_yields_to_a_write_that_has_restored_the_mtime);
+    tcase_add_test(tcase, late_data_does_not_yield_to_new_attributes);
+    tcase_add_loop_test(tcase, late_attributes_yield_to_newer_ones, 0, 2);
+    tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_write, 0,
+                        4);
+    tcase_add_loop_test(tcase, other_work_does_not_wait_for_a_stuck_write, 0,
+                        2);
+    tcase_add_test(tcase, retries_store_no_new_objects);
+    tcase_set_timeout(tcase, 120);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
