@@ -444,6 +444,9 @@ static int make_tables(struct client *client)
                              cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
     }
     if (rc == 0) {
+        rc = rename_guard_new(client->inodes, &client->renames);
+    }
+    if (rc == 0) {
         rc = dir_cache_new(client->inodes, cache_size / LISTINGS_PART,
                            &client->listings);
     }
@@ -737,6 +740,7 @@ int fs_disconnect(struct client *client)
     meta_client_free(client->meta);
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
+    rename_guard_free(client->renames);
     name_hints_free(client->hints);
     inspect_queue_free(client->inspections);
     path_cache_free(client->paths);

@@ -25,9 +25,11 @@
 #include "client/inode/dir_placement.h"
 #include "client/inode/file_meta.h"
 #include "client/inode/inode.h"
+#include "client/inode/inode_name.h"
 #include "client/inode/lease_renewer.h"
 #include "client/inode/name_hints.h"
 #include "client/inode/path_cache.h"
+#include "client/inode/rename_guard.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
 #include "client/meta/inspect_queue.h"
@@ -53,6 +55,7 @@ struct client {
     struct file_store *files;
     struct inode_table *inodes;
     struct name_hints *hints;
+    struct rename_guard *renames;
     struct dir_cache *listings;
     struct dir_placement *placement;
     struct layout_cache *layouts;

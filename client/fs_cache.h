@@ -37,6 +37,21 @@ void fs_cache_stop(struct client *client);
  * hook is running on return. */
 void fs_cache_detach(struct client *client);
 
+/* fs_lookup() for a cache that, like the kernel, completes a rename by itself
+ * if both names lead to one inode (client/inode/rename_guard.h). `thread` makes
+ * the call, or is 0 if unknown. If `*ret_is_alias` is set, the cache must take
+ * the entry for a different inode than any other entry.
+ * Additional error: -ESTALE resolve all names of the call again */
+MUST_CHECK int fs_cache_lookup(struct client *client,
+                               uint32_t thread,
+                               uint64_t parent,
+                               const char *name,
+                               struct fs_entry *ret_entry,
+                               bool *ret_is_alias);
+
+/* Call when such a cache requests attributes for `thread`. */
+void fs_cache_note_getattr(struct client *client, uint32_t thread);
+
 /* How the cache is to treat a file or directory that has just been opened. */
 struct fs_cache_mode {
     bool bypass;   /* do not cache what is read or written through it */

@@ -318,6 +318,7 @@ static bool add_with_attr(struct listing *listing,
     }
     inode_lookup_add(inode);
     inode_set_found_in(inode, parent);
+    inode_name_set(inode, parent, dirent.name);
     name_hints_set_shared(client->hints, parent, dirent.name, entry->ino,
                           stamp);
     return true;

@@ -12,6 +12,8 @@
  * hardly any names (see inode_lease.c), so most lookups end in that cache. */
 #include <string.h>
 
+#include "common/clock.h"
+
 #include "client/fs_impl.h"
 
 /* Attempts at a lookup whose inode disappears before its attributes arrive. */
@@ -307,6 +309,7 @@ static void finish(const struct lookup *lookup, struct fs_entry *ret_entry)
         client->hints, lookup->parent, lookup->name,
         inode_number(lookup->inode), lookup->stamp);
     inode_set_found_in(lookup->inode, lookup->parent);
+    inode_name_set(lookup->inode, lookup->parent, lookup->name);
     if (S_ISDIR(lookup->attr.mode)) {
         name_ms = inode_export_name(lookup->inode, lookup->parent,
                                     lookup->stamp, lookup->is_shared);
@@ -403,4 +406,82 @@ int fs_lookup(struct client *client,
         ret_entry->cache_ms = client->config.negative_ms;
     }
     return rc;
+}
+
+/* ---------------------------------------------------------- for the kernel */
+
+/* A rename_guard_has_name. */
+static bool has_name(void *client,
+                     uint64_t parent,
+                     const char *name,
+                     uint64_t ino)
+{
+    struct lookup lookup;
+
+    if (look_up(client, parent, name, &lookup) != 0) {
+        return false;
+    }
+    inode_put(lookup.inode);
+    return lookup.attr.ino == ino;
+}
+
+/* `rc` is the result of the lookup. */
+static enum rename_guard_verdict check_rename(const struct lookup *lookup,
+                                              int rc,
+                                              uint32_t thread,
+                                              int64_t began_ms)
+{
+    const struct rename_guard_lookup checked = {
+        .thread = thread,
+        .parent = lookup->parent,
+        .name = lookup->name,
+        .began_ms = began_ms,
+        .stamp = lookup->stamp,
+        .inode = rc == 0 ? lookup->inode : NULL,
+        .attr = &lookup->attr,
+        .has_name = has_name,
+        .context = lookup->client,
+    };
+
+    return rename_guard_check(lookup->client->renames, &checked);
+}
+
+int fs_cache_lookup(struct client *client,
+                    uint32_t thread,
+                    uint64_t parent,
+                    const char *name,
+                    struct fs_entry *ret_entry,
+                    bool *ret_is_alias)
+{
+    int64_t began_ms = clock_mono_ms();
+    enum rename_guard_verdict verdict;
+    struct lookup lookup;
+    int rc;
+
+    *ret_is_alias = false;
+    if (fs_check_name(name) != 0) {
+        return fs_lookup(client, parent, name, ret_entry);
+    }
+    rc = look_up(client, parent, name, &lookup);
+    verdict = check_rename(&lookup, rc, thread, began_ms);
+    if (rc != 0) {
+        ret_entry->cache_ms = client->config.negative_ms;
+        return rc;
+    }
+    if (verdict == RENAME_GUARD_REFUSE) {
+        inode_put(lookup.inode);
+        return -ESTALE;
+    }
+    finish(&lookup, ret_entry);
+    if (verdict == RENAME_GUARD_ALIAS) {
+        *ret_is_alias = true;
+        ret_entry->cache_ms = 0;
+        ret_entry->attr.cache_ms = 0;
+    }
+    return 0;
+}
+
+void fs_cache_note_getattr(struct client *client, uint32_t thread)
+{
+    rename_guard_note_getattr(client->renames, thread);
 }

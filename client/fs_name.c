@@ -209,6 +209,7 @@ int fs_create_inode(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
+    inode_name_set(*ret_inode, body->parent, name);
     body->name = wire_text(name);
     body->umask = caller->umask & 0777u;
     body->uid = caller->uid;
@@ -479,6 +480,7 @@ static int remove_name(struct client *client,
 
 int fs_unlink(struct client *client, uint64_t parent, const char *name)
 {
+    rename_guard_note_removal(client->renames, parent, name);
     return remove_name(client, parent, name, false);
 }
 

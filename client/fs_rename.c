@@ -395,6 +395,18 @@ static int rename_at_shard(struct client *client,
     return rc;
 }
 
+static void note_new_names(struct client *client,
+                           const struct rename *rename,
+                           unsigned flags)
+{
+    inode_name_move(client->inodes, rename->source, rename->new_parent,
+                    rename->new_name);
+    if (flags == RENAME_EXCHANGE) {
+        inode_name_move(client->inodes, rename->target, rename->parent,
+                        rename->name);
+    }
+}
+
 static int move_name(struct client *client,
                      struct rename *rename,
                      unsigned flags)
@@ -415,7 +427,16 @@ static int move_name(struct client *client,
     }
     rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
                                   : -EREMOTE;
-    return rc == -EREMOTE ? rename_at_shard(client, rename, flags) : rc;
+    if (rc == -EREMOTE) {
+        rc = rename_at_shard(client, rename, flags);
+    }
+    rename_guard_note_removal(client->renames, rename->parent, rename->name);
+    rename_guard_note_removal(client->renames, rename->new_parent,
+                              rename->new_name);
+    if (rc == 0) {
+        note_new_names(client, rename, flags);
+    }
+    return rc;
 }
 
 /* overlayfs requests RENAME_WHITEOUT when it moves a name that its lower layers

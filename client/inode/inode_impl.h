@@ -15,6 +15,10 @@
 /* See inode_orphan.c. */
 #define INODE_UNCONFIRMED_MAX 1024u
 
+/* The kernel starts a cache timeout when the waiting process resumes. On a busy
+ * machine that is up to this much later. */
+#define KERNEL_LATE_MS 200
+
 struct inode_xattr_entry;
 struct pages_waiter;
 struct pages_worker;
@@ -41,6 +45,17 @@ struct inode_pages {
     bool is_queued;
     bool is_invalidating;
     bool has_thread; /* a thread invalidates and calls the waiters */
+};
+
+/* See inode_name.h. */
+struct inode_name {
+    uint64_t hash;
+    /* The directory whose lease covers the name in use. For names in several
+     * directories it is the inode itself, whose ctime a rename changes. */
+    uint64_t covered_by;
+    inode_stamp stamp;     /* of that lease */
+    int64_t used_until_ms; /* clock_mono_ms(); 0: no name is in use */
+    bool is_exclusive;     /* the kind of that lease */
 };
 
 /* The latest stamps of inodes that are not in the table, by hash of the inode
@@ -111,6 +126,8 @@ struct inode {
     bool is_discardable;    /* see inode_discard_on_forget() */
     Gabion__Attr attr;      /* last known */
     struct inode_pages pages;
+    struct inode_name name;
+    int64_t uncached_until_ms; /* see inode_name_watch_walks() */
 };
 
 struct inode_table {
@@ -172,6 +189,15 @@ void inode_lookups_drop_locked(struct inode *inode, uint64_t n);
 bool inode_prune_from_kernel(struct inode_table *table,
                              const uint64_t *inos,
                              size_t n);
+
+/* inode_name.c --------------------------------------------------------------
+ */
+
+/* As inode_name_use(), for calls that begin up to `until_ms`. */
+void inode_name_use_locked(struct inode *inode,
+                           uint64_t parent,
+                           inode_stamp stamp,
+                           int64_t until_ms);
 
 /* inode_orphan.c ------------------------------------------------------------
  */

@@ -16,10 +16,6 @@
 
 #include "client/inode/inode_impl.h"
 
-/* The kernel starts a cache timeout when the waiting process resumes. On a busy
- * machine that is up to this much later. */
-#define KERNEL_LATE_MS 200
-
 /* The kernel's cache timeout for names, and how long it is 0 after a recall. */
 #define NAME_MS      50
 #define CONTENDED_MS 10000
@@ -175,6 +171,10 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
     if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
     }
+    if (inode->uncached_until_ms != 0 &&
+        clock_mono_ms() < inode->uncached_until_ms) {
+        ms = 0;
+    }
     inode_pages_export_attr_locked(inode, attr);
     if (ms > 0) {
         inode->attr_exported_ms = clock_mono_ms();
@@ -203,6 +203,8 @@ int64_t inode_export_name(struct inode *named,
     if (ms > 0) {
         inode->names_until_ms = clock_mono_ms() + NAME_MS + KERNEL_LATE_MS;
         named->named_until_ms = inode->names_until_ms;
+        inode_name_use_locked(named, directory, request_stamp,
+                              inode->names_until_ms);
     }
     (void)pthread_mutex_unlock(&table->lock);
     return ms;

@@ -8,6 +8,7 @@ client_sources += files(
   'inode.c',
   'inode_file.c',
   'inode_lookups.c',
+  'inode_name.c',
   'inode_orphan.c',
   'inode_own.c',
   'inode_pages.c',
@@ -17,6 +18,7 @@ client_sources += files(
   'layout_cache.c',
   'name_hints.c',
   'path_cache.c',
+  'rename_guard.c',
   'atime_writer.c',
   'lease_renewer.c',
 )

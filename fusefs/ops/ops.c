@@ -138,7 +138,7 @@ void ops_reply_error(fuse_req_t req, int rc)
 
 uint64_t ops_ino(const struct client *client, fuse_ino_t node)
 {
-    return node == FUSE_ROOT_ID ? fs_root(client) : node;
+    return node == FUSE_ROOT_ID ? fs_root(client) : node & ~OPS_NODE_ALIAS;
 }
 
 fuse_ino_t ops_node(const struct client *client, uint64_t ino)

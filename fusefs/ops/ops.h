@@ -59,6 +59,10 @@ static inline struct fs_file *ops_handle(const struct fuse_file_info *fi)
     return (struct fs_file *)(uintptr_t)fi->fh;
 }
 
+/* Marks a second node id of an inode: see fs_cache_lookup(). Inode numbers have
+ * 63 bits. */
+#define OPS_NODE_ALIAS (UINT64_C(1) << 63)
+
 /* Convert between FUSE node ids and inode numbers. The root of the mount is
  * always node 1. */
 uint64_t ops_ino(const struct client *client, fuse_ino_t node);

@@ -30,6 +30,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     struct fs_attr attr;
 
     if (fi == NULL) {
+        fs_cache_note_getattr(client, (uint32_t)fuse_req_ctx(req)->pid);
         reply_attr(req, fs_getattr(client, ino, &attr), &attr);
         return;
     }

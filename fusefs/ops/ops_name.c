@@ -16,7 +16,7 @@ static void reply_entry(fuse_req_t req, int rc, const struct fs_entry *entry)
     }
     param = ops_entry(client, entry);
     if (fuse_reply_entry(ops_end(req), &param) != 0) {
-        fs_forget(client, entry->ino, 1);
+        fs_forget(client, ops_ino(client, param.ino), 1);
     }
 }
 
@@ -25,10 +25,12 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct client *client = ops_begin(req);
     uint64_t ino = ops_ino(client, parent);
     struct fs_entry entry;
+    bool is_alias = false;
     /* A node id from open_by_handle_at(2) may be any number, such as the inode
      * number of the root, whose only valid id is 1. */
     int rc = ops_node(client, ino) == parent
-                 ? fs_lookup(client, ino, name, &entry)
+                 ? fs_cache_lookup(client, (uint32_t)fuse_req_ctx(req)->pid,
+                                   ino, name, &entry, &is_alias)
                  : -ESTALE;
 
     if (rc == -ENOENT && entry.cache_ms != 0) {
@@ -37,6 +39,9 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
         (void)fuse_reply_entry(ops_end(req), &negative);
     } else {
+        if (is_alias) {
+            entry.ino |= OPS_NODE_ALIAS;
+        }
         reply_entry(req, rc, &entry);
     }
 }

@@ -1,0 +1,126 @@
+#include "client/inode/inode_name.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+
+#include "client/inode/inode_impl.h"
+
+uint64_t inode_name_hash(uint64_t parent, const char *name)
+{
+    return hash_buffer(parent, name, strlen(name)) | 1u;
+}
+
+static void set_locked(struct inode *inode, uint64_t parent, const char *name)
+{
+    inode->name.hash = inode_name_hash(parent, name);
+}
+
+void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    set_locked(inode, parent, name);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+static void cover_locked(struct inode *inode, uint64_t ino, inode_stamp stamp)
+{
+    const struct inode *leased = inode_find_locked(inode->table, ino);
+
+    inode->name.covered_by = ino;
+    inode->name.is_exclusive = leased != NULL && inode_is_owned_locked(leased);
+    inode->name.stamp = inode->name.is_exclusive ? leased->owned : stamp;
+}
+
+void inode_name_move(struct inode_table *table,
+                     uint64_t ino,
+                     uint64_t parent,
+                     const char *name)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode != NULL) {
+        set_locked(inode, parent, name);
+        cover_locked(inode, parent, table->clock);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+bool inode_name_is(struct inode *inode, uint64_t hash)
+{
+    bool is_same;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_same = inode->name.hash == hash;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_same;
+}
+
+void inode_name_use_locked(struct inode *inode,
+                           uint64_t parent,
+                           inode_stamp stamp,
+                           int64_t until_ms)
+{
+    struct inode_name *name = &inode->name;
+    bool has_several =
+        name->covered_by != parent && clock_mono_ms() < name->used_until_ms;
+
+    cover_locked(inode, has_several ? inode->ino : parent, stamp);
+    name->used_until_ms = until_ms;
+}
+
+void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode_name_use_locked(inode, parent, stamp,
+                          clock_mono_ms() + KERNEL_LATE_MS);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+static bool is_covered_locked(const struct inode *inode)
+{
+    inode_stamp stamp = inode->name.stamp;
+    const struct inode *leased =
+        inode_find_locked(inode->table, inode->name.covered_by);
+
+    if (leased == NULL) {
+        return false;
+    }
+    if (inode->name.is_exclusive) {
+        return inode_is_owned_locked(leased) && leased->owned == stamp;
+    }
+    return inode_has_lease_locked(leased, stamp) &&
+           (leased->owned <= stamp || inode_is_owned_locked(leased));
+}
+
+bool inode_name_take_outdated(struct inode *inode, int64_t since_ms)
+{
+    struct inode_name *name = &inode->name;
+    bool is_outdated;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_outdated = name->used_until_ms != 0 && name->used_until_ms >= since_ms &&
+                  !is_covered_locked(inode);
+    if (is_outdated) {
+        name->used_until_ms = 0;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_outdated;
+}
+
+void inode_name_watch_walks(struct inode_table *table,
+                            uint64_t directory,
+                            int64_t ms)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, directory);
+    if (inode != NULL) {
+        inode->uncached_until_ms = clock_mono_ms() + ms;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_invalidate_kernel_attr(table, directory);
+}
