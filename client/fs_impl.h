@@ -284,6 +284,28 @@ void fs_append_release(const struct fs_file *handle);
 bool fs_wait_is_interrupted(const struct fs_caller *caller);
 void fs_wait_end(const struct fs_caller *caller);
 
+/* ---------------------------------------------------------------- fs_wal.c */
+
+/* Whether this is the lock that each user of a SQLite WAL index holds. */
+bool fs_wal_is_presence(const struct fs_file *handle,
+                        const Gabion__LockFile *lock);
+
+/* Check the result of file_locks_find() for such a lock.
+ * Errors: -ENOLCK, which is logged: another mount uses the database */
+MUST_CHECK int fs_wal_check_holder(const struct fs_file *handle,
+                                   const Gabion__LockFile *found);
+
+/* Call when such a lock has been granted. After an error it is released.
+ * Errors: -EBUSY try again; those of file_locks_find() and
+ * fs_wal_check_holder() */
+MUST_CHECK int fs_wal_admit(struct fs_file *handle,
+                            const Gabion__LockFile *lock);
+
+/* Call before any lock is set. Errors: those of fs_check_locks(), if it begins
+ * a transaction on a database that another mount may have taken over */
+MUST_CHECK int fs_wal_check_lock(const struct fs_file *handle,
+                                 const Gabion__LockFile *lock);
+
 /* ------------------------------------------------------------- fs_policy.c */
 
 /* Test for the extended attributes of the storage policy, set one and get one.

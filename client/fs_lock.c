@@ -20,7 +20,7 @@ struct completion {
 struct waiter {
     struct file_lock_wait wait;
     struct fs_caller caller;
-    struct inode *inode; /* borrowed from the open file */
+    struct fs_file *handle; /* borrowed */
     fs_done_cb *done;
 };
 
@@ -55,6 +55,14 @@ static Gabion__LockFile encode(const struct fs_file *handle,
             lock->length > 0 ? lock->start + lock->length - 1 : INT64_MAX;
     }
     return wire;
+}
+
+/* The result of a request for which file_locks_set() has returned `rc`. */
+static int admit(struct fs_file *handle, const Gabion__LockFile *lock, int rc)
+{
+    return rc == 0 && fs_wal_is_presence(handle, lock)
+               ? fs_wal_admit(handle, lock)
+               : rc;
 }
 
 static void report_granted(const void *argument)
@@ -114,8 +122,9 @@ static void wait_done(struct file_lock_wait *wait,
 {
     struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
 
+    rc = admit(waiter->handle, &wait->lock, rc);
     fs_wait_end(&waiter->caller);
-    complete(waiter->inode, rc, view,
+    complete(waiter->handle->inode, rc, view,
              (struct completion){ waiter->done, waiter->caller.context });
     free(waiter);
 }
@@ -137,7 +146,7 @@ static void start_wait(const struct fs_caller *caller,
     waiter->wait.is_cancelled = is_wait_cancelled;
     waiter->wait.done = wait_done;
     waiter->caller = *caller;
-    waiter->inode = handle->inode;
+    waiter->handle = handle;
     waiter->done = done;
     file_locks_wait(handle->client->locks, &waiter->wait);
 }
@@ -166,23 +175,36 @@ static bool may_release(struct file_locks *locks, const Gabion__LockFile *lock)
            file_locks_has(locks, lock->ino, lock->owner, lock->whole);
 }
 
+static int try_lock(struct fs_file *handle,
+                    const Gabion__LockFile *lock,
+                    struct file_lock_grant *ret_view)
+{
+    struct file_locks *locks = handle->client->locks;
+    int rc = fs_wal_check_lock(handle, lock);
+
+    if (rc == 0) {
+        rc = file_locks_set_leased(locks, lock, &handle->locks);
+    }
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    rc = may_release(locks, lock) ? file_flush_keep_errors(handle->file) : 0;
+    if (rc == 0) {
+        rc = file_locks_set(locks, lock, &handle->locks, ret_view);
+    }
+    return admit(handle, lock, rc);
+}
+
 void fs_setlk(const struct fs_caller *caller,
               struct fs_file *file,
               const struct fs_lock *lock,
               bool may_wait,
               fs_done_cb *done)
 {
-    struct file_locks *locks = file->client->locks;
     const Gabion__LockFile wire = encode(file, lock);
     struct file_lock_grant view = { .attr.ino = 0 };
-    int rc = file_locks_set_leased(locks, &wire, &file->locks);
+    int rc = try_lock(file, &wire, &view);
 
-    if (rc == -EREMOTE) {
-        rc = may_release(locks, &wire) ? file_flush_keep_errors(file->file) : 0;
-        if (rc == 0) {
-            rc = file_locks_set(locks, &wire, &file->locks, &view);
-        }
-    }
     if (rc == -EBUSY && lock->is_flock) {
         release_old_flock(file, &wire);
     }
@@ -205,6 +227,9 @@ int fs_getlk(struct fs_file *file,
     Gabion__LockFile found;
     int rc = file_locks_find(file->client->locks, &wire, &found);
 
+    if (rc == 0 && fs_wal_is_presence(file, &wire)) {
+        rc = fs_wal_check_holder(file, &found);
+    }
     if (rc != 0) {
         return rc;
     }

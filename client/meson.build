@@ -14,6 +14,7 @@ client_sources = files(
   'fs_policy.c',
   'fs_rename.c',
   'fs_setattr.c',
+  'fs_wal.c',
   'fs_xattr.c',
   'fs_xattr_prefetch.c',
 )

@@ -56,6 +56,8 @@ struct inode_name {
     inode_stamp stamp;     /* of that lease */
     int64_t used_until_ms; /* clock_mono_ms(); 0: no name is in use */
     bool is_exclusive;     /* the kind of that lease */
+    bool is_wal_index;
+    uint32_t database; /* hash of NAME in NAME-shm and NAME-wal; otherwise 0 */
 };
 
 /* The latest stamps of inodes that are not in the table, by hash of the inode

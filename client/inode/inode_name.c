@@ -6,6 +6,8 @@
 
 #include "client/inode/inode_impl.h"
 
+#define WAL_SUFFIX_LENGTH (sizeof "-wal" - 1)
+
 uint64_t inode_name_hash(uint64_t parent, const char *name)
 {
     return hash_buffer(parent, name, strlen(name)) | 1u;
@@ -13,7 +15,16 @@ uint64_t inode_name_hash(uint64_t parent, const char *name)
 
 static void set_locked(struct inode *inode, uint64_t parent, const char *name)
 {
+    size_t length = strlen(name);
+    size_t stem =
+        length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
+    bool is_index = strcmp(name + stem, "-shm") == 0;
+
     inode->name.hash = inode_name_hash(parent, name);
+    if (is_index || strcmp(name + stem, "-wal") == 0) {
+        inode->name.is_wal_index = is_index;
+        inode->name.database = (uint32_t)hash_buffer(parent, name, stem) | 1u;
+    }
 }
 
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
@@ -123,4 +134,34 @@ void inode_name_watch_walks(struct inode_table *table,
     }
     (void)pthread_mutex_unlock(&table->lock);
     inode_invalidate_kernel_attr(table, directory);
+}
+
+/* ------------------------------------------------------------------ SQLite */
+
+bool inode_name_is_wal_index(struct inode *inode)
+{
+    bool is_index;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_index = inode->name.is_wal_index;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_index;
+}
+
+bool inode_name_is_wal_of(struct inode_table *table,
+                          uint64_t log,
+                          uint64_t index)
+{
+    const struct inode *log_inode;
+    const struct inode *index_inode;
+    bool is_pair;
+
+    (void)pthread_mutex_lock(&table->lock);
+    log_inode = inode_find_locked(table, log);
+    index_inode = inode_find_locked(table, index);
+    is_pair = log_inode != NULL && !log_inode->name.is_wal_index &&
+              index_inode != NULL && index_inode->name.is_wal_index &&
+              log_inode->name.database == index_inode->name.database;
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_pair;
 }

@@ -34,3 +34,12 @@ bool inode_name_take_outdated(struct inode *inode, int64_t since_ms);
 void inode_name_watch_walks(struct inode_table *table,
                             uint64_t directory,
                             int64_t ms);
+
+/* Whether the inode is named NAME-shm, as the index of a SQLite write-ahead log
+ * is (client/fs_wal.c). */
+bool inode_name_is_wal_index(struct inode *inode);
+
+/* Whether `index` is such an index, and `log` is NAME-wal beside it. */
+bool inode_name_is_wal_of(struct inode_table *table,
+                          uint64_t log,
+                          uint64_t index);

@@ -206,8 +206,12 @@ static int take(struct file_locks *locks,
 static int give(struct file_locks *locks, const Gabion__LockFile *lock)
 {
     struct file_lock_grant unused;
-    int rc = held_submit(locks, lock, &unused);
+    int rc;
 
+    (void)pthread_mutex_lock(&locks->lock);
+    wal_locks_mark_locked(locks, lock);
+    (void)pthread_mutex_unlock(&locks->lock);
+    rc = held_submit(locks, lock, &unused);
     (void)pthread_mutex_lock(&locks->lock);
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
@@ -355,6 +359,7 @@ void file_locks_session_lost(struct file_locks *locks)
             lost_locks_add_locked(locks, &lock, held->holder);
         }
         held->is_held = false;
+        held->is_admitted = false;
         held_drop_locked(locks, held);
     }
     leased_locks_session_lost_locked(locks);

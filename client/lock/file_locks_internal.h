@@ -23,6 +23,7 @@ struct held {
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
     bool is_releasing;               /* being released */
+    bool is_admitted;                /* see wal_locks_admit() */
     int64_t due_ms;                  /* if closed: next release attempt */
 };
 
@@ -153,3 +154,11 @@ void leased_locks_release_locked(struct file_locks *locks,
 void leased_locks_session_lost_locked(struct file_locks *locks);
 
 void leased_locks_free(struct file_locks *locks);
+
+/* wal_locks.c ---------------------------------------------------------------
+ */
+
+/* If `lock` covers WAL_PRESENCE_BYTE, admit its owner, or end the admission if
+ * it is an unlock that is about to be sent. */
+void wal_locks_mark_locked(struct file_locks *locks,
+                           const Gabion__LockFile *lock);

@@ -128,6 +128,7 @@ void held_release_locked(struct file_locks *locks,
     lock.owner = owner;
     lock.whole = whole;
     lock.last = INT64_MAX;
+    wal_locks_mark_locked(locks, &lock);
     held_mark_locked(locks, &lock, true, -EINPROGRESS);
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, &lock, &unused);
@@ -173,6 +174,7 @@ int held_record_locked(struct file_locks *locks,
 
     if (held != NULL) {
         held->is_held = true;
+        wal_locks_mark_locked(locks, lock); /* granted under the lease */
     }
     return held != NULL ? 0 : -ENOMEM;
 }

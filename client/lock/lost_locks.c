@@ -4,7 +4,10 @@
  * has locked, by path, or through a child process. The kernel does not identify
  * the descriptor of fchmod(2) or of a dirty page either. A lost lock therefore
  * fences the whole file on this mount, until the close that would have released
- * the lock. Only descriptors that hold a new lock are exempt. */
+ * the lock. Only descriptors that hold a new lock are exempt.
+ *
+ * SQLite never locks its write-ahead log, so a lost lock on the log's index
+ * fences the log too. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -12,6 +15,7 @@
 #include "common/log.h"
 
 #include "client/file/file_fence.h"
+#include "client/inode/inode_name.h"
 #include "client/lock/file_locks_internal.h"
 
 /* How long a change waits for a lost lock to be closed. close(2) returns before
@@ -103,7 +107,8 @@ static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
 {
     const struct lost_lock *lost = locks->lost;
 
-    while (lost != NULL && lost->ino != ino) {
+    while (lost != NULL && lost->ino != ino &&
+           !inode_name_is_wal_of(locks->config.inodes, ino, lost->ino)) {
         lost = lost->next;
     }
     return lost != NULL;

@@ -4,5 +4,6 @@ client_sources += files(
   'lock_retry.c',
   'lock_ranges.c',
   'lost_locks.c',
+  'wal_locks.c',
   'leased_locks.c',
 )

@@ -34,6 +34,31 @@ static int try_lock(struct fs_caller caller,
     return await_result(&result);
 }
 
+/* SQLite tests the lock first, but another client may take it after that. */
+START_TEST(only_one_client_uses_a_wal_index)
+{
+    const struct fs_lock lock = {
+        .type = F_RDLCK, .owner = 1, .start = 128, .length = 1
+    };
+    const char *const names[] = { "db-shm", "other" };
+
+    (void)begin(_i);
+    for (size_t i = 0; i < 2; i++) {
+        struct fs_file *first = open_file(&a, make_file(names[i], ""), O_RDWR);
+        struct fs_file *second = open_file(&b, find(&b, names[i]), O_RDWR);
+        struct fs_lock neighbor = lock;
+
+        neighbor.owner = 2;
+        OK(try_lock(a, first, lock));
+        ck_assert_int_eq(try_lock(b, second, lock), i == 0 ? -ENOLCK : 0);
+        OK(try_lock(a, first, neighbor));
+        OK(fs_close(first, NULL, NULL));
+        OK(try_lock(b, second, lock));
+        OK(fs_close(second, NULL, NULL));
+    }
+}
+END_TEST
+
 START_TEST(the_next_lock_holder_sees_what_was_written)
 {
     struct fs_lock lock = {
@@ -120,6 +145,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
+        only_one_client_uses_a_wal_index,
         the_next_lock_holder_sees_what_was_written,
         flock_lasts_until_close_and_allows_appends,
         a_client_knows_whether_it_holds_a_lock,
