@@ -140,9 +140,11 @@ int daemon_write_pid(struct daemon *daemon,
         errmsg_set(msg, "cannot write pid file %s: %s", path, err_text(rc));
     }
     if (fd >= 0) {
+        char *absolute = realpath(path, NULL); /* the directory will change */
+
         (void)close(fd);
-        daemon->pid_file =
-            realpath(path, NULL); /* daemon_ready() changes directory */
+        free(daemon->pid_file);
+        daemon->pid_file = absolute;
     }
     return rc;
 }
@@ -172,34 +174,48 @@ static void send_report(struct daemon *daemon, int code, const char *text)
     }
 }
 
-void daemon_ready(struct daemon *daemon, bool has_log_file)
+static void leave_terminal(bool keeps_stderr)
 {
-    int null;
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
-    if (daemon->foreground) {
-        return;
-    }
     if (chdir("/") != 0) {
         log_debug("cannot change directory to /");
     }
-    null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (null >= 0) {
-        (void)dup2(null, STDIN_FILENO);
-        (void)dup2(null, STDOUT_FILENO);
+    if (null < 0) {
+        return;
     }
-    if (!has_log_file) {
-        int fd = -1;
+    (void)dup2(null, STDIN_FILENO);
+    (void)dup2(null, STDOUT_FILENO);
+    if (!keeps_stderr) {
+        (void)dup2(null, STDERR_FILENO);
+    }
+    (void)close(null);
+}
 
-        if (syslog_forwarder_start(&fd) == 0) {
-            (void)dup2(fd, STDERR_FILENO);
-            (void)close(fd);
-        } else if (null >= 0) {
-            (void)dup2(null, STDERR_FILENO);
-        }
+void daemon_detach(struct daemon *daemon, bool has_log_file)
+{
+    if (!daemon->foreground) {
+        leave_terminal(has_log_file);
+        (void)close(daemon->report_fd);
+        daemon->report_fd = -1;
     }
-    if (null >= 0) {
-        (void)close(null);
+}
+
+void daemon_ready(struct daemon *daemon, bool has_log_file)
+{
+    int fd = -1;
+
+    if (daemon->was_ready != NULL) {
+        *daemon->was_ready = true;
     }
+    if (daemon->foreground || daemon->is_respawned) {
+        return;
+    }
+    if (!has_log_file && syslog_forwarder_start(&fd) == 0) {
+        (void)dup2(fd, STDERR_FILENO);
+        (void)close(fd);
+    }
+    leave_terminal(has_log_file || fd >= 0);
     send_report(daemon, 0, "");
 }
 
@@ -208,7 +224,9 @@ void daemon_failed(struct daemon *daemon, int code, const char *text)
     /* Remove it first, because the caller may retry as soon as it has the
      * report. */
     daemon_remove_pid(daemon);
-    if (daemon->foreground) {
+    if (daemon->is_respawned) {
+        log_error("cannot mount again error=\"%s\"", text);
+    } else if (daemon->foreground) {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", text);
     } else {
         send_report(daemon, code, text);

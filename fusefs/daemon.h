@@ -15,9 +15,11 @@
 #define DAEMON_EXIT_MOUNT       32
 
 struct daemon {
-    int report_fd;   /* pipe to the parent; -1: none */
-    bool foreground; /* the process has not forked */
-    char *pid_file;  /* owned: absolute; NULL: none has been written */
+    int report_fd;     /* pipe to the parent; -1: none */
+    bool foreground;   /* the process has not forked */
+    char *pid_file;    /* owned: absolute; NULL: none has been written */
+    bool *was_ready;   /* shared with the parent of respawn.h; NULL: none */
+    bool is_respawned; /* this process replaces one that has crashed */
 };
 
 /* Fork, unless `foreground`. The parent waits in this function for the child's
@@ -43,10 +45,15 @@ MUST_CHECK int daemon_write_pid(struct daemon *daemon,
 /* Remove the pid file, before the process exits. */
 void daemon_remove_pid(struct daemon *daemon);
 
+/* Release the working directory and the descriptors of the mount command, and
+ * leave the report to a child process. Starts no thread. */
+void daemon_detach(struct daemon *daemon, bool has_log_file);
+
 /* Report that the mount is usable, so that the parent exits with 0. Detaches
  * stdin and stdout. Without a log file, redirects stderr to syslog(3). */
 void daemon_ready(struct daemon *daemon, bool has_log_file);
 
 /* Report that mounting has failed, so that the parent prints `text` and exits
- * with `code`. In the foreground, this process prints `text`. */
+ * with `code`. In the foreground, this process prints `text`; after a respawn,
+ * it logs it. */
 void daemon_failed(struct daemon *daemon, int code, const char *text);

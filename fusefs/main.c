@@ -12,6 +12,7 @@
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
+#include "fusefs/respawn.h"
 
 /* All later threads inherit the mask, so only the signal thread receives these
  * signals. */
@@ -48,7 +49,10 @@ static int run_in_background(const struct options *options,
         return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (daemon_open_log(options->log_file, &msg) != 0 ||
-        daemon_write_pid(&daemon, options->pid_file, &msg) != 0) {
+        daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
+        (options->respawn &&
+         respawn_start(&daemon, mountpoint, options->log_file != NULL, &msg) !=
+             0)) {
         daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
         return DAEMON_EXIT_MOUNT;
     }

@@ -6,6 +6,7 @@ fusefs_sources = files(
   'option_list.c',
   'options.c',
   'options_usage.c',
+  'respawn.c',
 )
 subdir('ops')
 

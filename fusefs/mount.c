@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -236,6 +237,44 @@ static int locate_own(struct mount *mount)
     return poll(&device, 1, 0) > 0 ? -ENOENT : rc;
 }
 
+/* Run a program with the mount point as its last argument, and return whether
+ * it succeeded. This process must not access its own mount: if it were killed
+ * meanwhile, it could not exit before replying to itself. */
+static bool run_on_mount(char *program, char *option, const char *mountpoint)
+{
+    char end[] = "--";
+    char *path = strdup(mountpoint);
+    char *argv[] = { program, option, end, path, NULL };
+    int status = -1;
+    pid_t pid;
+
+    if (path != NULL &&
+        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
+        (void)waitpid(pid, &status, 0);
+    }
+    free(path);
+    return status == 0;
+}
+
+/* Detach a mount whose client has died. This is left to the last moment,
+ * because programs can then write to the directory below it. */
+static int remove_dead(const char *mountpoint)
+{
+    char program[] = "fusermount3";
+    char lazy[] = "-uz";
+
+    if (!mountpoint_is_dead(mountpoint)) {
+        return 0;
+    }
+    log_info("replacing a dead mount mountpoint=%s", mountpoint);
+    if (umount2(mountpoint, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
+        run_on_mount(program, lazy, mountpoint)) {
+        return 0;
+    }
+    errmsg_set(&complaint, "it has a dead mount; remove that with 'umount -l'");
+    return -EBUSY;
+}
+
 static int attach(struct mount *mount, struct errmsg *msg)
 {
     int rc;
@@ -246,6 +285,9 @@ static int attach(struct mount *mount, struct errmsg *msg)
         rc = ops_attach_cache(&mount->ops);
     }
     (void)pthread_mutex_lock(&mount->lock);
+    if (rc == 0) {
+        rc = remove_dead(mount->mountpoint);
+    }
     if (rc == 0) {
         rc = mount_session(mount);
     }
@@ -289,25 +331,6 @@ static void detach(struct mount *mount)
 }
 
 /* ------------------------------------------------------------------ signals */
-
-/* Run a program with the mount point as its last argument, and return whether
- * it succeeded. This process must not access its own mount: if it were killed
- * meanwhile, it could not exit before replying to itself. */
-static bool run_on_mount(char *program, char *option, const char *mountpoint)
-{
-    char end[] = "--";
-    char *path = strdup(mountpoint);
-    char *argv[] = { program, option, end, path, NULL };
-    int status = -1;
-    pid_t pid;
-
-    if (path != NULL &&
-        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
-        (void)waitpid(pid, &status, 0);
-    }
-    free(path);
-    return status == 0;
-}
 
 /* Returns whether the mount has been removed. */
 static bool unmount(struct mount *mount, bool lazy)
@@ -500,13 +523,26 @@ static bool is_transient(int rc)
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN;
 }
 
+/* A respawned client keeps trying until the dead mount is unmounted. */
+static bool may_retry(const struct mount *mount, int64_t start_ms)
+{
+    return mount->daemon->is_respawned
+               ? mountpoint_is_dead(mount->mountpoint)
+               : clock_mono_ms() - start_ms < mount->options->retry_ms;
+}
+
 /* Another mount command may have succeeded while this one was waiting. Files
  * that have appeared in the directory are no reason to fail. */
 static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
 {
     char *path = NULL;
-    int rc = mountpoint_check(mount->mountpoint, true, &path, msg);
+    int rc;
 
+    if (mount->daemon->is_respawned && !mountpoint_is_dead(mount->mountpoint)) {
+        errmsg_set(msg, "%s has been unmounted or replaced", mount->mountpoint);
+        return -ECANCELED;
+    }
+    rc = mountpoint_check(mount->mountpoint, true, &path, msg);
     free(path);
     return rc;
 }
@@ -520,8 +556,7 @@ static int connect_with_retry(struct mount *mount, struct errmsg *msg)
     struct errmsg logged = { "" };
     int rc = connect_once(mount, msg);
 
-    while (is_transient(rc) &&
-           clock_mono_ms() - start_ms < mount->options->retry_ms) {
+    while (is_transient(rc) && may_retry(mount, start_ms)) {
         if (strcmp(msg->text, logged.text) != 0) {
             logged = *msg;
             log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
@@ -530,9 +565,7 @@ static int connect_with_retry(struct mount *mount, struct errmsg *msg)
         (void)nanosleep(&pause, NULL);
         rc = connect_once(mount, msg);
     }
-    return rc == 0 && mount->options->retry_ms > 0
-               ? recheck_mountpoint(mount, msg)
-               : rc;
+    return rc == 0 ? recheck_mountpoint(mount, msg) : rc;
 }
 
 /* Connect to the cluster, then mount. */

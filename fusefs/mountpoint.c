@@ -3,16 +3,24 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/log.h"
 
 #define FUSE_DEVICE "/dev/fuse"
 #define FUSE_TYPE   "fuse.gabion"
+
+/* A dead mount fails a request at once. One that takes this long has a client.
+ */
+#define PROBE_S 2u
 
 /* ---------------------------------------------------------------- mountinfo */
 
@@ -141,6 +149,62 @@ int mountpoint_locate(struct mountpoint_line *mount)
 
 /* ------------------------------------------------------------------- checks */
 
+static bool is_mounted(const char *path)
+{
+    struct mountpoint_line mount;
+
+    return mountpoint_find(path, &mount) == 0 &&
+           strcmp(mount.type, FUSE_TYPE) == 0;
+}
+
+/* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */
+static _Noreturn void probe(const char *path)
+{
+    const struct sigaction action = { .sa_handler = SIG_DFL };
+    struct statfs unused;
+    sigset_t none;
+
+    (void)close_range(0, UINT_MAX, 0);
+    (void)sigemptyset(&none);
+    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+    (void)sigaction(SIGALRM, &action, NULL);
+    (void)alarm(PROBE_S);
+    _exit(statfs(path, &unused) == 0 ||
+          (errno != ENOTCONN && errno != ECONNABORTED));
+}
+
+/* Only a fatal signal ends a FUSE request, so a child process makes it. */
+bool mountpoint_is_dead(const char *path)
+{
+    pid_t child = is_mounted(path) ? _Fork() : -1;
+    int status = -1;
+
+    if (child == 0) {
+        probe(path);
+    }
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status == 0;
+}
+
+/* realpath(3), which would access a dead mount if the path ended in a slash. */
+static char *resolve(const char *path)
+{
+    char trimmed[PATH_MAX];
+    size_t length = strlen(path);
+
+    while (length > 1 && path[length - 1] == '/') {
+        length--;
+    }
+    if (length >= sizeof trimmed) {
+        errno = ENAMETOOLONG;
+        return NULL;
+    }
+    memcpy(trimmed, path, length);
+    trimmed[length] = '\0';
+    return realpath(trimmed, NULL);
+}
+
 /* Errors: -ENOTEMPTY, those of opendir(3) */
 static int check_empty(const char *path)
 {
@@ -179,12 +243,13 @@ static int check_directory(const char *given,
                            bool nonempty,
                            struct errmsg *msg)
 {
-    struct mountpoint_line mount;
     struct stat stat;
     int rc;
 
-    if (mountpoint_find(path, &mount) == 0 &&
-        strcmp(mount.type, FUSE_TYPE) == 0) {
+    if (mountpoint_is_dead(path)) {
+        return 0;
+    }
+    if (is_mounted(path)) {
         errmsg_set(
             msg, "mountpoint %s: a Gabion filesystem is already mounted there",
             given);
@@ -216,7 +281,7 @@ int mountpoint_check(const char *path,
                      char **ret_path,
                      struct errmsg *msg)
 {
-    char *real = realpath(path, NULL);
+    char *real = resolve(path);
     int rc;
 
     if (real == NULL && errno == ENOTCONN) {

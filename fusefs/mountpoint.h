@@ -9,7 +9,8 @@
 
 /* Check that `path` is a directory that can be mounted on, and that FUSE is
  * available. On success `*ret_path` is its absolute path without symbolic
- * links, owned by the caller.
+ * links, owned by the caller. A dead mount there is no error: see
+ * mountpoint_is_dead().
  *
  * Errors, with the reason in `msg`:
  *         -ENOENT, -ENOTDIR, -EACCES ...  from resolving the path
@@ -21,6 +22,10 @@ MUST_CHECK int mountpoint_check(const char *path,
                                 bool nonempty,
                                 char **ret_path,
                                 struct errmsg *msg);
+
+/* Whether the topmost mount at the absolute `path` is a Gabion filesystem whose
+ * client has died. Takes a few seconds if its client does not respond. */
+bool mountpoint_is_dead(const char *path);
 
 /* One line of /proc/self/mountinfo. */
 struct mountpoint_line {

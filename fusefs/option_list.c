@@ -276,6 +276,7 @@ static const struct option_spec {
     { "metrics", FORM_VALUE, set_metrics, FIELD(metrics) },
     { "conf", FORM_VALUE, set_text, FIELD(conf) },
     { "nonempty", FORM_FLAG, set_true, FIELD(nonempty) },
+    { "respawn", FORM_FLAG, set_true, FIELD(respawn) },
     { "allow_other", FORM_FLAG, set_true, FIELD(allow_other) },
     { "remount", FORM_FLAG, set_true, FIELD(remount) },
     { "ro", FORM_FLAG, set_true, FIELD(read_only) },

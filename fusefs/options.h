@@ -54,6 +54,7 @@ struct options {
     bool sync_data;   /* sync: writes are durable */
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
+    bool respawn;     /* mount again after a crash */
     bool fake;        /* check everything, mount nothing (mount -f) */
     bool sloppy;      /* ignore unknown options (mount -s) */
     bool remount;     /* change the flags of an existing mount */

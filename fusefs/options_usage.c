@@ -21,6 +21,7 @@ static const char usage[] =
     "  hard                  retry calls without a time limit\n"
     "  retry=0               retry mounting while the cluster is unreachable:\n"
     "                        minutes, a time such as 30s, or 'infinity'\n"
+    "  respawn               mount again if the client process crashes\n"
     "  leases=yes            lease directories that no other mount uses;\n"
     "                        changes are durable after a second, or by fsync\n"
     "  dir_placement=auto    shard of a new directory: its parent's unless "

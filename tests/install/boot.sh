@@ -64,7 +64,7 @@ gabion cluster create /etc/gabion host1
 systemctl enable --now gabion-storaged@1
 until gabion status; do sleep 0.5; done
 gabion client add web /etc/gabion/web.pem --authority /etc/gabion/authority.pem
-echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,retry=infinity,x-systemd.mount-timeout=infinity,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
+echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,respawn,retry=infinity,x-systemd.mount-timeout=infinity,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
 systemctl daemon-reload
 systemctl start mnt-gabion.mount' >"$work/said" 2>&1 || fail "making a cluster"
 
@@ -80,6 +80,26 @@ echo "  boot took $((SECONDS - start)) s"
 [ -z "$(has_failed)" ] || fail "after the boot: $(has_failed)"
 [ "$(inside cat /mnt/gabion/first)" = kept ] || fail "what a program had written before the shutdown is lost"
 inside cmp /srv/closed /mnt/gabion/closed || fail "what was copied before the shutdown is lost"
+
+echo "a client that crashes, with the example units"
+inside sh -euc 'systemctl stop mnt-gabion.mount
+cp /usr/share/doc/gabion/examples/mnt-gabion.*mount /run/systemd/system
+sed -i s/,host2,host3// /run/systemd/system/mnt-gabion.mount
+systemctl daemon-reload' >"$work/said" 2>&1 || fail "installing the units"
+for unit in mnt-gabion.mount mnt-gabion.automount; do
+    inside systemctl start $unit
+    inside grep -qx kept /mnt/gabion/first || fail "$unit does not mount"
+    for crash in 1 2; do
+        client=$(inside pgrep -x gabion-fusefs)
+        inside kill -9 "$client"
+        wait_inside test ! -e "/proc/$client" || fail "the client does not end"
+        wait_inside grep -qx kept /mnt/gabion/first || fail "$unit: no mount after crash $crash"
+        wait_inside systemctl is-active mnt-gabion.mount || fail "$unit: not active after crash $crash"
+    done
+    inside systemctl stop mnt-gabion.mount $unit
+    wait_inside sh -c '! pgrep "gabion-(fusefs|respawn)"' || fail "$unit: a process is left"
+done
+[ -z "$(has_failed)" ] || fail "after the crashes: $(has_failed)"
 
 echo "no node at boot"
 inside systemctl disable gabion-storaged@1 2>/dev/null
