@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -20,6 +21,8 @@
 /* A check that is this late shows that this process did not run. */
 #define STALL_MS 250
 
+#define ARGS_MAX 32u
+
 #define DEADLINE_REASON "the deadline has passed"
 
 static int64_t on_grid(int64_t ms)
@@ -27,9 +30,22 @@ static int64_t on_grid(int64_t ms)
     return ms - ms % GRID_MS;
 }
 
-static grpc_channel *create_grpc(const struct rpc_route *route)
+/* gRPC's minimum backoff is its time limit for a connection attempt. */
+static grpc_channel *create_grpc(const struct rpc_channel *channel)
 {
-    return grpc_channel_create(route->target, route->credentials, route->args);
+    const struct rpc_route *route = channel->route;
+    grpc_arg list[ARGS_MAX];
+    const grpc_channel_args args = { route->args->num_args, list };
+
+    assert(args.num_args <= ARGS_MAX);
+    for (size_t i = 0; i < args.num_args; i++) {
+        list[i] = route->args->args[i];
+        if (channel->is_patient &&
+            strcmp(list[i].key, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS) == 0) {
+            list[i].value.integer = RPC_CHANNEL_PATIENT_MS;
+        }
+    }
+    return grpc_channel_create(route->target, route->credentials, &args);
 }
 
 /* ---------------------------------------------------------------- exchanges */
@@ -145,7 +161,7 @@ static void send_probe(struct rpc_channel *channel)
     bool is_separate = is_saturated(channel);
 
     channel->probe =
-        rpc_probe_start(is_separate ? create_grpc(route) : channel->grpc,
+        rpc_probe_start(is_separate ? create_grpc(channel) : channel->grpc,
                         is_separate, rpc_timers_cq(route->timers));
     channel->probed_ms = clock_mono_ms();
     channel->verdict_ms = on_grid(channel->probed_ms + PROBE_MS);
@@ -192,7 +208,8 @@ bool rpc_channel_check(struct rpc_channel *channel,
 
 /* --------------------------------------------------------------- life cycle */
 
-struct rpc_channel *rpc_channel_new(const struct rpc_route *route)
+struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
+                                    bool is_patient)
 {
     struct rpc_channel *channel = calloc(1, sizeof *channel);
 
@@ -200,6 +217,7 @@ struct rpc_channel *rpc_channel_new(const struct rpc_route *route)
         return NULL;
     }
     channel->route = route;
+    channel->is_patient = is_patient;
     TAILQ_INIT(&channel->exchanges);
     channel->probe_ms = INT64_MAX;
     if (route->target[0] != '\0') {
@@ -218,7 +236,7 @@ void rpc_channel_open(struct rpc_channel *channel)
     struct rpc_exchange *exchange;
 
     assert(rpc_channel_is_pending(channel));
-    channel->grpc = create_grpc(channel->route);
+    channel->grpc = create_grpc(channel);
     note_reply(channel, clock_mono_ms());
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
         if (exchange->call == NULL) {

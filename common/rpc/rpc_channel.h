@@ -12,6 +12,9 @@
 
 #include "common/rpc/rpc_lookup.h"
 
+/* How long a patient channel may take to connect. Others have a second. */
+#define RPC_CHANNEL_PATIENT_MS 8000
+
 struct rpc_probe;
 struct rpc_timers;
 
@@ -53,6 +56,7 @@ struct rpc_channel {
     const char *close_reason;             /* static; NULL unless closed */
     TAILQ_HEAD(, rpc_exchange) exchanges; /* borrowed */
     size_t n_exchanges;
+    bool is_patient;
 
     int64_t replied_ms; /* the server's last reply */
     int64_t probe_ms;   /* when to probe; INT64_MAX: no reply is expected */
@@ -63,7 +67,8 @@ struct rpc_channel {
 
 /* Create a channel, which is open if the route has a target. It connects on its
  * first use. Returns NULL when out of memory. */
-struct rpc_channel *rpc_channel_new(const struct rpc_route *route);
+struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
+                                    bool is_patient);
 
 /* It must have no exchanges. */
 void rpc_channel_free(struct rpc_channel *channel);

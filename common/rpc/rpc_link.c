@@ -1,7 +1,10 @@
 /* While the current channel has failed, calls on it fail at once. gRPC retries
  * its connection, but only at the same addresses and only while its timers run.
  * The link therefore also tries a new channel every RETRY_MS, and continues
- * with whichever of the two connects. */
+ * with whichever of the two connects.
+ *
+ * No call waits for such a new channel, so it is *patient*. A busy process that
+ * aborted all its handshakes after a second would never complete one. */
 #include "common/rpc/rpc_link.h"
 
 #include <assert.h>
@@ -15,7 +18,7 @@
 #define RETRY_MS 1000
 
 /* How long a new channel may take to connect, and calls wait for a look-up. */
-#define ATTEMPT_MS 8000
+#define ATTEMPT_MS RPC_CHANNEL_PATIENT_MS
 
 /* How often a link without a connection is checked. */
 #define CHECK_MS 250
@@ -49,7 +52,8 @@ static void on_resolved(void *context)
 static struct rpc_channel *add_channel_locked(struct rpc_link *link,
                                               int64_t now_ms)
 {
-    struct rpc_channel *channel = rpc_channel_new(&link->route);
+    struct rpc_channel *channel =
+        rpc_channel_new(&link->route, link->current != NULL);
 
     if (channel != NULL) {
         LIST_INSERT_HEAD(&link->channels, channel, link);
@@ -197,6 +201,10 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     (void)pthread_mutex_lock(&link->lock);
     link->used_ms = now_ms;
     try_next_locked(link);
+    if (link->current != NULL && link->current->is_patient &&
+        rpc_channel_state(link->current, false) == GRPC_CHANNEL_IDLE) {
+        link->current = link->next = NULL; /* the call would wait for it */
+    }
     if (link->current == NULL) {
         link->current = add_channel_locked(link, now_ms);
         link->is_outdated = false;

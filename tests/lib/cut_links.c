@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "tests/lib/loopback.h"
 
 #define NODES_MAX 8u
@@ -27,6 +28,7 @@ struct link {
 struct pipe {
     const struct link *link;
     int fd[2];
+    int64_t opens_ms; /* nothing is forwarded before */
 };
 
 struct cut_links {
@@ -34,6 +36,7 @@ struct cut_links {
     struct link links[NODES_MAX][NODES_MAX]; /* from, to */
     bool is_cut[NODES_MAX];                  /* atomic */
     bool is_stopping;                        /* atomic */
+    _Atomic int64_t delay_ms;
     pthread_t thread;
     struct pipe pipes[PIPES_MAX]; /* the thread's, as all that follows */
     size_t n_pipes;
@@ -91,7 +94,8 @@ static void set_no_delay(int fd)
 static void take_connection(struct cut_links *links, const struct link *link)
 {
     struct sockaddr_in address = loopback(link->target);
-    struct pipe pipe = { .link = link };
+    struct pipe pipe = { .link = link,
+                         .opens_ms = clock_mono_ms() + links->delay_ms };
 
     pipe.fd[0] = accept4(link->listener, NULL, NULL, SOCK_CLOEXEC);
     if (pipe.fd[0] < 0) {
@@ -173,7 +177,8 @@ static void *run(void *context)
             polled[i] = watch(all[i].listener, is_cut(links, &all[i]));
         }
         for (size_t i = 0; i < links->n_pipes; i++) {
-            bool ignored = is_cut(links, links->pipes[i].link);
+            bool ignored = is_cut(links, links->pipes[i].link) ||
+                           clock_mono_ms() < links->pipes[i].opens_ms;
 
             polled[n_links + 2 * i] = watch(links->pipes[i].fd[0], ignored);
             polled[n_links + 2 * i + 1] = watch(links->pipes[i].fd[1], ignored);
@@ -222,6 +227,11 @@ int cut_links_port(const struct cut_links *links, uint32_t from, uint32_t to)
 void cut_links_set(struct cut_links *links, uint32_t node, bool is_cut_off)
 {
     __atomic_store_n(&links->is_cut[node], is_cut_off, __ATOMIC_SEQ_CST);
+}
+
+void cut_links_delay(struct cut_links *links, int64_t ms)
+{
+    links->delay_ms = ms;
 }
 
 void cut_links_free(struct cut_links *links)

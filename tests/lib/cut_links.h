@@ -18,5 +18,8 @@ int cut_links_port(const struct cut_links *links, uint32_t from, uint32_t to);
 /* Cut the node off from all others, or join it to them again. */
 void cut_links_set(struct cut_links *links, uint32_t node, bool is_cut);
 
+/* Hold back the first bytes of each new connection for `ms`. */
+void cut_links_delay(struct cut_links *links, int64_t ms);
+
 /* NULL is allowed. */
 void cut_links_free(struct cut_links *links);

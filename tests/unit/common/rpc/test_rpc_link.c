@@ -171,6 +171,15 @@ START_TEST(a_restarted_server_is_reconnected)
 }
 END_TEST
 
+/* Here gRPC's timers run, because they are what aborts a connection attempt. */
+START_TEST(a_slow_handshake_completes)
+{
+    is_clock_behind = false;
+    cut_links_delay(proxy, 2500);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
 START_TEST(short_calls_detect_an_unresponsive_connection)
 {
     rpc_sync_until_served(PATIENCE_MS);
@@ -267,6 +276,7 @@ int main(void)
     tcase_add_loop_test(tcase, grpc_sends_no_keepalive_pings, 0, 3);
     tcase_add_test(tcase, calls_and_waits_time_out);
     tcase_add_test(tcase, a_restarted_server_is_reconnected);
+    tcase_add_test(tcase, a_slow_handshake_completes);
     tcase_add_test(tcase, short_calls_detect_an_unresponsive_connection);
     tcase_add_loop_test(tcase, held_calls_last_as_long_as_the_server_responds,
                         0, 2);
