@@ -269,7 +269,7 @@ static int add_nodes(const struct machine *machine, struct errmsg *msg)
         if (rc == 0) {
             (void)fprintf(setup->file, "%s is added as node %" PRIu32 ".\n",
                           setup->disks->data[i], node);
-            rc = host_setup_start(setup, node, 1, msg);
+            rc = host_setup_join(setup, node, 1, msg);
         }
     }
     return rc;
@@ -444,7 +444,7 @@ static int replace(struct machine *machine,
                       "rebuilds it\nin the background, and 'gabion repair' "
                       "waits for that.\n",
                       conf->id, setup->disks->data[0]);
-        rc = host_setup_start(setup, conf->id, 1, msg);
+        rc = host_setup_join(setup, conf->id, 1, msg);
     }
     return rc;
 }

@@ -7,6 +7,9 @@
 
 #include "ctl/host/host_service.h"
 #include "ctl/node_files.h"
+#include "ctl/node_wait.h"
+
+#define REGISTER_MS 120000
 
 /* The packaged unit reads the configuration only from NODE_FILES_DIR. */
 static bool has_units(const struct host_setup *setup)
@@ -109,6 +112,12 @@ int host_setup_put_node(const struct host_setup *setup,
     return rc == 0 ? node_files_put_conf(setup->dir, &conf, msg) : rc;
 }
 
+static bool starts_services(const struct host_setup *setup)
+{
+    return has_units(setup) && setup->disks->n > 0 && !setup->is_manual &&
+           host_service_has_systemd();
+}
+
 int host_setup_start(const struct host_setup *setup,
                      uint32_t first,
                      uint32_t n,
@@ -122,8 +131,7 @@ int host_setup_start(const struct host_setup *setup,
     }
     (void)fprintf(setup->file, " %" PRIu32 ", set up in %s. ", first + n - 1,
                   setup->dir);
-    if (is_service && setup->disks->n > 0 && !setup->is_manual &&
-        host_service_has_systemd()) {
+    if (starts_services(setup)) {
         (void)fprintf(setup->file, "Starting %s.\n", n > 1 ? "them" : "it");
         (void)fflush(setup->file);
         return host_service_start(first, n, msg);
@@ -139,4 +147,20 @@ int host_setup_start(const struct host_setup *setup,
                       setup->dir, first + i);
     }
     return 0;
+}
+
+int host_setup_join(const struct host_setup *setup,
+                    uint32_t first,
+                    uint32_t n,
+                    struct errmsg *msg)
+{
+    int rc = host_setup_start(setup, first, n, msg);
+
+    if (rc == 0 && starts_services(setup) &&
+        !node_wait_registered(setup->dir, first, n, REGISTER_MS)) {
+        (void)fputs("The cluster has not confirmed the start yet: see 'gabion "
+                    "node list' and\njournalctl -u 'gabion-storaged@*'.\n",
+                    setup->file);
+    }
+    return rc;
 }

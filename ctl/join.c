@@ -307,7 +307,7 @@ int join_cluster(const char *text,
          attempt.offset++) {
         rc = join_node(&attempt, hosts, n_hosts, setup, msg);
     }
-    return rc == 0 ? host_setup_start(setup, attempt.token.node,
-                                      attempt.token.n_nodes, msg)
+    return rc == 0 ? host_setup_join(setup, attempt.token.node,
+                                     attempt.token.n_nodes, msg)
                    : rc;
 }

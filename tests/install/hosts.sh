@@ -209,7 +209,9 @@ expect_no_rebuild "with a new disk" "$before" 1 2
 
 new_host 4 2G
 manual 1 hosts "Add a host" 1
+on 4 touch /run/gabion-slow-start
 manual 4 hosts "Add a host" 2 "$(printed_tokens)"
+on 4 rm /run/gabion-slow-start
 on 4 gabion node list | awk '/host4/ { n += $4 == 200 && $NF == 4 } END { exit n != 4 }' ||
     fail "the new nodes lack their weights or replicas: $(on 4 gabion node list)"
 new_disk 2 disk5 512M
