@@ -87,6 +87,10 @@ cp /usr/share/doc/gabion/examples/mnt-gabion.*mount /run/systemd/system
 sed -i s/,host2,host3// /run/systemd/system/mnt-gabion.mount
 systemctl daemon-reload' >"$work/said" 2>&1 || fail "installing the units"
 for unit in mnt-gabion.mount mnt-gabion.automount; do
+    if [ $unit = mnt-gabion.automount ] && ! inside test -e /dev/autofs; then
+        echo "  $unit is not tested: the kernel has no autofs"
+        continue
+    fi
     inside systemctl start $unit
     inside grep -qx kept /mnt/gabion/first || fail "$unit does not mount"
     for crash in 1 2; do

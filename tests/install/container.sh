@@ -34,6 +34,7 @@ urandom 1 9
 tty 5 0
 fuse 10 229
 DEVICES
+! grep -qw autofs /proc/filesystems || mknod -m 644 dev/autofs c 10 235
 mkdir dev/pts dev/shm
 mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx

@@ -45,9 +45,12 @@ START_TEST(only_one_client_uses_a_wal_index)
     (void)begin(_i);
     for (size_t i = 0; i < 2; i++) {
         struct fs_file *first = open_file(&a, make_file(names[i], ""), O_RDWR);
-        struct fs_file *second = open_file(&b, find(&b, names[i]), O_RDWR);
         struct fs_lock neighbor = lock;
+        struct fs_file *second;
+        struct fs_entry entry;
 
+        OK(fs_lookup(b.client, dir, names[i], &entry));
+        second = open_file(&b, entry.ino, O_RDWR);
         neighbor.owner = 2;
         OK(try_lock(a, first, lock));
         ck_assert_int_eq(try_lock(b, second, lock), i == 0 ? -ENOLCK : 0);
