@@ -27,15 +27,15 @@
 #include "client/inode/inode.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/lease_renewer.h"
-#include "client/inode/name_hints.h"
-#include "client/inode/path_cache.h"
-#include "client/inode/rename_guard.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
 #include "client/meta/inspect_queue.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
+#include "client/name/name_hints.h"
+#include "client/name/path_cache.h"
+#include "client/name/rename_guard.h"
 
 /* All members are owned, and set for the lifetime of the client. */
 struct client {

@@ -38,7 +38,7 @@ void fs_cache_stop(struct client *client);
 void fs_cache_detach(struct client *client);
 
 /* fs_lookup() for a cache that, like the kernel, completes a rename by itself
- * if both names lead to one inode (client/inode/rename_guard.h). `thread` makes
+ * if both names lead to one inode (client/name/rename_guard.h). `thread` makes
  * the call, or is 0 if unknown. If `*ret_is_alias` is set, the cache must take
  * the entry for a different inode than any other entry.
  * Additional error: -ESTALE resolve all names of the call again */

@@ -7,7 +7,7 @@
 
 #include "ctl/host/host_service.h"
 #include "ctl/node_files.h"
-#include "ctl/node_wait.h"
+#include "ctl/util/node_wait.h"
 
 #define REGISTER_MS 120000
 
@@ -149,6 +149,16 @@ int host_setup_start(const struct host_setup *setup,
     return 0;
 }
 
+static bool wait_registered(const char *dir, uint32_t first, uint32_t n)
+{
+    char conf[NODE_FILES_PATH_SIZE];
+    char identity[NODE_FILES_PATH_SIZE];
+
+    return node_files_path(dir, "cluster.conf", conf, NULL) == 0 &&
+           node_files_identity(dir, first, identity, NULL) == 0 &&
+           node_wait_registered(conf, identity, first, n, REGISTER_MS);
+}
+
 int host_setup_join(const struct host_setup *setup,
                     uint32_t first,
                     uint32_t n,
@@ -157,7 +167,7 @@ int host_setup_join(const struct host_setup *setup,
     int rc = host_setup_start(setup, first, n, msg);
 
     if (rc == 0 && starts_services(setup) &&
-        !node_wait_registered(setup->dir, first, n, REGISTER_MS)) {
+        !wait_registered(setup->dir, first, n)) {
         (void)fputs("The cluster has not confirmed the start yet: see 'gabion "
                     "node list' and\njournalctl -u 'gabion-storaged@*'.\n",
                     setup->file);

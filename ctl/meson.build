@@ -12,7 +12,6 @@ ctl_sources = files(
   'mounts.c',
   'node.c',
   'node_files.c',
-  'node_wait.c',
   'path_policy.c',
   'realm.c',
   's3_user.c',

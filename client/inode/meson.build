@@ -16,9 +16,6 @@ client_sources += files(
   'inode_lease.c',
   'inode_xattr.c',
   'layout_cache.c',
-  'name_hints.c',
-  'path_cache.c',
-  'rename_guard.c',
   'atime_writer.c',
   'lease_renewer.c',
 )

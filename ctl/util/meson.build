@@ -4,6 +4,7 @@ ctl_sources += files(
   'newest_map.c',
   'node_name.c',
   'node_set.c',
+  'node_wait.c',
   'shard_call.c',
   'shard_session.c',
   'size_text.c',

@@ -112,7 +112,8 @@ def every_exchange_counts(top, _):
 
     def work(mount):
         for _ in range(4):
-            rc = libc.renameat2(AT_FDCWD, bytes(mount / one), AT_FDCWD, bytes(mount / two), RENAME_EXCHANGE)
+            rc = libc.renameat2(AT_FDCWD, bytes(mount / one), AT_FDCWD, bytes(mount / two),
+                                RENAME_EXCHANGE)
             assert rc == 0, os.strerror(ctypes.get_errno())
 
     for _ in range(N_JOBS // 2):
@@ -150,6 +151,6 @@ def moved_paths_are_usable(first, second):
     os.listdir(second + "/a2/b2/c2")
 
 
-checks.run([within_a_directory, across_shards, directories, files_with_another_link, names_cached_by_a_listing,
-            requeued_jobs, a_name_as_a_lock, every_exchange_counts, hard_links_stay, moved_names_are_usable,
-            moved_paths_are_usable], *MOUNTS[:2])
+checks.run([within_a_directory, across_shards, directories, files_with_another_link,
+            names_cached_by_a_listing, requeued_jobs, a_name_as_a_lock, every_exchange_counts,
+            hard_links_stay, moved_names_are_usable, moved_paths_are_usable], *MOUNTS[:2])

@@ -39,7 +39,7 @@ def insert(path, n=1):
 
 def expect_rows(path, n):
     with connect(path) as db:
-        found = db.execute("SELECT count(v), (SELECT * FROM pragma_integrity_check) FROM t").fetchone()
+        found, = db.execute("SELECT count(v), (SELECT * FROM pragma_integrity_check) FROM t")
     assert found == (n, "ok"), (found, n)
 
 
@@ -51,7 +51,8 @@ def the_second_mount_waits_its_turn(first, second):
             assert not succeeds(refused, "SELECT * FROM t") and not succeeds(refused, INSERT)
             subprocess.run(["sqlite3", user, INSERT], check=True)
             db.execute("BEGIN IMMEDIATE")
-            assert b"locked" in subprocess.run(["sqlite3", user, INSERT], capture_output=True).stderr
+            blocked = subprocess.run(["sqlite3", user, INSERT], capture_output=True)
+            assert b"locked" in blocked.stderr
             db.close()
             refused.execute(INSERT)
         expect_rows(user, 3 * (n + 1))
@@ -89,9 +90,11 @@ def the_program_is_killed(first, second):
 
 def the_first_mount_dies_and_returns(first, second):
     create(first)
-    old = subprocess.Popen(["sqlite3", first], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    old = subprocess.Popen(["sqlite3", first], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                           text=True)
     with old, connect(second) as new:
-        print(f"{INSERT}; PRAGMA synchronous=OFF; BEGIN; {INSERT}; {INSERT}; SELECT 1;", file=old.stdin, flush=True)
+        print(f"{INSERT}; PRAGMA synchronous=OFF; BEGIN; {INSERT}; {INSERT}; SELECT 1;",
+              file=old.stdin, flush=True)
         assert old.stdout.readline() == "1\n"
         os.kill(int(PID), signal.SIGSTOP)
         try:
@@ -105,5 +108,6 @@ def the_first_mount_dies_and_returns(first, second):
     expect_rows(first, 3)
 
 
-checks.run([the_second_mount_waits_its_turn, one_mount_is_never_refused, racing_programs_lose_nothing,
-            the_program_is_killed, the_first_mount_dies_and_returns], FIRST, SECOND)
+checks.run([the_second_mount_waits_its_turn, one_mount_is_never_refused,
+            racing_programs_lose_nothing, the_program_is_killed, the_first_mount_dies_and_returns],
+           FIRST, SECOND)

@@ -12,7 +12,7 @@
 #include "tests/run_suite.h"
 
 #include "client/inode/inode.h"
-#include "client/inode/name_hints.h"
+#include "client/name/name_hints.h"
 
 #define ATTR_MS 60000
 

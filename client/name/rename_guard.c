@@ -3,7 +3,7 @@
  * (fuse_dentry_revalidate()). That one must be refused too, whereas the same
  * lookup in a repeated call must pass. A repeated call first checks the
  * directory's permissions, which inode_name_watch_walks() makes visible. */
-#include "client/inode/rename_guard.h"
+#include "client/name/rename_guard.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "client/inode/name_hints.h"
+#include "client/name/name_hints.h"
 
 #include <errno.h>
 #include <pthread.h>

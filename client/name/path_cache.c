@@ -1,4 +1,4 @@
-#include "client/inode/path_cache.h"
+#include "client/name/path_cache.h"
 
 #include <errno.h>
 #include <pthread.h>

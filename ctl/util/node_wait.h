@@ -7,10 +7,11 @@
 #include <stdint.h>
 
 /* Wait until the cluster map has a live data directory for the `n` nodes from
- * `first` on, whose files are in `dir`. Does not wait for a cluster that is not
- * formed yet. Returns false after `timeout_ms`, or if the files are unreadable.
- */
-bool node_wait_registered(const char *dir,
+ * `first` on. The paths are those of cluster.conf and of an identity file. Does
+ * not wait for a cluster that is not formed yet. Returns false after
+ * `timeout_ms`, or if the files are unreadable. */
+bool node_wait_registered(const char *conf_path,
+                          const char *identity_path,
                           uint32_t first,
                           uint32_t n,
                           int64_t timeout_ms);

@@ -1,10 +1,9 @@
-#include "ctl/node_wait.h"
+#include "ctl/util/node_wait.h"
 
 #include <stdlib.h>
 #include <time.h>
 
 #include "common/clock.h"
-#include "ctl/node_files.h"
 #include "proto/cluster_client.h"
 
 #define POLL_NS 200000000
@@ -73,19 +72,17 @@ static bool poll_others(struct rpc_client *rpc,
     return is_done;
 }
 
-bool node_wait_registered(const char *dir,
+bool node_wait_registered(const char *conf_path,
+                          const char *identity_path,
                           uint32_t first,
                           uint32_t n,
                           int64_t timeout_ms)
 {
-    char path[NODE_FILES_PATH_SIZE];
     struct cluster_map *conf = NULL;
     struct rpc_client *rpc = NULL;
     struct errmsg unused;
-    bool is_done = node_files_path(dir, "cluster.conf", path, &unused) == 0 &&
-                   cluster_map_load(path, &conf, &unused) == 0 &&
-                   node_files_identity(dir, first, path, &unused) == 0 &&
-                   cluster_client_new(path, &rpc, &unused) == 0 &&
+    bool is_done = cluster_map_load(conf_path, &conf, &unused) == 0 &&
+                   cluster_client_new(identity_path, &rpc, &unused) == 0 &&
                    poll_others(rpc, conf, first, n, timeout_ms);
 
     rpc_client_free(rpc);
