@@ -181,7 +181,7 @@ bool apply_is_set_outdated(const struct apply *apply,
 void apply_report_last_write(const struct apply *apply,
                              const struct meta_inode *inode);
 
-/* Whole-file helpers (apply_publish.c).
+/* Whole-file helpers (apply_whole.c).
  *
  * An empty regular file without a name. */
 struct meta_inode apply_new_file(const struct apply *apply,

@@ -9,7 +9,6 @@ storaged_sources += files(
   'apply_move.c',
   'apply_namespace.c',
   'apply_part.c',
-  'apply_publish.c',
   'apply_refuse.c',
   'apply_repair.c',
   'apply_rewrite_note.c',
