@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -29,8 +30,10 @@
 /* The time that a step spends on sparse objects before files get their turn. */
 #define EMPTYING_MS 20000
 
-/* After a failure. */
-#define BACK_OFF_MS 10000
+/* After a failure. A copy that some nodes refuse leaves orphans on the others,
+ * so the pause grows while that lasts. */
+#define BACK_OFF_MS     10000
+#define BACK_OFF_MS_MAX 600000
 
 /* How long unreadable data is skipped. */
 #define UNREADABLE_MS ((int64_t)600 * 1000)
@@ -50,6 +53,7 @@ struct rewriter {
     uint64_t last_small;       /* of this scan: rewrite_plan_small_files() */
     struct sparse_objects sparse;
     struct busy_files busy;
+    int64_t refused_ms; /* the last pause for a refused copy; 0: none */
     struct backoff_set unreadable; /* notes, by ino and mark */
     struct backoff_set unpackable; /* packer_scan.failed */
     struct rate_meter rate_meter;
@@ -470,6 +474,12 @@ static int64_t rewriter_step(void *context)
         log_warn("cannot rewrite objects, will retry error=\"%s\"",
                  err_text(rc));
     }
+    if (rc == -ENOSPC || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
+        rewriter->refused_ms =
+            MIN(MAX(2 * rewriter->refused_ms, BACK_OFF_MS), BACK_OFF_MS_MAX);
+        return rewriter->refused_ms;
+    }
+    rewriter->refused_ms = 0;
     return rc != 0 ? BACK_OFF_MS : LOOK_MS;
 }
 
