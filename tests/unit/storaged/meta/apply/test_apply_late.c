@@ -1,0 +1,135 @@
+/* Ops that have outlived their lease, and ops that depend on others. */
+#include <errno.h>
+
+#include <check.h>
+
+#include "common/feature.h"
+#include "tests/lib/meta_commit.h"
+#include "tests/run_suite.h"
+
+/* The mount under test. The fixture's own ops have another writer. */
+#define WRITER 77u
+
+static struct meta_fixture f;
+static Gabion__SeenVersions seen;
+
+static void setup(void)
+{
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+
+    meta_fixture_open(&f);
+    migrate.feature_level = FEATURE_LEVEL_MAX;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    gabion__seen_versions__init(&seen);
+    seen.ino = meta_fixture_file(&f, META_ROOT_INO, "f");
+    ck_assert_int_eq(meta_fixture_write(&f, seen.ino, 0, 100), 0);
+    ck_assert_int_eq(meta_fixture_set_xattr(&f, seen.ino, "user.a", "", 0, 0),
+                     0);
+    seen.data_version = meta_fixture_attr(&f, seen.ino).data_version;
+    seen.attr_version = meta_fixture_attr(&f, seen.ino).attr_version;
+}
+
+static void teardown(void)
+{
+    meta_fixture_check_and_close(&f);
+}
+
+static int run(Gabion__Op *op)
+{
+    op->session = f.session;
+    op->sequence = ++f.sequence;
+    op->writer = WRITER;
+    return meta_fixture_apply(&f, op)->error;
+}
+
+static int unlink_late(uint64_t depends_on)
+{
+    Gabion__SeenVersions *list = &seen;
+    Gabion__Unlink body = GABION__UNLINK__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.parent = META_ROOT_INO;
+    body.name = meta_fixture_bytes("f");
+    op.depends_on = depends_on;
+    op.is_late = true;
+    op.seen = &list;
+    op.n_seen = 1;
+    op.body_case = GABION__OP__BODY_UNLINK;
+    op.unlink = &body;
+    return run(&op);
+}
+
+/* Write three bytes as the mount, or as the shard does when it moves data. */
+static int commit(bool is_late, bool is_by_shard)
+{
+    Gabion__Op op = GABION__OP__INIT;
+    struct meta_commit c;
+
+    meta_commit_init(&c, &f, 0);
+    meta_commit_add(&c, seen.ino, &(struct commit_piece){ .length = 3 }, 1, 0);
+    c.files[0].is_late = is_late;
+    c.files[0].known_version = seen.data_version;
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    op.commit_writes = &c.body;
+    return is_by_shard ? meta_fixture_apply(&f, &op)->error : run(&op);
+}
+
+START_TEST(own_writes_and_moves_by_the_shard_are_no_conflict)
+{
+    ck_assert_int_eq(commit(false, true), 0);
+    ck_assert_int_eq(commit(true, false), 0);
+    ck_assert_int_eq(commit(true, false), 0);
+    ck_assert_int_eq(unlink_late(0), 0);
+}
+END_TEST
+
+START_TEST(an_own_write_does_not_hide_that_of_another_client)
+{
+    ck_assert_int_eq(_i == 0   ? meta_fixture_write(&f, seen.ino, 0, 100)
+                     : _i == 1 ? meta_fixture_set_size(&f, seen.ino, 5)
+                               : meta_fixture_allocate(&f, seen.ino, 0, 5, 2),
+                     0);
+    ck_assert_int_eq(commit(false, false), 0);
+    meta_fixture_reopen(&f);
+    ck_assert_int_eq(commit(true, false), EUCLEAN);
+    ck_assert_int_eq(unlink_late(0), EUCLEAN);
+}
+END_TEST
+
+START_TEST(a_new_xattr_stops_a_removal_but_no_write)
+{
+    ck_assert_int_eq(meta_fixture_set_xattr(&f, seen.ino, "user.b", "", 0, 0),
+                     0);
+    ck_assert_int_eq(commit(true, false), 0);
+    ck_assert_int_eq(unlink_late(0), EUCLEAN);
+}
+END_TEST
+
+START_TEST(an_op_needs_the_success_of_the_one_that_it_depends_on)
+{
+    uint64_t succeeded = f.sequence;
+
+    ck_assert_int_eq(meta_fixture_link(&f, seen.ino, META_ROOT_INO, "f"),
+                     EEXIST);
+    ck_assert_int_eq(unlink_late(f.sequence), ECANCELED);
+    ck_assert_int_eq(unlink_late(++f.sequence),
+                     ECANCELED); /* it never arrived */
+    ck_assert_int_eq(unlink_late(succeeded), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("apply_late");
+    TCase *tcase = tcase_create("apply_late");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase, own_writes_and_moves_by_the_shard_are_no_conflict);
+    tcase_add_loop_test(
+        tcase, an_own_write_does_not_hide_that_of_another_client, 0, 3);
+    tcase_add_test(tcase, a_new_xattr_stops_a_removal_but_no_write);
+    tcase_add_test(tcase,
+                   an_op_needs_the_success_of_the_one_that_it_depends_on);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
