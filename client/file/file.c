@@ -178,6 +178,7 @@ bool file_take_dirty_locked(struct file *file)
     pending_clear(&file->active);
     file_settle_promise_locked(file);
     file->is_dirty = false;
+    file->is_stuck = false;
     file->active_since = OP_POSITION_NONE;
     (void)pthread_mutex_lock(&store->lock);
     file->since = OP_POSITION_NONE;

@@ -59,6 +59,7 @@ static int changed_locked(struct file *file,
     }
     if (from == 0 && to == UINT64_MAX) {
         file->active.basis.is_late = false; /* none of that data is left */
+        file->is_stuck = false;
     }
     if (file->layout_valid && attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
@@ -233,6 +234,7 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
     }
     if (file->active.basis.is_late) {
         file->active.basis.is_late = false;
+        file->is_stuck = false;
         file_set_base_locked(file);
     }
     return true;

@@ -107,9 +107,10 @@ struct file {
     unsigned n_changes;       /* see file_begin_change() */
     bool is_fenced;           /* see file_is_fenced() */
     _Atomic bool is_refused;  /* see file_promise_refused() */
-    bool is_gone;             /* the shard does not have the inode */
-    bool has_failed;          /* the last flush failed */
-    bool layout_valid;        /* layout_version is set */
+    _Atomic bool is_stuck; /* only its own calls and writeback retry it (W4) */
+    bool is_gone;          /* the shard does not have the inode */
+    bool has_failed;       /* the last flush failed */
+    bool layout_valid;     /* layout_version is set */
     bool
         layout_is_current; /* layout was loaded, and no change inferred since */
     bool

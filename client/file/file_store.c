@@ -32,6 +32,7 @@ struct wanted {
     size_t max;            /* limit on the number of those files */
     uint64_t before;       /* also all files with an earlier `since` */
     uint64_t below_number; /* also all with a lower dirty_number */
+    bool omits_stuck;
 };
 
 /* `*n_due` counts those that are selected because of their age. */
@@ -42,7 +43,8 @@ static bool is_wanted_locked(const struct file *file,
     bool is_due =
         *n_due < wanted->max && file->dirty_since_ms <= wanted->before_ms;
 
-    if (wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard) {
+    if ((wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard) ||
+        (wanted->omits_stuck && file->is_stuck)) {
         return false;
     }
     *n_due += is_due;
@@ -141,7 +143,7 @@ int file_store_commit_older(struct file *file)
 {
     struct file_store *store = file->store;
     struct file_meta *meta = store->config.meta;
-    struct wanted wanted = { .shard = file_shard(file) };
+    struct wanted wanted = { .shard = file_shard(file), .omits_stuck = true };
     struct file **files;
     size_t n;
     int rc;
@@ -404,13 +406,13 @@ void file_store_get_stats(struct file_store *store,
 
 /* ------------------------------------------------------------------- syncfs */
 
-/* As collect(), for all dirty files of the shard (UINT32_MAX: all shards). */
+/* As collect(), for all dirty files. */
 static int collect_all(struct file_store *store,
-                       uint32_t shard,
                        struct file ***ret_files,
                        size_t *ret_n)
 {
-    const struct wanted wanted = { .shard = shard, .before = OP_POSITION_NONE };
+    const struct wanted wanted = { .shard = UINT32_MAX,
+                                   .before = OP_POSITION_NONE };
 
     return collect(store, wanted, ret_files, ret_n);
 }
@@ -421,7 +423,7 @@ static uint64_t count_pending(struct file_store *store)
     uint64_t sum = 0;
     size_t n;
 
-    if (collect_all(store, UINT32_MAX, &files, &n) != 0) {
+    if (collect_all(store, &files, &n) != 0) {
         return 0;
     }
     for (size_t i = 0; i < n; i++) {
@@ -440,7 +442,7 @@ void file_store_session_lost(struct file_store *store)
     struct file **files;
     size_t n;
 
-    if (collect_all(store, UINT32_MAX, &files, &n) != 0) {
+    if (collect_all(store, &files, &n) != 0) {
         log_error("out of memory: data written before the session expired may "
                   "overwrite newer data");
         return;
@@ -456,9 +458,12 @@ void file_store_session_lost(struct file_store *store)
 
 int file_store_commit(struct file_store *store, uint32_t shard)
 {
+    const struct wanted wanted = { .shard = shard,
+                                   .before = OP_POSITION_NONE,
+                                   .omits_stuck = true };
     struct file **files;
     size_t n;
-    int rc = collect_all(store, shard, &files, &n);
+    int rc = collect(store, wanted, &files, &n);
 
     if (rc == 0) {
         rc = flush_collected(store, files, n, FLUSH_COMMIT, LOG_WAIT_BRIEF);
@@ -552,7 +557,7 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
     struct file **files;
     size_t n;
-    int rc = collect_all(store, UINT32_MAX, &files, &n);
+    int rc = collect_all(store, &files, &n);
     int sync_rc;
 
     if (rc == 0) {

@@ -589,6 +589,8 @@ static void finish_item(struct flush *flush, struct flush_item *item)
         /* What could not be stored before is stored now. */
         __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
     }
+    file->is_stuck = (item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
+                     file->promised == 0 && file->active.basis.is_late;
     file_end_flush_locked(file);
     if (pending_is_empty(&file->active)) {
         item->is_clean = file_take_dirty_locked(file);

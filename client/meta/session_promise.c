@@ -134,17 +134,27 @@ static bool holds_data(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 }
 
-/* An inode keeps its first data version until data is committed to it. */
-static bool has_written_victim(const Gabion__Op *op)
+/* Whether the op may destroy data that a shard has. That is not so for a
+ * directory, or for a file whose creation is among the last ops of the queue.
+ */
+static bool destroys_locked(const struct session_shard *shard,
+                            const Gabion__Op *op)
 {
+    const struct deferred *earlier = TAILQ_LAST(&shard->queue, deferred_queue);
     uint64_t victim = session_op_victim(op);
 
-    for (size_t i = 0; i < op->n_seen; i++) {
-        if (op->seen[i]->ino == victim) {
-            return op->seen[i]->data_version != 1;
-        }
+    if (victim == 0 ||
+        (op->body_case == GABION__OP__BODY_UNLINK && op->unlink->directory)) {
+        return false;
     }
-    return victim != 0;
+    for (size_t i = 0; i < SESSION_MESSAGE_OPS && earlier != NULL; i++) {
+        if (earlier->op->body_case == GABION__OP__BODY_CREATE &&
+            earlier->op->create->ino == victim) {
+            return false;
+        }
+        earlier = TAILQ_PREV(earlier, deferred_queue, link);
+    }
+    return true;
 }
 
 bool session_promise_op_locked(struct session *session,
@@ -161,7 +171,8 @@ bool session_promise_op_locked(struct session *session,
     deferred->promised =
         op->is_granted ? SESSION_PROMISE_BYTES + deferred->size : 0;
     return promise_locked(session, shard, deferred->promised,
-                          has_written_victim(op));
+                          session->promised != shard->promised &&
+                              destroys_locked(shard, op));
 }
 
 /* ---------------------------------------------------------------- refusals */
