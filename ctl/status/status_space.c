@@ -172,6 +172,11 @@ struct space_status status_space_get(const struct cluster_status *status)
             add_node(status, i, &space);
         }
     }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+
+        space.has_kept_data |= leader != NULL && leader->kept_size > 0;
+    }
     assess_data(status, &space.data);
     assess_metadata(status, &space.metadata);
     if (space.data.lacks_space || space.metadata.lacks_space) {
@@ -232,6 +237,12 @@ void status_space_warn(const struct space_status *space,
         warn_of(&kinds[i]->very_low, VERY_LOW_PERCENT, contents[i], report,
                 context);
         warn_of(&kinds[i]->low, LOW_PERCENT, contents[i], report, context);
+    }
+    if (space->has_kept_data &&
+        space->data.full.n + space->data.very_low.n > 0) {
+        report("deleted data is kept for a backup: gabion df shows how much, "
+               "and gabion backup --release frees it",
+               context);
     }
 }
 

@@ -24,7 +24,8 @@ struct disks_status {
 
 struct space_status {
     struct disks_status data, metadata;
-    size_t n_full; /* nodes with a full disk of either kind */
+    bool has_kept_data; /* that only a backup needs */
+    size_t n_full;      /* nodes with a full disk of either kind */
     /* Degraded if a disk is full; at risk if writes fail for that reason. */
     enum status_health health;
 };

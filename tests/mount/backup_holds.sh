@@ -98,6 +98,7 @@ is_full() {
     ! put more 1 2>/dev/null
 }
 wait_until 60 is_full || fail "the cluster is not full"
+[[ $(gabion status 2>&1) == *"backup --release"* ]] || fail "no advice: $(gabion status)"
 gabion backup --release >/dev/null
 wait_until 120 put again 1 2>/dev/null || fail "the space does not return: $(gabion df)"
 check_metadata
