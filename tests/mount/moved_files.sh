@@ -112,4 +112,5 @@ check_metadata
 echo "deleting"
 has_some loan || fail "no object is lent"
 rm -r "${mnt:?}"/*
+gabion backup --release >/dev/null
 wait_until 240 has_none object || fail "$(rows object) objects and $(rows loan) loans remain"
