@@ -18,5 +18,6 @@ static inline struct in_addr loopback_address(void)
 /* As text, without a port. Valid until the next call. */
 static inline const char *loopback_host(void)
 {
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): glibc has a buffer per thread */
     return inet_ntoa(loopback_address());
 }

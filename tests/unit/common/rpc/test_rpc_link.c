@@ -56,6 +56,7 @@ int real_lookup(const char *name,
                 struct addrinfo **ret_infos) __asm__("__real_getaddrinfo");
 
 /* Replaces syscall(2), with which Abseil waits for a time of the wall clock. */
+/* NOLINTNEXTLINE(readability-function-size): a system call has six arguments */
 long late_syscall(long number,
                   long a,
                   long op,
@@ -111,12 +112,13 @@ static void choose_peer(const char *name, int port)
 /* `peer` reaches the server through the proxy. */
 static void set_up(void)
 {
+    const struct in_addr own = loopback_address();
     int ports[3] = { 0 };
 
     is_clock_behind = true;
     rpc_setup();
     world_stop(&world);
-    (void)snprintf(host, sizeof host, "%s", loopback_host());
+    (void)inet_ntop(AF_INET, &own, host, sizeof host);
     (void)snprintf(listen_address, sizeof listen_address, "%s:0", host);
     ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
     ports[1] = rpc_server_port(world.server);
