@@ -66,12 +66,9 @@ def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Ran
             plan.insert(random.randrange(len(plan) // 3 + 1), kind)
     if crashes_first:
         plan.sort(key=lambda kind: kind not in CRASHES)
-    # A new leader begins no move before it has a heartbeat of every mount, so the moves start
-    # before a mount is cut off for long.
-    if "move_slots" in plan:
-        limit = min(plan.index(kind) for kind in ("move_slots", *LONG_FAULTS) if kind in plan)
-        plan.remove("move_slots")
-        plan.insert(random.randint(0, limit), "move_slots")
+    # A new leader accepts no move before it has a heartbeat of every mount. Later in the round,
+    # the moves would often begin only when all other faults are over.
+    plan.sort(key=lambda kind: kind != "move_slots")
     return plan
 
 
@@ -131,8 +128,6 @@ class Nemesis:
         for group in (REFUSALS, LONG_FAULTS):  # two of a group would leave no program running
             if kind in group and any(other in group for other in self._active):
                 return []
-        if kind in LONG_FAULTS and "move_slots" in self._active:
-            return []
         if kind in CLIENT_FAULTS:
             return [client for client in self._clients if client not in self._faulty]
         if "outage" in self._active and kind in (*SERVER_FAULTS, "power_cut"):
