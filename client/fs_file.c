@@ -128,6 +128,10 @@ static int prepare_handle(const struct fs_caller *caller,
     }
     data = fs_data_attr(&attr);
     file_revalidate(handle->file, &data); /* a new `file` of an owned inode */
+    rc = file_drop_overtaken(handle->file);
+    if (rc != 0) {
+        return rc;
+    }
     file_set_policy(handle->file, attr.policy);
     handle->data_version = attr.data_version;
     handle->has_valid_pages = check_pages(handle);

@@ -34,6 +34,10 @@ static int read_current(const struct fs_file *handle,
     if (rc != 0) {
         return fs_stale_if_missing(rc);
     }
+    rc = file_drop_overtaken(handle->file);
+    if (rc != 0) {
+        return rc;
+    }
     if (io->is_cached) {
         inode_pages_begin_read(handle->inode);
         inode_pages_fill(handle->inode, attr.data_version);

@@ -143,6 +143,13 @@ bool file_error_is_transient(int rc);
  * made the change. */
 void file_revalidate(struct file *file, const struct file_attr *attr);
 
+/* Discard late data that can never be committed because another client has
+ * written to the file, so that it does not hide that write. Call this between
+ * file_revalidate() and a read. It needs an RPC only if the data version has
+ * changed beneath late data. The loss is reported like one of writeback.
+ * Errors: those of file_meta.commit() */
+MUST_CHECK int file_drop_overtaken(struct file *file);
+
 /* Apply pending writes to the shard's attributes, giving the size, allocated
  * bytes and mtime that applications on this mount must see. */
 void file_overlay_attr(struct file *file, struct file_attr *attr);

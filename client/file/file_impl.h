@@ -91,6 +91,7 @@ struct file {
     struct range_set inlined; /* may hold committed inline data */
     struct file_attr attr;    /* latest from the shard, if attr_known */
     struct file_basis base;   /* see file_set_base_locked() */
+    uint64_t checked_version; /* known not to overtake the late data */
     uint64_t layout_version;  /* data version of layout */
     uint64_t layout_base;     /* see layout_fetch.c */
     uint64_t loading_offset;  /* of the first page, while is_loading */

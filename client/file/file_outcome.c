@@ -155,3 +155,69 @@ int file_resolve_held(struct file *file)
     (void)pthread_mutex_unlock(&file->lock);
     return 0;
 }
+
+static bool may_be_overtaken_locked(const struct file *file,
+                                    const struct pending *pending)
+{
+    return pending->basis.is_late && !pending_is_empty(pending) &&
+           file->attr.data_version > pending->basis.data_version &&
+           file->attr.data_version > file->checked_version;
+}
+
+/* The new version may only be a move of the data. The shard decides that, for
+ * an empty commit with the condition of `active`. flush_lock is held. */
+static int drop_overtaken_held(struct file *file)
+{
+    struct file_meta *meta = file->store->config.meta;
+    struct file_write probe = { .ino = file->ino };
+    const struct file_commit commit = { .writes = &probe, .n_writes = 1 };
+    struct file_attr attr = { 0 };
+    int rc;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (may_be_overtaken_locked(file, &file->active)) {
+        probe.basis = file->active.basis;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (!probe.basis.is_late) {
+        return 0;
+    }
+    rc = meta->commit(meta, &commit, &attr);
+    if (rc != 0 && rc != -EUCLEAN && rc != -ESTALE) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    if (rc == 0) {
+        file->checked_version = attr.data_version;
+    } else if (file->active.basis.is_late &&
+               file->active.basis.data_version == probe.basis.data_version) {
+        file_discarded_locked(file, pending_bytes(&file->active),
+                              "another client has written to the file since");
+        file->lost_error = -EIO;
+        pending_discard(&file->active);
+        file_settle_promise_locked(file);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    return 0;
+}
+
+int file_drop_overtaken(struct file *file)
+{
+    bool is_suspect;
+    int rc;
+
+    (void)pthread_mutex_lock(&file->lock);
+    is_suspect = may_be_overtaken_locked(file, &file->active) ||
+                 may_be_overtaken_locked(file, &file->flushing);
+    (void)pthread_mutex_unlock(&file->lock);
+    if (!is_suspect) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&file->flush_lock);
+    rc = file_resolve_held(file);
+    if (rc == 0) {
+        rc = drop_overtaken_held(file);
+    }
+    (void)pthread_mutex_unlock(&file->flush_lock);
+    return rc;
+}

@@ -247,6 +247,37 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
 }
 END_TEST
 
+/* The writer reads through its old handle, or opens the file again. */
+START_TEST(data_that_is_stuck_does_not_hide_a_later_write)
+{
+    static uint8_t data[LARGE];
+    struct fs_file *file;
+    struct fs_file *again;
+    struct stat stat;
+    size_t size;
+
+    begin();
+    file = begin_stuck_write("new", FAKE_NOSPC);
+    ck_assert_int_eq(fs_flush(file, 0), -ENOSPC);
+    OK(fs_read(file, 0, data, sizeof data, &size));
+    ck_assert_uint_eq(size, LARGE);
+    OK(pair_overwrite(other, "/d/new", 'x', SMALL));
+    if (_i == 0) {
+        OK(fs_read(file, 0, data, sizeof data, &size));
+        ck_assert_uint_eq(size, SMALL);
+    } else {
+        OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDONLY, &again));
+        OK(fs_close(again, NULL, NULL));
+    }
+    OK(mount_sim_stat(writer, "new", &stat));
+    ck_assert_int_eq(stat.st_size, SMALL);
+    pair_set_nodes(2, FAKE_OK);
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert(pair_has("new", 'x', SMALL));
+    pair_end();
+}
+END_TEST
+
 /* --------------------------------------------------------------------- W4 */
 
 START_TEST(other_work_does_not_wait_for_a_stuck_write)
@@ -317,6 +348,8 @@ int main(void)
     tcase_add_loop_test(tcase, late_attributes_yield_to_newer_ones, 0, 2);
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_write, 0,
                         4);
+    tcase_add_loop_test(tcase, data_that_is_stuck_does_not_hide_a_later_write,
+                        0, 2);
     tcase_add_loop_test(tcase, other_work_does_not_wait_for_a_stuck_write, 0,
                         2);
     tcase_add_test(tcase, retries_store_no_new_objects);
