@@ -189,6 +189,20 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     }
 }
 
+/* session_config.keeps_conflict. The program of an open file gets errors
+ * instead. */
+static bool keeps_conflict(void *context, const Gabion__Create *create)
+{
+    struct client *client = context;
+    struct inode *inode = inode_find(client->inodes, create->ino);
+    bool is_used = inode != NULL && inode_n_open(inode) > 0;
+
+    inode_put(inode);
+    leases_invalidate(client->leases, create->parent, create->ino);
+    return S_ISDIR(create->mode) ||
+           (!is_used && file_store_has_promise(client->files, create->ino));
+}
+
 /* session_config.arrived */
 static void arrived(void *context, const uint64_t *inos, size_t n)
 {
@@ -372,6 +386,7 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .is_referenced = is_referenced,
         .deferred = deferred,
         .refused = refused,
+        .keeps_conflict = keeps_conflict,
         .arrived = arrived,
         .flush_deferred = flush_deferred,
         .alive = alive,

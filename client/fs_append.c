@@ -457,7 +457,7 @@ static int append(const struct fs_caller *caller,
 
     if (lock == NULL && !io->may_continue && inode_begin_owned(handle->inode)) {
         rc = file_write(handle->file, 0, io->size, data, true);
-        inode_end_owned(handle->inode);
+        fs_end_owned(handle->inode, handle->file);
         return rc;
     }
     rc = ensure_lock(caller, handle->inode, &lock);

@@ -139,8 +139,16 @@ void fs_note_data_change(struct fs_file *handle)
     }
 }
 
+void fs_end_owned(struct inode *inode, struct file *file)
+{
+    if (!inode_is_owned(inode)) {
+        file_set_late(file);
+    }
+    inode_end_owned(inode);
+}
+
 /* Whether a cut of the file may be deferred. If so, the file knows its size,
- * and the caller must call inode_end_owned(). */
+ * and the caller must call fs_end_owned(). */
 static bool begin_local_cut(struct client *client,
                             struct inode *inode,
                             struct file *file)
@@ -170,7 +178,7 @@ int fs_truncate_data(struct client *client,
 
     if (S_ISREG(inode_mode(inode)) && begin_local_cut(client, inode, file)) {
         rc = file_defer_truncate(file, size);
-        inode_end_owned(inode);
+        fs_end_owned(inode, file);
     }
     if (rc != -EREMOTE) {
         return rc;
@@ -188,7 +196,7 @@ int fs_allocate_data(const struct fs_file *handle,
 
     if (begin_local_cut(handle->client, handle->inode, handle->file)) {
         rc = file_defer_allocate(handle->file, offset, length, how);
-        inode_end_owned(handle->inode);
+        fs_end_owned(handle->inode, handle->file);
     }
     if (rc != -EREMOTE) {
         return rc;

@@ -253,7 +253,7 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
     rc = inode_is_owned(handle->inode) ? file_close(handle->file)
                                        : file_flush(handle->file);
     if (rc != 0) {
-        file_close_failed(handle->file);
+        file_set_late(handle->file);
     }
     return rc;
 }

@@ -134,6 +134,10 @@ MUST_CHECK int fs_submit_change(struct client *client,
 /* Call before the handle writes. Its first write may take the file's lease. */
 void fs_note_data_change(struct fs_file *handle);
 
+/* inode_end_owned() after a change of the file's data, which may have waited
+ * for nodes until its lease has ended. */
+void fs_end_owned(struct inode *inode, struct file *file);
+
 /* truncate(2) and fallocate(2) of the inode's file: deferred if the inode is
  * owned, otherwise by its shard. For `how`, see file_allocate(). */
 MUST_CHECK int fs_truncate_data(struct client *client,

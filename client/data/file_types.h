@@ -27,6 +27,7 @@ struct file_attr {
     int64_t mtime_ns;
     uint64_t data_version; /* changes whenever the data changes */
     uint64_t attr_version; /* as in metadata.proto's Attr */
+    bool is_nameless;      /* only in the results of commits */
 };
 
 /* Bits of metadata.proto's SetAttr.valid. */

@@ -14,11 +14,15 @@
 /* Stripes that may wait for a place in the window. */
 #define BACKLOG_MAX 9u
 
+/* Small files can always use this fraction of the limit. */
+#define SMALL_SHARE 32u
+
 struct write_memory {
     pthread_mutex_t lock;         /* guards all below */
     pthread_cond_t changed;       /* `changes` was incremented */
     uint64_t limit;               /* bytes */
     uint64_t used;                /* bytes in buffers that live */
+    _Atomic uint64_t small_used;  /* of those, in small files */
     size_t stripe_size;           /* bytes of the buffers in the free list */
     unsigned unsent_max;          /* stripes */
     unsigned n_unsent;            /* stripes queued or being stored */
@@ -138,6 +142,28 @@ int write_memory_take(struct write_memory *memory,
     buf->context = memory;
     *ret_buf = buf;
     return 0;
+}
+
+static void small_released(struct buf *buf, void *context)
+{
+    struct write_memory *memory = context;
+
+    memory->small_used -= buf->size;
+    released(buf, memory);
+}
+
+int write_memory_take_small(struct write_memory *memory,
+                            size_t size,
+                            struct buf **ret_buf)
+{
+    bool is_reserved = memory->small_used + size <= memory->limit / SMALL_SHARE;
+    int rc = write_memory_take(memory, size, is_reserved, ret_buf);
+
+    if (rc == 0) {
+        memory->small_used += size;
+        (*ret_buf)->on_free = small_released;
+    }
+    return rc;
 }
 
 void write_memory_set_window(struct write_memory *memory, unsigned window)

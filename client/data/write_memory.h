@@ -37,6 +37,12 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
                                  bool force,
                                  struct buf **ret_buf);
 
+/* The same for the data of a small file, which needs no storage node. Stripes
+ * that cannot be stored do not keep it from getting memory. */
+MUST_CHECK int write_memory_take_small(struct write_memory *memory,
+                                       size_t size,
+                                       struct buf **ret_buf);
+
 /* Set how many stripes are stored at a time. Only a few more may be between
  * write_memory_queued() and write_memory_done(). */
 void write_memory_set_window(struct write_memory *memory, unsigned window);

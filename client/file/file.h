@@ -85,6 +85,13 @@ void file_store_disowned(struct file_store *store, uint64_t ino);
 /* Whether too few nodes are reachable to store data. */
 bool file_store_lacks_nodes(struct file_store *store);
 
+/* Whether a thread that has been busy since `since_ms` probably waits for nodes
+ * that are down. */
+bool file_store_is_stalled(struct file_store *store, int64_t since_ms);
+
+/* Whether the inode has pending data that a close has promised. */
+bool file_store_has_promise(struct file_store *store, uint64_t ino);
+
 /* Handle the loss of the session. Other mounts may have written to files since.
  * The pending data of such files is lost, which is reported like any other
  * commit error. */
@@ -195,9 +202,9 @@ MUST_CHECK int file_flush_keep_errors(struct file *file);
  */
 MUST_CHECK int file_close(struct file *file);
 
-/* close(2) has failed. The pending data is committed only if no other client
- * writes first. */
-void file_close_failed(struct file *file);
+/* close(2) has failed, or a lease has ended during a change. The pending data
+ * is committed only if no other client writes first. */
+void file_set_late(struct file *file);
 
 /* fsync(2): flush the file and make all its data durable. */
 MUST_CHECK int file_fsync(struct file *file);

@@ -95,17 +95,33 @@ static int prepare_change_held(struct file *file)
     return rc == 0 && has_cuts ? file_flush_held(file, FLUSH_COMMIT) : rc;
 }
 
+/* Whether a truncation to `size` leaves nothing of pending data that cannot be
+ * stored. It then replaces the pending cuts, and does not wait for them. */
+static bool replaces_failed(struct file *file, uint64_t size)
+{
+    return size == 0 && file_has_failed(file);
+}
+
+static void drop_cuts(struct pending *pending)
+{
+    extent_map_clear(&pending->holes);
+    pending->sets_size = false;
+    pending->set.valid &= ~(uint32_t)FILE_SET_MTIME;
+}
+
 int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
+    bool is_replacing;
     int rc = size <= FILE_SIZE_MAX ? meta->flush_deferred(meta) : -EFBIG;
 
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    rc = prepare_change_held(file);
+    is_replacing = replaces_failed(file, size);
+    rc = is_replacing ? file_resolve_held(file) : prepare_change_held(file);
     if (rc == 0) {
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
     }
@@ -113,6 +129,9 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         (void)pthread_mutex_lock(&file->lock);
         rc = changed_locked(file, size, UINT64_MAX, &attr);
         file->active.mtime_ns = 0;
+        if (is_replacing) {
+            drop_cuts(&file->active);
+        }
         (void)pthread_mutex_unlock(&file->lock);
     }
     (void)pthread_mutex_unlock(&file->flush_lock);
@@ -265,6 +284,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
     pending_touch(active);
     active->set.valid |= FILE_SET_MTIME;
     file_set_dirty_locked(file);
+    file_note_change_locked(file, cut->from);
     file_mark_closed_dirty_locked(file);
     return 0;
 }

@@ -34,13 +34,18 @@ bool file_error_is_transient(int rc)
 /* The errno for applications. */
 static int user_error(int rc)
 {
-    return rc != -ENOENT && flush_error_is_permanent(rc) ? -EIO : rc;
+    return rc == FLUSH_POSTPONED ||
+                   (rc != -ENOENT && flush_error_is_permanent(rc))
+               ? -EIO
+               : rc;
 }
 
-/* The error to report for several flushes. */
-static int combine(int first_rc, int rc)
+int file_flush_combine(int first_rc, int rc)
 {
-    return first_rc == 0 || file_error_is_transient(rc) ? rc : first_rc;
+    return first_rc == 0 || file_error_is_transient(rc) ||
+                   (rc == FLUSH_POSTPONED && !file_error_is_transient(first_rc))
+               ? rc
+               : first_rc;
 }
 
 /* Flush the items, and record whether commits currently succeed. */
@@ -103,7 +108,9 @@ static int flush_one(struct file *file, enum flush_how how, enum log_wait wait)
 
     repeat(&item, how, wait);
     assert(item.rc != FLUSH_STALLED || !item.is_promised); /* W1 */
-    if (item.rc != 0 && item.is_promised && !file_error_is_transient(item.rc) &&
+    if (item.rc != 0 && item.rc != FLUSH_POSTPONED &&
+        (item.is_promised || !item.is_taken) &&
+        !file_error_is_transient(item.rc) &&
         !flush_error_is_permanent(item.rc)) {
         file_promise_refused(file, item.rc);
     }
@@ -121,8 +128,8 @@ static void note_error(struct file *file, int rc)
     (void)pthread_mutex_lock(&file->lock);
     if (flush_error_is_permanent(rc)) {
         file->lost_error = user_error(rc);
-    } else if (rc != -EINTR &&
-               rc != FLUSH_STALLED) { /* those concern only this caller */
+    } else if (rc != -EINTR && rc != FLUSH_STALLED &&
+               rc != FLUSH_POSTPONED) { /* those concern only this caller */
         __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
     }
     (void)pthread_mutex_unlock(&file->lock);
@@ -135,7 +142,8 @@ static bool needs_own_flush(const struct flush_item *item)
 {
     int rc = item->rc;
 
-    return rc == -ERESTART || rc == -EBUSY || flush_error_is_permanent(rc) ||
+    return rc == -ERESTART || rc == FLUSH_POSTPONED || rc == -EBUSY ||
+           flush_error_is_permanent(rc) ||
            (rc == -ENOSPC && item->is_dropped) ||
            (rc != 0 && item->is_promised && !file_error_is_transient(rc)) ||
            objio_must_retry(item->file->store->config.objio, rc);
@@ -163,7 +171,8 @@ static int flush_batch(struct file_store *store,
         if (rc != 0) {
             note_error(items[i].file, rc);
         }
-        batch_rc = combine(batch_rc, user_error(rc));
+        batch_rc = file_flush_combine(
+            batch_rc, rc == FLUSH_POSTPONED ? rc : user_error(rc));
     }
     return batch_rc;
 }
@@ -258,8 +267,7 @@ static bool lock_first(struct file *file)
     while (!is_stalled && !clock_mutex_lock(&file->flush_lock, until_ms)) {
         (void)pthread_mutex_lock(&file->lock);
         is_stalled = file->storing_since_ms != 0 &&
-                     log_outage_check_stall(&store->outage, store->config.objio,
-                                            file->storing_since_ms);
+                     file_store_is_stalled(store, file->storing_since_ms);
         if (is_stalled) {
             assert(file->promised == 0); /* W1 */
             file_left_behind_locked(file);
@@ -362,10 +370,10 @@ int file_flush_many(struct file_store *store,
         if (file_error_is_transient(rc)) {
             skip_pool(meta, files, n, pool);
         }
-        first_rc = combine(first_rc, rc);
+        first_rc = file_flush_combine(first_rc, rc);
     }
     free(items);
-    return combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
+    return file_flush_combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
 }
 
 int file_flush_waiting(struct file *file, enum flush_how how)
@@ -386,12 +394,15 @@ int file_flush_waiting(struct file *file, enum flush_how how)
 /* With the shard's own errors. No lock is held. */
 static int flush_in_order(struct file *file, enum flush_how how)
 {
-    int rc = file_store_commit_older(file);
+    int rc = FLUSH_POSTPONED;
 
-    if (rc == 0) {
-        (void)pthread_mutex_lock(&file->flush_lock);
-        rc = flush_one(file, how, LOG_WAIT_FULL);
-        (void)pthread_mutex_unlock(&file->flush_lock);
+    for (unsigned i = 0; i < ATTEMPTS_MAX && rc == FLUSH_POSTPONED; i++) {
+        rc = file_store_commit_older(file);
+        if (rc == 0) {
+            (void)pthread_mutex_lock(&file->flush_lock);
+            rc = flush_one(file, how, LOG_WAIT_FULL);
+            (void)pthread_mutex_unlock(&file->flush_lock);
+        }
     }
     return rc;
 }

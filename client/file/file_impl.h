@@ -46,6 +46,10 @@
  * is not an error for applications. */
 #define FLUSH_STALLED (-EINPROGRESS)
 
+/* The result of a flush that would destroy data before an earlier promise is
+ * kept. */
+#define FLUSH_POSTPONED (-EALREADY)
+
 /* Numbers of pending extents in a file at which background writeback flushes it
  * immediately (MANY), and at which its writers must flush it (TOO_MANY). */
 #define EXTENTS_MANY     8192u
@@ -73,8 +77,8 @@ struct file {
     uint64_t since; /* position of the oldest pending data, or OP_POSITION_NONE;
                        changed under both the store's and the file's lock */
 
-    uint64_t
-        dirty_number; /* ascends as files become dirty; changed like `since` */
+    /* Ascends as files become dirty, or have committed data destroyed. */
+    _Atomic uint64_t dirty_number;
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
@@ -98,16 +102,16 @@ struct file {
     uint64_t inline_size;     /* upper bound of the inline bytes in `inlined` */
     uint64_t active_since;    /* `since` of active alone */
     uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
-    int64_t compact_after_ms; /* earliest next compaction; clock_mono_ms() */
-    uint64_t fetched_size;    /* file size when layout was fetched */
-    uint64_t truncated_size;  /* largest size before a local truncation */
-    uint64_t n_losses;        /* see file_check_losses() */
-    uint64_t promised;        /* the granted bytes that it holds */
-    int64_t storing_since_ms; /* start of a flush's LOG_WAIT_FULL; 0: none */
-    uint32_t promise_shard;   /* that has granted `promised` */
-    unsigned n_changes;       /* see file_begin_change() */
-    bool is_fenced;           /* see file_is_fenced() */
-    _Atomic bool is_refused;  /* see file_promise_refused() */
+    int64_t compact_after_ms;  /* earliest next compaction; clock_mono_ms() */
+    uint64_t fetched_size;     /* file size when layout was fetched */
+    uint64_t truncated_size;   /* largest size before a local truncation */
+    uint64_t n_losses;         /* see file_check_losses() */
+    _Atomic uint64_t promised; /* the granted bytes that it holds */
+    int64_t storing_since_ms;  /* start of a flush's LOG_WAIT_FULL; 0: none */
+    uint32_t promise_shard;    /* that has granted `promised` */
+    unsigned n_changes;        /* see file_begin_change() */
+    bool is_fenced;            /* see file_is_fenced() */
+    _Atomic bool is_refused;   /* see file_promise_refused() */
     _Atomic bool is_stuck; /* only its own calls and writeback retry it (W4) */
     bool is_gone;          /* the shard does not have the inode */
     bool has_failed;       /* the last flush failed */
@@ -151,20 +155,21 @@ struct file_store {
     struct write_memory *memory;   /* owned */
     struct read_cache *cache;      /* owned */
     struct unsynced *unsynced;     /* owned */
-    bool is_failing;               /* atomic: the last commit attempt failed */
-    _Atomic int refusal_rc;        /* see file_store_refusal() */
-    _Atomic size_t n_refused;      /* files with is_refused set */
-    _Atomic uint64_t promised;     /* the sum over the files */
-    size_t n_left;                 /* atomic: files with is_closed_dirty set */
-    uint64_t short_bytes;          /* atomic: buffers held by short objects */
-    uint64_t n_cursors;            /* atomic: layout cursors that may cache */
-    uint64_t n_extents_fetched;    /* atomic */
+    int64_t retry_ms;           /* when writeback next retries a stuck file */
+    bool is_failing;            /* atomic: the last commit attempt failed */
+    _Atomic uint64_t n_dirtied; /* the last dirty_number */
+    _Atomic int refusal_rc;     /* see file_store_refusal() */
+    _Atomic size_t n_refused;   /* files with is_refused set */
+    _Atomic uint64_t promised;  /* the sum over the files */
+    size_t n_left;              /* atomic: files with is_closed_dirty set */
+    uint64_t short_bytes;       /* atomic: buffers held by short objects */
+    uint64_t n_cursors;         /* atomic: layout cursors that may cache */
+    uint64_t n_extents_fetched; /* atomic */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */
     pthread_mutex_t lock;         /* guards all below */
     TAILQ_HEAD(, file) dirty;     /* counted, oldest first */
-    uint64_t n_dirtied;           /* the last dirty_number */
     struct policy_env *policies;  /* owned list; lives as long as the store */
     struct hash_table files;      /* by inode number */
 };
@@ -235,8 +240,12 @@ void file_promise_refused(struct file *file, int rc);
 bool file_destroys_locked(const struct file *file,
                           const struct pending *pending);
 
-/* Whether `flushing` may do so (W2). Errors: -ECANCELED never; those of
- * file_store_refusal() not yet */
+/* Call after a write or cut that begins at `offset`. If it destroys data, it
+ * follows all promises so far. */
+void file_note_change_locked(struct file *file, uint64_t offset);
+
+/* Whether `flushing` may destroy data (W2). Errors: -ECANCELED never;
+ * FLUSH_POSTPONED and those of file_store_refusal() not yet */
 MUST_CHECK int file_check_destroy_locked(const struct file *file);
 
 /* The shard does not have the inode, so all further calls fail. */
@@ -341,6 +350,9 @@ MUST_CHECK int file_flush_many(struct file_store *store,
                                struct file **files,
                                size_t n,
                                enum flush_how how);
+
+/* The error to report for several flushes, as file_flush_many() chooses it. */
+int file_flush_combine(int first_rc, int rc);
 
 /* As file_flush_many() for one file, but wait for the nodes. */
 MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);

@@ -134,6 +134,11 @@ void file_committed(struct file *file,
     file_rebase_locked(file, attr);
     file_set_attr_locked(file, attr);
     file_set_base_locked(file);
+    if (attr->is_nameless && write->basis.is_late &&
+        file->flushing.promised > 0 && file->removed_at == OP_POSITION_NONE) {
+        file_discarded_locked(file, pending_bytes(&file->flushing),
+                              "the file has been removed since");
+    }
     if (attr->data_version == 0 && write->n_extents > 0) {
         file_set_gone_locked(file);
     }

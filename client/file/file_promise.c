@@ -125,6 +125,15 @@ bool file_destroys_locked(const struct file *file,
                                                            : UINT64_MAX);
 }
 
+void file_note_change_locked(struct file *file, uint64_t offset)
+{
+    if (offset < file->attr.size) {
+        file->dirty_number = ++file->store->n_dirtied;
+    }
+}
+
+/* Other promises are certain to be kept, unless they are late too or have been
+ * refused. */
 int file_check_destroy_locked(const struct file *file)
 {
     struct file_store *store = file->store;
@@ -134,14 +143,19 @@ int file_check_destroy_locked(const struct file *file)
         file->flushing.n_losses) {
         return -ECANCELED;
     }
-    if (store->n_refused == 0) {
+    if (store->n_refused == 0 && !file->flushing.basis.is_late) {
         return 0;
     }
     (void)pthread_mutex_lock(&store->lock);
     for (const struct file *other = TAILQ_FIRST(&store->dirty); other != NULL;
          other = TAILQ_NEXT(other, dirty_link)) {
-        if (other->is_refused && other->dirty_number < file->dirty_number) {
+        if (other->promised == 0 || other->dirty_number >= file->dirty_number) {
+            continue;
+        }
+        if (other->is_refused) {
             rc = store->refusal_rc;
+        } else if (rc == 0 && file->flushing.basis.is_late) {
+            rc = FLUSH_POSTPONED;
         }
     }
     (void)pthread_mutex_unlock(&store->lock);
@@ -173,6 +187,17 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
     }
 }
 
+bool file_store_has_promise(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+    bool has = file != NULL && file->promised > 0;
+
+    if (file != NULL) {
+        file_put(file);
+    }
+    return has;
+}
+
 /* ---------------------------------------------------------------- late data */
 
 void file_store_disowned(struct file_store *store, uint64_t ino)
@@ -196,7 +221,7 @@ void file_left_behind_locked(struct file *file)
     }
 }
 
-void file_close_failed(struct file *file)
+void file_set_late(struct file *file)
 {
     (void)pthread_mutex_lock(&file->lock);
     file_set_conditional_locked(file);

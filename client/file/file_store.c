@@ -90,6 +90,45 @@ static int collect(struct file_store *store,
     return files != NULL ? 0 : -ENOMEM;
 }
 
+/* As collect(), for all dirty files. */
+static int collect_all(struct file_store *store,
+                       struct file ***ret_files,
+                       size_t *ret_n)
+{
+    const struct wanted wanted = { .shard = UINT32_MAX,
+                                   .before = OP_POSITION_NONE };
+
+    return collect(store, wanted, ret_files, ret_n);
+}
+
+/* Flush the dirty files of all shards one by one, in the order of their
+ * dirty_number, in which none has to wait for a later one. */
+static int flush_by_number(struct file_store *store, enum flush_how how)
+{
+    struct file **files;
+    size_t n;
+    int rc = collect_all(store, &files, &n);
+
+    for (size_t i = 0; files != NULL && i < n; i++) {
+        size_t first = i;
+        struct file *file;
+
+        for (size_t j = i + 1; j < n; j++) {
+            first =
+                files[j]->dirty_number < files[first]->dirty_number ? j : first;
+        }
+        file = files[first];
+        files[first] = files[i];
+        if (!file_error_is_transient(rc)) {
+            rc = file_flush_combine(
+                rc, file_flush_many(store, &(struct file *){ file }, 1, how));
+        }
+        file_put(file);
+    }
+    free(files);
+    return rc;
+}
+
 /* Flush and release the files; errors are noted for their next callers. */
 static int flush_collected(struct file_store *store,
                            struct file **files,
@@ -105,6 +144,10 @@ static int flush_collected(struct file_store *store,
     }
     if (rc == 0 && n > 0) {
         rc = file_flush_many(store, left, n, how);
+    }
+    /* This repeats only if programs change the order meanwhile. */
+    while (rc == FLUSH_POSTPONED) {
+        rc = flush_by_number(store, how);
     }
     if (rc == FLUSH_STALLED && wait == LOG_WAIT_FULL) {
         rc = 0;
@@ -128,7 +171,8 @@ static int commit_oldest(struct file_store *store,
 {
     const struct wanted wanted = { .shard = UINT32_MAX,
                                    .before_ms = before_ms,
-                                   .max = FLUSH_FILES_MAX };
+                                   .max = FLUSH_FILES_MAX,
+                                   .omits_stuck = wait == LOG_WAIT_BRIEF };
     struct file **files;
     int rc = collect(store, wanted, &files, ret_n);
 
@@ -190,6 +234,41 @@ bool file_store_has_unsaved(struct file_store *store)
     return has_dirty || !unsynced_is_empty(store->unsynced);
 }
 
+/* The stuck file that has waited longest, with a reference; or NULL. */
+static struct file *oldest_stuck(struct file_store *store)
+{
+    struct file *file;
+
+    (void)pthread_mutex_lock(&store->lock);
+    file = TAILQ_FIRST(&store->dirty);
+    while (file != NULL && !file->is_stuck) {
+        file = TAILQ_NEXT(file, dirty_link);
+    }
+    if (file != NULL) {
+        file->refs++;
+    }
+    (void)pthread_mutex_unlock(&store->lock);
+    return file;
+}
+
+/* Retry the stuck files in turn, and pause when one fails again. The load on
+ * the nodes then does not grow with their number. */
+static int retry_stuck(struct file_store *store)
+{
+    struct file *file;
+    int rc = 0;
+
+    while (clock_mono_ms() >= store->retry_ms &&
+           (file = oldest_stuck(store)) != NULL) {
+        rc = file_flush_many(store, &(struct file *){ file }, 1, FLUSH_COMMIT);
+        if (file->is_stuck) {
+            store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
+        }
+        file_put(file);
+    }
+    return rc;
+}
+
 /* A worker_step: commit the data that is due, and sync committed blocks. */
 static int64_t write_back(void *context)
 {
@@ -202,6 +281,7 @@ static int64_t write_back(void *context)
         rc = commit_oldest(store, now_ms - store->config.writeback_ms,
                            LOG_WAIT_BRIEF, &n);
     } while (rc == 0 && n >= FLUSH_FILES_MAX);
+    rc = file_flush_combine(rc, retry_stuck(store));
     if (rc != 0) {
         log_failure(&store->flush_limit, "data writeback failed",
                     rc == FLUSH_STALLED ? -EHOSTUNREACH : rc);
@@ -406,17 +486,6 @@ void file_store_get_stats(struct file_store *store,
 
 /* ------------------------------------------------------------------- syncfs */
 
-/* As collect(), for all dirty files. */
-static int collect_all(struct file_store *store,
-                       struct file ***ret_files,
-                       size_t *ret_n)
-{
-    const struct wanted wanted = { .shard = UINT32_MAX,
-                                   .before = OP_POSITION_NONE };
-
-    return collect(store, wanted, ret_files, ret_n);
-}
-
 static uint64_t count_pending(struct file_store *store)
 {
     struct file **files;
@@ -501,6 +570,12 @@ bool file_store_lacks_nodes(struct file_store *store)
     return objio_lacks_nodes(store->config.objio);
 }
 
+bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
+{
+    return log_outage_check_stall(&store->outage, store->config.objio,
+                                  since_ms);
+}
+
 static void drop_pending(struct file *file)
 {
     struct pending dropped;
@@ -544,6 +619,7 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     }
     (void)pthread_mutex_lock(&file->lock);
     file->removed_at = now;
+    file->is_stuck = false; /* its data need not be stored now */
     is_next = file->is_dirty && !file->has_failed && file->since + 1 >= now;
     was_sent = pending_was_sent(&file->active);
     (void)pthread_mutex_unlock(&file->lock);

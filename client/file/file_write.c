@@ -90,8 +90,8 @@ static int reserve_small(struct file *file, size_t size)
     while (room < size) {
         room *= 2;
     }
-    rc = write_memory_take(file->store->memory, pending_small_buf_size(room),
-                           false, &buf);
+    rc = write_memory_take_small(file->store->memory,
+                                 pending_small_buf_size(room), &buf);
     if (rc == 0) {
         pending_take_small(&file->active, buf);
     }
@@ -259,6 +259,7 @@ static int try_write(struct file *file, struct request *request, bool append_to)
     if (rc == 0) {
         active->end = active->end > end ? active->end : end;
         pending_touch(active);
+        file_note_change_locked(file, request->offset);
     }
     return rc;
 }

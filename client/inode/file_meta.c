@@ -25,6 +25,7 @@ void file_meta_convert_attr(const Gabion__Attr *attr,
                             struct file_attr *ret_attr)
 {
     memset(ret_attr, 0, sizeof *ret_attr);
+    ret_attr->is_nameless = attr == NULL || attr->nlink == 0;
     if (attr != NULL) {
         ret_attr->size = attr->size;
         ret_attr->allocated = attr->allocated;

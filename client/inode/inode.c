@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/mix64.h"
 
 #include "client/inode/inode_impl.h"
@@ -59,7 +60,7 @@ int inode_table_new(int64_t attr_ms,
     (void)pthread_mutex_init(&table->kernel_lock, NULL);
     (void)pthread_mutex_init(&table->prune_lock, NULL);
     (void)pthread_mutex_init(&table->lock, NULL);
-    (void)pthread_cond_init(&table->removed, NULL);
+    clock_cond_init(&table->removed);
     *ret_table = table;
     return 0;
 }

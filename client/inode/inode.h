@@ -270,8 +270,11 @@ bool inode_has_file_lease(struct inode_table *table, uint64_t ino);
 bool inode_begin_owned(struct inode *inode);
 void inode_end_owned(struct inode *inode);
 
-/* Wait until those changes have ended on the shard's disowned inodes. */
-void inode_await_disowned(struct inode_table *table, uint32_t shard);
+/* Wait until those changes have ended on the shard's disowned inodes. Returns
+ * false if some are left at `until_ms`. */
+bool inode_await_disowned(struct inode_table *table,
+                          uint32_t shard,
+                          int64_t until_ms);
 
 /* Disown the inode, for a caller that cannot wait. Returns false if such a
  * change is still in progress. */

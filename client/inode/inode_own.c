@@ -78,13 +78,19 @@ void inode_end_owned(struct inode *inode)
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
-void inode_await_disowned(struct inode_table *table, uint32_t shard)
+bool inode_await_disowned(struct inode_table *table,
+                          uint32_t shard,
+                          int64_t until_ms)
 {
+    bool is_done;
+
     (void)pthread_mutex_lock(&table->lock);
-    while (table->terms[shard].n_draining > 0) {
-        (void)pthread_cond_wait(&table->removed, &table->lock);
+    while (table->terms[shard].n_draining > 0 &&
+           clock_cond_wait(&table->removed, &table->lock, until_ms)) {
     }
+    is_done = table->terms[shard].n_draining == 0;
     (void)pthread_mutex_unlock(&table->lock);
+    return is_done;
 }
 
 bool inode_disown(struct inode_table *table, uint64_t ino)

@@ -54,7 +54,7 @@ int lease_release_locked(struct leases *leases,
         leases_forget_locked(leases, inos[i]);
     }
     leased_dirs_unlock(leases->dirs);
-    inode_await_disowned(leases->config.inodes, shard);
+    leases_await_disowned(leases, shard);
     if (kinds == GABION__LEASE_KINDS__LEASES_ALL) {
         rc = notify_recalled(leases, inos, n);
     }

@@ -15,6 +15,9 @@
 /* Minimum interval between messages about rejected ops. */
 #define REFUSALS_MS 1000
 
+/* How often a wait for local changes checks whether they have stalled. */
+#define STALL_POLL_MS 50
+
 /* ---------------------------------------------------------------- flushing */
 
 /* Commit the data of a borrower, if some is older than its op `lent`. */
@@ -210,7 +213,19 @@ static void disown_child(void *context, uint64_t ino)
 void leases_forget_locked(struct leases *leases, uint64_t ino)
 {
     (void)leased_dirs_remove(leases->dirs, ino, disown_child, leases);
-    disown(leases, ino);
+    (void)inode_disown(leases->config.inodes, ino);
+    /* Also if the lease only covered its locks. */
+    file_store_disowned(leases->config.files, ino);
+}
+
+void leases_await_disowned(const struct leases *leases, uint32_t shard)
+{
+    int64_t since_ms = clock_mono_ms();
+
+    while (!inode_await_disowned(leases->config.inodes, shard,
+                                 clock_mono_ms() + STALL_POLL_MS) &&
+           !file_store_is_stalled(leases->config.files, since_ms)) {
+    }
 }
 
 bool leases_are_valid(const struct leases *leases)
@@ -328,8 +343,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
         return 0;
     }
     disown(leases, ino);
-    inode_await_disowned(leases->config.inodes,
-                         meta_client_shard(leases->config.meta, ino));
+    leases_await_disowned(leases, meta_client_shard(leases->config.meta, ino));
     return file_store_commit_closed(leases->config.files, ino);
 }
 

@@ -127,6 +127,11 @@ bool leases_are_valid(const struct leases *leases);
  * leased_dirs must be locked. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
+/* Wait for the local changes that are in progress on disowned inodes of the
+ * shard, unless they wait for nodes (W4). Their data then becomes late:
+ * fs_end_owned(). */
+void leases_await_disowned(const struct leases *leases, uint32_t shard);
+
 /* lease_defer.c --------------------------------------------------------------
  *
  * leased_dirs must be locked for all of these. */

@@ -44,6 +44,10 @@ struct session_config {
      * after the application's call has returned success. Must not call the
      * session. NULL if nothing is deferred. */
     void (*refused)(void *context, const Gabion__Op *op, int rc);
+    /* Called when the name of a deferred Create has been taken. Returns whether
+     * the inode is to be created under another name, to keep the data in it or
+     * below it. Must not call the session. May be NULL. */
+    bool (*keeps_conflict)(void *context, const Gabion__Create *create);
     /* Called when a deferred op has its reply; for a rejected op, after
      * refused(). `inos` lists the affected inodes: at most `n`, terminated
      * early by 0. Must not call the session. NULL if nothing is deferred. */

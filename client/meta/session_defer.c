@@ -240,22 +240,27 @@ static void take_back(struct session *session, struct session_shard *shard)
 }
 
 /* Complete the first `n` ops with their results. If a thread waits for the last
- * one, it takes ownership of the reply; otherwise the reply is freed. */
-static void take_reply(struct session *session,
-                       struct session_shard *shard,
-                       Gabion__SubmitReply *reply,
-                       size_t n)
+ * one, it takes ownership of the reply; otherwise the reply is freed. Returns
+ * `n`, less one if the last op is to be sent again. */
+static size_t take_reply(struct session *session,
+                         struct session_shard *shard,
+                         Gabion__SubmitReply *reply,
+                         size_t n)
 {
     bool is_taken = false;
 
     for (size_t i = 0; i < n; i++) {
-        const struct deferred *first = TAILQ_FIRST(&shard->queue);
+        struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *answer = reply->result[i];
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
 
         if (answer->error == EBADSLT && first->result == NULL) {
             session_resubmit(session, first, &repeated);
             answer = &repeated;
+        }
+        if (session_rename_conflict(session, first, answer)) {
+            n = i;
+            break;
         }
         if (first->result != NULL) {
             first->result->reply = reply;
@@ -269,6 +274,7 @@ static void take_reply(struct session *session,
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
     }
+    return n;
 }
 
 /* Complete the ops of the session `number` that have a final result. Consumes
@@ -289,8 +295,8 @@ static int take_results(struct session *session,
         error = rc == -EIO ? error : 0;
         rc = rc == -EIO ? 0 : rc;
     }
-    *ret_done = n + (error != 0 && error != ECANCELED);
-    take_reply(session, &session->shards[index], reply, *ret_done);
+    n += error != 0 && error != ECANCELED;
+    *ret_done = take_reply(session, &session->shards[index], reply, n);
     if (error != 0) {
         take_back(session, &session->shards[index]);
     }

@@ -103,10 +103,11 @@ struct deferred {
     struct shard_set borrowed; /* the shards that it borrows */
     bool borrows;              /* any */
     uint64_t number;           /* of the session */
-    bool was_sent;       /* in a lost session, which may have applied it */
-    bool is_cancelled;   /* it must not be sent (W2) */
-    uint64_t promised;   /* the granted bytes that it uses */
-    uint64_t losses_max; /* for the waiter: see struct session_commit */
+    bool was_sent;          /* in a lost session, which may have applied it */
+    bool has_conflict_name; /* see session_rename_conflict() */
+    bool is_cancelled;      /* it must not be sent (W2) */
+    uint64_t promised;      /* the granted bytes that it uses */
+    uint64_t losses_max;    /* for the waiter: see struct session_commit */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
     struct session_result *result;        /* the waiter's, borrowed; or NULL */
     int rc;                               /* for the waiter */
@@ -312,6 +313,14 @@ void session_op_refused_locked(struct session *session,
  * applied or not */
 MUST_CHECK int session_take_over_lost(struct session *session,
                                       struct session_shard *shard);
+
+/* If the op is a Create that has failed because its name is taken, and its
+ * inode is worth keeping, give it the name NAME.conflict-INODE. That counts as
+ * a refusal. Returns whether the op is to be sent again. For the sending
+ * thread. */
+bool session_rename_conflict(struct session *session,
+                             struct deferred *deferred,
+                             const Gabion__OpResult *result);
 
 /* Whether the op's failure loses nothing: the op was applied before, or what
  * it changes is gone. */

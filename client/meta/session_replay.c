@@ -6,11 +6,19 @@
  * the inodes and versions that it expects, so it cannot undo what other mounts
  * have done since, and an op that was already applied is recognized. */
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/log.h"
 
 #include "client/meta/session_impl.h"
+
+/* What is left of a name beside the suffix of a conflict. */
+#define CONFLICT_STEM_MAX \
+    (NAME_LENGTH_MAX - sizeof ".conflict-0123456789abcdef")
 
 static bool is_same_name(const ProtobufCBinaryData *a,
                          const ProtobufCBinaryData *b)
@@ -153,4 +161,37 @@ bool session_is_no_loss(struct session *session,
     default:
         return false;
     }
+}
+
+bool session_rename_conflict(struct session *session,
+                             struct deferred *deferred,
+                             const Gabion__OpResult *result)
+{
+    Gabion__Create *create = deferred->op->create;
+    char *name;
+    int length;
+
+    if (deferred->op->body_case != GABION__OP__BODY_CREATE ||
+        result->error != EEXIST || deferred->has_conflict_name ||
+        session_is_no_loss(session, deferred, result) ||
+        session->config.keeps_conflict == NULL ||
+        !session->config.keeps_conflict(session->config.context, create)) {
+        return false;
+    }
+    length = asprintf(&name, "%.*s.conflict-%" PRIx64,
+                      (int)MIN(create->name.len, CONFLICT_STEM_MAX),
+                      (const char *)create->name.data, create->ino);
+    if (length < 0) {
+        return false;
+    }
+    log_error("a new name was taken after the system call had succeeded; the "
+              "suffix .conflict-%" PRIx64 " is added to it directory=%#" PRIx64,
+              create->ino, create->parent);
+    (void)pthread_mutex_lock(&session->lock);
+    free(create->name.data);
+    create->name = (ProtobufCBinaryData){ (size_t)length, (uint8_t *)name };
+    deferred->has_conflict_name = true;
+    session_op_refused_locked(session, deferred, -EEXIST);
+    (void)pthread_mutex_unlock(&session->lock);
+    return true;
 }

@@ -311,7 +311,9 @@ START_TEST(data_follows_a_move_into_its_shard)
 
     memset(data, 2, sizeof data);
     begin(1);
-    put(1, 2);
+    /* Empty, because a call that destroys data waits for other shards (W2). */
+    ck_assert_int_eq(mount_sim_write(mover, path(1, 2), true, false, data, 0),
+                     0);
     put(0, 7);
     sync_mover();
     move(0, 1, 7);

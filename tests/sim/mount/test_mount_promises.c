@@ -3,6 +3,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
 
 #include <check.h>
 
@@ -175,6 +178,64 @@ START_TEST(calls_that_destroy_data_fail_for_a_while_after_a_loss)
 }
 END_TEST
 
+static void write_at(struct mount_sim *mount, const char *path, uint64_t offset)
+{
+    struct fs_file *file;
+
+    OK(fs_open(CALLER(mount), ino_of(mount, path), O_RDWR, &file));
+    OK(fs_write(CALLER(mount), file, offset, "!", 1));
+    OK(fs_close(file, NULL, NULL));
+}
+
+/* A log that is being written is appended to an archive, and then truncated,
+ * overwritten or removed. The other mount extends or removes the archive. */
+START_TEST(the_source_of_a_lost_append_is_kept)
+{
+    begin();
+    OK(pair_put(writer, "archive", 'a', SMALL));
+    OK(pair_sync());
+    if (_i % 3 < 2) {
+        write_at(writer, "old", LARGE);
+    }
+    write_at(writer, "archive", SMALL);
+    if (_i % 3 == 0) {
+        OK(pair_overwrite(writer, "old", 'e', 0));
+    } else if (_i % 3 == 1) {
+        write_at(writer, "old", 0);
+    } else {
+        OK(mount_sim_remove(writer, "old", false));
+    }
+    expire_session();
+    if (_i / 3 == 0) {
+        write_at(other, "/d/archive", SMALL);
+    } else {
+        OK(mount_sim_remove(other, "/d/archive", false));
+    }
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("old", 'o', LARGE));
+    pair_end();
+}
+END_TEST
+
+START_TEST(closed_data_whose_name_is_taken_gets_another)
+{
+    char path[64];
+
+    begin();
+    if (_i == 1) {
+        OK(mount_sim_mkdir(writer, "far/new"));
+    }
+    OK(pair_put(writer, _i == 1 ? "far/new/f" : "far/new", 'n', LARGE));
+    (void)snprintf(path, sizeof path, "far/new.conflict-%" PRIx64 "%s",
+                   ino_of(writer, "far/new"), _i == 1 ? "/f" : "");
+    expire_session();
+    OK(mount_sim_mkdir(other, "/d/far/new"));
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has(path, 'n', LARGE));
+    pair_end();
+}
+END_TEST
+
 /* --------------------------------------------------------------------- W3 */
 
 START_TEST(late_data_yields_to_a_write_that_has_restored_the_mtime)
@@ -247,6 +308,52 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
 }
 END_TEST
 
+static void lock_done(void *context, int rc)
+{
+    (void)context;
+    OK(rc);
+}
+
+static void set_flock(struct fs_file *file, int type)
+{
+    const struct fs_lock lock = { .type = type, .is_flock = true, .owner = 1 };
+
+    fs_setlk(CALLER(writer), file, &lock, false, lock_done);
+}
+
+/* The writer has only the lease of the file's locks, so it unlocks without a
+ * commit. */
+START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
+{
+    static const uint8_t data[LARGE];
+    struct fs_file *theirs;
+    struct fs_file *file;
+
+    begin();
+    OK(pair_put(other, "/d/new", 'n', SMALL));
+    pair_wait_s(10);
+    OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDWR, &file));
+    for (unsigned i = 0; i < 10; i++) {
+        set_flock(file, F_WRLCK);
+        set_flock(file, F_UNLCK);
+    }
+    pair_set_nodes(2, FAKE_NOSPC);
+    set_flock(file, F_WRLCK);
+    OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
+    set_flock(file, F_UNLCK);
+    OK(fs_open(CALLER(other), ino_of(other, "/d/new"), O_RDWR, &theirs));
+    fs_setlk(CALLER(other), theirs,
+             &(struct fs_lock){ .type = F_WRLCK, .is_flock = true }, false,
+             lock_done);
+    OK(pair_overwrite(other, "/d/new", 'x', SMALL));
+    OK(fs_close(theirs, NULL, NULL));
+    pair_set_nodes(2, FAKE_OK);
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert(pair_has("new", 'x', SMALL));
+    pair_end();
+}
+END_TEST
+
 /* The writer reads through its old handle, or opens the file again. */
 START_TEST(data_that_is_stuck_does_not_hide_a_later_write)
 {
@@ -296,6 +403,51 @@ START_TEST(other_work_does_not_wait_for_a_stuck_write)
     pair_set_nodes(2, FAKE_OK);
     OK(fs_fsync(file));
     OK(fs_close(file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
+static void *truncate_old(void *context)
+{
+    (void)pair_overwrite(writer, "old", 'e', 0);
+    return context;
+}
+
+/* The truncation must first commit the write that precedes the mkdir. */
+START_TEST(a_recall_does_not_wait_for_a_call_that_is_stuck)
+{
+    struct fs_file *file;
+    struct stat stat;
+    pthread_t program;
+    int64_t start_ms;
+
+    begin();
+    pair_set_nodes(2, FAKE_GONE);
+    OK(fs_open(CALLER(writer), ino_of(writer, "old"), O_RDWR, &file));
+    OK(fs_write(CALLER(writer), file, LARGE, "!", 1));
+    OK(mount_sim_mkdir(writer, "new"));
+    OK(pthread_create(&program, NULL, truncate_old, NULL));
+    thread_sim_sleep_ms(500);
+    start_ms = clock_mono_ms();
+    OK(mount_sim_stat(other, "/d/new", &stat));
+    ck_assert_int_lt(clock_mono_ms() - start_ms, 3000);
+    pair_set_nodes(2, FAKE_OK);
+    OK(pthread_join(program, NULL));
+    OK(fs_close(file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
+START_TEST(a_file_can_be_emptied_after_a_failed_overwrite)
+{
+    begin();
+    pair_set_nodes(2, FAKE_NOSPC);
+    pair_wait_s(4);
+    ck_assert_int_eq(pair_overwrite(writer, "old", 'w', LARGE), -ENOSPC);
+    ck_assert(pair_has("old", 'o', LARGE)); /* which ends the lease */
+    OK(pair_overwrite(writer, "old", 'e', SMALL));
+    ck_assert(pair_has("old", 'e', SMALL));
+    pair_set_nodes(2, FAKE_OK);
     pair_end();
 }
 END_TEST
@@ -353,6 +505,12 @@ int main(void)
     tcase_add_loop_test(tcase, other_work_does_not_wait_for_a_stuck_write, 0,
                         2);
     tcase_add_test(tcase, retries_store_no_new_objects);
+    tcase_add_loop_test(tcase, the_source_of_a_lost_append_is_kept, 0, 6);
+    tcase_add_loop_test(tcase, closed_data_whose_name_is_taken_gets_another, 0,
+                        2);
+    tcase_add_test(tcase, a_recall_does_not_wait_for_a_call_that_is_stuck);
+    tcase_add_test(tcase, data_that_outlives_its_lock_yields_to_a_later_write);
+    tcase_add_test(tcase, a_file_can_be_emptied_after_a_failed_overwrite);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -473,24 +473,22 @@ START_TEST(it_is_known_since_when_objects_are_sparse)
 {
     struct sparse_objects objects = { 0 };
     struct object_id ids[4];
-    size_t index = 0;
 
     write_file(other, 0, 200000); /* 4 */
     write_file(other, 0, 120000); /* 5 */
-    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 1000), 0);
+    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 1000, 1000), 0);
+    ck_assert_uint_eq(sparse_objects_pick(&objects, 4, ids), 0);
     write_file(other, 200000, 200000); /* 6 */
     write_file(other, 200000, 120000); /* 7 */
-    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 2000), 0);
-    ck_assert_uint_eq(sparse_objects_pick(&objects, 999, 4, &index, ids), 0);
-    index = 0;
-    ck_assert_uint_eq(sparse_objects_pick(&objects, 1999, 4, &index, ids), 1);
+    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 2000, 1000), 0);
+    ck_assert_uint_eq(sparse_objects_pick(&objects, 4, ids), 1);
     ck_assert_uint_eq(ids[0].serial, 4);
-    index = 0;
-    ck_assert_uint_eq(sparse_objects_pick(&objects, 2000, 1, &index, ids), 1);
-    ck_assert_uint_eq(sparse_objects_pick(&objects, 2000, 4, &index, ids), 1);
+    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 3000, 1000), 0);
+    ck_assert_uint_eq(sparse_objects_pick(&objects, 1, ids), 1);
+    ck_assert_uint_eq(sparse_objects_pick(&objects, 4, ids), 1);
     ck_assert_uint_eq(ids[0].serial, 6);
     write_file(other, 0, 400000); /* nothing is left of them */
-    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 3000), 0);
+    ck_assert_int_eq(sparse_objects_update(&objects, f.reader, 4000, 1000), 0);
     ck_assert_uint_eq(objects.n, 0);
     sparse_objects_close(&objects);
 }
