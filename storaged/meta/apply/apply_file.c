@@ -420,6 +420,12 @@ static int cut(struct apply *apply,
     return rc;
 }
 
+/* Whether the sender states that the commit only moves the file's bytes. */
+static bool is_move(const Gabion__FileWrite *file)
+{
+    return file->is_copy && file->end == 0;
+}
+
 /* Whether the commit is known to leave the file's bytes as they are. The shard
  * cannot verify a client's copy. Older releases trust it, and their replicas
  * must reach the same state. */
@@ -429,7 +435,7 @@ static bool keeps_content(const struct apply *apply,
     bool is_own = apply->op->session == 0 &&
                   apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 
-    return file->is_copy && file->end == 0 &&
+    return is_move(file) &&
            (is_own || meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS);
 }
 
@@ -446,7 +452,11 @@ static int write_data(struct apply *apply,
         rc = write_extents(apply, op, file, inode);
     }
     inode->data_version++;
-    apply_mark_write(apply, inode);
+    /* The mark protects only the sender's own bytes from late changes, so the
+     * sender can be trusted here. */
+    if (!is_move(file)) {
+        apply_mark_write(apply, inode);
+    }
     if (rc != 0 || !keeps_content(apply, file)) {
         return rc;
     }

@@ -83,6 +83,23 @@ START_TEST(own_writes_and_moves_by_the_shard_are_no_conflict)
 }
 END_TEST
 
+/* With an end, the commit is a conditional write. */
+START_TEST(a_compaction_by_another_mount_is_no_conflict)
+{
+    int expected = _i == 0 ? 0 : EUCLEAN;
+    struct meta_commit c;
+
+    meta_commit_init(&c, &f, 0);
+    meta_commit_add(&c, seen.ino, &(struct commit_piece){ .length = 3 }, 1,
+                    _i == 0 ? 0 : 3);
+    c.files[0].is_copy = true;
+    c.files[0].known_version = seen.data_version;
+    ck_assert_int_eq(meta_commit_run(&c), 0);
+    ck_assert_int_eq(commit(true, false), expected);
+    ck_assert_int_eq(unlink_late(0), expected);
+}
+END_TEST
+
 START_TEST(an_own_write_does_not_hide_that_of_another_client)
 {
     ck_assert_int_eq(_i == 0   ? meta_fixture_write(&f, seen.ino, 0, 100)
@@ -127,6 +144,8 @@ int main(void)
     tcase_add_test(tcase, own_writes_and_moves_by_the_shard_are_no_conflict);
     tcase_add_loop_test(
         tcase, an_own_write_does_not_hide_that_of_another_client, 0, 3);
+    tcase_add_loop_test(tcase, a_compaction_by_another_mount_is_no_conflict, 0,
+                        2);
     tcase_add_test(tcase, a_new_xattr_stops_a_removal_but_no_write);
     tcase_add_test(tcase,
                    an_op_needs_the_success_of_the_one_that_it_depends_on);
