@@ -4,7 +4,7 @@
  * and commit. file_fsync() commits them inline instead, which takes one. Inline
  * data is costly for the shard and for the mounts, which keep layouts in
  * memory. So it is compacted into one object by the fsync that
- * reaches COMPACT_SIZE, and after a close.
+ * reaches COMPACT_SIZE, and by a writer's close.
  *
  * The object is durable before it is committed, and the shard accepts it only
  * if the file still has the version that was copied. After any crash or

@@ -164,6 +164,23 @@ class Metadata(ObjectTest):
         self.assertEqual(len(set(etags)), 3)
         self.assertEqual(self.head(path.name)["Metadata"], {"a": "b"})
 
+    def test_small_synced_writes_change_the_etag_no_later_than_their_close(self):
+        path = self.directory / "journal"
+
+        def etags():
+            return {self.head(path.name)["ETag"] for _ in range(20)}
+
+        with path.open("wb", buffering=0) as file:
+            for _ in range(5):
+                file.write(bytes(8192))
+                os.fsync(file.fileno())
+            synced = etags()
+            path.read_bytes()
+            self.assertEqual(etags(), synced)
+            os.close(os.dup(file.fileno()))  # a close whose release comes later
+            closed = etags()
+        self.assertEqual(len(closed | etags()), 1)
+
     def test_a_file_of_a_mount_has_a_content_type_and_takes_tags(self):
         (self.directory / "page.HTML").write_bytes(b"text")
         etag = self.head("page.HTML")["ETag"]
