@@ -356,12 +356,7 @@ bool metadata_replica_migrate(void *context,
     migrate.feature_level = feature_level;
     op.body_case = GABION__OP__BODY_MIGRATE;
     op.migrate = &migrate;
-    if (shard_run(replica, &op, &error) != 0 || error != 0) {
-        return false;
-    }
-    log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32, shard,
-             feature_level);
-    return true;
+    return shard_run(replica, &op, &error) == 0 && error == 0;
 }
 
 uint64_t metadata_replica_recovered(void *context, uint32_t shard)

@@ -173,6 +173,12 @@ static void applied(void *context, const Gabion__Batch *batch)
                 meta_moves_applied(service->shard, service->sessions,
                                    service->recall, batch->op[i]->move_slots);
             }
+            garbage_wake(service->garbage); /* only loans may be left */
+            break;
+        case GABION__OP__BODY_MIGRATE:
+            log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
+                     shard_number(service->shard),
+                     batch->op[i]->migrate->feature_level);
             break;
         case GABION__OP__BODY_SET_MAP:
             publish_map(service);
