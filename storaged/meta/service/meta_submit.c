@@ -29,6 +29,7 @@ struct submission {
     size_t n_done;
     uint64_t session; /* of the ops; 0: they open one */
     bool wants_grant;
+    bool is_closing; /* the session */
 };
 
 /* ------------------------------------------------------------------ checks */
@@ -177,8 +178,9 @@ static void reply_results(struct submission *submission,
     reply.n_result = n;
     reply.result = results;
     if (submission->wants_grant) {
-        reply.grant = meta_admission_grant(submission->submit->config.admission,
-                                           submission->session, true);
+        reply.grant =
+            meta_admission_grant(submission->submit->config.admission,
+                                 submission->session, !submission->is_closing);
     }
     lease_service_reply(submission->submit->config.lease_service,
                         submission->session, submission->rpc, &reply.base);
@@ -351,6 +353,8 @@ static void begin(struct meta_submit *submit,
     submission->rpc = rpc;
     submission->session = session;
     submission->wants_grant = request->wants_grant && session != 0;
+    submission->is_closing =
+        request->op[0]->body_case == GABION__OP__BODY_CLOSE_SESSION;
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };

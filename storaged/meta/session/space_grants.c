@@ -71,7 +71,7 @@ static uint64_t keep_others_locked(struct space_grants *grants,
 }
 
 /* Each session gets an equal share, and one share stays for the next session.
- */
+ * Until the others have renewed theirs, it gets half of what is left. */
 uint64_t space_grants_renew(struct space_grants *grants,
                             uint64_t session,
                             uint64_t available,
@@ -87,7 +87,7 @@ uint64_t space_grants_renew(struct space_grants *grants,
     if (pool > 0 &&
         ARRAY_RESERVE(&grants->list, &grants->capacity, grants->n + 1) == 0) {
         size = MIN(pool / (grants->n + 2), SPACE_GRANT_MAX);
-        size = MIN(size, pool - MIN(pool, granted));
+        size = MIN(size, (pool - MIN(pool, granted)) / 2);
         grants->list[grants->n++] =
             (struct grant){ session, size, now_ms + SPACE_GRANT_MS };
     }

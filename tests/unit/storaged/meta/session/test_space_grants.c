@@ -38,6 +38,7 @@ START_TEST(all_grants_fit_into_the_reserve_and_become_equal)
         sum -= *size;
         *size = space_grants_renew(grants, 1 + i % N_SESSIONS, RESERVE, 0);
         sum += *size;
+        ck_assert(*size > 0 || i > 10); /* also before others have renewed */
         ck_assert_uint_le(sum, RESERVE / 3);
     }
     ck_assert_uint_gt(sizes[0], 0);
