@@ -9,9 +9,11 @@
 #include <sys/random.h>
 
 #include "common/clock.h"
+#include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc_address.h"
+#include "common/thread/thread_pool.h"
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
 #include "proto/cluster_client.h"
@@ -25,6 +27,7 @@
 #define CALL_MS            5000
 #define STOP_GRACE_MS      1000
 #define REFUSALS_PERIOD_MS 1000
+#define JOINS_MAX          64u /* that wait; their callers are not authenticated */
 #define CONF_SIZE_MAX      (1 << 20)
 
 struct registrar {
@@ -38,7 +41,9 @@ struct registrar {
     struct map_tracker *maps;
     struct rpc_client *rpc;
     struct rpc_server *server; /* owned: the join server; NULL: none */
-    struct join_log *log;      /* owned; of the server's poller */
+    struct thread_pool *pool;  /* owned: one thread, which serves joins */
+    _Atomic unsigned n_joins;  /* in the pool */
+    struct join_log *log;      /* owned; of that thread */
     struct log_limit refusals;
     bool is_stopping;        /* atomic */
     struct rpc_method renew; /* for the node's own server */
@@ -287,13 +292,11 @@ static void log_join(struct registrar *registrar,
     }
 }
 
-/* Blocks the join server's poller during the call to shard 0. Only a valid
- * token gets that far. */
-static void serve_join(struct rpc_request *rpc, void *context)
+/* Blocks during the call to shard 0. Only a valid token gets that far. */
+static void answer_join(struct registrar *registrar, struct rpc_request *rpc)
 {
     const Gabion__JoinRequest *request =
         (const Gabion__JoinRequest *)rpc_request_message(rpc);
-    struct registrar *registrar = context;
     struct join_token token = { 0 };
     struct errmsg msg = { "" };
     struct credentials credentials = { NULL };
@@ -319,6 +322,46 @@ static void serve_join(struct rpc_request *rpc, void *context)
     }
     free(credentials.keys);
     free(credentials.certificates);
+}
+
+struct join_job {
+    struct pool_job job;
+    struct registrar *registrar; /* borrowed */
+    struct rpc_request *rpc;     /* owned */
+};
+
+static void run_join(struct pool_job *job)
+{
+    struct join_job *queued = CONTAINER_OF(job, struct join_job, job);
+
+    answer_join(queued->registrar, queued->rpc);
+    queued->registrar->n_joins--;
+    free(queued);
+}
+
+/* The poller must stay free to answer probes. Otherwise the caller disconnects,
+ * and its token is used up for nothing. */
+static void serve_join(struct rpc_request *rpc, void *context)
+{
+    struct registrar *registrar = context;
+    struct join_job *queued =
+        registrar->n_joins < JOINS_MAX ? malloc(sizeof *queued) : NULL;
+
+    if (queued == NULL) {
+        char detail[] = "too many joins are in progress: try again";
+        Gabion__JoinReply reply;
+
+        gabion__join_reply__init(&reply);
+        reply.error = EAGAIN;
+        reply.detail = detail;
+        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        return;
+    }
+    *queued = (struct join_job){ .job.run = run_join,
+                                 .registrar = registrar,
+                                 .rpc = rpc };
+    registrar->n_joins++;
+    thread_pool_submit(registrar->pool, &queued->job);
 }
 
 /* -------------------------------------------------------------------- renew */
@@ -437,6 +480,9 @@ int registrar_new(const struct registrar_config *config,
     if (rc == 0) {
         rc = join_address(config->listen, &registrar->listen);
     }
+    if (rc == 0) {
+        rc = thread_pool_new_shared("join", 1, &registrar->pool);
+    }
     if (rc != 0) {
         registrar_free(registrar);
         return rc;
@@ -450,6 +496,7 @@ void registrar_free(struct registrar *registrar)
     if (registrar == NULL) {
         return;
     }
+    thread_pool_free(registrar->pool);
     rpc_server_free(registrar->server);
     join_log_close(registrar->log);
     authority_free(registrar->authority);
