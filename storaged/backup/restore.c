@@ -1,5 +1,6 @@
 #include "storaged/backup/restore.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,21 +65,28 @@ static void remove_entry(const char *dir, const char *name)
     }
 }
 
+/* Remove a directory that holds only files. */
+static void remove_directory(const char *path)
+{
+    DIR *dir = opendir(path);
+
+    if (dir == NULL) {
+        return;
+    }
+    for (const struct dirent *entry = readdir(dir); entry != NULL;
+         entry = readdir(dir)) {
+        (void)unlinkat(dirfd(dir), entry->d_name, 0);
+    }
+    (void)closedir(dir);
+    (void)rmdir(path);
+}
+
 /* Remove the temporary directory, which an interrupted restore may have left.
  */
 static void remove_new(const struct work *work)
 {
-    for (uint32_t i = 0; i < work->list->n_shard; i++) {
-        char *path = backup_manifest_shard_path(work->dir, i);
-
-        if (path != NULL) {
-            file_copy_remove(path);
-        }
-        free(path);
-    }
-    remove_entry(work->new_meta, "raft.db");
-    (void)rmdir(work->new_meta);
-    (void)rmdir(work->dir);
+    remove_directory(work->new_meta);
+    remove_directory(work->dir);
 }
 
 /* A node that has started without its metadata has a log without replicas.

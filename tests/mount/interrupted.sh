@@ -146,6 +146,8 @@ for ((i = 0; i < moments; i++)); do
     cut_short $((ms * i / moments)) "${restore[@]}"
     all_or_nothing "$work/cluster/node2/data/meta" "$whole" "moment $i: metadata"
 done
+mkdir -p "$work/cluster/node2/data/restoring/meta"
+touch "$work/cluster/node2/data/restoring/meta/raft.db.new" # any temporary file may be left
 "${restore[@]}" >"$work/said" || fail "not restored after attempts that were killed: $(cat "$work/said")"
 start_nodes 1 2 3 4
 cluster mount "$mnt" >/dev/null
