@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/check/meta_check_internal.h"
+#include "storaged/meta/db/meta_db_internal.h"
 
 static const char tables[] =
     "CREATE TABLE inode(ino INTEGER PRIMARY KEY, mode, nlink, parent);"
