@@ -103,7 +103,8 @@ struct deferred {
     struct shard_set borrowed; /* the shards that it borrows */
     bool borrows;              /* any */
     uint64_t number;           /* of the session */
-    bool was_sent;          /* in a lost session, which may have applied it */
+    size_t n_seen; /* of Op.seen, which is sent only once the op is late */
+    bool was_sent; /* in a lost session, which may have applied it */
     bool has_conflict_name; /* see session_rename_conflict() */
     bool is_cancelled;      /* it must not be sent (W2) */
     uint64_t promised;      /* the granted bytes that it uses */

@@ -96,6 +96,7 @@ uint64_t session_n_lost(struct session *session)
 
 void session_deferred_free(struct deferred *deferred)
 {
+    deferred->op->n_seen = deferred->n_seen;
     gabion__op__free_unpacked(deferred->op, NULL);
     free(deferred);
 }
@@ -120,6 +121,8 @@ static struct deferred *copy_op(const Gabion__Op *op,
         return NULL;
     }
     memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
+    deferred->n_seen = op->n_seen;
+    deferred->op->n_seen = 0;
     if (deferred->op->now_ns == 0) {
         deferred->op->now_ns = clock_real_ns();
     }

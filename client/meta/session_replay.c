@@ -70,6 +70,7 @@ static void take_over(struct deferred *deferred, uint64_t number)
 
     deferred->number = number;
     op->is_late = true;
+    op->n_seen = deferred->n_seen;
     deferred->was_sent = deferred->was_sent || op->sequence != 0;
     op->session = 0;
     op->sequence = 0;

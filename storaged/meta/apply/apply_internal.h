@@ -30,11 +30,10 @@
 
 /* An op being applied. */
 struct apply {
-    struct meta_db *db;   /* borrowed */
-    const Gabion__Op *op; /* borrowed */
-    uint32_t version;     /* of the batch */
-    bool
-        is_dependency_met; /* Op.depends_on has just succeeded, in this batch */
+    struct meta_db *db;       /* borrowed */
+    const Gabion__Op *op;     /* borrowed */
+    uint32_t version;         /* of the batch */
+    bool is_dependency_met;   /* Op.depends_on has just succeeded */
     Gabion__OpResult *result; /* borrowed: being filled */
     bool is_done;             /* its handler has run, and succeeded */
 };
