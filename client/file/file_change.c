@@ -281,6 +281,13 @@ static int cut_locked(struct file *file, const struct cut *cut)
         active->sets_size = true;
     }
     active->end = MAX(active->end, cut->size);
+    /* The shard must see a cut that removes nothing here, because another mount
+     * may have late data in that range (W3). */
+    if (cut->from < cut->to && !file->is_new && !pending_has_cuts(active) &&
+        pending_bytes(active) == 0) {
+        active->end = file_size_locked(file);
+        active->sets_size = true;
+    }
     pending_touch(active);
     active->set.valid |= FILE_SET_MTIME;
     file_set_dirty_locked(file);

@@ -90,6 +90,16 @@ static int check_set_attr(const Gabion__SetAttr *op,
     return check_regular(inode, -EINVAL);
 }
 
+/* Whether a truncation changes no byte, but counts as a write. Another mount
+ * may have late data beyond the end, which must yield to it (W3). */
+static bool is_void_truncation(const struct apply *apply,
+                               const struct meta_inode *inode,
+                               uint64_t size)
+{
+    return size == inode->size &&
+           meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS;
+}
+
 static int set_size(struct apply *apply,
                     struct meta_inode *inode,
                     uint64_t size)
@@ -99,7 +109,10 @@ static int set_size(struct apply *apply,
     if (size < inode->size) {
         rc = punch(apply, inode, size, inode->size);
     }
-    if (size != inode->size) {
+    if (is_void_truncation(apply, inode, size)) {
+        rc = meta_extra_keep_version(apply->db, inode->ino, 1);
+    }
+    if (size != inode->size || is_void_truncation(apply, inode, size)) {
         inode->data_version++;
         apply_mark_write(apply, inode);
     }
@@ -446,6 +459,8 @@ static int write_data(struct apply *apply,
                       struct meta_inode *inode)
 {
     uint64_t version = inode->data_version;
+    bool is_void = file->n_extent == 0 && file->n_hole == 0 &&
+                   is_void_truncation(apply, inode, file->end);
     int rc = cut(apply, op, file, inode);
 
     if (rc == 0) {
@@ -457,7 +472,7 @@ static int write_data(struct apply *apply,
     if (!is_move(file)) {
         apply_mark_write(apply, inode);
     }
-    if (rc != 0 || !keeps_content(apply, file)) {
+    if (rc != 0 || !(is_void || keeps_content(apply, file))) {
         return rc;
     }
     return meta_extra_keep_version(apply->db, inode->ino,

@@ -308,6 +308,29 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
 }
 END_TEST
 
+/* The file is empty at the shard. It is truncated directly, or under a lease.
+ */
+START_TEST(data_that_was_stuck_yields_to_a_later_truncation)
+{
+    struct stat stat;
+
+    begin();
+    pair_set_nodes(2, FAKE_NOSPC);
+    ck_assert_int_eq(pair_put(other, "/d/new", 'n', LARGE), -ENOSPC);
+    pair_wait_s(30);
+    for (int i = 0; i < 8 * _i; i++) {
+        set_mtime(writer, "new");
+    }
+    OK(pair_overwrite(writer, "new", 'x', 0));
+    ck_assert_int_eq(file_store_has_closed(pair_client(writer)->files), _i);
+    pair_set_nodes(2, FAKE_OK);
+    pair_wait_s(5);
+    OK(mount_sim_stat(other, "/d/new", &stat));
+    ck_assert_int_eq(stat.st_size, 0);
+    pair_end();
+}
+END_TEST
+
 static void lock_done(void *context, int rc)
 {
     (void)context;
@@ -511,6 +534,8 @@ int main(void)
     tcase_add_test(tcase, a_recall_does_not_wait_for_a_call_that_is_stuck);
     tcase_add_test(tcase, data_that_outlives_its_lock_yields_to_a_later_write);
     tcase_add_test(tcase, a_file_can_be_emptied_after_a_failed_overwrite);
+    tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_truncation,
+                        0, 2);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
