@@ -170,7 +170,9 @@ static _Noreturn void probe(const char *path)
     (void)sigaction(SIGALRM, &action, NULL);
     (void)alarm(PROBE_S);
     _exit(statfs(path, &unused) == 0 ||
-          (errno != ENOTCONN && errno != ECONNABORTED));
+                  (errno != ENOTCONN && errno != ECONNABORTED)
+              ? 1
+              : 0);
 }
 
 /* Only a fatal signal ends a FUSE request, so a child process makes it. */

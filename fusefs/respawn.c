@@ -91,6 +91,7 @@ static pid_t fork_first(struct daemon *daemon)
 {
     const struct sigaction action = { .sa_handler = SIG_DFL };
     void *shared = mmap(NULL, sizeof *daemon->was_ready, PROT_READ | PROT_WRITE,
+                        /* cppcheck-suppress invalidFunctionArg */
                         MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
     if (shared == MAP_FAILED) {

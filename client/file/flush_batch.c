@@ -521,8 +521,7 @@ static void commit(struct flush *flush)
         }
         if (committing == NULL || flush->infos == NULL) {
             flush_fail_item(item, -ENOMEM);
-        }
-        if (item->rc == 0 && build_item(flush, item)) {
+        } else if (item->rc == 0 && build_item(flush, item)) {
             committing[n++] = item;
         }
     }
