@@ -15,7 +15,8 @@
 /* Rows of one file. */
 #define FILE_LOCKS_MAX 4096
 
-#define TYPE_NONE 0u
+#define TYPE_NONE   0u
+#define TYPE_SHARED 1u
 
 /* Run a statement on the table, with its columns bound. */
 static int run_on_range(struct apply *apply,
@@ -179,6 +180,42 @@ int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
         return -EBUSY;
     }
     return rc == -ENOENT ? 0 : rc;
+}
+
+/* Errors: -EBUSY another session has an exclusive lock of this kind */
+static int check_exclusive(struct apply *apply, uint64_t ino, bool whole)
+{
+    Gabion__LockFile probe = GABION__LOCK_FILE__INIT;
+    int64_t last = -1;
+    int rc = 0;
+
+    probe.ino = ino;
+    probe.whole = whole;
+    probe.type = TYPE_SHARED;
+    while (rc == 0 && last < INT64_MAX) {
+        sqlite3_stmt *row;
+
+        rc = run_on_range(apply, META_FILE_LOCK_OTHER, &probe, last + 1,
+                          INT64_MAX, &row);
+        if (rc == 0) {
+            uint64_t session = (uint64_t)sqlite3_column_int64(row, 0);
+
+            rc = session != apply->op->session ? -EBUSY : 0;
+            last = sqlite3_column_int64(row, 4);
+            (void)sqlite3_reset(row);
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino)
+{
+    int rc = check_lease(apply, ino);
+
+    if (rc == 0) {
+        rc = check_exclusive(apply, ino, false);
+    }
+    return rc != 0 ? rc : check_exclusive(apply, ino, true);
 }
 
 int apply_release_file_locks(struct apply *apply, uint64_t ino)

@@ -167,7 +167,7 @@ MUST_CHECK int apply_check_late(const struct apply *apply,
                                 const struct meta_inode *inode);
 
 /* Check the condition of FileWrite.is_late. Errors: -EUCLEAN, -ESTALE */
-MUST_CHECK int apply_check_late_write(const struct apply *apply,
+MUST_CHECK int apply_check_late_write(struct apply *apply,
                                       const Gabion__FileWrite *file,
                                       const struct meta_inode *inode);
 
@@ -300,6 +300,10 @@ MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);
 
 /* Errors: -EBUSY another session has locked the file or leased its locks */
 MUST_CHECK int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino);
+
+/* Errors: -EBUSY another session has an exclusive lock on the file;
+ * -EINPROGRESS one has leased its locks */
+MUST_CHECK int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino);
 
 /* Handlers (apply_map.c). */
 MUST_CHECK int apply_set_map(struct apply *apply, const Gabion__SetMap *op);

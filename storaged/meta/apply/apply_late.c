@@ -97,11 +97,11 @@ static bool has_other_mtime(const struct apply *apply,
            inode->mtime_ns != file->mtime_ns;
 }
 
-int apply_check_late_write(const struct apply *apply,
-                           const Gabion__FileWrite *file,
-                           const struct meta_inode *inode)
+static int check_write_version(const struct apply *apply,
+                               const Gabion__FileWrite *file,
+                               const struct meta_inode *inode)
 {
-    if (!file->is_late || inode->data_version <= file->known_version) {
+    if (inode->data_version <= file->known_version) {
         return 0;
     }
     if (apply->op->writer == 0 || inode->last_write.writer == 0) {
@@ -110,6 +110,23 @@ int apply_check_late_write(const struct apply *apply,
     assert(has_marks(apply));
     return is_changed(apply, &inode->last_write, file->known_version) ? -EUCLEAN
                                                                       : 0;
+}
+
+/* The holder of an exclusive lock relies on the file as it has found it. An
+ * append, for example, would overwrite late data at the end. */
+int apply_check_late_write(struct apply *apply,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode)
+{
+    int rc = file->is_late ? check_write_version(apply, file, inode) : 0;
+
+    if (rc == 0 && file->is_late && has_marks(apply)) {
+        rc = apply_check_no_foreign_writer(apply, inode->ino);
+    }
+    if (rc == -EBUSY) {
+        return apply->op->writer != 0 ? -EUCLEAN : -ESTALE;
+    }
+    return rc;
 }
 
 bool apply_is_set_outdated(const struct apply *apply,

@@ -377,6 +377,30 @@ START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
 }
 END_TEST
 
+/* The lock is shared, exclusive, or exclusive and leased. */
+START_TEST(late_data_yields_to_an_exclusive_lock)
+{
+    struct fs_file *file;
+
+    begin();
+    OK(pair_put(other, "/d/new", 'n', SMALL));
+    pair_set_nodes(2, FAKE_NOSPC);
+    ck_assert_int_eq(pair_overwrite(other, "/d/new", 'x', LARGE), -ENOSPC);
+    pair_wait_s(10);
+    OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDWR, &file));
+    for (int i = 0; i < 10 * (_i / 2); i++) {
+        set_flock(file, F_WRLCK);
+        set_flock(file, F_UNLCK);
+    }
+    set_flock(file, _i == 0 ? F_RDLCK : F_WRLCK);
+    pair_set_nodes(2, FAKE_OK);
+    pair_wait_s(5);
+    OK(fs_close(file, NULL, NULL));
+    ck_assert(pair_has("new", 'x', _i == 0 ? LARGE : 0));
+    pair_end();
+}
+END_TEST
+
 /* The writer reads through its old handle, or opens the file again. */
 START_TEST(data_that_is_stuck_does_not_hide_a_later_write)
 {
@@ -536,6 +560,7 @@ int main(void)
     tcase_add_test(tcase, a_file_can_be_emptied_after_a_failed_overwrite);
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_truncation,
                         0, 2);
+    tcase_add_loop_test(tcase, late_data_yields_to_an_exclusive_lock, 0, 3);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
