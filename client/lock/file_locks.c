@@ -59,7 +59,7 @@ void file_locks_release_owner(struct file_locks *locks,
         lock_retry_wake_locked(locks, ino);
     }
     if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
-        held_release_locked(locks, ino, owner, false);
+        (void)held_release_locked(locks, ino, owner, false);
         held_prune_locked(locks, ino);
     }
     lost_locks_close_locked(locks, ino, owner, NULL);

@@ -76,6 +76,11 @@ MUST_CHECK int held_submit(struct file_locks *locks,
                            const Gabion__LockFile *lock,
                            struct file_lock_grant *ret_view);
 
+/* The same for a lock that this mount has granted under a lease. A full shard
+ * accepts it too. */
+MUST_CHECK int held_register(struct file_locks *locks,
+                             const Gabion__LockFile *lock);
+
 /* Iterate over the entries of one inode. NULL at the end. */
 struct held *held_first(const struct file_locks *locks, uint64_t ino);
 struct held *held_next(const struct held *held);
@@ -101,10 +106,10 @@ void held_mark_locked(struct file_locks *locks,
 
 /* Release all the owner's locks of this kind. If the shard cannot be notified
  * now, the entries stay held. */
-void held_release_locked(struct file_locks *locks,
-                         uint64_t ino,
-                         uint64_t owner,
-                         bool whole);
+int held_release_locked(struct file_locks *locks,
+                        uint64_t ino,
+                        uint64_t owner,
+                        bool whole);
 
 /* Release an entry that no holder uses any more. The locks stay at the shard if
  * another entry of the same owner needs them. */

@@ -68,9 +68,10 @@ void held_prune_locked(struct file_locks *locks, uint64_t ino)
     }
 }
 
-int held_submit(struct file_locks *locks,
-                const Gabion__LockFile *lock,
-                struct file_lock_grant *ret_view)
+static int submit(struct file_locks *locks,
+                  const Gabion__LockFile *lock,
+                  bool is_granted,
+                  struct file_lock_grant *ret_view)
 {
     Gabion__LockFile body = *lock;
     Gabion__Op op = GABION__OP__INIT;
@@ -80,6 +81,7 @@ int held_submit(struct file_locks *locks,
 
     op.body_case = GABION__OP__BODY_LOCK_FILE;
     op.lock_file = &body;
+    op.is_granted = is_granted;
     ret_view->request_stamp = inode_table_now(locks->config.inodes);
     rc = session_submit(locks->config.session, lock->ino, &op, &result);
     ret_view->session = op.session;
@@ -92,6 +94,20 @@ int held_submit(struct file_locks *locks,
     }
     session_result_clear(&result);
     return rc;
+}
+
+int held_submit(struct file_locks *locks,
+                const Gabion__LockFile *lock,
+                struct file_lock_grant *ret_view)
+{
+    return submit(locks, lock, false, ret_view);
+}
+
+int held_register(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    struct file_lock_grant unused;
+
+    return submit(locks, lock, true, &unused);
 }
 
 void held_mark_locked(struct file_locks *locks,
@@ -110,10 +126,10 @@ void held_mark_locked(struct file_locks *locks,
     }
 }
 
-void held_release_locked(struct file_locks *locks,
-                         uint64_t ino,
-                         uint64_t owner,
-                         bool whole)
+int held_release_locked(struct file_locks *locks,
+                        uint64_t ino,
+                        uint64_t owner,
+                        bool whole)
 {
     Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
     struct file *file = file_locks_find_file(locks, ino);
@@ -139,6 +155,7 @@ void held_release_locked(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
     held_mark_locked(locks, &lock, false, rc);
     lock_retry_wake_locked(locks, ino);
+    return rc;
 }
 
 /* Whether the owner may also hold locks of this kind through another holder.
@@ -162,7 +179,7 @@ void held_release_closed_locked(struct file_locks *locks, struct held *held)
         held->is_held = false;
         held->is_releasing = false;
     } else if (held->is_held) {
-        held_release_locked(locks, held->ino, held->owner, held->whole);
+        (void)held_release_locked(locks, held->ino, held->owner, held->whole);
     }
 }
 
@@ -184,13 +201,14 @@ int held_release_file_locked(struct file_locks *locks, uint64_t ino)
     struct held *held = held_first(locks, ino);
 
     while (held != NULL) {
-        if (held->is_held) {
-            held_release_locked(locks, ino, held->owner, held->whole);
-            if (held->is_held) {
-                return -EAGAIN;
-            }
+        if (!held->is_held) {
+            held = held_next(held);
+        } else if (held_release_locked(locks, ino, held->owner, held->whole) ==
+                   0) {
+            held = held_first(locks, ino); /* the release has freed entries */
+        } else {
+            return -EAGAIN;
         }
-        held = held_next(held);
     }
     return 0;
 }

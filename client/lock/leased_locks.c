@@ -136,12 +136,10 @@ static int register_locked(struct file_locks *locks,
 
     for (const struct lock_range *range = file->ranges;
          range != NULL && rc == 0; range = range->next) {
-        struct file_lock_grant unused;
-
         rc = held_record_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
-            rc = held_submit(locks, &range->lock, &unused);
+            rc = held_register(locks, &range->lock);
             (void)pthread_mutex_lock(&locks->lock);
         }
     }

@@ -69,12 +69,12 @@ static void remove_entry(const char *dir, const char *name)
 static void remove_directory(const char *path)
 {
     DIR *dir = opendir(path);
+    const struct dirent *entry;
 
     if (dir == NULL) {
         return;
     }
-    for (const struct dirent *entry = readdir(dir); entry != NULL;
-         entry = readdir(dir)) {
+    while ((entry = readdir(dir)) != NULL) { /* NOLINT: a private stream */
         (void)unlinkat(dirfd(dir), entry->d_name, 0);
     }
     (void)closedir(dir);
