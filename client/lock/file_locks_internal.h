@@ -105,7 +105,7 @@ void held_mark_locked(struct file_locks *locks,
                       int rc);
 
 /* Release all the owner's locks of this kind. If the shard cannot be notified
- * now, the entries stay held. */
+ * now, the entries stay held, and the error is returned. */
 int held_release_locked(struct file_locks *locks,
                         uint64_t ino,
                         uint64_t owner,

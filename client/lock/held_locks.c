@@ -205,7 +205,7 @@ int held_release_file_locked(struct file_locks *locks, uint64_t ino)
             held = held_next(held);
         } else if (held_release_locked(locks, ino, held->owner, held->whole) ==
                    0) {
-            held = held_first(locks, ino); /* the release has freed entries */
+            held = held_first(locks, ino); /* a close may have freed `held` */
         } else {
             return -EAGAIN;
         }

@@ -42,6 +42,9 @@ bool space_sim_refuses(const Gabion__SubmitRequest *request)
 
         if (current == SPACE_SIM_NO_COMMITS) {
             refuses = adds_data(op);
+        } else if (op->body_case == GABION__OP__BODY_LOCK_FILE) {
+            refuses = current == SPACE_SIM_FULL && op->lock_file->type != 0 &&
+                      !op->is_granted;
         } else if (adds_name(op) || adds_data(op)) {
             refuses =
                 (current == SPACE_SIM_FULL && !op->is_granted) ||

@@ -454,6 +454,26 @@ START_TEST(other_work_does_not_wait_for_a_stuck_write)
 }
 END_TEST
 
+START_TEST(a_lease_of_locks_is_returned_on_a_full_cluster)
+{
+    const struct fs_lock lock = { .type = F_WRLCK, .is_flock = true };
+    struct fs_lock conflict;
+    struct fs_file *theirs;
+    struct fs_file *file;
+
+    begin();
+    OK(fs_open(CALLER(writer), ino_of(writer, "old"), O_RDWR, &file));
+    set_flock(file, F_WRLCK);
+    space_sim_set(SPACE_SIM_FULL);
+    OK(fs_open(CALLER(other), ino_of(other, "/d/old"), O_RDWR, &theirs));
+    OK(fs_getlk(theirs, &lock, &conflict));
+    ck_assert_int_eq(conflict.type, F_WRLCK);
+    OK(fs_close(theirs, NULL, NULL));
+    OK(fs_close(file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
 static void *truncate_old(void *context)
 {
     (void)pair_overwrite(writer, "old", 'e', 0);
@@ -561,6 +581,7 @@ int main(void)
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_truncation,
                         0, 2);
     tcase_add_loop_test(tcase, late_data_yields_to_an_exclusive_lock, 0, 3);
+    tcase_add_test(tcase, a_lease_of_locks_is_returned_on_a_full_cluster);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
