@@ -60,10 +60,10 @@ enum plant {
 struct job {
     enum tool tool;
     char tag; /* of its data */
+    bool has_succeeded;
     size_t size;
     char source[16];
     char target[16];
-    bool has_succeeded;
     const char *theirs; /* the name that the other mount has written, or NULL */
 };
 
