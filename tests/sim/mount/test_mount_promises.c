@@ -344,6 +344,14 @@ static void set_flock(struct fs_file *file, int type)
     fs_setlk(CALLER(writer), file, &lock, false, lock_done);
 }
 
+static void lease_locks(struct fs_file *file)
+{
+    for (unsigned i = 0; i < 10; i++) {
+        set_flock(file, F_WRLCK);
+        set_flock(file, F_UNLCK);
+    }
+}
+
 /* The writer has only the lease of the file's locks, so it unlocks without a
  * commit. */
 START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
@@ -356,10 +364,7 @@ START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
     OK(pair_put(other, "/d/new", 'n', SMALL));
     pair_wait_s(10);
     OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDWR, &file));
-    for (unsigned i = 0; i < 10; i++) {
-        set_flock(file, F_WRLCK);
-        set_flock(file, F_UNLCK);
-    }
+    lease_locks(file);
     pair_set_nodes(2, FAKE_NOSPC);
     set_flock(file, F_WRLCK);
     OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
@@ -388,9 +393,8 @@ START_TEST(late_data_yields_to_an_exclusive_lock)
     ck_assert_int_eq(pair_overwrite(other, "/d/new", 'x', LARGE), -ENOSPC);
     pair_wait_s(10);
     OK(fs_open(CALLER(writer), ino_of(writer, "new"), O_RDWR, &file));
-    for (int i = 0; i < 10 * (_i / 2); i++) {
-        set_flock(file, F_WRLCK);
-        set_flock(file, F_UNLCK);
+    if (_i == 2) {
+        lease_locks(file);
     }
     set_flock(file, _i == 0 ? F_RDLCK : F_WRLCK);
     pair_set_nodes(2, FAKE_OK);
@@ -463,6 +467,7 @@ START_TEST(a_lease_of_locks_is_returned_on_a_full_cluster)
 
     begin();
     OK(fs_open(CALLER(writer), ino_of(writer, "old"), O_RDWR, &file));
+    lease_locks(file);
     set_flock(file, F_WRLCK);
     space_sim_set(SPACE_SIM_FULL);
     OK(fs_open(CALLER(other), ino_of(other, "/d/old"), O_RDWR, &theirs));
