@@ -15,8 +15,9 @@ build_previous() {
         mkdir -p "$source"
         git -C "$top" archive "$previous" | tar -x -C "$source"
     fi
+    # The build outlasts this test, so it must not use the python3 in $work.
     [ -e "$source/build/build.ninja" ] ||
-        meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
+        PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
     ninja -C "$source/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion
     local rc=$?
     exec 201>&-
