@@ -326,7 +326,7 @@ source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
 # The approximate duration in seconds of the longest tests, which start first.
 durations = {
   'deletion_guard': 100, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 50, 'data_repair': 50,
-  'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'node': 30,
+  'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'mount_tools': 35, 'node': 30,
   'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 30, 'meta_healer': 25,
   'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,
 }
