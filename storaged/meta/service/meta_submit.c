@@ -354,6 +354,7 @@ static void begin(struct meta_submit *submit,
     submission->session = session;
     submission->wants_grant = request->wants_grant && session != 0;
     submission->is_closing =
+        request->n_op > 0 &&
         request->op[0]->body_case == GABION__OP__BODY_CLOSE_SESSION;
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
