@@ -55,6 +55,37 @@ struct fs_annotation {
 /* The content version of every file that fs_draft_publish() creates. */
 #define FS_CONTENT_PUBLISHED 1u
 
+/* The values are stored, and are those of proto/metadata.proto. */
+enum fs_retention_mode {
+    FS_RETENTION_NONE,
+    FS_RETENTION_GOVERNANCE, /* the period can be bypassed */
+    FS_RETENTION_COMPLIANCE,
+};
+
+enum fs_legal_hold {
+    FS_HOLD_UNSET,
+    FS_HOLD_OFF,
+    FS_HOLD_ON,
+};
+
+/* A file is *retained* while its period runs or its hold is on. The shard then
+ * refuses with -EPERM to change or move it, and mounts cannot remove it. All
+ * zeros: the file has no retention. */
+struct fs_retention {
+    enum fs_retention_mode mode;
+    enum fs_legal_hold hold;
+    int64_t until_ms; /* the end of the period, since the epoch */
+    /* Unless this is 0, no client can remove the retained file's last name, or
+     * a name in this directory. */
+    uint64_t anchor;
+};
+
+static inline bool fs_retention_is_set(const struct fs_retention *retention)
+{
+    return retention->mode != FS_RETENTION_NONE ||
+           retention->hold != FS_HOLD_UNSET;
+}
+
 /* An inode at one moment. */
 struct fs_info {
     uint64_t ino;
@@ -70,6 +101,8 @@ struct fs_info {
     uint32_t shard;                  /* the shard that stores the inode */
     uint32_t policy;                 /* see common/object/policy.h */
     struct fs_annotation annotation; /* owned, unless stated otherwise */
+    struct fs_retention retention;
+    bool is_retained; /* for a directory: it is pinned */
 };
 
 /* Free the annotation and zero the struct. Functions zero their `ret_info` when
@@ -99,6 +132,7 @@ struct fs_properties {
     uid_t uid;
     gid_t gid;
     struct fs_annotation annotation; /* borrowed */
+    struct fs_retention retention;   /* only for fs_draft_publish() */
 };
 
 /* The newest known cluster map, which is at most a few seconds old. The caller
@@ -320,6 +354,28 @@ struct fs_annotate {
 MUST_CHECK int fs_whole_annotate(struct client *client,
                                  uint64_t ino,
                                  const struct fs_annotate *change);
+
+/* --------------------------------------------------------------- retention */
+
+/* Setting a retention needs `manages_retention` in the client's configuration.
+ */
+struct fs_retain {
+    /* FS_HOLD_UNSET keeps the hold. A retained file keeps its anchor. */
+    struct fs_retention retention;
+    bool sets_period; /* false: keep `mode` and `until_ms` */
+    bool bypasses_governance;
+};
+
+/* Change the retention of `file`, of which `ino` and `content_version` are
+ * used. A period that is over by the clocks of the nodes ends first.
+ * Errors: -EPERM a running period would end earlier or change its mode; -ESTALE
+ *         the file no longer exists in that version */
+MUST_CHECK int fs_whole_retain(struct client *client,
+                               const struct fs_info *file,
+                               const struct fs_retain *change);
+
+/* Pin a directory: until it is removed, no client can rename or lease it. */
+MUST_CHECK int fs_whole_pin(struct client *client, uint64_t directory);
 
 /* ------------------------------------------------------------------- locks */
 

@@ -20,5 +20,8 @@
 /* Shards keep the objects that a backup refers to. */
 #define FEATURE_LEVEL_HOLDS FEATURE_LEVEL_GRANTS
 
+/* Shards enforce the retention of files, for S3 object lock. */
+#define FEATURE_LEVEL_RETENTION FEATURE_LEVEL_GRANTS
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS

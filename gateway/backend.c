@@ -42,6 +42,7 @@ static struct client_config make_config(const struct gateway_options *options)
         .writeback_ms = WRITEBACK_MS,
         .cache_size = memory_divide(options->memory).file_data_size,
         .atime = ATIME_NONE,
+        .manages_retention = true,
     };
 }
 

@@ -85,6 +85,8 @@ MUST_CHECK int validate_presets(const Gabion__Create *op, struct errmsg *msg);
 MUST_CHECK int validate_create_draft(const Gabion__CreateDraft *op,
                                      struct errmsg *msg);
 MUST_CHECK int validate_publish(const Gabion__Publish *op, struct errmsg *msg);
+MUST_CHECK int validate_publish_op(const Gabion__Op *op, struct errmsg *msg);
+MUST_CHECK int validate_set_retention(const Gabion__Op *op, struct errmsg *msg);
 MUST_CHECK int validate_remove(const Gabion__Remove *op, struct errmsg *msg);
 MUST_CHECK int validate_annotate(const Gabion__Annotate *op,
                                  struct errmsg *msg);

@@ -50,4 +50,6 @@ struct client_config {
     bool nodiratime; /* no access times for directories */
     bool read_only;
     bool sync_data; /* every write is durable on return */
+    /* Whole-file changes have Op.manages_retention. Only for administrators. */
+    bool manages_retention;
 };

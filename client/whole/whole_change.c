@@ -324,3 +324,47 @@ int fs_whole_annotate(struct client *client,
     op.annotate = &body;
     return submit_change(client, ino, &op, ino);
 }
+
+/* --------------------------------------------------------------- retention */
+
+Gabion__Retention whole_encode_retention(const struct fs_retention *retention)
+{
+    Gabion__Retention encoded = GABION__RETENTION__INIT;
+
+    encoded.mode = (Gabion__RetentionMode)retention->mode;
+    encoded.until_ms = retention->until_ms;
+    encoded.hold = (Gabion__LegalHold)retention->hold;
+    encoded.anchor = retention->anchor;
+    return encoded;
+}
+
+int fs_whole_retain(struct client *client,
+                    const struct fs_info *file,
+                    const struct fs_retain *change)
+{
+    Gabion__Retention retention = whole_encode_retention(&change->retention);
+    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int rc;
+
+    body.ino = file->ino;
+    body.content_version = file->content_version;
+    body.retention = &retention;
+    body.sets_period = change->sets_period;
+    body.bypasses_governance = change->bypasses_governance;
+    op.body_case = GABION__OP__BODY_SET_RETENTION;
+    op.set_retention = &body;
+    rc = whole_submit(client, file->ino, &op, WHOLE_REPEAT_APPLIES);
+    return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
+}
+
+int fs_whole_pin(struct client *client, uint64_t directory)
+{
+    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.ino = directory;
+    op.body_case = GABION__OP__BODY_SET_RETENTION;
+    op.set_retention = &body;
+    return submit_change(client, directory, &op, directory);
+}

@@ -115,6 +115,7 @@ void whole_batch_clear(struct whole_batch *batch);
 /* ---------------------------------------------------------- whole_change.c */
 
 Gabion__Condition whole_encode_condition(struct fs_condition condition);
+Gabion__Retention whole_encode_retention(const struct fs_retention *retention);
 ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation);
 
 /* ---------------------------------------------------------- whole_reader.c */

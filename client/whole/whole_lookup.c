@@ -33,6 +33,19 @@ bool whole_is_partial(const Gabion__InodeInfo *info)
     return info->attr->data_version == 0;
 }
 
+static struct fs_retention decode_retention(const Gabion__Retention *from)
+{
+    if (from == NULL) {
+        return (struct fs_retention){ 0 };
+    }
+    return (struct fs_retention){
+        .mode = (enum fs_retention_mode)from->mode,
+        .hold = (enum fs_legal_hold)from->hold,
+        .until_ms = from->until_ms,
+        .anchor = from->anchor,
+    };
+}
+
 struct fs_info whole_info(const struct client *client,
                           const Gabion__InodeInfo *from)
 {
@@ -50,6 +63,8 @@ struct fs_info whole_info(const struct client *client,
         .n_links = attr->nlink,
         .shard = meta_client_shard(client->meta, attr->ino),
         .policy = attr->policy,
+        .retention = decode_retention(from->retention),
+        .is_retained = attr->is_retained,
         .annotation = { from->annotation.data, from->annotation.len },
     };
 }

@@ -12,6 +12,7 @@ struct publication {
     Gabion__Publish body;
     Gabion__Condition condition;
     Gabion__FileProperties properties;
+    Gabion__Retention retention;
 };
 
 /* `properties` may be NULL. The caller sets the source. */
@@ -42,6 +43,11 @@ static int publication_init(struct publication *publication,
         encoded->gid = properties->gid;
         encoded->annotation = whole_encode_annotation(properties->annotation);
         publication->body.properties = encoded;
+        if (fs_retention_is_set(&properties->retention)) {
+            publication->retention =
+                whole_encode_retention(&properties->retention);
+            encoded->retention = &publication->retention;
+        }
     }
     return encoded->annotation.len > FS_ANNOTATION_MAX
                ? -E2BIG

@@ -51,13 +51,22 @@ static bool is_in_doubt(struct client *client, const Gabion__Op *op, int rc)
            !session_is_current(client->session, op->session);
 }
 
+static int send_op(struct client *client,
+                   uint64_t ino,
+                   Gabion__Op *op,
+                   struct session_result *ret_result)
+{
+    op->manages_retention = client->config.manages_retention;
+    return session_submit(client->session, ino, op, ret_result);
+}
+
 static int submit(struct client *client,
                   uint64_t ino,
                   Gabion__Op *op,
                   uint64_t *ret_size)
 {
     struct session_result result;
-    int rc = session_submit(client->session, ino, op, &result);
+    int rc = send_op(client, ino, op, &result);
     const Gabion__Attr *attr = session_result_attr(&result, ino);
 
     *ret_size = attr != NULL ? attr->size : 0;
@@ -104,7 +113,7 @@ static int submit_creation(struct client *client,
                            Gabion__Attr *attr)
 {
     struct session_result result;
-    int rc = session_submit(client->session, ino, op, &result);
+    int rc = send_op(client, ino, op, &result);
     const Gabion__Attr *created = session_result_attr(&result, attr->ino);
 
     if (created != NULL) {

@@ -629,6 +629,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:
     case GABION__OP__BODY_CHANGE_HOLD:
+    case GABION__OP__BODY_END_RETENTION:
     case GABION__OP__BODY_LEAP:
     case GABION__OP__BODY_MIGRATE:
         return 0;
@@ -648,7 +649,9 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_CREATE_DRAFT:
         return validate_create_draft(op->create_draft, msg);
     case GABION__OP__BODY_PUBLISH:
-        return validate_publish(op->publish, msg);
+        return validate_publish_op(op, msg);
+    case GABION__OP__BODY_SET_RETENTION:
+        return validate_set_retention(op, msg);
     case GABION__OP__BODY_REMOVE:
         return validate_remove(op->remove, msg);
     case GABION__OP__BODY_ANNOTATE:

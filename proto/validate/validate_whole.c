@@ -53,6 +53,36 @@ int validate_create_draft(const Gabion__CreateDraft *op, struct errmsg *msg)
     return rc != 0 ? rc : validate_packed_policy(op->policy, msg);
 }
 
+/* `retention` may be NULL. */
+static int validate_retention(const Gabion__Retention *retention,
+                              struct errmsg *msg)
+{
+    bool has_period;
+
+    if (retention == NULL) {
+        return 0;
+    }
+    has_period = retention->mode != GABION__RETENTION_MODE__RETENTION_NONE;
+    return REQUIRE(
+        (unsigned)retention->mode <=
+                GABION__RETENTION_MODE__RETENTION_COMPLIANCE &&
+            (unsigned)retention->hold <= GABION__LEGAL_HOLD__LEGAL_HOLD_ON &&
+            (has_period ? retention->until_ms > 0 : retention->until_ms == 0) &&
+            retention->anchor <= INT64_MAX,
+        msg, "invalid retention");
+}
+
+int validate_set_retention(const Gabion__Op *op, struct errmsg *msg)
+{
+    int rc =
+        REQUIRE(op->manages_retention, msg, "the op may not set retention");
+
+    if (rc == 0) {
+        rc = validate_inode(op->set_retention->ino, msg);
+    }
+    return rc != 0 ? rc : validate_retention(op->set_retention->retention, msg);
+}
+
 static int validate_properties(const Gabion__FileProperties *properties,
                                struct errmsg *msg)
 {
@@ -62,6 +92,9 @@ static int validate_properties(const Gabion__FileProperties *properties,
     if (!validate_is_owner(properties->uid) ||
         !validate_is_owner(properties->gid)) {
         return INVALID(msg, "invalid owner: uid or gid is -1");
+    }
+    if (validate_retention(properties->retention, msg) != 0) {
+        return -EINVAL;
     }
     return validate_annotation(&properties->annotation, msg);
 }
@@ -91,6 +124,10 @@ static int validate_source(const Gabion__Publish *op, struct errmsg *msg)
             op->properties != NULL && !has_from && op->content_version == 0,
             msg, "an unpublished file needs properties, and has no old name");
     case GABION__PUBLISH_SOURCE__PUBLISH_LINKED:
+        if (op->properties != NULL && op->properties->retention != NULL) {
+            return INVALID(msg,
+                           "only a new file is published with a retention");
+        }
         return has_from ? validate_entry(op->from_parent, &op->from_name, msg)
                         : 0;
     default:
@@ -115,6 +152,17 @@ int validate_publish(const Gabion__Publish *op, struct errmsg *msg)
         rc = validate_properties(op->properties, msg);
     }
     return rc == 0 && op->content != NULL ? validate_content(op, msg) : rc;
+}
+
+int validate_publish_op(const Gabion__Op *op, struct errmsg *msg)
+{
+    const Gabion__FileProperties *properties = op->publish->properties;
+
+    if (properties != NULL && properties->retention != NULL &&
+        !op->manages_retention) {
+        return INVALID(msg, "the op may not set retention");
+    }
+    return validate_publish(op->publish, msg);
 }
 
 int validate_remove(const Gabion__Remove *op, struct errmsg *msg)

@@ -161,6 +161,7 @@ const Gabion__OpResult *meta_fixture_run(struct meta_fixture *f,
     op.acked = f->acked;
     op.now_ns = f->now_ns;
     op.held_open = f->held_open;
+    op.manages_retention = f->manages_retention;
     op.body_case = which;
     op.create = body; /* the members of the union are all pointers */
     return meta_fixture_apply(f, &op);

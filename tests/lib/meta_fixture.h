@@ -31,6 +31,7 @@ struct meta_fixture {
     uint64_t serial;              /* of the last object */
     int64_t now_ns;               /* of the last op; a microsecond per op */
     bool held_open;               /* sent along with ops */
+    bool manages_retention;       /* sent along with ops */
     uint64_t reads_as;            /* session that reads attributes */
     struct apply_results results; /* owned: of the last op */
 };

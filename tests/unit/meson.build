@@ -159,6 +159,8 @@ unit_tests = {
   'storaged/meta/apply/test_apply_repair.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_txn.c': ['lib/cluster_oracle.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_late.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_retention.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
+    'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_whole.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_whole_txn.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',

@@ -20,6 +20,7 @@
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/db/meta_retention.h"
 
 #define ACK_STEP 64u
 
@@ -83,6 +84,15 @@ int apply_get_inode(struct apply *apply,
         rc = -EINPROGRESS;
     }
     return rc != 0 ? rc : apply_check_lease(apply, ret_inode);
+}
+
+int apply_get_mutable(struct apply *apply,
+                      uint64_t ino,
+                      struct meta_inode *ret_inode)
+{
+    int rc = apply_get_inode(apply, ino, ret_inode);
+
+    return rc == 0 && meta_inode_is_retained_file(ret_inode) ? -EPERM : rc;
 }
 
 int apply_get_directory(struct apply *apply,
@@ -209,8 +219,38 @@ static bool is_whole(const Gabion__Op *op)
     }
 }
 
+static bool publishes_retention(const Gabion__Publish *op)
+{
+    return op != NULL && op->properties != NULL &&
+           op->properties->retention != NULL;
+}
+
+/* The coordinator has checked its own level with the client's op. */
+static bool uses_retention(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_SET_RETENTION:
+    case GABION__OP__BODY_END_RETENTION:
+        return true;
+    case GABION__OP__BODY_PUBLISH:
+        return publishes_retention(op->publish);
+    case GABION__OP__BODY_TXN_PREPARE:
+        for (size_t i = 0; i < op->txn_prepare->n_step; i++) {
+            if (publishes_retention(op->txn_prepare->step[i]->publish)) {
+                return true;
+            }
+        }
+        return false;
+    default:
+        return false;
+    }
+}
+
 uint32_t apply_feature_level(const Gabion__Op *op)
 {
+    if (uses_retention(op)) {
+        return FEATURE_LEVEL_RETENTION;
+    }
     if (op->body_case == GABION__OP__BODY_CHANGE_HOLD) {
         return FEATURE_LEVEL_HOLDS;
     }
@@ -301,6 +341,8 @@ static int dispatch(struct apply *apply)
         return apply_remove(apply, op->remove);
     case GABION__OP__BODY_ANNOTATE:
         return apply_annotate(apply, op->annotate);
+    case GABION__OP__BODY_SET_RETENTION:
+        return apply_set_retention(apply, op->set_retention);
     default:
         return -EINVAL; /* also for newer ops, so that all replicas agree */
     }
@@ -318,6 +360,8 @@ static int dispatch_own(struct apply *apply)
         return apply_forget_objects(apply, op->forget_objects);
     case GABION__OP__BODY_CHANGE_HOLD:
         return meta_hold_change(apply->db, op->change_hold);
+    case GABION__OP__BODY_END_RETENTION:
+        return meta_retention_end_due(apply->db, op->end_retention->agreed_ms);
     case GABION__OP__BODY_SET_MAP:
         return apply_set_map(apply, op->set_map);
     case GABION__OP__BODY_MARK_OBJECTS:

@@ -170,7 +170,7 @@ static int set_policy(struct apply *apply,
 int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
 {
     struct meta_inode inode;
-    int rc = apply_get_inode(apply, op->ino, &inode);
+    int rc = apply_get_mutable(apply, op->ino, &inode);
 
     if (rc == 0) {
         rc = check_set_attr(op, &inode);
@@ -304,6 +304,10 @@ static int check_file(struct apply *apply,
     rc = apply_get_inode(apply, file->ino, &inode);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
+    }
+    /* Older mounts would retry for ever after any other error. */
+    if (meta_inode_is_retained(&inode) && apply->op->session != 0) {
+        return -ESTALE;
     }
     if (file->is_copy && inode.data_version != file->known_version) {
         return -ESTALE;
@@ -583,7 +587,7 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
 {
     uint64_t end = op->offset + op->length;
     struct meta_inode inode;
-    int rc = apply_get_inode(apply, op->ino, &inode);
+    int rc = apply_get_mutable(apply, op->ino, &inode);
 
     if (rc == 0) {
         rc = check_allocate(op, &inode);
@@ -723,7 +727,7 @@ int apply_clone(struct apply *apply, const Gabion__Clone *op)
                  : -EXDEV; /* that needs loans: apply_loan.c */
 
     if (rc == 0) {
-        rc = apply_get_inode(apply, op->ino, &inode);
+        rc = apply_get_mutable(apply, op->ino, &inode);
     }
     if (rc == 0) {
         rc = apply_check_version(apply, &source, op->source_version);

@@ -73,6 +73,12 @@ MUST_CHECK int apply_get_inode(struct apply *apply,
                                uint64_t ino,
                                struct meta_inode *ret_inode);
 
+/* As apply_get_inode(), to change its bytes, attributes, xattrs or link count.
+ * Errors: also -EPERM it is a retained file */
+MUST_CHECK int apply_get_mutable(struct apply *apply,
+                                 uint64_t ino,
+                                 struct meta_inode *ret_inode);
+
 /* Read the live directory `ino` in order to change it. Errors: -ENOENT,
  * -ENOTDIR, -EINPROGRESS */
 MUST_CHECK int apply_get_directory(struct apply *apply,
@@ -219,6 +225,8 @@ MUST_CHECK int apply_create_draft(struct apply *apply,
 MUST_CHECK int apply_publish(struct apply *apply, Gabion__Publish *op);
 MUST_CHECK int apply_remove(struct apply *apply, const Gabion__Remove *op);
 MUST_CHECK int apply_annotate(struct apply *apply, const Gabion__Annotate *op);
+MUST_CHECK int apply_set_retention(struct apply *apply,
+                                   const Gabion__SetRetention *op);
 
 /* Handlers (apply_txn.c). */
 MUST_CHECK int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op);

@@ -35,7 +35,8 @@ static int check_free(const struct apply *apply,
     if (inode->lease == apply->op->session) {
         return 0;
     }
-    return inode->lease != 0 || op->is_wanted || inode->ino == META_ROOT_INO
+    return inode->lease != 0 || op->is_wanted || inode->ino == META_ROOT_INO ||
+                   meta_inode_is_retained(inode)
                ? -EBUSY
                : 0;
 }

@@ -129,7 +129,7 @@ static int check_target(struct apply *apply,
                         const Gabion__Clone *op,
                         struct meta_inode *ret_inode)
 {
-    int rc = apply_get_inode(apply, op->ino, ret_inode);
+    int rc = apply_get_mutable(apply, op->ino, ret_inode);
 
     if (rc != 0) {
         return rc;

@@ -263,7 +263,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
         rc = -EREMOTE;
     }
     if (rc == 0) {
-        rc = apply_get_inode(apply, op->ino, &inode);
+        rc = apply_get_mutable(apply, op->ino, &inode);
     }
     if (rc != 0) {
         return rc;
@@ -291,7 +291,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
 /* ---------------------------------------------------------------- unlink */
 
 /* Read a dentry's inode, which must exist. Errors: -EREMOTE it is in another
- * shard */
+ * shard; -EPERM it is a retained file */
 static int get_target(struct apply *apply,
                       const struct meta_dentry *dentry,
                       struct meta_inode *ret_inode)
@@ -301,7 +301,7 @@ static int get_target(struct apply *apply,
     if (!meta_db_owns(apply->db, dentry->ino)) {
         return -EREMOTE;
     }
-    rc = apply_get_inode(apply, dentry->ino, ret_inode);
+    rc = apply_get_mutable(apply, dentry->ino, ret_inode);
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 
@@ -512,6 +512,10 @@ static int check_rename(struct apply *apply,
     }
     if (flags == FLAG_EXCHANGE && !to->exists) {
         return -ENOENT;
+    }
+    if (meta_inode_is_retained(&from->inode) ||
+        (flags == FLAG_EXCHANGE && meta_inode_is_retained(&to->inode))) {
+        return -EPERM;
     }
     rc = apply_check_late(apply, &from->inode);
     if (rc == 0 && to->exists) {

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_retention.h"
 
 /* An inode that steps change: in memory until all have been gone through. */
 struct work_inode {
@@ -233,7 +234,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     int rc = get(work, step->ino, &inode);
 
     if (rc == 0) {
-        rc = apply_check_link(&inode->inode);
+        rc = meta_inode_is_retained(&inode->inode)
+                 ? -EPERM
+                 : apply_check_link(&inode->inode);
     }
     if (rc == 0) {
         inode->inode.nlink++;
@@ -261,9 +264,11 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
     if (step->condition != NULL && !work->is_execution) {
         rc = apply_check_condition(work->apply, &inode->inode, step->condition);
     }
-    if (rc == 0 && meta_inode_is_directory(&inode->inode) &&
-        !work->is_execution) {
-        rc = check_empty(inode);
+    if (rc == 0 && !work->is_execution) {
+        rc = meta_inode_is_directory(&inode->inode)
+                 ? check_empty(inode)
+                 : meta_retention_check_drop(work->apply->db, &inode->inode,
+                                             step->parent);
     }
     if (rc != 0) {
         return rc;
@@ -281,6 +286,9 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
 
     if (rc != 0) {
         return rc;
+    }
+    if (meta_inode_is_retained(&inode->inode)) {
+        return -EPERM;
     }
     inode->inode.ctime_ns = work->apply->op->now_ns;
     if (meta_inode_is_directory(&inode->inode)) {

@@ -26,6 +26,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
 
@@ -311,6 +312,9 @@ static int apply_free_inode(struct apply *apply,
         return rc != 0 ? rc : meta_extra_abandon_draft(db, inode->ino);
     }
     rc = meta_extra_delete(db, inode->ino);
+    if (rc == 0) {
+        rc = meta_retention_delete(db, inode);
+    }
     if (rc == 0 && inode->n_xattrs > 0) {
         rc = meta_xattr_delete_all(db, inode->ino);
     }

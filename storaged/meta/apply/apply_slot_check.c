@@ -40,6 +40,8 @@ static uint64_t home_of(const Gabion__Op *op)
         return op->remove->parent;
     case GABION__OP__BODY_ANNOTATE:
         return op->annotate->ino;
+    case GABION__OP__BODY_SET_RETENTION:
+        return op->set_retention->ino;
     default:
         return 0;
     }

@@ -402,6 +402,7 @@ static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
         .n_xattrs = attr->has_xattrs ? 1 : 0,
         .parent = attr->parent,
         .policy = attr->policy,
+        .flags = attr->is_retained ? META_INODE_RETAINED : 0,
     };
 }
 

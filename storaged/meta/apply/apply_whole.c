@@ -1,6 +1,6 @@
-/* The whole-file ops: CreateDraft, Publish, Remove and Annotate. Publish and
- * Remove run as the steps of a transaction (whole_steps.h), here without locks
- * or an intent. */
+/* The whole-file ops: CreateDraft, Publish, Remove, Annotate and SetRetention.
+ * Publish and Remove run as the steps of a transaction (whole_steps.h), here
+ * without locks or an intent. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -8,6 +8,7 @@
 #include "storaged/meta/apply/apply_part.h"
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_retention.h"
 
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
 {
@@ -56,6 +57,7 @@ static int run_steps(struct apply *apply, struct whole_steps *steps)
     struct part_attrs answers;
     int rc;
 
+    whole_steps_set_rights(steps, apply->op);
     for (size_t i = 0; i < steps->n; i++) {
         if (!meta_db_owns(apply->db, steps->steps[i].ino)) {
             return -EREMOTE;
@@ -105,6 +107,9 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     if (rc != 0 || inode.nlink == 0) {
         return rc != 0 ? rc : -ENOENT;
     }
+    if (meta_inode_is_retained(&inode) && !apply->op->manages_retention) {
+        return -EPERM;
+    }
     rc = meta_extra_check_annotation(apply->db, op->ino, &op->expected);
     if (rc == 0) {
         rc = meta_extra_annotate(apply->db, op->ino, &op->annotation);
@@ -117,6 +122,39 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     }
     inode.ctime_ns = apply->op->now_ns;
     rc = meta_inode_put(apply->db, &inode);
+    return rc != 0 ? rc : apply_add_attr(apply, &inode);
+}
+
+/* Errors: -EINVAL the op is for another type of inode; -EIDRM, -EPERM */
+static int retain(struct apply *apply,
+                  const Gabion__SetRetention *op,
+                  struct meta_inode *inode)
+{
+    int rc;
+
+    if (op->retention == NULL && meta_inode_is_directory(inode)) {
+        inode->flags |= META_INODE_RETAINED;
+        return 0;
+    }
+    if (op->retention == NULL || !S_ISREG(inode->mode)) {
+        return -EINVAL;
+    }
+    rc = apply_check_version(apply, inode, op->content_version);
+    return rc != 0 ? rc : meta_retention_change(apply->db, inode, op);
+}
+
+int apply_set_retention(struct apply *apply, const Gabion__SetRetention *op)
+{
+    struct meta_inode inode;
+    int rc = apply_get_inode(apply, op->ino, &inode);
+
+    if (rc != 0 || inode.nlink == 0) {
+        return rc != 0 ? rc : -ENOENT;
+    }
+    rc = inode.lease == 0 ? retain(apply, op, &inode) : -EBUSY;
+    if (rc == 0) {
+        rc = meta_inode_put(apply->db, &inode);
+    }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
 
@@ -199,6 +237,10 @@ static int check_linked(struct apply *apply,
     if (inode->nlink == 0) {
         return -EIDRM;
     }
+    if (meta_inode_is_retained(inode) &&
+        (op->from_parent != 0 || op->properties != NULL)) {
+        return -EPERM;
+    }
     rc = apply_check_version(apply, inode, op->content_version);
     return rc != 0 || op->from_parent != 0 ? rc : apply_check_link(inode);
 }
@@ -277,8 +319,14 @@ int apply_publish_write(struct apply *apply,
                         const Gabion__Publish *op,
                         struct meta_inode *inode)
 {
-    int rc = write_inode(apply, op, inode);
+    int rc = 0;
 
+    if (op->properties != NULL && op->properties->retention != NULL) {
+        rc = meta_retention_begin(apply->db, inode, op->properties->retention);
+    }
+    if (rc == 0) {
+        rc = write_inode(apply, op, inode);
+    }
     if (rc != 0 || op->properties == NULL) {
         return rc;
     }

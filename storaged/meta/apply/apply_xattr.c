@@ -189,12 +189,12 @@ static int set_plain(struct apply *apply,
     return rc != 0 ? rc : finish(apply, inode);
 }
 
-/* Errors: those of apply_get_inode() and apply_check_late() */
+/* Errors: those of apply_get_mutable() and apply_check_late() */
 static int get_inode(struct apply *apply,
                      uint64_t ino,
                      struct meta_inode *ret_inode)
 {
-    int rc = apply_get_inode(apply, ino, ret_inode);
+    int rc = apply_get_mutable(apply, ino, ret_inode);
 
     return rc != 0 ? rc : apply_check_late(apply, ret_inode);
 }

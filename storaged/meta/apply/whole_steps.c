@@ -118,3 +118,13 @@ void whole_steps_of_remove(const Gabion__Remove *op,
         step->condition = op->condition;
     }
 }
+
+void whole_steps_set_rights(struct whole_steps *steps, const Gabion__Op *op)
+{
+    Gabion__TxnStep *last = &steps->steps[steps->n - 1];
+
+    assert(steps->steps[0].kind == TXN_STEP_NAME);
+    if (op->manages_retention && last->kind == TXN_STEP_DROP) {
+        last->parent = steps->steps[0].ino;
+    }
+}

@@ -323,6 +323,15 @@ static const char *const hold_rules[] = {
     "), 0) FROM kept JOIN object o USING (session, serial)"
     " WHERE hold = number) AS counted FROM hold)"
     " WHERE size <> counted",
+    /* The flags are those of meta_inode.h. */
+    "SELECT printf('inode %d: its flags %d contradict its retention', ino,"
+    " i.mode >> 32)"
+    " FROM inode i LEFT JOIN retention r USING (ino)"
+    " WHERE NOT " META_IS_DIRECTORY("i.mode")
+    " AND i.mode >> 32 <> coalesce(2 + (is_running OR hold = 2), 0)",
+    "SELECT printf('inode %d: has a retention, but does not exist', ino)"
+    " FROM retention"
+    " WHERE ino NOT IN (SELECT ino FROM inode)",
 };
 /* clang-format on */
 

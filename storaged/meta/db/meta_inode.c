@@ -34,6 +34,7 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
     *ret_inode = (struct meta_inode){
         .ino = (uint64_t)c[0],
         .mode = (uint32_t)c[1],
+        .flags = (uint32_t)(c[1] >> 32),
         .nlink = (uint32_t)c[2],
         .uid = (uint32_t)c[3],
         .gid = (uint32_t)c[4],
@@ -63,7 +64,7 @@ static int run_with_inode(struct meta_db *db,
 {
     return meta_db_run(db, which,
                        (int64_t[]){ (int64_t)inode->ino,
-                                    inode->mode,
+                                    (int64_t)inode->flags << 32 | inode->mode,
                                     inode->nlink,
                                     inode->uid,
                                     inode->gid,
@@ -204,5 +205,6 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->has_xattrs = inode->n_xattrs > 0;
     attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;
+    attr->is_retained = meta_inode_is_retained(inode);
     return attr;
 }

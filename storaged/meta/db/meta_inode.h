@@ -31,6 +31,11 @@ struct meta_change_mark {
     uint64_t before;  /* the version of the last change by any other writer */
 };
 
+/* Flags of an inode: see meta_retention.h. They are stored above the 32 bits of
+ * the column `mode`, so other inodes pay nothing for them. */
+#define META_INODE_RETAINED      1u /* a retained file or a pinned directory */
+#define META_INODE_HAS_RETENTION 2u /* has a row in the table `retention` */
+
 struct meta_inode {
     uint64_t ino;
     uint32_t mode;  /* type and permissions */
@@ -54,6 +59,7 @@ struct meta_inode {
     /* Policy (common/object/policy.h) for new data and for inodes created in
      * this directory; 0: the cluster's default. */
     uint32_t policy;
+    uint32_t flags; /* META_INODE_* */
     uint64_t lease; /* directories: session holding the lease; 0: none */
     struct meta_change_mark last_write; /* of the data, in data versions */
     struct meta_change_mark last_set;   /* of attributes or xattrs */
@@ -94,4 +100,14 @@ MUST_CHECK Gabion__Attr *meta_inode_attr(const struct meta_inode *inode);
 static inline bool meta_inode_is_directory(const struct meta_inode *inode)
 {
     return S_ISDIR(inode->mode);
+}
+
+static inline bool meta_inode_is_retained(const struct meta_inode *inode)
+{
+    return (inode->flags & META_INODE_RETAINED) != 0;
+}
+
+static inline bool meta_inode_is_retained_file(const struct meta_inode *inode)
+{
+    return meta_inode_is_retained(inode) && !meta_inode_is_directory(inode);
 }

@@ -45,6 +45,9 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE kept(session INTEGER, serial INTEGER, hold INTEGER,"
         " died INTEGER, PRIMARY KEY (session, serial)) WITHOUT ROWID;"
         "CREATE INDEX kept_hold ON kept(hold);"
+        "CREATE TABLE retention(ino INTEGER PRIMARY KEY, mode, until_ms, hold,"
+        " anchor, is_running);"
+        "CREATE INDEX retention_end ON retention(until_ms) WHERE is_running;"
         "UPDATE meta SET value = 12 WHERE key = 'format';",
 };
 

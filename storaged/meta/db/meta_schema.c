@@ -12,6 +12,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/sql/meta_create.h"
 
@@ -401,6 +402,12 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_KEPT_COUNT] = "UPDATE object SET live = live + ?3 * size"
                         " WHERE session = ?1 AND serial = ?2",
     [META_KEPT_DELETE] = "DELETE FROM kept WHERE session = ?1 AND serial = ?2",
+    [META_RETENTION_GET] = META_RETENTION_QUERY,
+    [META_RETENTION_PUT] =
+        "INSERT OR REPLACE INTO retention VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+    [META_RETENTION_DELETE] = "DELETE FROM retention WHERE ino = ?1",
+    [META_RETENTION_DUE] = "SELECT ino FROM retention WHERE is_running"
+                           " AND until_ms <= ?1 ORDER BY until_ms, ino",
 };
 
 /* The statement that makes the root directory, where it belongs. NULL when out

@@ -9,6 +9,7 @@ storaged_sources += files(
   'meta_read_mounts.c',
   'meta_read_hold.c',
   'meta_read_repair.c',
+  'meta_read_retention.c',
   'meta_read_rewrite.c',
   'meta_read_shard.c',
   'meta_read_slots.c',

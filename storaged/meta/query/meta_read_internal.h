@@ -81,6 +81,8 @@ enum reader_statement {
     /* Prepared by meta_reader_prepare_holds(). */
     READ_HOLDS = READ_WHOLE_STATEMENTS,
     READ_IS_COVERED,
+    READ_RETENTION,
+    READ_RETENTION_END,
     READ_USED_OBJECTS,
     READ_REPAIR_STATS,
     READ_STATEMENTS

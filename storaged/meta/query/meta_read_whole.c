@@ -7,6 +7,7 @@
 
 #include "proto/name_order.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_retention.h"
 
 /* The columns of READ_INFO and READ_BY_NAME that precede those of the inode. */
 enum column {
@@ -40,6 +41,7 @@ static void info_clear(Gabion__InodeInfo *info)
     gabion__attr__free_unpacked(info->attr, NULL);
     gabion__get_layout_reply__free_unpacked(info->layout, NULL);
     free(info->annotation.data);
+    free(info->retention);
     gabion__inode_info__init(info);
     info->name = name;
 }
@@ -144,6 +146,9 @@ static int inspect_inode(struct meta_reader *reader,
     meta_inode_from_row(row, COLUMN_ANNOTATION + 1, &inode);
     if (!meta_reader_is_leased(&inode, session)) {
         rc = set_complete(info, &inode, row, 0);
+        if (rc == 0) {
+            rc = meta_read_retention(reader, &inode, info);
+        }
     } else if (query->name.len > 0) {
         rc = set_partial(info, ino, inode.mode);
     } else {
@@ -307,7 +312,7 @@ static int next_entry(sqlite3_stmt *rows, const ProtobufCBinaryData *prefix)
                : -ENOENT;
 }
 
-static int add_entry(const struct meta_reader *reader,
+static int add_entry(struct meta_reader *reader,
                      sqlite3_stmt *row,
                      const Gabion__ListByNameRequest *request,
                      Gabion__ListByNameReply *reply)
@@ -327,7 +332,8 @@ static int add_entry(const struct meta_reader *reader,
     meta_inode_from_row(row, COLUMN_ENTRY_TYPE + 1, &inode);
     if (inode.ino != 0 && meta_reader_owns(reader, inode.ino) &&
         !meta_reader_is_leased(&inode, request->session)) {
-        return set_complete(info, &inode, row, request->annotation_max);
+        rc = set_complete(info, &inode, row, request->annotation_max);
+        return rc != 0 ? rc : meta_read_retention(reader, &inode, info);
     }
     return set_partial(info,
                        (uint64_t)sqlite3_column_int64(row, COLUMN_ENTRY_INO),

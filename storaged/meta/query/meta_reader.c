@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "storaged/meta/db/meta_cut.h"
+#include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/sql/page_scrub.h"
@@ -189,6 +190,9 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " AND (e.ino, e.offset) > (?3, ?4)"
         " AND i.allocated <= 16384" /* META_INLINE_MAX */
         " ORDER BY e.ino, e.offset LIMIT ?5",
+    [READ_RETENTION] = META_RETENTION_QUERY,
+    [READ_RETENTION_END] = "SELECT until_ms, ino FROM retention"
+                           " WHERE is_running ORDER BY until_ms",
     [READ_HOLDS] =
         "SELECT max(stamp), min(left_ms), max(left_ms), total(size) FROM hold",
     [READ_IS_COVERED] = "SELECT 1 FROM hold CROSS JOIN object"

@@ -159,6 +159,7 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_REAP_ORPHANS:
         case GABION__OP__BODY_MOVE_EXTENTS:
         case GABION__OP__BODY_CHANGE_HOLD:
+        case GABION__OP__BODY_SET_RETENTION:
             garbage_wake(service->garbage);
             break;
         case GABION__OP__BODY_MARK_OBJECTS:

@@ -6,6 +6,7 @@
 
 #include "common/container.h"
 #include "common/log.h"
+#include "common/rpc/rpc_caller.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
@@ -47,6 +48,7 @@ static bool is_of_mounts(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_NOTE_READS ||
            op->body_case == GABION__OP__BODY_LOCK_FILE ||
            op->body_case == GABION__OP__BODY_LEND_OBJECTS ||
+           op->body_case == GABION__OP__BODY_SET_RETENTION ||
            (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
             op->body_case <= GABION__OP__BODY_ANNOTATE);
 }
@@ -85,6 +87,21 @@ static int check_ops(const Gabion__SubmitRequest *request,
     }
     *ret_session = session;
     return 0;
+}
+
+/* Whether a client that is no administrator claims to manage retention. */
+static bool exceeds_role(const struct rpc_request *rpc,
+                         const Gabion__SubmitRequest *request)
+{
+    struct rpc_caller caller;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        if (request->op[i]->manages_retention) {
+            return rpc_request_caller(rpc, &caller) == 0 &&
+                   caller.role.kind == ROLE_CLIENT;
+        }
+    }
+    return false;
 }
 
 /* Keep ops that need a higher feature level out of the log, because a replica
@@ -379,6 +396,11 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
     if (validate_submit(request, &msg) < 0 ||
         check_ops(request, &session, &msg) < 0) {
         meta_reply_error(rpc, type, EINVAL, msg.text);
+        return;
+    }
+    if (exceeds_role(rpc, request)) {
+        meta_reply_error(rpc, type, EACCES,
+                         "only administrators may manage retention");
         return;
     }
     if (session != 0 && sessions_touch(submit->config.sessions, session) < 0) {

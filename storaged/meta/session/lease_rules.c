@@ -68,6 +68,7 @@ static bool grants_leases(const Gabion__Op *op)
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:
     case GABION__OP__BODY_ANNOTATE:
+    case GABION__OP__BODY_SET_RETENTION:
         return false;
     default:
         return true;

@@ -27,6 +27,7 @@ static const struct table {
     [SLOT_TABLE_REWRITE_REGION] = { "rewrite_region", "ino", "number",
                                     "ino,number" },
     [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", NULL, "ino" },
+    [SLOT_TABLE_RETENTION] = { "retention", "ino", NULL, "ino" },
 };
 
 const char *slot_table_name(enum slot_table table)

@@ -232,6 +232,7 @@ static enum txn_need plan_whole(const Gabion__Op *op,
         whole_steps_of_remove(op->remove, here->entry, here->entry_type,
                               &whole);
     }
+    whole_steps_set_rights(&whole, op);
     for (size_t i = 0; i < whole.n; i++) {
         const Gabion__TxnStep *step = &whole.steps[i];
 

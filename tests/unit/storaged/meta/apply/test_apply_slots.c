@@ -200,6 +200,21 @@ static int annotate(struct meta_fixture *f, uint64_t ino)
     return meta_fixture_run(f, GABION__OP__BODY_ANNOTATE, &op)->error;
 }
 
+/* Add the file "retained", whose period ends at 1000 ms. */
+static void add_retained_file(void)
+{
+    Gabion__Retention retention = GABION__RETENTION__INIT;
+    Gabion__SetRetention op = GABION__SET_RETENTION__INIT;
+
+    retention.mode = GABION__RETENTION_MODE__RETENTION_COMPLIANCE;
+    retention.until_ms = 1000;
+    op.ino = meta_fixture_file(first, directory, "retained");
+    op.retention = &retention;
+    op.sets_period = true;
+    ck_assert_int_eq(
+        meta_fixture_run(first, GABION__OP__BODY_SET_RETENTION, &op)->error, 0);
+}
+
 /* Apply an op of a client whose map has the moves up to `moved`. */
 static int run_with_map(struct meta_fixture *f,
                         uint64_t moved,
@@ -328,6 +343,7 @@ static void setup(void)
         change(i);
     }
     add_large_file();
+    add_retained_file();
 }
 
 static void teardown(void)
@@ -500,6 +516,35 @@ START_TEST(table_that_is_added_during_a_move_is_moved)
     add_table(&shards[1]);
     run_until(0, PHASE(IDLE));
     check_same(expected, dump_slot(&shards[1]));
+}
+END_TEST
+
+static void end_retention(struct meta_fixture *f)
+{
+    Gabion__EndRetention op = GABION__END_RETENTION__INIT;
+
+    op.agreed_ms = 1000;
+    ck_assert_int_eq(
+        meta_fixture_apply_own(f, GABION__OP__BODY_END_RETENTION, &op)->error,
+        0);
+}
+
+START_TEST(retention_is_ended_only_by_the_shard_that_serves_it)
+{
+    struct meta_fixture *target = &shards[1];
+
+    begin_move(0, 1);
+    run_until(0, PHASE(FROZEN));
+    end_retention(first);
+    end_retention(target);
+    run_until(0, PHASE(IDLE));
+    target->session = first->session;
+    target->sequence = first->sequence;
+    ck_assert_int_eq(meta_fixture_unlink(target, directory, "retained", false),
+                     EPERM);
+    end_retention(target);
+    ck_assert_int_eq(meta_fixture_unlink(target, directory, "retained", false),
+                     0);
 }
 END_TEST
 
@@ -742,6 +787,7 @@ int main(void)
     tcase_add_test(tcase, stored_cursors_keep_their_meaning_with_more_tables);
     tcase_add_test(tcase, table_that_is_added_during_a_move_is_moved);
     tcase_add_test(tcase, move_ends_although_clients_outpace_it);
+    tcase_add_test(tcase, retention_is_ended_only_by_the_shard_that_serves_it);
     tcase_add_test(tcase, move_ends_although_rows_change_after_the_last_chunk);
     tcase_add_test(tcase, objects_stay_live_over_further_moves_and_back);
     tcase_add_test(tcase, slot_is_served_by_at_most_one_shard);

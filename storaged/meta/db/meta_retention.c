@@ -1,0 +1,192 @@
+#include "storaged/meta/db/meta_retention.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+/* A row of the table. */
+struct state {
+    Gabion__Retention retention;
+    bool is_running; /* it has a period, which the leader has not ended */
+};
+
+static bool has_row(const struct meta_inode *inode)
+{
+    return (inode->flags & META_INODE_HAS_RETENTION) != 0;
+}
+
+static bool has_period(const Gabion__Retention *retention)
+{
+    return retention->mode != GABION__RETENTION_MODE__RETENTION_NONE;
+}
+
+void meta_retention_from_row(struct sqlite3_stmt *row,
+                             Gabion__Retention *ret_retention)
+{
+    gabion__retention__init(ret_retention);
+    ret_retention->mode = (Gabion__RetentionMode)sqlite3_column_int(row, 0);
+    ret_retention->until_ms = sqlite3_column_int64(row, 1);
+    ret_retention->hold = (Gabion__LegalHold)sqlite3_column_int(row, 2);
+    ret_retention->anchor = (uint64_t)sqlite3_column_int64(row, 3);
+}
+
+static int get(struct meta_db *db,
+               const struct meta_inode *inode,
+               struct state *ret_state)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_RETENTION_GET);
+    int rc;
+
+    *ret_state = (struct state){ .retention = GABION__RETENTION__INIT };
+    if (!has_row(inode)) {
+        return 0;
+    }
+    meta_sql_bind(row, (int64_t[]){ (int64_t)inode->ino }, 1);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    meta_retention_from_row(row, &ret_state->retention);
+    ret_state->is_running = sqlite3_column_int(row, 4) != 0;
+    (void)sqlite3_reset(row);
+    return 0;
+}
+
+/* Write the row, and derive the inode's flags from it. */
+static int put(struct meta_db *db,
+               struct meta_inode *inode,
+               const struct state *state)
+{
+    const Gabion__Retention *retention = &state->retention;
+
+    assert(S_ISREG(inode->mode));
+    inode->flags |= META_INODE_HAS_RETENTION | META_INODE_RETAINED;
+    if (!state->is_running &&
+        retention->hold != GABION__LEGAL_HOLD__LEGAL_HOLD_ON) {
+        inode->flags &= ~META_INODE_RETAINED;
+    }
+    return meta_db_run(db, META_RETENTION_PUT,
+                       (int64_t[]){ (int64_t)inode->ino, retention->mode,
+                                    retention->until_ms, retention->hold,
+                                    (int64_t)retention->anchor,
+                                    state->is_running },
+                       6);
+}
+
+int meta_retention_begin(struct meta_db *db,
+                         struct meta_inode *inode,
+                         const Gabion__Retention *retention)
+{
+    assert(!has_row(inode));
+    return put(db, inode, &(struct state){ *retention, has_period(retention) });
+}
+
+static bool may_replace_period(const Gabion__Retention *running,
+                               const Gabion__SetRetention *op)
+{
+    if (op->bypasses_governance &&
+        running->mode == GABION__RETENTION_MODE__RETENTION_GOVERNANCE) {
+        return true;
+    }
+    return op->retention->mode == running->mode &&
+           op->retention->until_ms >= running->until_ms;
+}
+
+int meta_retention_change(struct meta_db *db,
+                          struct meta_inode *inode,
+                          const Gabion__SetRetention *op)
+{
+    struct state state;
+    Gabion__Retention *retention = &state.retention;
+    int rc = get(db, inode, &state);
+
+    if (rc != 0) {
+        return rc;
+    }
+    state.is_running = state.is_running && retention->until_ms > op->agreed_ms;
+    if (op->sets_period) {
+        if (state.is_running && !may_replace_period(retention, op)) {
+            return -EPERM;
+        }
+        retention->mode = op->retention->mode;
+        retention->until_ms = op->retention->until_ms;
+        state.is_running = has_period(retention);
+    }
+    if (op->retention->hold != GABION__LEGAL_HOLD__LEGAL_HOLD_UNSET) {
+        retention->hold = op->retention->hold;
+    }
+    if (!meta_inode_is_retained(inode) || retention->anchor == 0) {
+        retention->anchor = op->retention->anchor;
+    }
+    return put(db, inode, &state);
+}
+
+int meta_retention_check_drop(struct meta_db *db,
+                              const struct meta_inode *inode,
+                              uint64_t parent)
+{
+    struct state state;
+    int rc;
+
+    if (!meta_inode_is_retained_file(inode)) {
+        return 0;
+    }
+    if (parent == 0) {
+        return -EPERM;
+    }
+    rc = get(db, inode, &state);
+    if (rc != 0 || state.retention.anchor == 0) {
+        return rc;
+    }
+    return parent == state.retention.anchor || inode->nlink == 1 ? -EPERM : 0;
+}
+
+static int end_period(struct meta_db *db, uint64_t ino)
+{
+    struct meta_inode inode;
+    struct state state;
+    int rc = meta_inode_get(db, ino, &inode);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    rc = get(db, &inode, &state);
+    if (rc == 0) {
+        state.is_running = false;
+        rc = put(db, &inode, &state);
+    }
+    return rc != 0 ? rc : meta_inode_put(db, &inode);
+}
+
+int meta_retention_end_due(struct meta_db *db, int64_t agreed_ms)
+{
+    sqlite3_stmt *rows = meta_db_statement(db, META_RETENTION_DUE);
+    uint64_t inos[META_RETENTION_END_MAX];
+    size_t n = 0;
+    int rc = 0;
+
+    meta_sql_bind(rows, &agreed_ms, 1);
+    while (n < META_RETENTION_END_MAX && (rc = meta_sql_row(rows)) == 0) {
+        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
+
+        if (meta_slots_state(&db->slots, ino) == META_SLOT_SERVED) {
+            inos[n++] = ino;
+        }
+    }
+    (void)sqlite3_reset(rows);
+    rc = rc == -ENOENT ? 0 : rc;
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = end_period(db, inos[i]);
+    }
+    return rc;
+}
+
+int meta_retention_delete(struct meta_db *db, const struct meta_inode *inode)
+{
+    if (!has_row(inode)) {
+        return 0;
+    }
+    return meta_db_run(db, META_RETENTION_DELETE,
+                       (int64_t[]){ (int64_t)inode->ino }, 1);
+}

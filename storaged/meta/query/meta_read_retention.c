@@ -1,0 +1,68 @@
+#include "storaged/meta/query/meta_read_retention.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+int meta_read_retention(struct meta_reader *reader,
+                        const struct meta_inode *inode,
+                        Gabion__InodeInfo *info)
+{
+    sqlite3_stmt *row;
+    int rc;
+
+    if ((inode->flags & META_INODE_HAS_RETENTION) == 0) {
+        return 0;
+    }
+    rc = meta_reader_prepare_holds(reader);
+    if (rc != 0) {
+        return rc;
+    }
+    row = meta_reader_statement(reader, READ_RETENTION,
+                                (int64_t[]){ (int64_t)inode->ino }, 1);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    info->retention = malloc(sizeof *info->retention);
+    if (info->retention != NULL) {
+        meta_retention_from_row(row, info->retention);
+    }
+    (void)sqlite3_reset(row);
+    return info->retention != NULL ? 0 : -ENOMEM;
+}
+
+static int find_end(struct meta_reader *reader,
+                    const void *request,
+                    void *reply)
+{
+    sqlite3_stmt *rows =
+        meta_reader_statement(reader, READ_RETENTION_END, NULL, 0);
+    int64_t *until_ms = reply;
+    int rc;
+
+    (void)request;
+    while ((rc = meta_sql_row(rows)) == 0) {
+        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 1);
+
+        if (meta_slots_state(&reader->slots, ino) == META_SLOT_SERVED) {
+            *until_ms = sqlite3_column_int64(rows, 0);
+            break;
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_retention_end(struct meta_reader *reader, int64_t *ret_until_ms)
+{
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_until_ms = 0;
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc;
+    }
+    return meta_reader_run(reader, find_end, NULL, NULL, ret_until_ms);
+}
