@@ -1,10 +1,9 @@
 """The hosts of tests/mount/hosts.sh: their network links and their clocks."""
-import os
-import struct
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
 
+from .clock import Clock
 from .process import Word, run
 
 UNKNOWN_MAC = "02:00:00:00:ff:ff"
@@ -17,18 +16,11 @@ class Host:
         self.number = number
         self.address = f"10.77.0.{number}"
         self._enter = ("nsenter", f"--net={namespace_prefix}{number}")
-        self._clock = work / f"clock{number}"
+        self.clock = Clock(build, work / f"clock{number}")
         self._batch = work / f"links{number}"
         self._cuts: Counter[Host] = Counter()
-        self._clock.write_bytes(bytes(8))
         # Runs a command on this host.
-        self.prefix: tuple[Word, ...] = (
-            *self._enter, "env", f"LD_PRELOAD={build}/tests/mount/libskew_clock.so",
-            f"GABION_TEST_CLOCK_SKEW={self._clock}")
-
-    def skew_clock(self, seconds: int) -> None:
-        with self._clock.open("r+b", buffering=0) as file:
-            os.pwrite(file.fileno(), struct.pack("q", seconds), 0)
+        self.prefix: tuple[Word, ...] = (*self._enter, *self.clock.prefix)
 
     async def cut(self, peers: Iterable["Host"]) -> None:
         """Silently drop what this host sends to `peers`. Cuts of the same link nest."""

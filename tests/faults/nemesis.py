@@ -18,6 +18,7 @@ from random import Random
 
 from . import damage, history
 from .admin import Admin
+from .clock import choose_step
 from .history import Crash
 from .host import Host
 from .machines import Client, Server
@@ -349,11 +350,11 @@ class Nemesis:
                 await self._start_if_down(server)
 
     async def _jump_clock(self, host: Host) -> None:
-        seconds = self._random.choice((-1, 1)) * self._random.choice((2, 40, 4000, 900_000))
+        seconds = choose_step(self._random)
         self._log(f"the clock of {host.address} is off by {seconds} s")
-        host.skew_clock(seconds)
+        host.clock.skew(seconds)
         await self._sleep(1, 3)
-        host.skew_clock(0)
+        host.clock.skew(0)
 
     async def _start_if_down(self, server: Server) -> None:
         """A node may refuse to start while its disk is full or its certificate seems invalid."""

@@ -9,10 +9,12 @@ import contextlib
 import pathlib
 import random
 import sys
+import tempfile
 import threading
 import time
 
 from faults import s3_history
+from faults.clock import Clock, choose_step
 from faults.s3_clients import History, MountClient, NoReply, S3Client
 from s3 import s3test
 
@@ -22,7 +24,7 @@ N_S3_CLIENTS = 5
 N_RACERS = 32
 RACE_SIZES = (100, 40_000)
 PHASE_OPERATIONS = s3test.sized(60, 150)  # before, during and after a fault
-FAULTS = ((), ("gateway",), ("node",), ("gateway", "node"))
+FAULTS = ((), ("gateway",), ("node",), ("gateway", "node"), ("clock", "node"))
 
 
 class System:
@@ -30,8 +32,16 @@ class System:
 
     def __init__(self, n_nodes, dev_cluster):
         self.n_nodes, self.dev_cluster = n_nodes, dev_cluster
-        self.started = [s3test.Gateway(), s3test.Gateway()]
+        self.folder = tempfile.TemporaryDirectory()
+        self.clocks = {}  # by gateway
+        self.started = [self.start_gateway(), self.start_gateway()]
         self.gateways = list(self.started)  # those that are up
+
+    def start_gateway(self):
+        clock = Clock(s3test.BUILD, pathlib.Path(self.folder.name, str(len(self.clocks))))
+        gateway = s3test.Gateway(prefix=clock.prefix)
+        self.clocks[gateway] = clock
+        return gateway
 
     def choose_endpoint(self, rng):
         return rng.choice(self.gateways).endpoint
@@ -43,7 +53,7 @@ class System:
         victim.process.kill()
         victim.process.wait()
         yield
-        self.started.append(s3test.Gateway())
+        self.started.append(self.start_gateway())
         self.gateways = self.gateways + self.started[-1:]
 
     @contextlib.contextmanager
@@ -53,9 +63,17 @@ class System:
         yield
         s3test.run(*self.dev_cluster, "start", node)
 
+    @contextlib.contextmanager
+    def without_clock(self, rng):
+        clock = self.clocks[rng.choice(self.gateways)]
+        clock.skew(choose_step(rng))
+        yield
+        clock.skew(0)
+
     def stop(self):
         for gateway in self.gateways:
             gateway.__exit__()
+        self.folder.cleanup()
 
 
 class Round:
@@ -159,7 +177,7 @@ def main(seed, n_rounds, n_nodes, logs, *dev_cluster):
             current.save(pathlib.Path(logs))
             print(f"round {index} failed; its history is in {logs}", file=sys.stderr)
             raise
-        print(f"round {index}, killed {' and '.join(faults) or 'nothing'}: "
+        print(f"round {index}, faults of {' and '.join(faults) or 'nothing'}: "
               f"{len(current.history)} operations, {len(current.history.failures)} failed calls",
               flush=True)
     system.stop()

@@ -34,7 +34,7 @@ foreach name : ['combined_faults', 'damage_sweep']
     depends: skew_clock, suite: 'mount', priority: 50, timeout: 600)
 endforeach
 test('s3_faults', files('s3_faults.sh'), args: [meson.project_build_root()], env: {'SEED': '1'},
-  suite: 'mount', priority: 35, timeout: 600)
+  depends: skew_clock, suite: 'mount', priority: 35, timeout: 600)
 test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')

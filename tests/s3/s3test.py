@@ -149,13 +149,13 @@ def error_code(response):
 class Gateway:
     """A gateway with its own options, for a `with` block. It must exit with status 0."""
 
-    def __init__(self, *options):
+    def __init__(self, *options, prefix=()):
         self._log = tempfile.NamedTemporaryFile()
         command = [BUILD / "gateway/gabion-s3", "--cluster", os.environ["GABION_CLUSTER"],
                    "--listen", "127.0.0.1:0", "--buckets", BUCKETS, *options]
         if "GABION_IDENTITY" in os.environ:
             command += ["--identity", os.environ["GABION_IDENTITY"]]
-        self.process = subprocess.Popen(command, stdout=self._log, stderr=self._log)
+        self.process = subprocess.Popen([*prefix, *command], stdout=self._log, stderr=self._log)
         atexit.register(self.process.kill)
         wait_until(self._is_ready, "the gateway is ready")
         self.port = int(re.search(r" listening .*port=(\d+)", self.log())[1])
