@@ -13,9 +13,11 @@
 #include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
 #include "proto/cluster_client.h"
+#include "proto/time/agreed_time.h"
 
 #include "client/cluster/restrictions.h"
 #include "client/file/default_policy.h"
+#include "client/fs_agreed_time.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -130,6 +132,8 @@ static Gabion__MountReport *report(void *context, uint64_t number)
 {
     struct client *client = context;
 
+    client->report.message.clock_offset_ms =
+        agreed_time_offset_ms(map_watch_time(client->watch));
     return mount_report_update(&client->report, number,
                                map_watch_expiry(client->watch),
                                clock_mono_ms());
@@ -579,6 +583,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
                            follow_map, client, &client->watch);
     }
     if (rc == 0) {
+        agreed_time_refresh(map_watch_time(client->watch));
         rc = register_mount(client, msg);
     }
     if (rc == 0) {
@@ -606,6 +611,12 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_read_times(client);
     }
     return rc;
+}
+
+int fs_agreed_time(struct client *client, int64_t *ret_ns)
+{
+    agreed_time_refresh(map_watch_time(client->watch));
+    return agreed_time_get(map_watch_time(client->watch), ret_ns);
 }
 
 int fs_connect(const struct client_config *config,

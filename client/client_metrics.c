@@ -3,6 +3,7 @@
 #include "common/metrics.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/tls/expiry.h"
+#include "proto/time/agreed_time.h"
 
 #include "client/client.h"
 #include "client/cluster/map_watch.h"
@@ -67,6 +68,7 @@ void fs_write_metrics(struct client *client, FILE *page)
     write_files(page, client->files);
     write_stripes(page, client->objio);
     write_session(page, client);
+    agreed_time_write_metrics(map_watch_time(client->watch), page);
     expiry_write_metrics(map_watch_expiry(client->watch),
                          client->config.description.https_ends_s, page);
     rpc_metrics_write_client(page, client->rpc);

@@ -1,6 +1,7 @@
 #include "common/clock.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "common/clock_pause.h"
@@ -16,6 +17,9 @@
  * rest of the pause to `skipped_ns`. Both atomic. */
 static int64_t skipped_ns;
 static int64_t limit_ns = INT64_MAX;
+
+static int64_t agreed_boot_ns; /* atomic: see clock_correct() */
+static bool is_wall_wrong;     /* atomic: at the last clock_real_ns() */
 
 static int64_t read_ns(clockid_t id)
 {
@@ -101,9 +105,36 @@ int64_t clock_boot_ms(void)
     return read_ns(CLOCK_BOOTTIME) / 1000000;
 }
 
-int64_t clock_real_ns(void)
+int64_t clock_boot_ns(void)
+{
+    return read_ns(CLOCK_BOOTTIME);
+}
+
+int64_t clock_local_ns(void)
 {
     return read_ns(CLOCK_REALTIME);
+}
+
+void clock_correct(int64_t boot_ns)
+{
+    __atomic_store_n(&agreed_boot_ns, boot_ns, __ATOMIC_RELAXED);
+}
+
+/* A wrong clock must come within half of the limit to be used again. Otherwise
+ * one that is just at the limit would make the result jump back and forth. */
+int64_t clock_real_ns(void)
+{
+    int64_t boot_ns = __atomic_load_n(&agreed_boot_ns, __ATOMIC_RELAXED);
+    bool was_wrong = __atomic_load_n(&is_wall_wrong, __ATOMIC_RELAXED);
+    int64_t wall_ns = clock_local_ns();
+    int64_t agreed_ns = boot_ns != 0 ? boot_ns + clock_boot_ns() : wall_ns;
+    bool is_wrong = llabs(wall_ns - agreed_ns) >
+                    CLOCK_WRONG_MS * NS_PER_MS / (was_wrong ? 2 : 1);
+
+    if (is_wrong != was_wrong) {
+        __atomic_store_n(&is_wall_wrong, is_wrong, __ATOMIC_RELAXED);
+    }
+    return is_wrong ? agreed_ns : wall_ns;
 }
 
 void clock_cond_init(pthread_cond_t *cond)

@@ -10,10 +10,11 @@
 int64_t clock_mono_ms(void);
 int64_t clock_mono_ns(void);
 
-/* Monotonic time in milliseconds that also advances while the machine is
+/* Monotonic time that also advances while the machine is
  * suspended (CLOCK_BOOTTIME). It is for timeouts that other machines rely on,
  * such as leases. */
 int64_t clock_boot_ms(void);
+int64_t clock_boot_ns(void);
 
 /* Initialise a condition variable for use with clock_cond_wait(). */
 void clock_cond_init(pthread_cond_t *cond);
@@ -27,5 +28,18 @@ bool clock_cond_wait(pthread_cond_t *cond,
 /* Lock the mutex. Returns false if it cannot be acquired by `until_ms`. */
 bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
 
-/* Nanoseconds since the epoch (CLOCK_REALTIME): for inode times. */
+/* A wall clock is wrong if it is further than this from the agreed time. */
+#define CLOCK_WRONG_MS 2000
+
+/* Nanoseconds since the epoch, for timestamps. This is the wall clock or, while
+ * that is known to be wrong, the last agreed time, carried forward. It must not
+ * decide a wait, a deletion or the dates of a certificate: see
+ * docs/design/clocks.md, which lists all callers. */
 int64_t clock_real_ns(void);
+
+/* This machine's wall clock (CLOCK_REALTIME), right or wrong. */
+int64_t clock_local_ns(void);
+
+/* Set the agreed time for clock_real_ns(): it was `boot_ns` when
+ * clock_boot_ns() was zero. 0: it is unknown. */
+void clock_correct(int64_t boot_ns);

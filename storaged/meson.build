@@ -7,6 +7,7 @@ storaged_sources = files(
   'journal.c',
   'memory_budget.c',
   'node.c',
+  'node_dirs.c',
   'node_metrics.c',
   'node_report.c',
   'notify.c',

@@ -21,14 +21,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/time/agreed_time.h"
 #include "proto/validate.h"
 #include "storaged/access/access.h"
 #include "storaged/access/identity_renewer.h"
@@ -42,6 +40,7 @@
 #include "storaged/join/formation.h"
 #include "storaged/join/metadata_lost.h"
 #include "storaged/join/registrar.h"
+#include "storaged/node_dirs.h"
 #include "storaged/node_metrics.h"
 #include "storaged/node_report.h"
 #include "storaged/replicas/metadata.h"
@@ -52,8 +51,6 @@
 #include "storaged/state/map_tracker.h"
 #include "storaged/state/meta_dir.h"
 #include "storaged/state/superblock.h"
-
-#define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
 
 #define CORES_PER_POLLER 4
 #define POLLERS_MAX      4
@@ -74,6 +71,7 @@ struct node {
     struct block_store *store;           /* owned */
     struct block_service *blocks;        /* owned */
     struct rpc_client *rpc;              /* owned */
+    struct agreed_time *time;            /* owned */
     struct data_keys *keys;              /* owned */
     struct restore_service *restores;    /* owned */
     struct object_copier *copier;        /* owned */
@@ -100,57 +98,7 @@ struct node {
     bool is_started;
 };
 
-/* Create `name` in the data directory if it is missing. The parent is synced in
- * any case, because an interrupted start may have created the directory. The
- * caller frees `*ret_path`, also on failure. */
-static int make_dir(const char *data,
-                    const char *name,
-                    char **ret_path,
-                    struct errmsg *msg)
-{
-    int rc;
-
-    if (asprintf(ret_path, "%s/%s", data, name) < 0) {
-        *ret_path = NULL;
-        return -ENOMEM;
-    }
-    rc = mkdir(*ret_path, 0755) == 0 || errno == EEXIST
-             ? fd_sync_parent(*ret_path)
-             : -errno;
-    if (rc != 0) {
-        errmsg_set(msg, "cannot create %s: %s", *ret_path, err_text(rc));
-    }
-    return rc;
-}
-
 /* --------------------------------------------------------------- components */
-
-static int find_reserve(const struct node_config *config,
-                        const char *dir,
-                        uint64_t *ret_reserve,
-                        struct errmsg *msg)
-{
-    struct statvfs space;
-    uint64_t total;
-
-    *ret_reserve = config->reserve;
-    if (config->reserve != NODE_RESERVE_DEFAULT && config->reserve_ppm == 0) {
-        return 0;
-    }
-    if (statvfs(dir, &space) != 0) {
-        int rc = -errno;
-
-        errmsg_set(msg, "%s: %s", dir, err_text(rc));
-        return rc;
-    }
-    total = (uint64_t)space.f_blocks * space.f_frsize;
-    if (config->reserve_ppm != 0) {
-        *ret_reserve = (uint64_t)((double)total * config->reserve_ppm / 1e6);
-    } else {
-        *ret_reserve = total / 100 < RESERVE_MAX ? total / 100 : RESERVE_MAX;
-    }
-    return 0;
-}
 
 static int open_store(struct node *node,
                       const struct node_config *config,
@@ -158,11 +106,8 @@ static int open_store(struct node *node,
 {
     struct block_store_options options = { .dir = NULL };
     char *path;
-    int rc = make_dir(config->data, "blocks", &path, msg);
+    int rc = node_dirs_prepare(config, "blocks", &path, &options.reserve, msg);
 
-    if (rc == 0) {
-        rc = find_reserve(config, path, &options.reserve, msg);
-    }
     if (rc == 0) {
         options.dir = path;
         rc = block_store_open(&options, &node->store, msg);
@@ -276,17 +221,15 @@ static int make_meta(struct node *node,
                                         .address = node_address(config),
                                         .rpc = node->rpc,
                                         .map = config->map,
+                                        .time = node->time,
                                         .copier = node->copier,
                                         .keys = node->keys,
                                         .map_news = offer_map,
                                         .news_context = node };
     uint64_t reserve;
     char *dir = NULL;
-    int rc = make_dir(config->data, "meta", &dir, msg);
+    int rc = node_dirs_prepare(config, "meta", &dir, &reserve, msg);
 
-    if (rc == 0) {
-        rc = find_reserve(config, dir, &reserve, msg);
-    }
     if (rc == 0) {
         uint64_t log_pages =
             reserve / 4 / META_PAGE_SIZE / config->map->n_shards;
@@ -452,7 +395,7 @@ static int make_report(struct node *node)
     }
     node->report =
         (struct node_report){ metadata_get_space(node->meta), &node->expiry,
-                              node->callers, node->maps };
+                              node->callers, node->maps, node->time };
     block_service_on_stats(node->blocks, node_report_send, &node->report);
     return rc;
 }
@@ -545,7 +488,12 @@ static int make_server(struct node *node,
 static int make_client(struct node *node)
 {
     int rc = rpc_client_new(false, &node->rpc);
+    const struct agreed_time_config time = { node->rpc, node->id, newest_map,
+                                             node };
 
+    if (rc == 0) {
+        rc = agreed_time_new(&time, &node->time);
+    }
     return rc == 0 ? rpc_client_set_identity(node->rpc, node->identity) : rc;
 }
 
@@ -699,6 +647,9 @@ int node_start(struct node *node, struct errmsg *msg)
         rc = map_tracker_start(node->maps);
     }
     if (rc == 0) {
+        rc = agreed_time_start(node->time);
+    }
+    if (rc == 0) {
         rc = formation_start(node->formation);
     }
     if (rc == 0) {
@@ -761,6 +712,7 @@ void node_stop(struct node *node)
     object_copier_stop(node->copier);
     formation_stop(node->formation);
     metadata_close(node->meta);
+    agreed_time_stop(node->time);
     map_tracker_stop(node->maps);
     rpc_server_stop(node->server, STOP_GRACE_MS);
 }
@@ -786,6 +738,7 @@ void node_free(struct node *node)
     object_copier_free(node->copier);
     restore_service_free(node->restores);
     data_keys_free(node->keys);
+    agreed_time_free(node->time);
     rpc_client_free(node->rpc);
     block_service_free(node->blocks);
     block_store_close(node->store);

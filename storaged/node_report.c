@@ -43,6 +43,18 @@ static void send_with_callers(const struct node_report *report,
     free(list);
 }
 
+/* Fill in the statistics of one method of the server that received `request`.
+ * Returns `calls`. */
+static Gabion__ServedCalls *get_served(const struct rpc_request *request,
+                                       const char *method,
+                                       Gabion__ServedCalls *calls)
+{
+    gabion__served_calls__init(calls);
+    metric_table_sum(rpc_server_calls(rpc_request_server(request)), method,
+                     &calls->n, &calls->sum_ns);
+    return calls;
+}
+
 void node_report_send(void *context,
                       struct rpc_request *request,
                       Gabion__NodeStatsReply *reply)
@@ -52,7 +64,19 @@ void node_report_send(void *context,
     const struct node_report *report = context;
     struct space_usage usage;
     struct rpc_caller caller;
+    Gabion__ServedCalls served[4];
 
+    if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
+        reply->agreed_ns = 0;
+    }
+    if (message->clock_only) {
+        rpc_reply(request, &reply->base, NULL, 0, 0);
+        return;
+    }
+    reply->puts = get_served(request, "PutBlock", &served[0]);
+    reply->gets = get_served(request, "GetBlock", &served[1]);
+    reply->syncs = get_served(request, "SyncBlocks", &served[2]);
+    reply->submits = get_served(request, "Submit", &served[3]);
     if (meta_space_measure(report->space, &usage,
                            &reply->metadata_filesystem) == 0) {
         reply->metadata_total = usage.total;
@@ -92,6 +116,7 @@ void node_report_write_metrics(const struct node_report *report, FILE *page)
     struct callers_entry *list = list_callers(report, &n);
 
     write_space(report->space, page);
+    agreed_time_write_metrics(report->time, page);
     expiry_write_metrics(report->expiry, 0, page);
     metric_begin(page, CALLER_EXPIRY, METRIC_GAUGE,
                  "When the certificate expires that a client or an "

@@ -1,5 +1,5 @@
-/* What a node reports about its metadata disk and about certificates, in
- * NodeStats and as metrics. Thread-safe; may block on the disk. */
+/* What a node reports about its metadata disk, calls, clock and certificates,
+ * in NodeStats and as metrics. Thread-safe; may block on the disk. */
 #pragma once
 
 #include <stdio.h>
@@ -7,6 +7,7 @@
 #include "common/rpc/rpc_server.h"
 #include "common/tls/expiry.h"
 #include "proto/block.pb-c.h"
+#include "proto/time/agreed_time.h"
 #include "storaged/access/callers.h"
 #include "storaged/meta/service/meta_space.h"
 #include "storaged/state/map_tracker.h"
@@ -17,6 +18,7 @@ struct node_report {
     const struct expiry *expiry;
     struct callers *callers;
     struct map_tracker *maps;
+    struct agreed_time *time;
 };
 
 /* A block_service_stats_cb; the context is a struct node_report. */

@@ -10,6 +10,7 @@
 #include "common/thread/worker.h"
 #include "proto/cluster_client.h"
 #include "proto/map_follow.h"
+#include "proto/time/agreed_time.h"
 
 #include "client/cluster/mount_identity.h"
 
@@ -37,6 +38,7 @@ struct map_watch {
     struct worker worker;
     struct worker identity_worker; /* runs only with an identity */
     struct mount_identity own;     /* used by `identity_worker` only */
+    struct agreed_time *time;      /* owned */
 
     /* Used by the worker only. */
     struct map_follow follow;
@@ -172,6 +174,11 @@ const struct expiry *map_watch_expiry(const struct map_watch *watch)
     return &watch->own.expiry;
 }
 
+struct agreed_time *map_watch_time(const struct map_watch *watch)
+{
+    return watch->time;
+}
+
 void map_watch_sync(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();
@@ -224,6 +231,22 @@ void map_watch_refresh(struct map_watch *watch)
     cluster_map_unref(known);
 }
 
+/* agreed_time_config.map */
+static struct cluster_map *get_newest(void *context)
+{
+    return map_watch_newest(context);
+}
+
+static int start_time(struct map_watch *watch)
+{
+    const struct agreed_time_config config = { .rpc = watch->rpc,
+                                               .map = get_newest,
+                                               .context = watch };
+    int rc = agreed_time_new(&config, &watch->time);
+
+    return rc != 0 ? rc : agreed_time_start(watch->time);
+}
+
 int map_watch_new(struct rpc_client *rpc,
                   struct cluster_map *map,
                   const char *identity,
@@ -249,6 +272,9 @@ int map_watch_new(struct rpc_client *rpc,
     watch->follow.should_abort = should_abort;
     watch->follow.context = watch;
     rc = worker_start(&watch->worker, "map-watch", poll_map, watch, 0);
+    if (rc == 0) {
+        rc = start_time(watch);
+    }
     if (rc == 0 && identity != NULL) {
         rc = worker_start(&watch->identity_worker, "identity", refresh_identity,
                           watch, 0);
@@ -273,6 +299,7 @@ void map_watch_free(struct map_watch *watch)
     (void)pthread_mutex_unlock(&watch->lock);
     worker_stop(&watch->worker);
     worker_stop(&watch->identity_worker);
+    agreed_time_free(watch->time);
     mount_identity_close(&watch->own);
     cluster_map_unref(watch->map);
     cluster_map_unref(watch->newest);

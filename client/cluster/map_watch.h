@@ -8,6 +8,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
+struct agreed_time;
 struct expiry;
 struct map_watch;
 
@@ -47,5 +48,8 @@ void map_watch_refresh(struct map_watch *watch);
 /* The expiry of the mount's identity. Borrowed. Thread-safe. */
 const struct expiry *map_watch_expiry(const struct map_watch *watch);
 
-/* Ends the thread within a fraction of a second. NULL is allowed. */
+/* The agreed time, which the watch keeps current too. Borrowed. Thread-safe. */
+struct agreed_time *map_watch_time(const struct map_watch *watch);
+
+/* Ends the threads within two seconds. NULL is allowed. */
 void map_watch_free(struct map_watch *watch);

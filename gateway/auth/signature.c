@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "common/clock.h"
+
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/reply.h"
 
@@ -19,11 +21,19 @@ static void add_server_time(struct s3_request *request)
                         date_format_iso(request->arena, request->time_ns));
 }
 
+static bool is_near(int64_t time_s, int64_t now_ns)
+{
+    int64_t skew_s = time_s - now_ns / NS_PER_S;
+
+    return skew_s <= SIGNATURE_SKEW_S_MAX && skew_s >= -SIGNATURE_SKEW_S_MAX;
+}
+
+/* The local clock counts too. Clients on this machine use it, and others adjust
+ * to it, because libmicrohttpd sends it as the Date header. */
 enum s3_error signature_check_skew(struct s3_request *request, int64_t time_s)
 {
-    int64_t skew_s = time_s - request->time_ns / NS_PER_S;
-
-    if (skew_s > SIGNATURE_SKEW_S_MAX || skew_s < -SIGNATURE_SKEW_S_MAX) {
+    if (!is_near(time_s, request->time_ns) &&
+        !is_near(time_s, clock_local_ns())) {
         add_server_time(request);
         return S3_REQUEST_TIME_TOO_SKEWED;
     }

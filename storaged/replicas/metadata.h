@@ -22,6 +22,7 @@
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/state/data_keys.h"
 
+struct agreed_time;
 struct metadata;
 
 struct metadata_config {
@@ -37,7 +38,8 @@ struct metadata_config {
     /* borrowed: for rewriting files; stop it before metadata_close(). NULL: no
      * rewriting */
     struct object_copier *copier;
-    struct data_keys *keys; /* borrowed: to encrypt with; NULL: none */
+    struct data_keys *keys;   /* borrowed: to encrypt with; NULL: none */
+    struct agreed_time *time; /* borrowed; NULL: the local clock */
     /* bytes of the filesystem that operations which add data leave free */
     uint64_t reserve;
     uint64_t wal_pages_max; /* of one database, before it is checkpointed */

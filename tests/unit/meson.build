@@ -97,6 +97,7 @@ unit_tests = {
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
   'fusefs/ops/test_inflight.c': [],
+  'proto/test_agreed_time.c': ['lib/host_dirs.c'],
   'proto/test_block_client.c': [],
   'proto/test_cluster_map.c': [],
   'proto/test_legacy_map.c': [],
@@ -281,7 +282,8 @@ wrapped = {
              'file_store_disowned', 'file_store_refusal', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
-    'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'meta_call_run', 'meta_call_scatter',
+    'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'map_watch_time',
+    'meta_call_run', 'meta_call_scatter',
     'map_watch_expiry', 'rpc_client_free',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],

@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
-#include "common/metrics.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
 #include "storaged/block/service/more_ranges.h"
@@ -508,18 +507,6 @@ static int get_stats(struct block_service *service,
     return block_store_stats(service->store, ret_stats);
 }
 
-/* Fill in the statistics of one method of the server that received `request`.
- * Returns `calls`. */
-static Gabion__ServedCalls *get_served(const struct rpc_request *request,
-                                       const char *method,
-                                       Gabion__ServedCalls *calls)
-{
-    gabion__served_calls__init(calls);
-    metric_table_sum(rpc_server_calls(rpc_request_server(request)), method,
-                     &calls->n, &calls->sum_ns);
-    return calls;
-}
-
 static void set_instances(struct block_service *service,
                           Gabion__NodeStatsReply *reply)
 {
@@ -547,7 +534,6 @@ static void serve_stats(struct rpc_request *request, void *context)
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
     struct block_store_stats stats;
-    Gabion__ServedCalls served[4];
     struct errmsg conf_warning;
     Gabion__NodeStatsReply reply;
 
@@ -570,17 +556,13 @@ static void serve_stats(struct rpc_request *request, void *context)
         reply.put_bytes = stats.counts.put_bytes;
         reply.get_bytes = stats.counts.get_bytes;
         reply.incarnation = service->incarnation;
-        reply.now_ns = clock_real_ns();
+        reply.now_ns = clock_local_ns();
         reply.n_held_orphans =
             service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
         (void)pthread_mutex_lock(&service->lock);
         conf_warning = service->conf_warning;
         (void)pthread_mutex_unlock(&service->lock);
         reply.conf_warning = conf_warning.text;
-        reply.puts = get_served(request, "PutBlock", &served[0]);
-        reply.gets = get_served(request, "GetBlock", &served[1]);
-        reply.syncs = get_served(request, "SyncBlocks", &served[2]);
-        reply.submits = get_served(request, "Submit", &served[3]);
         if (service->send_stats != NULL) {
             service->send_stats(service->stats_context, request, &reply);
             return;
@@ -714,7 +696,14 @@ static void on_stats(struct rpc_request *request, void *context)
         (const void *)rpc_request_message(request);
     struct block_service *service = context;
 
-    if (message->instance_only) {
+    if (message->clock_only && message->cluster == service->cluster &&
+        service->send_stats != NULL) {
+        Gabion__NodeStatsReply reply;
+
+        gabion__node_stats_reply__init(&reply);
+        reply.now_ns = clock_local_ns();
+        service->send_stats(service->stats_context, request, &reply);
+    } else if (message->instance_only) {
         serve_stats(request, service);
     } else {
         (void)request_job_submit(service->admin, request, serve_stats, service);

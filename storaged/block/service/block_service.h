@@ -46,8 +46,8 @@ const struct rpc_method *block_service_methods(struct block_service *service,
 uint64_t block_service_load(const struct block_service *service);
 
 /* Have `send` complete and send each full NodeStats reply, on a thread that may
- * block. `context` is borrowed while the server runs; call this before it
- * starts. */
+ * block, and each reply to `clock_only`, on one that must not. `context` is
+ * borrowed while the server runs; call this before it starts. */
 typedef void block_service_stats_cb(void *context,
                                     struct rpc_request *request,
                                     Gabion__NodeStatsReply *reply);

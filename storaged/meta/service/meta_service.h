@@ -41,6 +41,7 @@
 
 #define META_SERVICE_METHODS 36u
 
+struct agreed_time;    /* proto/time/agreed_time.h */
 struct meta_heartbeat; /* meta_heartbeat.h */
 struct meta_service;
 
@@ -57,6 +58,7 @@ struct meta_service_config {
     struct cluster_map *map;         /* reference-counted */
     struct object_copier *copier; /* borrowed: for the rewriter; may be NULL */
     struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
+    struct agreed_time *time;     /* borrowed; NULL: the local clock */
     uint32_t node;                /* id of this node */
     const struct cluster_view *view; /* borrowed, as in struct planner_config */
 

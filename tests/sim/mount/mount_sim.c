@@ -66,6 +66,7 @@ __typeof__(block_client_free) __wrap_block_client_free;
 __typeof__(block_client_io) __wrap_block_client_io;
 __typeof__(map_watch_new) __wrap_map_watch_new;
 __typeof__(map_watch_newest) __wrap_map_watch_newest;
+__typeof__(map_watch_time) __wrap_map_watch_time;
 __typeof__(map_watch_expiry) __wrap_map_watch_expiry;
 
 static uint32_t shards_of_map;
@@ -158,6 +159,12 @@ const struct expiry *__wrap_map_watch_expiry(const struct map_watch *watch)
 
     (void)watch;
     return &none;
+}
+
+struct agreed_time *__wrap_map_watch_time(const struct map_watch *watch)
+{
+    (void)watch;
+    return NULL;
 }
 
 struct cluster_map *__wrap_map_watch_newest(struct map_watch *watch)

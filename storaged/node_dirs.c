@@ -1,0 +1,70 @@
+#include "storaged/node_dirs.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "common/fd_io.h"
+
+#define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
+
+/* The parent is synced in any case, because an interrupted start may have
+ * created the directory. */
+static int make_dir(const char *data,
+                    const char *name,
+                    char **ret_path,
+                    struct errmsg *msg)
+{
+    int rc;
+
+    if (asprintf(ret_path, "%s/%s", data, name) < 0) {
+        *ret_path = NULL;
+        return -ENOMEM;
+    }
+    rc = mkdir(*ret_path, 0755) == 0 || errno == EEXIST
+             ? fd_sync_parent(*ret_path)
+             : -errno;
+    if (rc != 0) {
+        errmsg_set(msg, "cannot create %s: %s", *ret_path, err_text(rc));
+    }
+    return rc;
+}
+
+static int find_reserve(const struct node_config *config,
+                        const char *dir,
+                        uint64_t *ret_reserve,
+                        struct errmsg *msg)
+{
+    struct statvfs space;
+    uint64_t total;
+
+    *ret_reserve = config->reserve;
+    if (config->reserve != NODE_RESERVE_DEFAULT && config->reserve_ppm == 0) {
+        return 0;
+    }
+    if (statvfs(dir, &space) != 0) {
+        int rc = -errno;
+
+        errmsg_set(msg, "%s: %s", dir, err_text(rc));
+        return rc;
+    }
+    total = (uint64_t)space.f_blocks * space.f_frsize;
+    if (config->reserve_ppm != 0) {
+        *ret_reserve = (uint64_t)((double)total * config->reserve_ppm / 1e6);
+    } else {
+        *ret_reserve = total / 100 < RESERVE_MAX ? total / 100 : RESERVE_MAX;
+    }
+    return 0;
+}
+
+int node_dirs_prepare(const struct node_config *config,
+                      const char *name,
+                      char **ret_path,
+                      uint64_t *ret_reserve,
+                      struct errmsg *msg)
+{
+    int rc = make_dir(config->data, name, ret_path, msg);
+
+    return rc != 0 ? rc : find_reserve(config, *ret_path, ret_reserve, msg);
+}
