@@ -28,7 +28,7 @@ static enum s3_error check_existing(struct s3_request *request,
         bucket->settings->acl->explicit_grants) {
         return S3_BUCKET_ALREADY_EXISTS;
     }
-    if (wanted->location[0] != '\0' ||
+    if (wanted->location[0] != '\0' || wanted->n_tags > 0 ||
         wanted->ownership != bucket->settings->ownership ||
         strcmp(location_region(request, bucket), LOCATION_DEFAULT) != 0) {
         return S3_BUCKET_ALREADY_OWNED_BY_YOU;

@@ -4,6 +4,7 @@
 
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/handlers.h"
+#include "gateway/object/tags.h"
 #include "gateway/protocol/reply.h"
 
 #define CONFIGURATION_SIZE_MAX (64u << 10)
@@ -20,6 +21,27 @@ static bool is_accepted(const struct s3_request *request, const char *region)
            (strcmp(request->region, LOCATION_DEFAULT) == 0 &&
             size <= REGION_SIZE_MAX &&
             strspn(region, REGION_CHARACTERS) == size);
+}
+
+static enum s3_error parse_element(struct s3_request *request,
+                                   const struct xml_node *node,
+                                   Gabion__S3__Bucket *settings)
+{
+    enum s3_error error = S3_OK;
+    struct tags tags;
+
+    if (strcmp(node->name, "LocationConstraint") == 0) {
+        settings->location = arena_strdup(request->arena, node->text);
+    } else if (strcmp(node->name, "Tags") == 0) {
+        error = tags_parse_set(request, node, TAGS_PER_BUCKET_MAX, &tags);
+        settings->tags = tags.pairs;
+        settings->n_tags = tags.n_pairs;
+    } else if (node->children != NULL) {
+        error = s3_fail(request, S3_NOT_IMPLEMENTED,
+                        "CreateBucket does not support the element %s.",
+                        node->name);
+    }
+    return error;
 }
 
 enum s3_error location_read(struct s3_request *request,
@@ -40,12 +62,9 @@ enum s3_error location_read(struct s3_request *request,
     }
     for (const struct xml_node *node = root->children; node != NULL;
          node = node->next) {
-        if (strcmp(node->name, "LocationConstraint") == 0) {
-            settings->location = arena_strdup(request->arena, node->text);
-        } else if (node->children != NULL) {
-            return s3_fail(request, S3_NOT_IMPLEMENTED,
-                           "CreateBucket does not support the element %s.",
-                           node->name);
+        error = parse_element(request, node, settings);
+        if (error != S3_OK) {
+            return error;
         }
     }
     if (!is_accepted(request, settings->location)) {

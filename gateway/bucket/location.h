@@ -11,8 +11,8 @@
 /* Read the CreateBucketConfiguration in the body of CreateBucket, if there is
  * one, into `settings`. A gateway in the default region accepts any region, and
  * other gateways only their own.
- * Errors: S3_MALFORMED_XML, S3_INVALID_LOCATION_CONSTRAINT, S3_NOT_IMPLEMENTED
- */
+ * Errors: S3_MALFORMED_XML, S3_INVALID_LOCATION_CONSTRAINT, S3_INVALID_TAG,
+ * S3_NOT_IMPLEMENTED */
 MUST_CHECK enum s3_error location_read(struct s3_request *request,
                                        Gabion__S3__Bucket *settings);
 

@@ -75,13 +75,11 @@ static enum s3_error fail_too_many(struct s3_request *request, size_t n_max)
                    n_max);
 }
 
-enum s3_error tags_parse_xml(struct s3_request *request,
-                             const struct xml_node *tagging,
+enum s3_error tags_parse_set(struct s3_request *request,
+                             const struct xml_node *set,
                              size_t n_max,
                              struct tags *ret_tags)
 {
-    const struct xml_node *set = xml_child(tagging, "TagSet");
-
     *ret_tags = new_tags(request->arena, n_max);
     if (set == NULL) {
         return S3_MALFORMED_XML;
@@ -101,6 +99,15 @@ enum s3_error tags_parse_xml(struct s3_request *request,
             annotation_new_pair(request->arena, key, value);
     }
     return sort_and_check(request, ret_tags);
+}
+
+enum s3_error tags_parse_xml(struct s3_request *request,
+                             const struct xml_node *tagging,
+                             size_t n_max,
+                             struct tags *ret_tags)
+{
+    return tags_parse_set(request, xml_child(tagging, "TagSet"), n_max,
+                          ret_tags);
 }
 
 /* Parse "key" or "key=value". Returns NULL if it is not URL-encoded. */

@@ -18,6 +18,12 @@ struct tags {
     size_t n_pairs;
 };
 
+/* Parse the Tag elements in `set`. Errors: S3_MALFORMED_XML, S3_INVALID_TAG */
+MUST_CHECK enum s3_error tags_parse_set(struct s3_request *request,
+                                        const struct xml_node *set,
+                                        size_t n_max,
+                                        struct tags *ret_tags);
+
 /* Parse a Tagging element. Errors: S3_MALFORMED_XML, S3_INVALID_TAG */
 MUST_CHECK enum s3_error tags_parse_xml(struct s3_request *request,
                                         const struct xml_node *tagging,

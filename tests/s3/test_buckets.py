@@ -47,6 +47,19 @@ class Creation(s3test.TestCase):
         headers = self.second.head_bucket(Bucket=name)["ResponseMetadata"]["HTTPHeaders"]
         self.assertEqual(headers["x-amz-bucket-region"], "eu-west-1")
 
+    def test_a_new_bucket_gets_the_tags_of_the_request(self):
+        def create(key):
+            body = (f"<CreateBucketConfiguration><Tags><Tag><Key>{key}</Key><Value>web</Value>"
+                    "</Tag></Tags></CreateBucketConfiguration>")
+            return s3test.request("PUT", f"/{name}", body=body.encode(), user=self.user)
+
+        name = s3test.unique("test")
+        self.assertError(create("aws:team"), 400, "InvalidTag")
+        self.assertEqual(create("team").status, 200)
+        self.assertError(create("other"), 409, "BucketAlreadyOwnedByYou")
+        self.assertEqual(self.second.get_bucket_tagging(Bucket=name)["TagSet"],
+                         [{"Key": "team", "Value": "web"}])
+
     def test_a_refused_configuration_creates_nothing(self):
         name = s3test.unique("test")
         self.assertError(s3test.request("PUT", f"/{name}", body=b"<Create", user=self.user),
