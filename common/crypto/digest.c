@@ -1,5 +1,6 @@
 #include "common/crypto/digest.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -7,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define N_KINDS    3u
-#define BLOCK_SIZE 64u /* of all three algorithms */
+#define N_KINDS    4u
+#define BLOCK_SIZE 64u /* of the algorithms for HMAC */
 
 /* The constants of RFC 2104, section 2. */
 #define INNER_PAD 0x36u
@@ -30,6 +31,7 @@ static void fetch_algorithms(void)
     algorithms[DIGEST_MD5] = EVP_MD_fetch(NULL, "MD5", NULL);
     algorithms[DIGEST_SHA1] = EVP_MD_fetch(NULL, "SHA1", NULL);
     algorithms[DIGEST_SHA256] = EVP_MD_fetch(NULL, "SHA256", NULL);
+    algorithms[DIGEST_SHA512] = EVP_MD_fetch(NULL, "SHA512", NULL);
 }
 
 int digest_new(enum digest_kind kind, struct digest **ret_digest)
@@ -121,6 +123,7 @@ int digest_hmac(enum digest_kind kind,
     struct digest *digest;
     int rc = digest_new(kind, &digest);
 
+    assert(kind != DIGEST_SHA512);
     if (rc != 0) {
         return rc;
     }

@@ -13,11 +13,13 @@
 #define DIGEST_MD5_SIZE    16u
 #define DIGEST_SHA1_SIZE   20u
 #define DIGEST_SHA256_SIZE 32u
+#define DIGEST_SHA512_SIZE 64u
 
 enum digest_kind {
     DIGEST_MD5,
     DIGEST_SHA1,
     DIGEST_SHA256,
+    DIGEST_SHA512, /* not for digest_hmac() */
 };
 
 /* A digest that is computed piece by piece. */

@@ -98,7 +98,7 @@ static enum s3_error choose(struct s3_request *request,
     if (named == S3_CHECKSUM_NONE) {
         return s3_fail(request, S3_INVALID_REQUEST,
                        "The checksum '%s' is not supported: use CRC32, CRC32C, "
-                       "CRC64NVME, SHA1 or SHA256.",
+                       "CRC64NVME, SHA1, SHA256 or SHA512.",
                        name);
     }
     if (*algorithm != S3_CHECKSUM_NONE && *algorithm != named) {

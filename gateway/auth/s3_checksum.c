@@ -36,6 +36,9 @@ static const struct algorithm algorithms[N_S3_CHECKSUM_ALGORITHMS] = {
     [S3_CHECKSUM_SHA256] = { "SHA256", "x-amz-checksum-sha256",
                              "ChecksumSHA256", DIGEST_SHA256_SIZE,
                              .digest = DIGEST_SHA256 },
+    [S3_CHECKSUM_SHA512] = { "SHA512", "x-amz-checksum-sha512",
+                             "ChecksumSHA512", DIGEST_SHA512_SIZE,
+                             .digest = DIGEST_SHA512 },
 };
 
 /* -------------------------------------------------------------------- names */

@@ -17,6 +17,7 @@ enum s3_checksum_algorithm {
     S3_CHECKSUM_CRC64NVME = 3,
     S3_CHECKSUM_SHA1 = 4,
     S3_CHECKSUM_SHA256 = 5,
+    S3_CHECKSUM_SHA512 = 6,
     N_S3_CHECKSUM_ALGORITHMS
 };
 
@@ -28,8 +29,8 @@ enum s3_checksum_type {
 
 #define S3_CHECKSUM_HEADER_PREFIX "x-amz-checksum-"
 
-#define S3_CHECKSUM_SIZE_MAX  32u
-#define S3_CHECKSUM_TEXT_SIZE 56u /* base64, "-", a 32-bit count, NUL */
+#define S3_CHECKSUM_SIZE_MAX  64u
+#define S3_CHECKSUM_TEXT_SIZE 100u /* base64, "-", a 32-bit count, NUL */
 
 /* Zero-initialized: no checksum. */
 struct s3_checksum {

@@ -179,6 +179,28 @@ START_TEST(the_most_parts_fit_an_annotation)
 }
 END_TEST
 
+START_TEST(older_gateways_see_no_checksum_in_place_of_sha512)
+{
+    const struct s3_checksum sha512 = { S3_CHECKSUM_SHA512, 0, { [63] = 7 } };
+    Gabion__S3__Annotation *annotation = annotation_new(&arena);
+    struct s3_checksum decoded;
+    struct fs_annotation bytes;
+
+    annotation->object = annotation_new_object(&arena);
+    content_set_checksum(&arena, annotation->object->content, &sha512);
+    bytes = annotation_encode(&arena, annotation);
+
+    annotation = gabion__s3__annotation__unpack(NULL, bytes.size, bytes.data);
+    ck_assert_uint_eq(annotation->object->content->checksum_algorithm, 0);
+    ck_assert_uint_eq(annotation->object->content->checksum.len, 0);
+    gabion__s3__annotation__free_unpacked(annotation, NULL);
+
+    ck_assert_int_eq(annotation_decode(&arena, bytes, &annotation), 0);
+    decoded = content_checksum(annotation->object->content);
+    ck_assert(s3_checksum_is_equal(&decoded, &sha512));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("store_formats");
@@ -195,6 +217,7 @@ int main(void)
     tcase_add_test(tcase, a_stored_etag_lasts_until_the_bytes_change);
     tcase_add_test(tcase, an_annotation_of_a_later_format_is_refused);
     tcase_add_loop_test(tcase, the_most_parts_fit_an_annotation, 0, 2);
+    tcase_add_test(tcase, older_gateways_see_no_checksum_in_place_of_sha512);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
