@@ -13,6 +13,7 @@
 #include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
+#include "gateway/protocol/unimplemented.h"
 
 #define FAILURE_LOG_PERIOD_MS 60000
 
@@ -95,6 +96,15 @@ static void add_peer(struct text *line, const struct sockaddr *peer)
     }
 }
 
+static const char *operation_name(const struct s3_request *request)
+{
+    const char *name = request->operation == S3_OP_UNKNOWN
+                           ? unimplemented_name(request)
+                           : NULL;
+
+    return name != NULL ? name : s3_operation_name(request->operation);
+}
+
 void access_log_write(struct access_log *log,
                       struct s3_request *request,
                       enum s3_error error,
@@ -115,7 +125,7 @@ void access_log_write(struct access_log *log,
     add_peer(&line, http->peer);
     add_pair(&line, "user", request->user != NULL ? request->user->name : "-");
     add_pair(&line, "method", http->method);
-    add_pair(&line, "operation", s3_operation_name(request->operation));
+    add_pair(&line, "operation", operation_name(request));
     add_pair(&line, "bucket", request->bucket_name);
     add_pair(&line, "key", request->key);
     text_printf(&line, " status=%u", http->status);

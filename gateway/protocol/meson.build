@@ -7,6 +7,7 @@ gateway_sources += files(
   'reply.c',
   'request.c',
   'route.c',
+  'unimplemented.c',
   'xml_reader.c',
   'xml_writer.c',
 )

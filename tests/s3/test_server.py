@@ -162,6 +162,19 @@ class Options(ServerTestCase):
         self.assertIn("gabion_s3_received_bytes_total 5\n", page)
         self.assertIn("gabion_s3_healthy ", page)
 
+    def test_the_access_log_names_what_is_not_implemented(self):
+        log = self.temporary_directory() / "access.log"
+        operations = {"GetBucketWebsite": ("GET", "?website"),
+                      "DeleteBucketReplication": ("DELETE", "?replication"),
+                      "GetBucketMetricsConfiguration": ("GET", "?metrics&id=a"),
+                      "ListBucketMetricsConfigurations": ("GET", "?metrics"),
+                      "SelectObjectContent": ("POST", "/key?select&select-type=2"),
+                      "Unknown": ("PATCH", "/key")}
+        with s3test.Gateway("--access-log", log) as gateway:
+            for method, target in operations.values():
+                request(method, f"/{self.bucket}{target}", endpoint=gateway.endpoint)
+        self.assertCountEqual(re.findall(r"operation=(\w+)", log.read_text()), operations)
+
     def test_parallel_transfers_stay_within_the_memory(self):
         limit, n_uploads = 136 * MIB, 64
         body = os.urandom(s3test.sized(3, 16) * MIB)
