@@ -8,8 +8,8 @@
 #include <strings.h>
 
 #include "gateway/auth/users.h"
+#include "gateway/protocol/address.h"
 #include "gateway/protocol/date.h"
-#include "gateway/protocol/encoding.h"
 
 /* Where the value of a condition key comes from. */
 enum source {
@@ -137,12 +137,15 @@ static const char *auth_type(const struct s3_request *request)
 /* As "BUCKET/KEY", so that no other spelling evades a condition. */
 static const char *copy_source(const struct s3_request *request)
 {
-    const char *source = s3_header(request, "x-amz-copy-source");
+    const char *header = s3_header(request, "x-amz-copy-source");
+    struct source_address source;
 
-    if (source != NULL) {
-        source = url_decode(request->arena, source, strlen(source));
+    if (header == NULL ||
+        !address_parse_source(request->arena, header, &source)) {
+        return header;
     }
-    return source != NULL ? source + strspn(source, "/") : NULL;
+    return arena_printf(request->arena, "%s/%s", source.bucket_name,
+                        source.key);
 }
 
 static const char *tag_value(const Gabion__S3__Object *object, const char *key)

@@ -146,21 +146,6 @@ static int compare_headers(const void *a, const void *b)
     return order != 0 ? order : (x > y) - (x < y);
 }
 
-/* Whether one of `request->headers` is a query parameter that repeats an HTTP
- * header. boto3 puts signed headers into the URL, and its users often send them
- * as headers too. */
-static bool is_repeated_in_query(const struct s3_request *request, size_t index)
-{
-    const struct http_header *header = &request->headers[index];
-    const char *value;
-
-    if (index < request->http->n_headers) {
-        return false;
-    }
-    value = http_header(request->http, header->name);
-    return value != NULL && strcmp(value, header->value) == 0;
-}
-
 /* Add the x-amz-* headers, including those in the query: handlers obey both. */
 static void add_amz_headers(const struct s3_request *request, struct text *text)
 {
@@ -169,8 +154,7 @@ static void add_amz_headers(const struct s3_request *request, struct text *text)
     size_t n = 0;
 
     for (size_t i = 0; i < request->n_headers; i++) {
-        if (strncmp(request->headers[i].name, "x-amz-", 6) == 0 &&
-            !is_repeated_in_query(request, i)) {
+        if (strncmp(request->headers[i].name, "x-amz-", 6) == 0) {
             sorted[n++] = &request->headers[i];
         }
     }

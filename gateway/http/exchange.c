@@ -183,7 +183,8 @@ int http_respond_stream(struct http_request *request,
                         void *context)
 {
     struct exchange *exchange = exchange_of(request);
-    size_t first_size = is_head(request) ? 0 : MIN(size, STREAM_FIRST_SIZE);
+    bool has_body = !is_head(request) && status != MHD_HTTP_NOT_MODIFIED;
+    size_t first_size = has_body ? MIN(size, STREAM_FIRST_SIZE) : 0;
     void *first = arena_reserve(request->arena, first_size);
     int rc = first_size > 0 ? read(context, 0, first, first_size) : 0;
 
@@ -192,7 +193,7 @@ int http_respond_stream(struct http_request *request,
     }
     http_respond(request, status, first, first_size);
     exchange->response_size = size;
-    if (size == first_size || is_head(request)) {
+    if (size == first_size || !has_body) {
         return 0;
     }
     exchange->read = read;
@@ -314,7 +315,17 @@ struct header_list {
     struct arena *arena;
     struct http_header *headers;
     size_t n;
+    bool has_folded_line;
 };
+
+/* libmicrohttpd before 1.0 appends the continuation of a folded header to a
+ * copy of its name. It splits other lines in place, and the copy is behind its
+ * input buffer. RFC 9112, 5.2, allows refusing such a request. */
+static bool is_folded(const char *name, const char *value)
+{
+    return MHD_VERSION < 0x01000000 && value != NULL &&
+           (uintptr_t)value < (uintptr_t)name;
+}
 
 /* An MHD_KeyValueIterator. */
 static enum MHD_Result add_request_header(void *context,
@@ -325,6 +336,7 @@ static enum MHD_Result add_request_header(void *context,
     struct header_list *list = context;
 
     (void)kind;
+    list->has_folded_line |= is_folded(name, value);
     list->headers[list->n++] =
         head_make_header(list->arena, name, value != NULL ? value : "");
     return MHD_YES;
@@ -355,6 +367,10 @@ static void read_head(struct exchange *exchange,
     request->headers = list.headers;
     request->n_headers = list.n;
     head_check(request);
+    request->n_headers = head_join_lists(request->arena, list.headers, list.n);
+    if (list.has_folded_line) {
+        request->flaw = HTTP_FLAW_HEADER;
+    }
     if (is_target_cut(exchange, version)) {
         request->flaw = HTTP_FLAW_TARGET;
     }

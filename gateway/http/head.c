@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/http/text.h"
+
 /* The characters of a header name in lower case (RFC 9110, 5.6.2). */
 #define TOKEN_CHARS "abcdefghijklmnopqrstuvwxyz-0123456789!#$%&'*+.^_`|~"
 
@@ -120,4 +122,62 @@ void head_check(struct http_request *request)
     } else if (encoding != NULL || length != NULL) {
         request->flaw = HTTP_FLAW_FRAMING;
     }
+}
+
+/* The headers that are read as one list. */
+static const char *const list_headers[] = {
+    "access-control-request-headers",
+    "content-encoding",
+    "if-match",
+    "if-none-match",
+    "x-amz-copy-source-if-match",
+    "x-amz-copy-source-if-none-match",
+    "x-amz-grant-full-control",
+    "x-amz-grant-read",
+    "x-amz-grant-read-acp",
+    "x-amz-grant-write",
+    "x-amz-grant-write-acp",
+};
+
+static bool is_list(const char *name)
+{
+    for (size_t i = 0; i < sizeof list_headers / sizeof *list_headers; i++) {
+        if (strcmp(name, list_headers[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Join the repeats of the first header to it, and return the new count. */
+static size_t join_repeats(struct arena *arena,
+                           struct http_header *headers,
+                           size_t n)
+{
+    struct text value = { .arena = arena };
+    size_t n_kept = 1;
+
+    text_add(&value, headers[0].value);
+    for (size_t i = 1; i < n; i++) {
+        if (strcmp(headers[i].name, headers[0].name) == 0) {
+            text_add_char(&value, ',');
+            text_add(&value, headers[i].value);
+        } else {
+            headers[n_kept++] = headers[i];
+        }
+    }
+    headers[0].value = text_get(&value);
+    return n_kept;
+}
+
+size_t head_join_lists(struct arena *arena,
+                       struct http_header *headers,
+                       size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (is_list(headers[i].name)) {
+            n = i + join_repeats(arena, headers + i, n - i);
+        }
+    }
+    return n;
 }

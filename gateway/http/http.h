@@ -44,7 +44,7 @@ struct http_request {
     const char *method;  /* "GET" */
     const char *path;    /* as sent: still percent-encoded */
     const char *query;   /* as sent, without the '?'; "" if there is none */
-    const struct http_header *headers; /* in the order sent, with repeats */
+    const struct http_header *headers; /* in order; see head_join_lists() */
     size_t n_headers;
     uint64_t body_size;          /* 0 without a body; or HTTP_SIZE_UNKNOWN */
     const struct sockaddr *peer; /* AF_INET or AF_INET6 */
@@ -102,8 +102,8 @@ typedef int http_body_cb(void *context,
                          size_t size);
 
 /* Respond with `size` bytes from a callback, and return once they are sent, so
- * `context` may be on the caller's stack. For HEAD, `size` is only announced
- * and `read` may be NULL.
+ * `context` may be on the caller's stack. For HEAD and status 304, `size` is
+ * only announced and `read` may be NULL.
  *
  * Errors: -ECONNRESET, or that of the callback. If the first call of the
  * callback fails, nothing has been sent and `request->status` is still 0.

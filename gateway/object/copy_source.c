@@ -6,59 +6,32 @@
 
 #include "gateway/access/access.h"
 #include "gateway/object/precondition.h"
-#include "gateway/protocol/encoding.h"
+#include "gateway/protocol/address.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/content.h"
-
-#define VERSION_QUERY "?versionId="
 
 /* How much is appended between two chances to keep the client waiting. */
 #define SLICE_SIZE (UINT64_C(128) << 20)
 
 #define DIGEST_BUFFER_SIZE (256u << 10)
 
-bool copy_source_parse(struct arena *arena,
-                       const char *header,
-                       const char **ret_bucket_name,
-                       struct object_name *ret_name)
-{
-    const char *query = strstr(header, VERSION_QUERY);
-    size_t length = query != NULL ? (size_t)(query - header) : strlen(header);
-    char *path = url_decode(arena, header, length);
-    char *slash;
-
-    if (path == NULL) {
-        return false;
-    }
-    path += path[0] == '/' ? 1 : 0;
-    slash = strchr(path, '/');
-    if (slash == NULL || slash == path || slash[1] == '\0') {
-        return false;
-    }
-    *slash = '\0';
-    *ret_bucket_name = path;
-    *ret_name = (struct object_name){
-        .key = slash + 1,
-        .version_id = query != NULL ? query + strlen(VERSION_QUERY) : NULL,
-    };
-    return true;
-}
-
 static enum s3_error find_name(struct s3_request *request,
                                struct object_name *ret_name)
 {
     const char *header = s3_header(request, "x-amz-copy-source");
     struct bucket *bucket = NULL;
-    const char *bucket_name;
+    struct source_address source;
     enum s3_error error;
 
     if (header == NULL ||
-        !copy_source_parse(request->arena, header, &bucket_name, ret_name)) {
+        !address_parse_source(request->arena, header, &source)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "x-amz-copy-source must be a URL-encoded BUCKET/KEY.");
     }
-    error = bucket_load(request, bucket_name, &bucket);
-    ret_name->bucket = bucket;
+    error = bucket_load(request, source.bucket_name, &bucket);
+    *ret_name = (struct object_name){ .bucket = bucket,
+                                      .key = source.key,
+                                      .version_id = source.version_id };
     return error;
 }
 

@@ -11,13 +11,6 @@ struct copy_source {
     struct object object; /* open */
 };
 
-/* Parse "[/]BUCKET/KEY[?versionId=ID]" into all of `*ret_name` but its bucket.
- * Returns false if the header is malformed. */
-bool copy_source_parse(struct arena *arena,
-                       const char *header,
-                       const char **ret_bucket_name,
-                       struct object_name *ret_name);
-
 /* Open and authorize the object that x-amz-copy-source names, test the
  * x-amz-copy-source-if-* conditions, and set x-amz-copy-source-version-id.
  *

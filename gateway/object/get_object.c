@@ -218,6 +218,8 @@ enum s3_error handle_get_object(struct s3_request *request)
     if (error == S3_NOT_MODIFIED) {
         set_validators(request, object);
         metadata_reply_cache_headers(request, object);
+        /* Content-Length must be that of a 200 (RFC 9110, 8.6). */
+        (void)http_respond_stream(request->http, 304, object->size, NULL, NULL);
     }
     if (error == S3_OK) {
         error = select_bytes(&download);

@@ -9,6 +9,8 @@
 
 #define PARAMS_MAX 256u
 
+#define VERSION_QUERY "?versionId="
+
 /* The bucket that the Host header names, or NULL. */
 static const char *bucket_of_host(struct s3_request *request,
                                   const char *domain)
@@ -124,6 +126,16 @@ static enum s3_error parse_query(struct s3_request *request)
     return S3_OK;
 }
 
+/* SDKs put signed headers into a presigned URL, and its users often send them
+ * as headers too. */
+static bool is_also_sent(const struct http_request *http,
+                         const struct http_header *header)
+{
+    const char *value = http_header(http, header->name);
+
+    return value != NULL && strcmp(value, header->value) == 0;
+}
+
 static enum s3_error add_query_headers(struct s3_request *request)
 {
     struct http_header *headers =
@@ -146,7 +158,9 @@ static enum s3_error add_query_headers(struct s3_request *request)
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "'%s' is not a valid header name.", param->name);
         }
-        headers[request->n_headers++] = header;
+        if (!is_also_sent(request->http, &header)) {
+            headers[request->n_headers++] = header;
+        }
     }
     return S3_OK;
 }
@@ -164,4 +178,30 @@ enum s3_error address_parse(struct s3_request *request, const char *domain)
         error = parse_query(request);
     }
     return error == S3_OK ? add_query_headers(request) : error;
+}
+
+bool address_parse_source(struct arena *arena,
+                          const char *header,
+                          struct source_address *ret_source)
+{
+    const char *query = strstr(header, VERSION_QUERY);
+    size_t length = query != NULL ? (size_t)(query - header) : strlen(header);
+    char *path = url_decode_query(arena, header, length);
+    char *slash;
+
+    if (path == NULL) {
+        return false;
+    }
+    path += path[0] == '/' ? 1 : 0;
+    slash = strchr(path, '/');
+    if (slash == NULL || slash == path || slash[1] == '\0') {
+        return false;
+    }
+    *slash = '\0';
+    *ret_source = (struct source_address){
+        .bucket_name = path,
+        .key = slash + 1,
+        .version_id = query != NULL ? query + strlen(VERSION_QUERY) : NULL,
+    };
+    return true;
 }

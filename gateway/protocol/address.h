@@ -9,3 +9,16 @@
  * S3_INVALID_ARGUMENT */
 MUST_CHECK enum s3_error address_parse(struct s3_request *request,
                                        const char *domain);
+
+/* The source of a copy. The strings are in the arena or in the header. */
+struct source_address {
+    const char *bucket_name;
+    const char *key;
+    const char *version_id; /* NULL: the latest */
+};
+
+/* Parse x-amz-copy-source: "[/]BUCKET/KEY[?versionId=ID]". Unlike in the path
+ * of a request, '+' stands for a space. Returns false if it is malformed. */
+bool address_parse_source(struct arena *arena,
+                          const char *header,
+                          struct source_address *ret_source);

@@ -128,10 +128,6 @@ void s3_reply_error(struct s3_request *request, enum s3_error error)
     if (request->http->status != 0 && !request->is_kept_alive) {
         return;
     }
-    if (error == S3_NOT_MODIFIED) {
-        (void)s3_reply_empty(request, info->status);
-        return;
-    }
     /* The declared length may have been wrong, too. The rest of the body would
      * then be taken for the next request. */
     if (error == S3_BAD_DIGEST || error == S3_X_AMZ_CONTENT_SHA256_MISMATCH) {

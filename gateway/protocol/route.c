@@ -236,7 +236,7 @@ static enum s3_error refuse_flaw(struct s3_request *request)
         return s3_fail(request, S3_INVALID_URI, "The URI contains a NUL byte.");
     case HTTP_FLAW_HEADER:
         return s3_fail(request, S3_BAD_REQUEST,
-                       "A header is malformed, or Host is repeated.");
+                       "A header is malformed or folded, or Host is repeated.");
     case HTTP_FLAW_FRAMING:
         return s3_fail(request, S3_BAD_REQUEST,
                        "A body needs either one Content-Length or "

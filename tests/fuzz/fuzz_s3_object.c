@@ -5,10 +5,10 @@
 
 #include "tests/fuzz/fuzz.h"
 
-#include "gateway/object/copy_source.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/range.h"
 #include "gateway/object/tags.h"
+#include "gateway/protocol/address.h"
 #include "gateway/store/content.h"
 #include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
@@ -110,16 +110,15 @@ static bool check_headers(struct arena *arena, const char *text)
                                   .headers = headers,
                                   .n_headers = COUNT(headers) };
     Gabion__S3__Object *record = annotation_new_object(arena);
-    const char *bucket_name;
-    struct object_name name;
+    struct source_address source;
     struct tags tags;
 
     if (tags_parse_header(&request, &tags) == S3_OK &&
         tags.n_pairs > TAGS_PER_OBJECT_MAX) {
         return fuzz_fail("too many tags in %s", text);
     }
-    if (copy_source_parse(arena, text, &bucket_name, &name) &&
-        (strchr(bucket_name, '/') != NULL || name.key[0] == '\0')) {
+    if (address_parse_source(arena, text, &source) &&
+        (strchr(source.bucket_name, '/') != NULL || source.key[0] == '\0')) {
         return fuzz_fail("accepted the source %s", text);
     }
     if (condition_lists_etag(text, "\"z\"", true) &&

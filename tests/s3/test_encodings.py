@@ -1,6 +1,9 @@
 """Requests as clients other than Debian's boto3 spell them, and replies as those read them."""
 import base64
 import hashlib
+import http.client
+import json
+import urllib.parse
 
 import s3test
 
@@ -33,6 +36,49 @@ class Checksums(s3test.TestCase):
             f"<ChecksumSHA512>{part[self.HEADER]}</ChecksumSHA512></Part>"
             "</CompleteMultipartUpload>").encode())
         self.assertEqual(self.stored(), self.sha512(hashlib.sha512(b"part").digest()) + "-1")
+
+
+class Headers(s3test.TestCase):
+    def copy(self, source):
+        return s3test.request("PUT", f"/{self.bucket}/copy", {"x-amz-copy-source": source},
+                              user=self.user)
+
+    def test_a_plus_in_the_source_of_a_copy_is_a_space(self):
+        for key in "a b", "a+b":
+            self.put(key, key.encode())
+        for key in "a b", "a+b":
+            self.copy(urllib.parse.quote_plus(f"{self.bucket}/{key}"))
+            self.assertEqual(self.get("copy"), key.encode())
+
+    def test_a_policy_sees_the_source_that_is_copied(self):
+        self.put("a b")
+        self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": {
+            "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": "*",
+            "Condition": {"StringEquals": {"s3:x-amz-copy-source": f"{self.bucket}/a b"}}}}))
+        for spelling in "a+b", "a%20b", "a%20b?versionId=null":
+            self.assertError(self.copy(f"/{self.bucket}/{spelling}"), 403, "AccessDenied")
+
+    def test_metadata_in_both_url_and_header_counts_once(self):
+        name = {"Bucket": self.bucket, "Key": "key"}
+        url = s3test.client(self.user, signature_version="s3").generate_presigned_url(
+            "put_object", {**name, "Metadata": {"owner": "ann"}})
+        self.assertEqual(s3test.request("PUT", url, {"x-amz-meta-owner": "bob"}).status, 403)
+        self.assertEqual(s3test.request("PUT", url, {"x-amz-meta-owner": "ann"}).status, 200)
+        self.assertEqual(self.s3.head_object(**name)["Metadata"], {"owner": "ann"})
+
+    def test_all_lines_of_a_condition_count_and_a_304_has_the_objects_length(self):
+        etag = self.put("key", b"abc", ACL="public-read")["ETag"]
+        connection = http.client.HTTPConnection(urllib.parse.urlsplit(s3test.ENDPOINT).netloc,
+                                                timeout=s3test.TIMEOUT)
+        self.addCleanup(connection.close)
+        for header, status, body in ("If-None-Match", 304, b""), ("If-Match", 200, b"abc"):
+            connection.putrequest("GET", f"/{self.bucket}/key")
+            for value in '"first"', etag, '"last"':
+                connection.putheader(header, value)
+            connection.endheaders()
+            response = connection.getresponse()
+            self.assertEqual((response.status, response.headers["Content-Length"], response.read()),
+                             (status, "3", body))
 
 
 if __name__ == "__main__":

@@ -255,6 +255,8 @@ static const char *const flawed_headers[] = {
     "Content-Length : 5",
     "Host: a\r\nHost: b",
     "X: a\rb",
+    "X: a,\r\n b",
+    "Content-: 5\r\n\tLength",
 };
 
 START_TEST(an_ambiguous_request_ends_its_connection)
