@@ -5,7 +5,6 @@
 #include <sys/stat.h>
 
 #include "gateway/bucket/key_walk.h"
-#include "gateway/protocol/encoding.h"
 #include "gateway/store/key.h"
 
 struct reader {
@@ -64,7 +63,8 @@ static int examine(struct reader *reader,
     if (!is_directory && !S_ISREG(entry.info->mode)) {
         return 0;
     }
-    if (!is_valid_key(entry.key)) {
+    if (!is_valid_key(entry.key) ||
+        !page_can_list(&reader->query->page, entry.key)) {
         if (is_directory) {
             key_walk_seek(reader->walk, page_after_prefix(arena, entry.key,
                                                           strlen(entry.key)));
@@ -95,8 +95,8 @@ static bool should_end_at(const struct reader *reader, const char *key)
         return false;
     }
     /* A marker inside a common prefix would skip the rest of that prefix. */
-    return !query->needs_marker ||
-           (utf8_is_valid(key) && page_common_size(&query->page, key) == 0);
+    return !query->needs_marker || (page_can_list(&query->page, key) &&
+                                    page_common_size(&query->page, key) == 0);
 }
 
 static int fill(struct reader *reader)

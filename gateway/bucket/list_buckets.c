@@ -9,7 +9,6 @@
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/location.h"
 #include "gateway/bucket/page.h"
-#include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
 
 #define N_BUCKETS_MAX 10000u
@@ -68,7 +67,7 @@ static enum s3_error add_buckets(struct bucket_list *list, const char *from)
     dir_scan_seek(&scan, from);
     while (error == S3_OK && list->next == NULL &&
            (entry = dir_scan_next(&scan)) != NULL) {
-        if (S_ISDIR(entry->info.mode) && utf8_is_valid(entry->name)) {
+        if (S_ISDIR(entry->info.mode) && xml_can_express(entry->name)) {
             error = add_bucket(list, entry->name);
         }
     }

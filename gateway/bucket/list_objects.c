@@ -59,18 +59,18 @@ static void add_items(struct object_xml *out, const struct key_page *page)
     }
 }
 
-/* Version 1 repeats the prefix unencoded if XML can express it, because the AWS
- * SDK for Python does not decode that element. */
+/* The AWS SDK for Java decodes the prefix of version 1, and that for Python
+ * does not. A prefix that decoding leaves unchanged suits both if it is not
+ * encoded. */
 static void add_v1_prefix(struct xml_writer *xml,
                           const struct page_query *query)
 {
-    for (const char *c = query->prefix; *c != '\0'; c++) {
-        if ((unsigned char)*c < ' ' && strchr("\t\n\r", *c) == NULL) {
-            page_add_key(xml, query, "Prefix", query->prefix);
-            return;
-        }
+    if (strpbrk(query->prefix, "+%") == NULL &&
+        xml_can_express(query->prefix)) {
+        xml_add(xml, "Prefix", query->prefix);
+    } else {
+        page_add_key(xml, query, "Prefix", query->prefix);
     }
-    xml_add(xml, "Prefix", query->prefix);
 }
 
 enum s3_error handle_list_objects(struct s3_request *request)

@@ -125,6 +125,10 @@ static int take_entry(struct merge *merge)
     size_t common_size = page_common_size(&merge->query, entry->key);
     bool is_first = strcmp(entry->key, merge->key) != 0;
 
+    if (!page_can_list(&merge->query, entry->key)) {
+        history_seek(merge->history, page_after_key(arena, entry->key));
+        return history_next(merge->history, &merge->entry);
+    }
     if (common_size > 0) {
         const char *prefix = arena_copy(arena, entry->key, common_size);
 

@@ -39,6 +39,7 @@ enum s3_error page_parse_query(struct s3_request *request,
         .prefix = page_param(request, "prefix"),
         .delimiter = page_param(request, "delimiter"),
         .is_url_encoded = strcmp(encoding, "url") == 0,
+        .needs_xml_keys = encoding[0] == '\0',
     };
     if (encoding[0] != '\0' && !ret_query->is_url_encoded) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
@@ -65,6 +66,11 @@ enum s3_error page_parse_token(struct s3_request *request,
     }
     *ret_from = from;
     return S3_OK;
+}
+
+bool page_can_list(const struct page_query *query, const char *key)
+{
+    return query->needs_xml_keys ? xml_can_express(key) : utf8_is_valid(key);
 }
 
 size_t page_common_size(const struct page_query *query, const char *key)

@@ -21,6 +21,7 @@ struct page_query {
     const char *delimiter; /* valid UTF-8 */
     uint32_t n_items_max;
     bool is_url_encoded;
+    bool needs_xml_keys; /* see page_can_list() */
 };
 
 /* The value of a query parameter, or "". */
@@ -41,6 +42,11 @@ MUST_CHECK enum s3_error page_parse_query(struct s3_request *request,
  * page_add_token(), or "" without a token. Errors: S3_INVALID_ARGUMENT */
 MUST_CHECK enum s3_error page_parse_token(struct s3_request *request,
                                           const char **ret_from);
+
+/* Whether the response can carry a key. Without encoding-type=url, a key that
+ * XML cannot express is left out: any substitute would name another key, and as
+ * a marker it would skip or repeat entries. */
+bool page_can_list(const struct page_query *query, const char *key);
 
 /* The size of the common prefix that `key` belongs to, or 0 if it has none. */
 size_t page_common_size(const struct page_query *query, const char *key);

@@ -80,6 +80,7 @@ static void consider(struct upload_page *page,
 
     upload_id_format(upload->id, item.id);
     if (strncmp(key, prefix, strlen(prefix)) != 0 ||
+        !page_can_list(&page->query, key) ||
         compare_item(&item, page->from, page->after_id) <= 0) {
         return;
     }

@@ -78,9 +78,7 @@ void s3_add_error_detail(struct s3_request *request,
     (*link)->value = arena_strdup(request->arena, value);
 }
 
-/* Add text that may come from the client. XML 1.0 cannot express most control
- * characters, U+FFFE or U+FFFF, and a client that fails to parse the error
- * loses its code. */
+/* Add text that may come from the client, and that it may print. */
 static void add_printable(struct xml_writer *xml,
                           const char *name,
                           const char *value)
@@ -91,9 +89,6 @@ static void add_printable(struct xml_writer *xml,
         for (char *c = copy; *c != '\0'; c++) {
             if ((unsigned char)*c < ' ' && *c != '\n') {
                 *c = '?';
-            } else if (strncmp(c, "\xef\xbf\xbe", 3) == 0 ||
-                       strncmp(c, "\xef\xbf\xbf", 3) == 0) {
-                c[2] = '\xbd'; /* U+FFFD, the replacement character */
             }
         }
         xml_add(xml, name, copy);

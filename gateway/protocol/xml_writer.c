@@ -2,6 +2,8 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
@@ -63,6 +65,31 @@ void xml_close(struct xml_writer *xml)
     text_add_char(&xml->text, '>');
 }
 
+/* The size of the first character, or 0 if XML 1.0 does not allow it (2.2). */
+static size_t legal_char_size(const char *text)
+{
+    unsigned char c = (unsigned char)*text;
+
+    if (c < 0x80) {
+        return c >= ' ' || c == '\t' || c == '\n' || c == '\r';
+    }
+    if (strncmp(text, "\xef\xbf\xbe", 3) == 0 ||
+        strncmp(text, "\xef\xbf\xbf", 3) == 0) {
+        return 0;
+    }
+    return utf8_char_size(text);
+}
+
+bool xml_can_express(const char *text)
+{
+    size_t size;
+
+    while ((size = legal_char_size(text)) > 0) {
+        text += size;
+    }
+    return *text == '\0';
+}
+
 /* The number of bytes at the start of `value` that need no escaping. */
 static size_t count_plain(const char *value)
 {
@@ -70,7 +97,7 @@ static size_t count_plain(const char *value)
 
     for (;;) {
         unsigned char c = (unsigned char)value[n];
-        size_t size = c < 0x80 ? 1 : utf8_char_size(value + n);
+        size_t size = legal_char_size(value + n);
 
         if (size == 0 || c < ' ' || c == '<' || c == '>' || c == '&' ||
             c == '"') {
@@ -95,12 +122,13 @@ static void add_escaped(struct text *text, unsigned char c)
     case '"':
         text_add(text, "&quot;");
         break;
+    case '\t':
+    case '\n':
+    case '\r':
+        text_printf(text, "&#x%x;", c);
+        break;
     default:
-        if (c < ' ') {
-            text_printf(text, "&#x%x;", c);
-        } else {
-            text_add(text, REPLACEMENT_CHARACTER);
-        }
+        text_add(text, REPLACEMENT_CHARACTER);
     }
 }
 
@@ -114,7 +142,7 @@ void xml_add_text(struct xml_writer *xml, const char *value)
             return;
         }
         add_escaped(&xml->text, (unsigned char)value[n]);
-        value += n + 1;
+        value += n + MAX(utf8_char_size(value + n), 1);
     }
 }
 

@@ -41,9 +41,11 @@ void xml_open_typed(struct xml_writer *xml, const char *name, const char *type);
 /* Close the element that was opened last. */
 void xml_close(struct xml_writer *xml);
 
-/* Add text to the open element. Bytes that are not UTF-8 become U+FFFD. Control
- * characters become character references, as in S3, although XML 1.0 allows
- * only three of them: clients avoid that with encoding-type=url. */
+/* Whether `text` is UTF-8 without U+FFFE, U+FFFF, or control characters other
+ * than tab, line feed and carriage return. */
+bool xml_can_express(const char *text);
+
+/* Add text to the open element. What XML cannot express becomes U+FFFD. */
 void xml_add_text(struct xml_writer *xml, const char *value);
 
 /* Add an element that contains `value`, or nothing if `value` is NULL. */

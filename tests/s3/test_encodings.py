@@ -4,6 +4,7 @@ import hashlib
 import http.client
 import json
 import urllib.parse
+import xml.etree.ElementTree
 
 import s3test
 
@@ -79,6 +80,40 @@ class Headers(s3test.TestCase):
             response = connection.getresponse()
             self.assertEqual((response.status, response.headers["Content-Length"], response.read()),
                              (status, "3", body))
+
+
+class Replies(s3test.TestCase):
+    def page(self, **query):
+        query = urllib.parse.urlencode(query, quote_via=urllib.parse.quote).replace("_", "-")
+        response = s3test.request("GET", f"/{self.bucket}?{query}", user=self.user)
+        self.assertEqual(response.status, 200, response.body)
+        return xml.etree.ElementTree.fromstring(response.body)
+
+    def test_a_client_may_decode_the_prefix_of_a_listing(self):
+        for prefix in "a+b/", "10%3A00", "a b/ä", "\1", "\uffff":
+            repeated = self.page(prefix=prefix, encoding_type="url").findtext("{*}Prefix")
+            self.assertEqual(urllib.parse.unquote_plus(repeated), prefix)
+
+    def test_no_name_makes_a_listing_unparsable(self):
+        plain, odd = ["a\r\n", "a<&", "z"], ["a\1", "b\x1b/c", "c\ufffe", "d\uffff"]
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Enabled"})
+        for key in plain + odd:
+            (self.directory / key).parent.mkdir(exist_ok=True)
+            (self.directory / key).touch()
+            self.s3.create_multipart_upload(Bucket=self.bucket, Key=key)
+        self.put(odd[0])  # adds an entry to the history
+        for query in {}, {"list_type": 2}, {"versions": ""}, {"uploads": ""}, {"delimiter": "/"}:
+            self.assertEqual([key.text for key in self.page(**query).iterfind("*/{*}Key")], plain)
+        self.assertEqual(self.page(max_keys=1).findtext("{*}NextMarker"), plain[0])
+        self.assertEqual(self.keys(), sorted(plain + odd))
+
+    def test_no_name_makes_the_list_of_buckets_unparsable(self):
+        odd = s3test.MOUNTED_BUCKETS / f"{self.bucket}\1"
+        odd.mkdir()
+        self.addCleanup(odd.rmdir)
+        names = [bucket["Name"] for bucket in self.s3.list_buckets()["Buckets"]]
+        self.assertEqual([name for name in names if name.startswith(self.bucket)], [self.bucket])
 
 
 if __name__ == "__main__":
