@@ -9,8 +9,7 @@
 #include "gateway/access/bucket_policy.h"
 #include "gateway/access/wildcard.h"
 
-#define S3_ARN  "arn:aws:s3:::"
-#define IAM_ARN "arn:aws:iam::"
+#define S3_ARN "arn:aws:s3:::"
 
 struct parser {
     struct arena *arena;
@@ -36,7 +35,7 @@ static json_t *get_item(json_t *json, size_t index)
     return json_is_array(json) ? json_array_get(json, index) : json;
 }
 
-/* The text of a string, an integer or a boolean; otherwise NULL. */
+/* The text of a string, a number or a boolean; otherwise NULL. */
 static const char *scalar_text(struct arena *arena, const json_t *json)
 {
     if (json_is_string(json)) {
@@ -45,6 +44,9 @@ static const char *scalar_text(struct arena *arena, const json_t *json)
     if (json_is_integer(json)) {
         return arena_printf(arena, "%" JSON_INTEGER_FORMAT,
                             json_integer_value(json));
+    }
+    if (json_is_real(json)) {
+        return arena_printf(arena, "%.15g", json_real_value(json));
     }
     if (json_is_boolean(json)) {
         return json_is_true(json) ? "true" : "false";

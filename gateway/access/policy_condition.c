@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -10,6 +11,10 @@
 #include "gateway/auth/users.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
+
+#define DIGITS "0123456789"
+
+#define ARN_SIZE 256u
 
 enum operand {
     OPERAND_STRING,
@@ -43,6 +48,10 @@ static const struct policy_operator operators[] = {
     { "StringNotEqualsIgnoreCase", OPERAND_STRING_ANY_CASE, EQUAL, true },
     { "StringLike", OPERAND_PATTERN, EQUAL, false },
     { "StringNotLike", OPERAND_PATTERN, EQUAL, true },
+    { "ArnEquals", OPERAND_PATTERN, EQUAL, false },
+    { "ArnNotEquals", OPERAND_PATTERN, EQUAL, true },
+    { "ArnLike", OPERAND_PATTERN, EQUAL, false },
+    { "ArnNotLike", OPERAND_PATTERN, EQUAL, true },
     { "NumericEquals", OPERAND_NUMBER, EQUAL, false },
     { "NumericNotEquals", OPERAND_NUMBER, EQUAL, true },
     { "NumericLessThan", OPERAND_NUMBER, LESS, false },
@@ -105,28 +114,46 @@ static bool network_contains(const char *network_text, const char *host_text)
     return true;
 }
 
+/* Parse "DIGITS" or "DIGITS.DIGITS". */
+static bool parse_number(const char *text, long double *ret_number)
+{
+    const char *end = text + strspn(text, DIGITS);
+
+    if (end > text && *end == '.') {
+        end += 1 + strspn(end + 1, DIGITS);
+    }
+    if (end == text || *end != '\0') {
+        return false;
+    }
+    *ret_number = strtold(text, NULL);
+    return true;
+}
+
 /* A date is in ISO 8601, with or without a time, or is seconds since 1970. */
 static bool parse_ordered(enum operand operand,
                           const char *text,
-                          int64_t *ret_number)
+                          long double *ret_number)
 {
     char midnight[64];
-    uint64_t number;
+    int64_t time_s;
 
-    if (decimal_parse(text, INT64_MAX, &number)) {
-        *ret_number = (int64_t)number;
+    if (parse_number(text, ret_number)) {
         return true;
     }
     snprintf(midnight, sizeof(midnight), "%.32sT00:00:00Z", text);
-    return operand == OPERAND_DATE && (date_parse_iso(text, ret_number) ||
-                                       date_parse_iso(midnight, ret_number));
+    if (operand != OPERAND_DATE || (!date_parse_iso(text, &time_s) &&
+                                    !date_parse_iso(midnight, &time_s))) {
+        return false;
+    }
+    *ret_number = (long double)time_s;
+    return true;
 }
 
 static bool is_in_order(const struct policy_operator *op,
                         const char *limit_text,
                         const char *text)
 {
-    int64_t limit, number;
+    long double limit, number;
 
     if (!parse_ordered(op->operand, limit_text, &limit) ||
         !parse_ordered(op->operand, text, &number)) {
@@ -142,7 +169,7 @@ static bool is_valid_value(const struct policy_condition *condition,
                            const char *value)
 {
     struct network network;
-    int64_t number;
+    long double number;
 
     switch (condition->op->operand) {
     case OPERAND_NUMBER:
@@ -217,10 +244,39 @@ int policy_condition_prepare(struct policy_condition *condition,
 
 /* -------------------------------------------------------------- evaluation */
 
+/* Spell the ARN of a user for a comparison with `wanted`. Its account is the
+ * user's name, but a policy may also use the forms that Principal accepts. A
+ * pattern gets that freedom only for an account number, or else ":root" and the
+ * account of another user would match everyone. */
+static const char *user_arn(const char *name,
+                            const char *wanted,
+                            char ret_arn[ARN_SIZE])
+{
+    bool is_exact = strpbrk(wanted, "*?$") == NULL;
+    const char *account = name;
+
+    if (skip(&wanted, IAM_ARN)) {
+        const char *rest = wanted + strcspn(wanted, ":");
+
+        if (is_exact && strcmp(rest, ":root") == 0) {
+            snprintf(ret_arn, ARN_SIZE, IAM_ARN "%s:root", name);
+            return ret_arn;
+        }
+        if (rest - wanted < ROLE_NAME_SIZE &&
+            (is_exact || wanted + strspn(wanted, DIGITS) == rest)) {
+            account = wanted;
+        }
+    }
+    snprintf(ret_arn, ARN_SIZE, IAM_ARN "%.*s:user/%s",
+             (int)strcspn(account, ":"), account, name);
+    return ret_arn;
+}
+
 /* Whether a value of the request matches one of the condition's. */
 static bool matches(const struct policy_condition *condition,
                     const struct user *user,
-                    const char *actual)
+                    const char *actual,
+                    bool is_user_arn)
 {
     enum operand operand = condition->op->operand;
     struct wildcard_syntax syntax = {
@@ -239,7 +295,11 @@ static bool matches(const struct policy_condition *condition,
         } else if (operand == OPERAND_NETWORK) {
             is_match = network_contains(wanted, actual);
         } else {
-            is_match = wildcard_match(wanted, actual, &syntax);
+            char arn[ARN_SIZE];
+
+            is_match = wildcard_match(
+                wanted, is_user_arn ? user_arn(actual, wanted, arn) : actual,
+                &syntax);
         }
     }
     return is_match;
@@ -258,13 +318,15 @@ bool policy_condition_holds(const struct policy_condition *condition,
         return if_deferred;
     }
     if (condition->op->operand == OPERAND_ABSENCE) {
-        return matches(condition, user, actual.n_items == 0 ? "true" : "false");
+        return matches(condition, user, actual.n_items == 0 ? "true" : "false",
+                       false);
     }
     if (actual.n_items == 0 && condition->is_if_exists) {
         return true;
     }
     for (size_t i = 0; i < actual.n_items; i++) {
-        if (matches(condition, user, actual.items[i]) != is_negated) {
+        if (matches(condition, user, actual.items[i], actual.is_user_arn) !=
+            is_negated) {
             n_satisfied++;
         }
     }

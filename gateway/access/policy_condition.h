@@ -8,6 +8,9 @@
 
 #include "gateway/access/query.h"
 
+/* The start of the ARN of a user. */
+#define IAM_ARN "arn:aws:iam::"
+
 /* One key of one operator, such as "StringLike": {"s3:prefix": ["a*", "b*"]}.
  * The strings are borrowed. */
 struct policy_condition {

@@ -6,6 +6,7 @@
 #include <netinet/in.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "gateway/auth/users.h"
 #include "gateway/protocol/address.h"
@@ -14,11 +15,18 @@
 /* Where the value of a condition key comes from. */
 enum source {
     FROM_USER,
+    FROM_USER_ARN,
     FROM_USER_TYPE,
     FROM_ADDRESS,
     FROM_TRANSPORT,
     FROM_TIME,
     FROM_AUTH_TYPE,
+    FROM_TLS_VERSION,
+    FROM_SIGNATURE_VERSION,
+    FROM_SIGNATURE_AGE,
+    FROM_CREATION,
+    FROM_IF_MATCH,
+    FROM_IF_NONE_MATCH,
     FROM_PREFIX,
     FROM_VERSION,
     FROM_COPY_SOURCE,
@@ -43,6 +51,7 @@ static const struct condition_key condition_keys[] = {
     { "aws:username", FROM_USER, NULL },
     { "aws:userid", FROM_USER, NULL },
     { "aws:PrincipalAccount", FROM_USER, NULL },
+    { "aws:PrincipalArn", FROM_USER_ARN, NULL },
     { "aws:PrincipalType", FROM_USER_TYPE, NULL },
     { "aws:SourceIp", FROM_ADDRESS, NULL },
     { "aws:SecureTransport", FROM_TRANSPORT, NULL },
@@ -51,12 +60,16 @@ static const struct condition_key condition_keys[] = {
     { "aws:Referer", FROM_HTTP_HEADER, "referer" },
     { "aws:UserAgent", FROM_HTTP_HEADER, "user-agent" },
     { "s3:authType", FROM_AUTH_TYPE, NULL },
+    { "s3:TlsVersion", FROM_TLS_VERSION, NULL },
+    { "s3:signatureversion", FROM_SIGNATURE_VERSION, NULL },
+    { "s3:signatureAge", FROM_SIGNATURE_AGE, NULL },
+    { "s3:ObjectCreationOperation", FROM_CREATION, NULL },
     { "s3:prefix", FROM_PREFIX, NULL },
     { "s3:delimiter", FROM_PARAMETER, NULL },
     { "s3:max-keys", FROM_PARAMETER, NULL },
     { "s3:VersionId", FROM_VERSION, NULL },
-    { "s3:if-match", FROM_HEADER, NULL },
-    { "s3:if-none-match", FROM_HEADER, NULL },
+    { "s3:if-match", FROM_IF_MATCH, NULL },
+    { "s3:if-none-match", FROM_IF_NONE_MATCH, NULL },
     { "s3:x-amz-content-sha256", FROM_HEADER, NULL },
     { "s3:x-amz-copy-source", FROM_COPY_SOURCE, NULL },
     { "s3:x-amz-metadata-directive", FROM_HEADER, NULL },
@@ -98,7 +111,8 @@ bool query_key_names_user(const char *name)
 {
     const struct condition_key *key = find_key(name);
 
-    return key != NULL && key->source == FROM_USER;
+    return key != NULL &&
+           (key->source == FROM_USER || key->source == FROM_USER_ARN);
 }
 
 /* An IPv4 client of an IPv6 socket gets its IPv4 address. */
@@ -132,6 +146,70 @@ static const char *auth_type(const struct s3_request *request)
     return http_header(request->http, "authorization") != NULL
                ? "REST-HEADER"
                : "REST-QUERY-STRING";
+}
+
+/* In milliseconds. A signature without a time counts as made in 1970. */
+static const char *signature_age(const struct s3_request *request)
+{
+    int64_t age_ms = request->time_ns / 1000000 - request->signed_at_s * 1000;
+
+    return request->user != NULL
+               ? arena_printf(request->arena, "%" PRId64, MAX(age_ms, 0))
+               : NULL;
+}
+
+static bool creates_object(enum s3_operation operation)
+{
+    return operation == S3_OP_PUT_OBJECT || operation == S3_OP_POST_OBJECT ||
+           operation == S3_OP_COPY_OBJECT ||
+           operation == S3_OP_COMPLETE_MULTIPART_UPLOAD;
+}
+
+static bool prepares_object(enum s3_operation operation)
+{
+    return operation == S3_OP_CREATE_MULTIPART_UPLOAD ||
+           operation == S3_OP_UPLOAD_PART ||
+           operation == S3_OP_UPLOAD_PART_COPY;
+}
+
+static bool reads_object(enum s3_operation operation)
+{
+    return operation == S3_OP_GET_OBJECT || operation == S3_OP_HEAD_OBJECT;
+}
+
+static const char *object_creation(enum s3_operation operation)
+{
+    if (creates_object(operation)) {
+        return "true";
+    }
+    return prepares_object(operation) ? "false" : NULL;
+}
+
+/* Policies demand If-None-Match so that no object is replaced. Only "*" ensures
+ * that, and only in an operation that honours the header. */
+static const char *if_none_match(const struct s3_request *request)
+{
+    const char *value = s3_header(request, "if-none-match");
+
+    if (value != NULL && creates_object(request->operation)) {
+        return strcmp(value, "*") == 0 ? value : NULL;
+    }
+    return reads_object(request->operation) ? value : NULL;
+}
+
+/* Policies demand If-Match so that a writer names the object that it replaces,
+ * which "*" does not. */
+static const char *if_match(const struct s3_request *request)
+{
+    const char *value = s3_header(request, "if-match");
+
+    if (value != NULL && creates_object(request->operation)) {
+        return strchr(value, '*') == NULL ? value : NULL;
+    }
+    return reads_object(request->operation) ||
+                   request->operation == S3_OP_DELETE_OBJECT
+               ? value
+               : NULL;
 }
 
 /* As "BUCKET/KEY", so that no other spelling evades a condition. */
@@ -170,6 +248,7 @@ static const char *single_value(const struct query *query,
 
     switch (key->source) {
     case FROM_USER:
+    case FROM_USER_ARN:
         return request->user != NULL ? request->user->name : NULL;
     case FROM_USER_TYPE:
         return request->user != NULL ? "User" : "Anonymous";
@@ -182,6 +261,18 @@ static const char *single_value(const struct query *query,
                             request->time_ns / NS_PER_S);
     case FROM_AUTH_TYPE:
         return auth_type(request);
+    case FROM_TLS_VERSION:
+        return request->http->tls_version;
+    case FROM_SIGNATURE_VERSION:
+        return request->signature_version;
+    case FROM_SIGNATURE_AGE:
+        return signature_age(request);
+    case FROM_CREATION:
+        return object_creation(query->operation);
+    case FROM_IF_MATCH:
+        return if_match(request);
+    case FROM_IF_NONE_MATCH:
+        return if_none_match(request);
     case FROM_PREFIX:
         return query->prefix;
     case FROM_VERSION:
@@ -212,6 +303,9 @@ static bool is_deferred(const struct query *query, enum source source)
                             query->operation == S3_OP_COMPLETE_MULTIPART_UPLOAD;
 
     switch (source) {
+    case FROM_IF_MATCH:
+    case FROM_IF_NONE_MATCH:
+        return prepares_object(query->operation);
     case FROM_TAG:
         return query->is_preliminary;
     case FROM_NEW_TAG:
@@ -232,6 +326,7 @@ struct query_values query_get(const struct query *query, const char *name)
 
     assert(key != NULL);
     values.is_deferred = is_deferred(query, key->source);
+    values.is_user_arn = key->source == FROM_USER_ARN;
     if (key->source == FROM_NEW_TAG_KEYS && query->new_object != NULL) {
         values.n_items = query->new_object->n_tags;
         values.items = ARENA_NEW(arena, const char *, values.n_items);

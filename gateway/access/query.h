@@ -31,8 +31,9 @@ struct query_values {
     const char **items; /* in the request's arena */
     size_t n_items;     /* 0: the key is absent */
     /* Another query decides on this key: the final one after a preliminary one,
-     * or that of CreateMultipartUpload for the later steps of an upload. */
+     * or that of the first or last step of a multipart upload. */
     bool is_deferred;
+    bool is_user_arn; /* the item is a user's name, and stands for its ARNs */
 };
 
 /* Whether a policy may use a condition key, such as "aws:SourceIp". */

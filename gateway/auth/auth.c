@@ -117,6 +117,8 @@ static enum s3_error verify(struct s3_request *request,
             "Session tokens are not supported: unset AWS_SESSION_TOKEN.");
     }
     request->user = user;
+    request->signature_version = is_v4 ? SIGNATURE_V4_ALGORITHM : "AWS";
+    request->signed_at_s = ret_signature->time_s;
     return S3_OK;
 }
 

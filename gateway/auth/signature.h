@@ -27,6 +27,7 @@ struct signature {
     enum signature_place place;
     const char *access_key;
     const char *value; /* as sent */
+    int64_t time_s;    /* of signing; 0 in URLs and forms of version 2 */
 
     /* Only for version 4. */
     const char *scope;               /* "20130524/us-east-1/s3/aws4_request" */

@@ -79,6 +79,7 @@ static enum s3_error parse_header(struct s3_request *request,
             request, S3_ACCESS_DENIED,
             "Authentication requires a valid Date or x-amz-date header.");
     }
+    signature->time_s = time_s;
     return signature_check_skew(request, time_s);
 }
 

@@ -212,10 +212,13 @@ enum s3_error signature_v4_parse(struct s3_request *request,
         return s3_fail(request, S3_ACCESS_DENIED,
                        "Authentication requires a valid Date or x-amz-date.");
     }
+    ret_signature->time_s = time_s;
     if (place == SIGNATURE_IN_HEADER) {
         error = signature_check_skew(request, time_s);
     } else if (place == SIGNATURE_IN_QUERY) {
         error = check_validity(request, ret_signature, time_s);
+    } else if (time_s > request->time_ns / NS_PER_S + SIGNATURE_SKEW_S_MAX) {
+        ret_signature->time_s = 0; /* a postdated form must not count as new */
     }
     return error == S3_OK ? parse_credential(request, fields.credential, region,
                                              ret_signature)

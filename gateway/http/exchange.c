@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <gnutls/gnutls.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
@@ -426,6 +427,18 @@ bool exchange_advance(struct exchange *exchange,
     return size > 0 || queue_response(exchange);
 }
 
+/* The server offers no older versions. */
+static const char *tls_version(struct MHD_Connection *mhd)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_PROTOCOL);
+
+    if (info == NULL) {
+        return NULL;
+    }
+    return info->protocol == GNUTLS_TLS1_2 ? "1.2" : "1.3";
+}
+
 struct exchange *exchange_new(const struct http_server_config *config,
                               struct MHD_Connection *mhd,
                               struct connection *connection,
@@ -444,6 +457,7 @@ struct exchange *exchange_new(const struct http_server_config *config,
     exchange->request.arena = &exchange->arena;
     exchange->request.peer = info->client_addr;
     exchange->request.is_tls = config->tls_key != NULL;
+    exchange->request.tls_version = tls_version(mhd);
     exchange->target_end = (uintptr_t)(target + strlen(target));
     head_set_target(&exchange->request, target);
     return exchange;

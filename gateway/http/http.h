@@ -48,6 +48,7 @@ struct http_request {
     size_t n_headers;
     uint64_t body_size;          /* 0 without a body; or HTTP_SIZE_UNKNOWN */
     const struct sockaddr *peer; /* AF_INET or AF_INET6 */
+    const char *tls_version;     /* "1.2" or "1.3"; NULL without TLS */
     bool is_tls;
     enum http_flaw flaw;
 

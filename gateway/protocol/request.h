@@ -54,8 +54,10 @@ struct s3_request {
     size_t n_headers;
 
     /* Set by authentication. */
-    const struct user *user; /* NULL: anonymous */
-    struct payload *payload; /* the decoded and verified body */
+    const struct user *user;       /* NULL: anonymous */
+    struct payload *payload;       /* the decoded and verified body */
+    const char *signature_version; /* "AWS", "AWS4-HMAC-SHA256" or NULL */
+    int64_t signed_at_s;           /* 0: the signature has no time */
 
     /* NULL for ListBuckets and CreateBucket. */
     struct bucket *bucket;

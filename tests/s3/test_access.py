@@ -317,6 +317,57 @@ class Policies(AccessTestCase):
             **upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
         self.assertEqual(self.get("a"), b"1")
 
+    def check_write_once(self):
+        def send(method, target, etag, body=b"", **headers):
+            headers |= {"If-None-Match": etag} if etag is not None else {}
+            return s3test.request(method, f"/{self.bucket}/{target}", headers, body,
+                                  self.other_user).status
+
+        upload = dict(Bucket=self.bucket, Key="a")
+        upload["UploadId"] = self.other.create_multipart_upload(**upload)["UploadId"]
+        part = self.other.upload_part(**upload, PartNumber=1, Body=b"new")["ETag"]
+        target = f"a?uploadId={upload['UploadId']}"
+        parts = (f"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{part}</ETag>"
+                 "</Part></CompleteMultipartUpload>").encode()
+        copy = {"x-amz-copy-source": f"{self.bucket}/a", "x-amz-metadata-directive": "REPLACE"}
+        self.assertEqual(send("PUT", "a", "*", b"old"), 200)
+        for etag, status in (None, 403), ("", 403), ("other", 403), ('"*"', 403), ("*", 412):
+            self.assertEqual([send("PUT", "a", etag), send("PUT", "a", etag, **copy),
+                              send("POST", target, etag, parts)], [status] * 3, etag)
+        self.assertEqual(self.read(self.other, "a"), b"old")
+        self.s3.delete_object(Bucket=self.bucket, Key="a")
+        self.assertEqual(send("POST", target, "*", parts), 200)
+
+    def test_an_allow_can_make_keys_write_once(self):
+        self.set_policy(self.statement("Allow", "s3:PutObject",
+                                       Condition={"Null": {"s3:if-none-match": "false"}}))
+        self.check_write_once()
+
+    def test_a_deny_can_make_keys_write_once(self):
+        self.set_policy(self.statement("Allow", "s3:PutObject"),
+                        self.statement("Deny", "s3:PutObject", Condition={
+                            "Null": {"s3:if-none-match": "true"},
+                            "Bool": {"s3:ObjectCreationOperation": "true"}}))
+        self.check_write_once()
+
+    def test_a_demand_for_if_match_needs_an_etag_that_is_checked(self):
+        etag = self.put("a")["ETag"]
+        self.set_policy(self.statement("Allow", "s3:*", Condition={"Null": {"s3:if-match": False}}))
+        for method, target, value, status in [("PUT", "a", "*", 403), ("PUT", "a", etag, 200),
+                                              ("DELETE", "a?tagging", "ignored", 403)]:
+            response = s3test.request(method, f"/{self.bucket}/{target}", {"If-Match": value})
+            self.assertEqual(response.status, status, (target, value))
+
+    def test_only_a_signature_with_a_time_can_be_recent(self):
+        self.put("a")
+        self.set_policy(self.statement("Deny", "s3:GetObject", Condition={
+            "NumericGreaterThan": {"s3:signatureAge": 600000}}))
+        for version, status in ("s3v4", 200), ("s3", 403):
+            client = s3test.client(self.user, signature_version=version)
+            url = client.generate_presigned_url("get_object", {"Bucket": self.bucket, "Key": "a"})
+            self.assertEqual(s3test.request("GET", url).status, status)
+            self.assertEqual(self.read(client, "a"), b"")
+
     def test_denying_acl_changes_covers_new_objects(self):
         self.set_policy(self.statement("Deny", "s3:PutObjectAcl"))
         self.put("a")

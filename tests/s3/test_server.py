@@ -3,11 +3,13 @@ import concurrent.futures
 import contextlib
 import hashlib
 import http.client
+import json
 import os
 import pathlib
 import re
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import urllib.parse
@@ -136,6 +138,17 @@ class Options(ServerTestCase):
                                                   str(certificate))) as s3:
                 s3.put_object(Bucket=self.bucket, Key="key", Body=body, ChecksumAlgorithm="CRC32")
                 self.assertTrue(s3.get_object(Bucket=self.bucket, Key="key")["Body"].read() == body)
+
+            self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": {
+                "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "*",
+                "Condition": {"NumericGreaterThan": {"s3:TlsVersion": 1.2}}}}))
+            for version, status in (ssl.TLSVersion.TLSv1_2, 403), (ssl.TLSVersion.TLSv1_3, 200):
+                context = ssl.create_default_context(cafile=certificate)
+                context.maximum_version = version
+                with contextlib.closing(http.client.HTTPSConnection(
+                        "127.0.0.1", gateway.port, timeout=TIMEOUT, context=context)) as connection:
+                    connection.request("HEAD", f"/{self.bucket}/key")
+                    self.assertEqual(connection.getresponse().status, status)
 
     def test_access_log_and_metrics(self):
         log = self.temporary_directory() / "access.log"

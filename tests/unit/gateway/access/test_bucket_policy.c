@@ -220,6 +220,17 @@ static const struct example conditions[] = {
     { "'StringEqualsIgnoreCase':{'aws:username':'ANN'}", true },
     { "'StringNotEquals':{'aws:username':['bob','ann']}", false },
     { "'StringEquals':{'aws:username':'ann','s3:x-amz-acl':'x'}", false },
+    { "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::ann:root'}", true },
+    { "'ArnEquals':{'aws:PrincipalArn':'arn:aws:iam::bob:root'}", false },
+    { "'StringEquals':{'aws:PrincipalArn':'arn:aws:iam::12:user/ann'}", true },
+    { "'ArnNotEquals':{'aws:PrincipalArn':'arn:aws:iam:::user/ann'}", false },
+    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:user/a*'}", true },
+    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::12:user/a*'}", true },
+    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::bob:user/*'}", false },
+    { "'ArnLike':{'aws:PrincipalArn':'arn:aws:iam::*:root'}", false },
+    { "'ArnNotLike':{'aws:PrincipalArn':'arn:aws:iam::*:user/b*'}", true },
+    { "'NumericLessThan':{'s3:max-keys':10.5}", true },
+    { "'Null':{'s3:TlsVersion':true,'s3:ObjectCreationOperation':true}", true },
     { "'StringLike':{'aws:Referer':'https://example.com/*'}", true },
     { "'StringLike':{'s3:x-amz-copy-source':'b/secret*'}", true },
     { "'StringLike':{'s3:prefix':'*'}", false },
@@ -301,6 +312,18 @@ START_TEST(only_named_users_and_small_networks_are_not_public)
 }
 END_TEST
 
+START_TEST(the_age_of_a_signature_is_in_milliseconds)
+{
+    const char *deny =
+        with_condition(DENY, "'NumericGreaterThan':{'s3:signatureAge':600000}");
+
+    request.signed_at_s = request.time_ns / NS_PER_S - 600;
+    ck_assert_int_eq(evaluate(deny), POLICY_NO_EFFECT);
+    request.signed_at_s--;
+    ck_assert_int_eq(evaluate(deny), POLICY_DENY);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("bucket_policy");
@@ -323,6 +346,7 @@ int main(void)
     tcase_add_loop_test(tcase,
                         only_named_users_and_small_networks_are_not_public, 0,
                         N_ITEMS(public_conditions));
+    tcase_add_test(tcase, the_age_of_a_signature_is_in_milliseconds);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
