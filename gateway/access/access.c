@@ -66,7 +66,7 @@ static bool may_create_bucket(const struct s3_request *request)
  * decided before its body is read. */
 static bool may_delete_some(const struct query *query)
 {
-    const struct s3_request *request = query->request;
+    struct s3_request *request = query->request;
 
     if (request->user != NULL && request->user->is_read_only) {
         return false;
@@ -121,7 +121,10 @@ enum s3_error access_authorize(struct s3_request *request)
     default:
         break;
     }
-    error = check_request(request, request->bucket);
+    error = owner_check_path(request, request->bucket);
+    if (error == S3_OK) {
+        error = check_request(request, request->bucket);
+    }
     if (error != S3_OK) {
         return error;
     }
@@ -200,7 +203,11 @@ static enum s3_error check_source(struct s3_request *request,
                                   struct object_name name)
 {
     struct query query = object_query(request, name);
+    enum s3_error error = owner_check_path(request, name.bucket);
 
+    if (error != S3_OK) {
+        return error;
+    }
     query.is_preliminary = true;
     if (check(&query) != S3_OK) {
         return S3_ACCESS_DENIED;
@@ -304,6 +311,24 @@ enum s3_error access_check_delete(struct s3_request *request,
 
     query.operation = S3_OP_DELETE_OBJECT;
     return check(&query);
+}
+
+enum s3_error access_check_upload(struct s3_request *request,
+                                  uint64_t initiator)
+{
+    struct query query = { .request = request,
+                           .operation = request->operation,
+                           .bucket = request->bucket,
+                           .key = request->key };
+    bool has_own_action = implied_by(request->operation) == S3_OP_UPLOAD_PART;
+
+    if (initiator == (request->user != NULL ? request->user->id : 0) ||
+        owner_has_rights(request, request->bucket, request->key) ||
+        (has_own_action && decision_policy_allows(&query))) {
+        return S3_OK;
+    }
+    return s3_fail(request, S3_ACCESS_DENIED,
+                   "The upload belongs to another user.");
 }
 
 /* ------------------------------------------------- new objects and buckets */
@@ -411,18 +436,19 @@ enum s3_error access_new_bucket(struct s3_request *request,
 
 /* ------------------------------------------------------------------ owners */
 
-bool access_owns_bucket(const struct s3_request *request,
-                        const struct bucket *bucket)
+bool access_owns_bucket(struct s3_request *request, const struct bucket *bucket)
 {
-    return owner_has_rights(request, bucket, NULL);
+    return owner_has_rights(request, bucket, NULL) &&
+           owner_check_path(request, bucket) == S3_OK;
 }
 
-bool access_lists_bucket(const struct s3_request *request,
+bool access_lists_bucket(struct s3_request *request,
                          const struct bucket *bucket)
 {
-    return owner_has_rights(request, bucket, NULL) ||
-           (owner_is_confined(request) &&
-            owner_path_is_in(request, bucket->name));
+    if (owner_is_confined(request) && owner_path_is_in(request, bucket->name)) {
+        return owner_check_path(request, bucket) == S3_OK;
+    }
+    return owner_has_rights(request, bucket, NULL);
 }
 
 uint64_t access_new_owner(const struct s3_request *request, const char *key)

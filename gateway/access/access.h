@@ -52,6 +52,13 @@ MUST_CHECK enum s3_error access_update_object(struct s3_request *request,
 MUST_CHECK enum s3_error access_check_delete(struct s3_request *request,
                                              struct object_name name);
 
+/* Authorize an operation on a multipart upload that the user with the id
+ * `initiator` has created; 0 stands for an anonymous one. The upload is open to
+ * that user and the bucket's owner. Others may list its parts or abort it if
+ * the policy allows exactly that action. */
+MUST_CHECK enum s3_error access_check_upload(struct s3_request *request,
+                                             uint64_t initiator);
+
 /* ------------------------------------------------- new objects and buckets */
 
 /* Authorize the creation of `put->key` with the tags in `put->record`. Then set
@@ -77,12 +84,12 @@ MUST_CHECK enum s3_error access_new_bucket(
 /* ------------------------------------------------------------------ owners */
 
 /* Whether the request's user has the rights of the bucket's owner. */
-bool access_owns_bucket(const struct s3_request *request,
+bool access_owns_bucket(struct s3_request *request,
                         const struct bucket *bucket);
 
 /* Whether ListBuckets shows the bucket: the user owns it, or is confined to a
  * directory in it. */
-bool access_lists_bucket(const struct s3_request *request,
+bool access_lists_bucket(struct s3_request *request,
                          const struct bucket *bucket);
 
 /* The owner, as in an Acl, of a delete marker or of an object without an ACL

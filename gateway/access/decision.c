@@ -77,6 +77,11 @@ static enum policy_effect apply_policy(const struct query *query)
     return effect;
 }
 
+bool decision_policy_allows(const struct query *query)
+{
+    return apply_policy(query) == POLICY_ALLOW;
+}
+
 static bool object_allows(const struct query *query,
                           const struct action *action,
                           bool is_bucket_owner)

@@ -28,6 +28,9 @@ enum decision {
  * `query->object` may be NULL only if the query is preliminary. */
 enum decision decide(const struct query *query);
 
+/* Whether rule 6 alone allows a query. */
+bool decision_policy_allows(const struct query *query);
+
 /* The parsed policy of a bucket, or NULL if it has none or an invalid one. The
  * request remembers the last result. */
 const struct bucket_policy *decision_policy(struct s3_request *request,

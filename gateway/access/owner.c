@@ -1,5 +1,6 @@
 #include "gateway/access/owner.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "gateway/auth/users.h"
@@ -87,6 +88,78 @@ bool owner_path_contains(const struct s3_request *request,
 bool owner_path_is_in(const struct s3_request *request, const char *bucket_name)
 {
     return starts_with(user_path(request), key_path(request, bucket_name, ""));
+}
+
+enum s3_error owner_check_name(struct s3_request *request,
+                               const char *bucket_name)
+{
+    const char *path = join(request->arena, request->store->path, bucket_name);
+
+    if (strcmp(request->user->path, path) == 0 ||
+        users_find_within(request, path) == NULL) {
+        return S3_OK;
+    }
+    return S3_BUCKET_ALREADY_EXISTS;
+}
+
+/* Whether the directory at the user's path is the original, or was recreated
+ * for the user. `creator` is as in the Acl of a bucket. */
+static bool is_own_directory(struct s3_request *request,
+                             const struct fs_info *info,
+                             uint64_t creator)
+{
+    const struct user *user = request->user;
+    const struct user *other;
+
+    if (info->ino == user->root) {
+        return true;
+    }
+    if (creator == 0) {
+        return info->uid == user->uid;
+    }
+    other = users_find_id(request, creator);
+    return other != NULL && strcmp(other->path, user->path) == 0;
+}
+
+/* `folder` is the rest of the user's path in the bucket, with a final slash. */
+static enum s3_error check_folder(struct s3_request *request,
+                                  const struct bucket *bucket,
+                                  const char *folder)
+{
+    struct client *client = request->store->client;
+    struct fs_info info = { 0 };
+    uint64_t ino;
+    int rc = fs_whole_walk(client, bucket->info.ino, folder, strlen(folder) - 1,
+                           &ino);
+
+    if (rc == 0) {
+        rc = fs_whole_stat(client, ino, &info);
+        annotation_adopt(request->arena, &info);
+    }
+    if (rc != 0) {
+        return rc == -ENOENT || rc == -ENOTDIR ? S3_OK
+                                               : s3_fail_errno(request, rc);
+    }
+    return is_own_directory(request, &info, 0) ? S3_OK : S3_ACCESS_DENIED;
+}
+
+enum s3_error owner_check_path(struct s3_request *request,
+                               const struct bucket *bucket)
+{
+    const char *folder;
+
+    if (!owner_is_confined(request) || request->user->root == 0 ||
+        !owner_path_is_in(request, bucket->name)) {
+        return S3_OK;
+    }
+    folder = user_path(request) + strlen(key_path(request, bucket->name, ""));
+    if (*folder != '\0') {
+        return check_folder(request, bucket, folder);
+    }
+    return is_own_directory(request, &bucket->info,
+                            bucket->settings->acl->owner)
+               ? S3_OK
+               : S3_ACCESS_DENIED;
 }
 
 bool owner_has_rights(const struct s3_request *request,

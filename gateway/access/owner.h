@@ -44,6 +44,19 @@ bool owner_path_contains(const struct s3_request *request,
 bool owner_path_is_in(const struct s3_request *request,
                       const char *bucket_name);
 
+/* A path gives rights by name, so the name must not pass to another user's
+ * bucket. Check that the request's user may create a bucket of this name: no
+ * user's path is in it, or it is the path of the request's user.
+ * Errors: S3_BUCKET_ALREADY_EXISTS */
+MUST_CHECK enum s3_error owner_check_name(struct s3_request *request,
+                                          const char *bucket_name);
+
+/* If a directory in the bucket, or the bucket itself, was created for the path
+ * of the request's user, check that no other user's directory has replaced it.
+ * Normally costs no RPC. Errors: S3_ACCESS_DENIED */
+MUST_CHECK enum s3_error owner_check_path(struct s3_request *request,
+                                          const struct bucket *bucket);
+
 /* Whether the request's user has the rights of the bucket's owner for the keys
  * that start with `prefix`. NULL stands for the bucket itself. */
 bool owner_has_rights(const struct s3_request *request,

@@ -112,6 +112,7 @@ static struct user *new_user(struct arena *arena,
     user->path = client->confines.number != 0
                      ? arena_strdup(arena, client->confines.path)
                      : "";
+    user->root = client->confines.root;
     user->is_read_only = client->confines.is_read_only;
     return user;
 }
@@ -154,6 +155,24 @@ static bool has_uid(const struct cluster_client_entry *client, const void *uid)
 static bool has_key(const struct cluster_client_entry *client, const void *key)
 {
     return strcmp(client->s3.access_key, key) == 0;
+}
+
+static bool is_within(const struct cluster_client_entry *client,
+                      const void *directory)
+{
+    const char *path = client->confines.path;
+    size_t size = strlen(directory);
+
+    return client->confines.number != 0 &&
+           strncmp(path, directory, size) == 0 &&
+           (path[size] == '\0' || path[size] == '/');
+}
+
+const struct user *users_find_within(struct s3_request *request,
+                                     const char *directory)
+{
+    fs_whole_refresh_map(request->users->client);
+    return find(request, is_within, directory);
 }
 
 const struct user *users_find_id(struct s3_request *request, uint64_t id)

@@ -27,6 +27,7 @@ struct user {
     /* The client's --path, from the root of the filesystem, such as
      * "/buckets/www"; "": not confined to a directory. */
     const char *path;
+    uint64_t root; /* the inode that was created for `path`; 0: none was */
     bool is_read_only;
 };
 
@@ -51,6 +52,11 @@ const struct user *users_find_id(struct s3_request *request, uint64_t id);
 const struct user *users_find_name(struct s3_request *request,
                                    const char *name);
 const struct user *users_find_uid(struct s3_request *request, uint32_t uid);
+
+/* Query the newest map, and find a user whose path is `directory` or below it.
+ * Returns NULL if there is none. `directory` has no final slash. */
+const struct user *users_find_within(struct s3_request *request,
+                                     const char *directory);
 
 /* Find the user that has an access key, and derive the secret key. If the key
  * could be one that was created a moment ago, this first queries the newest

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "gateway/access/access.h"
+#include "gateway/access/owner.h"
 #include "gateway/bucket/bucket_name.h"
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/location.h"
@@ -18,8 +19,8 @@ static enum s3_error check_existing(struct s3_request *request,
 
     if (error == S3_NO_SUCH_BUCKET) {
         return s3_fail(request, S3_BUCKET_ALREADY_EXISTS,
-                       "The name is taken by a file, or by a bucket that is "
-                       "being deleted.");
+                       "The name is taken by a file, by a bucket that is being "
+                       "deleted, or by the --path of another S3 user.");
     }
     if (error != S3_OK) {
         return error;
@@ -55,7 +56,10 @@ enum s3_error handle_create_bucket(struct s3_request *request)
     if (error != S3_OK) {
         return error;
     }
-    error = bucket_create(request, name, settings, properties);
+    error = owner_check_name(request, name);
+    if (error == S3_OK) {
+        error = bucket_create(request, name, settings, properties);
+    }
     if (error == S3_BUCKET_ALREADY_EXISTS) {
         error = check_existing(request, settings);
     }

@@ -202,7 +202,7 @@ enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)
         strcmp(ret_upload->record->key, request->key) != 0) {
         return S3_NO_SUCH_UPLOAD;
     }
-    return S3_OK;
+    return access_check_upload(request, ret_upload->record->initiator);
 }
 
 enum s3_error upload_find_and_lock(struct s3_request *request,

@@ -59,7 +59,7 @@ MUST_CHECK enum s3_error upload_create(struct s3_request *request,
                                        struct upload_id *ret_id);
 
 /* Find the open upload that the request names by its key and its parameter
- * "uploadId". Errors: S3_NO_SUCH_UPLOAD */
+ * "uploadId". Errors: S3_NO_SUCH_UPLOAD, S3_ACCESS_DENIED */
 MUST_CHECK enum s3_error upload_find(struct s3_request *request,
                                      struct upload *ret_upload);
 

@@ -368,6 +368,31 @@ class Policies(AccessTestCase):
             self.assertEqual(s3test.request("GET", url).status, status)
             self.assertEqual(self.read(client, "a"), b"")
 
+    def test_an_upload_belongs_to_its_creator(self):
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
+        self.set_policy(self.statement("Allow", "s3:PutObject"))
+        self.put("source", b"2", ACL="public-read")
+        upload = dict(Bucket=self.bucket, Key="a")
+        upload["UploadId"] = self.s3.create_multipart_upload(**upload)["UploadId"]
+        etag = self.s3.upload_part(**upload, PartNumber=1, Body=b"1")["ETag"]
+        for client in self.other, self.anonymous:
+            for call, arguments in [
+                    (client.upload_part, dict(PartNumber=1, Body=b"2")),
+                    (client.upload_part_copy,
+                     dict(PartNumber=1, CopySource=f"{self.bucket}/source")),
+                    (client.complete_multipart_upload,
+                     dict(MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})),
+                    (client.list_parts, {}), (client.abort_multipart_upload, {})]:
+                with self.denied():
+                    call(**upload, **arguments)
+        self.set_policy(self.statement("Allow", "s3:*Multipart*"))
+        self.assertEqual(self.other.list_parts(**upload)["Parts"][0]["ETag"], etag)
+        self.other.abort_multipart_upload(**upload)
+        upload["UploadId"] = self.other.create_multipart_upload(Bucket=self.bucket,
+                                                                Key="a")["UploadId"]
+        self.s3.delete_bucket_policy(Bucket=self.bucket)
+        self.s3.abort_multipart_upload(**upload)
+
     def test_denying_acl_changes_covers_new_objects(self):
         self.set_policy(self.statement("Deny", "s3:PutObjectAcl"))
         self.put("a")
@@ -431,6 +456,37 @@ class Limits(AccessTestCase):
             client.copy_object(Bucket=name, Key="b", CopySource=f"{self.bucket}/a")
         with self.denied():
             client.create_bucket(Bucket=s3test.unique("test"))
+
+    def test_a_path_reserves_the_name_of_its_bucket(self):
+        self.bucket = s3test.unique("test")
+        client = s3test.client(s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}"))
+        client.delete_bucket(Bucket=self.bucket)
+        with self.assertFails(409, "BucketAlreadyExists"):
+            self.other.create_bucket(Bucket=self.bucket)
+        self.other.create_bucket(Bucket=self.bucket[:-1])
+        client.create_bucket(Bucket=self.bucket)
+        self.write(client, "a")
+
+    def test_a_name_is_free_once_the_user_is_removed(self):
+        for folder in "", "/home":
+            name = self.new_bucket()
+            user = s3test.new_user("--path", f"{s3test.BUCKETS}/{name}{folder}")
+            self.s3.create_bucket(Bucket=name)
+            self.s3.delete_bucket(Bucket=name)
+            with self.assertFails(409, "BucketAlreadyExists"):
+                self.other.create_bucket(Bucket=name)
+            s3test.gabion("s3", "user", "remove", user.name)
+            self.other.create_bucket(Bucket=name)
+
+    def test_a_path_does_not_cover_another_owners_directory(self):
+        for folder in "", "/home":
+            self.bucket = s3test.unique("test")
+            user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}{folder}")
+            (s3test.MOUNTED_BUCKETS / f"{self.bucket}{folder}").rmdir()
+            (s3test.MOUNTED_BUCKETS / self.bucket / "home").mkdir(parents=True)
+            (s3test.MOUNTED_BUCKETS / self.bucket / "home/a").touch()
+            self.assertAllDenied(user, [("GET", "/home/a"), ("PUT", "/home/b")])
+            self.assertEqual(s3test.client(user).list_buckets()["Buckets"], [])
 
     def test_users_with_the_default_owner_share_no_bucket(self):
         self.bucket = s3test.unique("test")
