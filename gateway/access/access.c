@@ -67,6 +67,8 @@ static bool may_create_bucket(const struct s3_request *request)
 static bool may_delete_some(const struct query *query)
 {
     struct s3_request *request = query->request;
+    const struct bucket_policy *policy =
+        decision_policy(request, query->bucket);
 
     if (request->user != NULL && request->user->is_read_only) {
         return false;
@@ -74,8 +76,11 @@ static bool may_delete_some(const struct query *query)
     if (owner_is_confined(request)) {
         return access_lists_bucket(request, query->bucket);
     }
-    return *query->bucket->settings->policy != '\0' ||
-           decide(query) == DECISION_ALLOWED;
+    return owner_has_rights(request, query->bucket, NULL) ||
+           s3_acl_grants(request, query->bucket, query->bucket->settings->acl,
+                         false, PERMISSION_WRITE) ||
+           (policy != NULL && bucket_policy_may_allow(policy, request->user,
+                                                      S3_OP_DELETE_OBJECT));
 }
 
 static enum s3_error check_request(struct s3_request *request,

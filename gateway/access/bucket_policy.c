@@ -7,6 +7,13 @@
 #include "gateway/access/wildcard.h"
 #include "gateway/auth/users.h"
 
+/* The work that one request may spend on policies; see wildcard.h. A user's
+ * DeleteObjects gets more, because it is evaluated for up to 1,000 keys. */
+#define STEPS_MAX      (INT64_C(2) << 20)
+#define BULK_STEPS_MAX (INT64_C(32) << 20)
+
+static const struct wildcard_syntax plain_syntax = { .has_wildcards = true };
+
 /* Whether an item of the list matches `text`, or for a negated list, none. */
 static bool selects(const struct policy_list *list,
                     const char *text,
@@ -22,64 +29,97 @@ static bool selects(const struct policy_list *list,
 
 /* An anonymous user has the empty name, which only "*" matches. */
 static bool selects_user(const struct policy_statement *statement,
-                         const struct user *user)
+                         const struct user *user,
+                         struct wildcard_syntax syntax)
 {
-    static const struct wildcard_syntax syntax = { .has_wildcards = true };
-
+    syntax.has_variables = false;
     return selects(&statement->principals, user != NULL ? user->name : "",
                    &syntax);
 }
 
 static bool selects_action(const struct policy_statement *statement,
-                           const struct query *query)
+                           const struct action *action,
+                           struct wildcard_syntax syntax)
 {
-    static const struct wildcard_syntax syntax = { .has_wildcards = true,
-                                                   .ignores_case = true };
-    const struct action *action =
-        action_of(query->operation, query->version_id != NULL);
-
     assert(action != NULL);
+    syntax.has_variables = false;
+    syntax.ignores_case = true;
     return selects(&statement->actions, action->name, &syntax);
 }
 
-static bool conditions_hold(const struct policy_statement *statement,
-                            const struct query *query)
+static bool applies(const struct policy_statement *statement,
+                    const struct query *query,
+                    const char *resource,
+                    const struct wildcard_syntax *syntax)
 {
-    for (size_t i = 0; i < statement->n_conditions; i++) {
-        if (!policy_condition_holds(&statement->conditions[i], query,
-                                    statement->is_allow)) {
-            return false;
-        }
+    const struct action *action =
+        action_of(query->operation, query->version_id != NULL);
+    bool is_match = selects_user(statement, query->request->user, *syntax) &&
+                    selects_action(statement, action, *syntax) &&
+                    selects(&statement->resources, resource, syntax);
+
+    for (size_t i = 0;
+         i < statement->n_conditions && is_match && *syntax->n_steps_left >= 0;
+         i++) {
+        is_match =
+            policy_condition_holds(&statement->conditions[i], query,
+                                   statement->is_allow, syntax->n_steps_left);
     }
-    return true;
+    return is_match;
 }
 
 enum policy_effect bucket_policy_evaluate(const struct bucket_policy *policy,
                                           const struct query *query)
 {
-    const struct user *user = query->request->user;
+    struct s3_request *request = query->request;
+    const struct user *user = request->user;
     const char *resource = query->bucket->name;
+    int64_t n_steps_max =
+        user != NULL && request->operation == S3_OP_DELETE_OBJECTS
+            ? BULK_STEPS_MAX
+            : STEPS_MAX;
+    int64_t n_steps_left = n_steps_max - request->n_policy_steps;
     struct wildcard_syntax syntax = {
         .has_wildcards = true,
         .has_variables = policy->has_variables,
         .user = user != NULL ? user->name : NULL,
+        .n_steps_left = &n_steps_left,
     };
     enum policy_effect effect = POLICY_NO_EFFECT;
 
     if (query->key != NULL) {
-        resource =
-            arena_printf(query->request->arena, "%s/%s", resource, query->key);
+        resource = arena_printf(request->arena, "%s/%s", resource, query->key);
     }
-    for (size_t i = 0; i < policy->n_statements && effect != POLICY_DENY; i++) {
+    for (size_t i = 0;
+         i < policy->n_statements && effect != POLICY_DENY && n_steps_left >= 0;
+         i++) {
         const struct policy_statement *statement = &policy->statements[i];
 
-        if (selects_user(statement, user) && selects_action(statement, query) &&
-            selects(&statement->resources, resource, &syntax) &&
-            conditions_hold(statement, query)) {
+        if (applies(statement, query, resource, &syntax)) {
             effect = statement->is_allow ? POLICY_ALLOW : POLICY_DENY;
         }
     }
-    return effect;
+    request->n_policy_steps = n_steps_max - n_steps_left;
+    return n_steps_left >= 0 ? effect : POLICY_DENY;
+}
+
+bool bucket_policy_may_allow(const struct bucket_policy *policy,
+                             const struct user *user,
+                             enum s3_operation operation)
+{
+    for (size_t i = 0; i < policy->n_statements; i++) {
+        const struct policy_statement *statement = &policy->statements[i];
+
+        if (statement->is_allow &&
+            selects_user(statement, user, plain_syntax) &&
+            (selects_action(statement, action_of(operation, false),
+                            plain_syntax) ||
+             selects_action(statement, action_of(operation, true),
+                            plain_syntax))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool is_public(const struct policy_statement *statement)
@@ -89,7 +129,7 @@ static bool is_public(const struct policy_statement *statement)
             return false;
         }
     }
-    return statement->is_allow && selects_user(statement, NULL);
+    return statement->is_allow && selects_user(statement, NULL, plain_syntax);
 }
 
 bool bucket_policy_is_public(const struct bucket_policy *policy)

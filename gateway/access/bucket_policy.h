@@ -52,9 +52,16 @@ const struct bucket_policy *bucket_policy_parse(struct arena *arena,
                                                 struct errmsg *msg);
 
 /* Apply the policy to a query whose operation has an action. A Deny overrides
- * any Allow. A condition on a deferred key counts in the user's favour. */
+ * any Allow. A condition on a deferred key counts in the user's favour. The
+ * work for one request is bounded, and beyond that the result is POLICY_DENY.
+ */
 enum policy_effect bucket_policy_evaluate(const struct bucket_policy *policy,
                                           const struct query *query);
+
+/* Whether an Allow names the user and the operation, for any key or version. */
+bool bucket_policy_may_allow(const struct bucket_policy *policy,
+                             const struct user *user,
+                             enum s3_operation operation);
 
 /* Whether the policy allows something to everyone, without a condition that
  * names users or small networks. */

@@ -8,6 +8,9 @@
 
 #define RULE_ID_SIZE_MAX 255u
 
+/* Each name of a preflight request is compared with every pattern. */
+#define HEADER_NAMES_MAX 256u
+
 /* ---------------------------------------------------------------- checking */
 
 static bool is_id(const char *text)
@@ -168,12 +171,14 @@ static const struct xml_node *find_match(const struct xml_node *rule,
 static bool allows_headers(const struct xml_node *rule, const char *names)
 {
     static const char separators[] = ", \t";
+    size_t n_names = 0;
 
     for (names += strspn(names, separators); *names != '\0';
          names += strspn(names, separators)) {
         size_t size = strcspn(names, separators);
 
-        if (find_match(rule, "AllowedHeader", names, size) == NULL) {
+        if (++n_names > HEADER_NAMES_MAX ||
+            find_match(rule, "AllowedHeader", names, size) == NULL) {
             return false;
         }
         names += size;

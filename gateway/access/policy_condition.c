@@ -16,6 +16,9 @@
 
 #define ARN_SIZE 256u
 
+/* The cost of looking up a key or parsing a value, besides its length. */
+#define OPERAND_STEPS 16
+
 enum operand {
     OPERAND_STRING,
     OPERAND_STRING_ANY_CASE,
@@ -274,58 +277,54 @@ static const char *user_arn(const char *name,
 
 /* Whether a value of the request matches one of the condition's. */
 static bool matches(const struct policy_condition *condition,
-                    const struct user *user,
+                    const struct wildcard_syntax *syntax,
                     const char *actual,
                     bool is_user_arn)
 {
     enum operand operand = condition->op->operand;
-    struct wildcard_syntax syntax = {
-        .has_wildcards = operand == OPERAND_PATTERN,
-        .ignores_case = operand != OPERAND_PATTERN && operand != OPERAND_STRING,
-        .has_variables = condition->has_variables,
-        .user = user != NULL ? user->name : NULL,
-    };
+    int64_t parse_steps = OPERAND_STEPS + (int64_t)strlen(actual);
+    int64_t *n_steps_left = syntax->n_steps_left;
     bool is_match = false;
+    char arn[ARN_SIZE];
 
-    for (size_t i = 0; i < condition->n_values && !is_match; i++) {
+    *n_steps_left -= parse_steps;
+    for (size_t i = 0;
+         i < condition->n_values && !is_match && *n_steps_left >= 0; i++) {
         const char *wanted = condition->values[i];
 
         if (operand == OPERAND_NUMBER || operand == OPERAND_DATE) {
+            *n_steps_left -= parse_steps + (int64_t)strlen(wanted);
             is_match = is_in_order(condition->op, wanted, actual);
         } else if (operand == OPERAND_NETWORK) {
+            *n_steps_left -= parse_steps;
             is_match = network_contains(wanted, actual);
+        } else if (is_user_arn) {
+            *n_steps_left -= parse_steps;
+            is_match =
+                wildcard_match(wanted, user_arn(actual, wanted, arn), syntax);
         } else {
-            char arn[ARN_SIZE];
-
-            is_match = wildcard_match(
-                wanted, is_user_arn ? user_arn(actual, wanted, arn) : actual,
-                &syntax);
+            is_match = wildcard_match(wanted, actual, syntax);
         }
     }
     return is_match;
 }
 
-bool policy_condition_holds(const struct policy_condition *condition,
-                            const struct query *query,
-                            bool if_deferred)
+static bool holds_for(const struct policy_condition *condition,
+                      const struct wildcard_syntax *syntax,
+                      struct query_values actual)
 {
-    struct query_values actual = query_get(query, condition->key);
-    const struct user *user = query->request->user;
     bool is_negated = condition->op->is_negated;
     size_t n_satisfied = 0;
 
-    if (actual.is_deferred) {
-        return if_deferred;
-    }
     if (condition->op->operand == OPERAND_ABSENCE) {
-        return matches(condition, user, actual.n_items == 0 ? "true" : "false",
-                       false);
+        return matches(condition, syntax,
+                       actual.n_items == 0 ? "true" : "false", false);
     }
     if (actual.n_items == 0 && condition->is_if_exists) {
         return true;
     }
     for (size_t i = 0; i < actual.n_items; i++) {
-        if (matches(condition, user, actual.items[i], actual.is_user_arn) !=
+        if (matches(condition, syntax, actual.items[i], actual.is_user_arn) !=
             is_negated) {
             n_satisfied++;
         }
@@ -334,6 +333,32 @@ bool policy_condition_holds(const struct policy_condition *condition,
         return n_satisfied == actual.n_items;
     }
     return n_satisfied > 0;
+}
+
+bool policy_condition_holds(const struct policy_condition *condition,
+                            const struct query *query,
+                            bool if_deferred,
+                            int64_t *n_steps_left)
+{
+    const struct s3_request *request = query->request;
+    enum operand operand = condition->op->operand;
+    struct wildcard_syntax syntax = {
+        .has_wildcards = operand == OPERAND_PATTERN,
+        .ignores_case = operand != OPERAND_PATTERN && operand != OPERAND_STRING,
+        .has_variables = condition->has_variables,
+        .user = request->user != NULL ? request->user->name : NULL,
+        .n_steps_left = n_steps_left,
+    };
+    /* The request's arena would grow with each key of DeleteObjects. */
+    struct arena arena = { 0 };
+    struct query_values actual = query_get(&arena, query, condition->key);
+    bool holds = actual.is_deferred ? if_deferred
+                                    : holds_for(condition, &syntax, actual);
+
+    *n_steps_left -=
+        OPERAND_STEPS + (int64_t)(request->n_headers + request->n_params);
+    arena_close(&arena);
+    return holds;
 }
 
 static bool is_narrow(const struct policy_condition *condition,

@@ -30,10 +30,12 @@ MUST_CHECK int policy_condition_prepare(struct policy_condition *condition,
                                         const char *operator_name,
                                         struct errmsg *msg);
 
-/* Evaluate the condition. If the query defers its key, return `if_deferred`. */
+/* Evaluate the condition. If the query defers its key, return `if_deferred`.
+ * `n_steps_left` is as in gateway/access/wildcard.h. */
 bool policy_condition_holds(const struct policy_condition *condition,
                             const struct query *query,
-                            bool if_deferred);
+                            bool if_deferred,
+                            int64_t *n_steps_left);
 
 /* Whether only named users or small networks can satisfy the condition. As in
  * Amazon S3, a network is small up to /8 in IPv4 and /32 in IPv6. */

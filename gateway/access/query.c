@@ -116,10 +116,11 @@ bool query_key_names_user(const char *name)
 }
 
 /* An IPv4 client of an IPv6 socket gets its IPv4 address. */
-static const char *peer_address(const struct s3_request *request)
+static const char *peer_address(struct arena *arena,
+                                const struct s3_request *request)
 {
     const struct sockaddr *peer = request->http->peer;
-    char *text = arena_alloc(request->arena, INET6_ADDRSTRLEN);
+    char *text = arena_alloc(arena, INET6_ADDRSTRLEN);
     struct sockaddr_in6 v6;
     struct sockaddr_in v4;
 
@@ -149,12 +150,13 @@ static const char *auth_type(const struct s3_request *request)
 }
 
 /* In milliseconds. A signature without a time counts as made in 1970. */
-static const char *signature_age(const struct s3_request *request)
+static const char *signature_age(struct arena *arena,
+                                 const struct s3_request *request)
 {
     int64_t age_ms = request->time_ns / 1000000 - request->signed_at_s * 1000;
 
     return request->user != NULL
-               ? arena_printf(request->arena, "%" PRId64, MAX(age_ms, 0))
+               ? arena_printf(arena, "%" PRId64, MAX(age_ms, 0))
                : NULL;
 }
 
@@ -213,17 +215,20 @@ static const char *if_match(const struct s3_request *request)
 }
 
 /* As "BUCKET/KEY", so that no other spelling evades a condition. */
-static const char *copy_source(const struct s3_request *request)
+static const char *copy_source(struct arena *arena,
+                               const struct s3_request *request)
 {
     const char *header = s3_header(request, "x-amz-copy-source");
     struct source_address source;
 
-    if (header == NULL ||
-        !address_parse_source(request->arena, header, &source)) {
+    if (request->operation != S3_OP_COPY_OBJECT &&
+        request->operation != S3_OP_UPLOAD_PART_COPY) {
+        return NULL; /* the header is ignored */
+    }
+    if (header == NULL || !address_parse_source(arena, header, &source)) {
         return header;
     }
-    return arena_printf(request->arena, "%s/%s", source.bucket_name,
-                        source.key);
+    return arena_printf(arena, "%s/%s", source.bucket_name, source.key);
 }
 
 static const char *tag_value(const Gabion__S3__Object *object, const char *key)
@@ -237,7 +242,8 @@ static const char *tag_value(const Gabion__S3__Object *object, const char *key)
 }
 
 /* The value of a key that has at most one, or NULL. */
-static const char *single_value(const struct query *query,
+static const char *single_value(struct arena *arena,
+                                const struct query *query,
                                 const struct condition_key *key,
                                 const char *name)
 {
@@ -253,12 +259,11 @@ static const char *single_value(const struct query *query,
     case FROM_USER_TYPE:
         return request->user != NULL ? "User" : "Anonymous";
     case FROM_ADDRESS:
-        return peer_address(request);
+        return peer_address(arena, request);
     case FROM_TRANSPORT:
         return request->http->is_tls ? "true" : "false";
     case FROM_TIME:
-        return arena_printf(request->arena, "%" PRId64,
-                            request->time_ns / NS_PER_S);
+        return arena_printf(arena, "%" PRId64, request->time_ns / NS_PER_S);
     case FROM_AUTH_TYPE:
         return auth_type(request);
     case FROM_TLS_VERSION:
@@ -266,7 +271,7 @@ static const char *single_value(const struct query *query,
     case FROM_SIGNATURE_VERSION:
         return request->signature_version;
     case FROM_SIGNATURE_AGE:
-        return signature_age(request);
+        return signature_age(arena, request);
     case FROM_CREATION:
         return object_creation(query->operation);
     case FROM_IF_MATCH:
@@ -278,7 +283,7 @@ static const char *single_value(const struct query *query,
     case FROM_VERSION:
         return query->version_id;
     case FROM_COPY_SOURCE:
-        return copy_source(request);
+        return copy_source(arena, request);
     case FROM_PARAMETER:
         return s3_param(request, field);
     case FROM_HTTP_HEADER:
@@ -318,10 +323,11 @@ static bool is_deferred(const struct query *query, enum source source)
     }
 }
 
-struct query_values query_get(const struct query *query, const char *name)
+struct query_values query_get(struct arena *arena,
+                              const struct query *query,
+                              const char *name)
 {
     const struct condition_key *key = find_key(name);
-    struct arena *arena = query->request->arena;
     struct query_values values = { 0 };
 
     assert(key != NULL);
@@ -336,7 +342,7 @@ struct query_values query_get(const struct query *query, const char *name)
         return values;
     }
     values.items = ARENA_NEW(arena, const char *, 1);
-    values.items[0] = single_value(query, key, name);
+    values.items[0] = single_value(arena, query, key, name);
     values.n_items = values.items[0] != NULL ? 1 : 0;
     return values;
 }

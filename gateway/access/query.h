@@ -28,7 +28,7 @@ struct query {
 
 /* The values of a condition key. */
 struct query_values {
-    const char **items; /* in the request's arena */
+    const char **items; /* borrowed, or in the arena */
     size_t n_items;     /* 0: the key is absent */
     /* Another query decides on this key: the final one after a preliminary one,
      * or that of the first or last step of a multipart upload. */
@@ -43,4 +43,6 @@ bool query_key_is_known(const char *name);
 bool query_key_names_user(const char *name);
 
 /* Look up a known condition key. */
-struct query_values query_get(const struct query *query, const char *name);
+struct query_values query_get(struct arena *arena,
+                              const struct query *query,
+                              const char *name);

@@ -3,6 +3,9 @@
 #include <string.h>
 #include <strings.h>
 
+/* How much a search by the C library covers in the time of one comparison. */
+#define SEARCH_BYTES_PER_STEP 8u
+
 struct variable {
     const char *name;
     const char *value; /* NULL: the user's name */
@@ -75,6 +78,33 @@ static bool match_element(const char **pattern,
     return true;
 }
 
+static bool spend(const struct wildcard_syntax *syntax, size_t n_steps)
+{
+    if (syntax->n_steps_left == NULL) {
+        return true;
+    }
+    *syntax->n_steps_left -= (int64_t)n_steps;
+    return *syntax->n_steps_left >= 0;
+}
+
+/* The first position from `text` to `end` at which the pattern after a star may
+ * match, or NULL. */
+static const char *find_candidate(const char *pattern,
+                                  const char *text,
+                                  const char *end,
+                                  const struct wildcard_syntax *syntax)
+{
+    size_t size = syntax->ignores_case ? 0 : strcspn(pattern, "*?$");
+    const char *found;
+
+    if (pattern[size] == '\0' && size <= (size_t)(end - text)) {
+        text = end - size;
+    }
+    found = memmem(text, (size_t)(end - text), pattern, size);
+    size += (size_t)((found != NULL ? found : end) - text);
+    return spend(syntax, 1 + size / SEARCH_BYTES_PER_STEP) ? found : NULL;
+}
+
 /* After a mismatch, only the last star has to take more of the text: whatever
  * an earlier star could take, the last one can take as well. */
 bool wildcard_match(const char *pattern,
@@ -83,21 +113,29 @@ bool wildcard_match(const char *pattern,
 {
     const char *after_star = NULL;
     const char *star_end = NULL; /* of the text that the last star has taken */
+    const char *end = NULL;
 
-    while (*pattern != '\0' || *text != '\0') {
+    while ((*pattern != '\0' || *text != '\0') && spend(syntax, 1)) {
         if (*pattern == '*' && syntax->has_wildcards) {
-            after_star = ++pattern;
-            star_end = text;
-        } else if (!match_element(&pattern, &text, syntax)) {
-            if (after_star == NULL || *star_end == '\0') {
-                return false;
-            }
-            star_end = skip_character(star_end);
-            pattern = after_star;
-            text = star_end;
+            after_star = pattern + 1;
+        } else if (match_element(&pattern, &text, syntax)) {
+            continue;
+        } else if (after_star == NULL || *star_end == '\0') {
+            return false;
+        } else {
+            text = skip_character(star_end);
+        }
+        if (end == NULL) {
+            end = text + strlen(text);
+            (void)spend(syntax, (size_t)(end - text) / SEARCH_BYTES_PER_STEP);
+        }
+        pattern = after_star;
+        text = star_end = find_candidate(pattern, text, end, syntax);
+        if (text == NULL) {
+            return false;
         }
     }
-    return true;
+    return *pattern == '\0' && *text == '\0';
 }
 
 bool wildcard_match_any_case(const char *pattern, const char *text)

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Zero-initialized: an exact comparison. */
 struct wildcard_syntax {
@@ -13,6 +14,9 @@ struct wildcard_syntax {
      * stand for these characters. */
     bool has_variables;
     const char *user; /* borrowed; NULL: the first two match nothing */
+    /* Borrowed; NULL: no limit. Matching subtracts about one for each character
+     * that it compares. If this becomes negative, the result is meaningless. */
+    int64_t *n_steps_left;
 };
 
 bool wildcard_match(const char *pattern,

@@ -64,6 +64,7 @@ struct s3_request {
 
     /* Private to gateway/access/: the policy that was parsed last, or NULL. */
     const struct bucket_policy *policy;
+    int64_t n_policy_steps; /* spent on policies so far */
 
     /* Private: see gateway/protocol/reply.h. */
     const char *error_message;

@@ -156,6 +156,9 @@ static bool check_cors(const struct fuzz_input *input)
 
 static bool check_wildcards(void)
 {
+    const struct wildcard_syntax syntax = { .has_wildcards = true,
+                                            .ignores_case =
+                                                fuzz_below(2) == 0 };
     char pattern[9] = "", text[9] = "";
 
     for (size_t i = fuzz_below(sizeof(pattern)); i > 0; i--) {
@@ -164,7 +167,7 @@ static bool check_wildcards(void)
     for (size_t i = fuzz_below(sizeof(text)); i > 0; i--) {
         text[i - 1] = "ab*"[fuzz_below(3)];
     }
-    return wildcard_match_any_case(pattern, text) ==
+    return wildcard_match(pattern, text, &syntax) ==
                (fnmatch(pattern, text, 0) == 0) ||
            fuzz_fail("%s against %s", pattern, text);
 }

@@ -20,7 +20,7 @@
 #define ANY_ACTION "'Action':'s3:*',"
 #define ANYTHING   "'Resource':'*'"
 
-/* Ann gets b/docs/a from 10.1.2.3 without TLS, on 2020-06-01 at noon. */
+/* Ann copies b/docs/a from 10.1.2.3 without TLS, on 2020-06-01 at noon. */
 static struct arena arena;
 static struct sockaddr_in peer;
 static struct http_request http;
@@ -51,6 +51,7 @@ static void set_up(void)
                                   .peer = (struct sockaddr *)&peer };
     request = (struct s3_request){ .http = &http,
                                    .arena = &arena,
+                                   .operation = S3_OP_COPY_OBJECT,
                                    .time_ns = 1591012800 * NS_PER_S,
                                    .params = &max_keys,
                                    .n_params = 1,
@@ -324,6 +325,23 @@ START_TEST(the_age_of_a_signature_is_in_milliseconds)
 }
 END_TEST
 
+START_TEST(a_request_that_needs_too_much_work_is_denied)
+{
+    static const char format[] =
+        "'StringNotLike':{'s3:prefix':'*%s%015000d1*'}";
+
+    query.prefix = arena_printf(&arena, "%030000d", 0);
+    ck_assert_int_eq(
+        evaluate(with_condition(ALLOW, arena_printf(&arena, format, "", 0))),
+        POLICY_ALLOW);
+    ck_assert_int_eq(
+        evaluate(with_condition(ALLOW, arena_printf(&arena, format, "?", 0))),
+        POLICY_DENY);
+    /* The limit is for the whole request. */
+    ck_assert_int_eq(evaluate(with_condition(ALLOW, "")), POLICY_DENY);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("bucket_policy");
@@ -347,6 +365,7 @@ int main(void)
                         only_named_users_and_small_networks_are_not_public, 0,
                         N_ITEMS(public_conditions));
     tcase_add_test(tcase, the_age_of_a_signature_is_in_milliseconds);
+    tcase_add_test(tcase, a_request_that_needs_too_much_work_is_denied);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
