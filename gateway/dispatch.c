@@ -7,6 +7,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/auth/users.h"
 #include "gateway/bucket/handlers.h"
+#include "gateway/http/connection.h"
 #include "gateway/multipart/handlers.h"
 #include "gateway/object/handlers.h"
 #include "gateway/protocol/route.h"
@@ -111,8 +112,24 @@ static void add_cors_headers_to_refusal(const struct s3_request *request)
     }
 }
 
+/* Signed requests may have all connections, so only the others claim theirs. */
+static enum s3_error claim_connection(struct s3_request *request,
+                                      struct quota *connections)
+{
+    bool is_signed = request->user != NULL;
+
+    if (!is_signed && !quota_claim(connections, request, 1)) {
+        return s3_fail(request, S3_SLOW_DOWN,
+                       "Too many anonymous requests are in progress.");
+    }
+    connection_set_state(request->http->connection,
+                         is_signed ? CONNECTION_SIGNED : CONNECTION_ANONYMOUS);
+    return S3_OK;
+}
+
 enum s3_error dispatch(struct s3_request *request,
                        const struct gateway_options *options,
+                       struct quota *connections,
                        struct memory_pool *memory)
 {
     enum s3_error error = admit(request, options->region);
@@ -127,7 +144,10 @@ enum s3_error dispatch(struct s3_request *request,
         error = access_authorize(request);
     }
     if (error == S3_OK) {
-        error = memory_reserve(memory, request);
+        error = claim_connection(request, connections);
+    }
+    if (error == S3_OK) {
+        error = memory_reserve_on_demand(memory, request);
     }
     return error == S3_OK ? handlers[request->operation](request) : error;
 }

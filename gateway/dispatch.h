@@ -9,4 +9,5 @@
  * that of an s3_handler. */
 MUST_CHECK enum s3_error dispatch(struct s3_request *request,
                                   const struct gateway_options *options,
+                                  struct quota *connections,
                                   struct memory_pool *memory);

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
 #include "common/resident.h"
 
 #include "gateway/http/server.h"
@@ -19,15 +18,13 @@
 
 /* Bytes of memory for each byte of an XML body: the body, the parser's copy,
  * the tree and the response. A connection's own share covers a small body. */
-#define XML_SIZE_FACTOR     8u
-#define SMALL_BODY_SIZE_MAX 4096u
+#define XML_SIZE_FACTOR 8u
 
 #define TRIM_PERIOD_MS 100
 
 struct reservation {
-    struct memory_pool *pool; /* borrowed */
     uint64_t size;
-    uint64_t body_size; /* `size` if that is for a body, or else 0 */
+    bool is_for_body;
 };
 
 struct memory_shares memory_divide(uint64_t total)
@@ -47,23 +44,22 @@ struct memory_shares memory_divide(uint64_t total)
 
 void memory_pool_init(struct memory_pool *pool, uint64_t size, int64_t wait_ms)
 {
-    *pool = (struct memory_pool){ .size = size, .wait_ms = wait_ms };
-    pthread_mutex_init(&pool->lock, NULL);
-    clock_cond_init(&pool->released);
+    assert(size >= 2 * LISTING_SIZE);
+    quota_init(&pool->documents, size, wait_ms);
+    quota_init(&pool->bodies, size - MAX(size / 4, LISTING_SIZE), wait_ms);
 }
 
 void memory_pool_close(struct memory_pool *pool)
 {
-    assert(pool->used == 0);
-    pthread_cond_destroy(&pool->released);
-    pthread_mutex_destroy(&pool->lock);
+    quota_close(&pool->bodies);
+    quota_close(&pool->documents);
 }
 
-static struct reservation estimate(struct memory_pool *pool,
+static struct reservation estimate(const struct memory_pool *pool,
                                    const struct s3_request *request)
 {
     uint64_t body_size = MIN(request->http->body_size, XML_SIZE_MAX);
-    struct reservation reservation = { .pool = pool };
+    struct reservation reservation = { 0 };
 
     switch (request->operation) {
     case S3_OP_PUT_OBJECT:
@@ -79,69 +75,45 @@ static struct reservation estimate(struct memory_pool *pool,
         reservation.size = LISTING_SIZE;
         break;
     default:
-        if (body_size > SMALL_BODY_SIZE_MAX) {
-            reservation.size = MIN(XML_SIZE_FACTOR * body_size, pool->size / 2);
-            reservation.body_size = reservation.size;
+        if (body_size > S3_SMALL_BODY_SIZE_MAX) {
+            reservation.size =
+                MIN(XML_SIZE_FACTOR * body_size, pool->documents.size / 2);
+            reservation.is_for_body = true;
         }
     }
     return reservation;
 }
 
-static void release(void *context)
-{
-    const struct reservation *reservation = context;
-    struct memory_pool *pool = reservation->pool;
-
-    pthread_mutex_lock(&pool->lock);
-    pool->used -= reservation->size;
-    pool->used_by_bodies -= reservation->body_size;
-    pthread_cond_broadcast(&pool->released);
-    pthread_mutex_unlock(&pool->lock);
-}
-
-static bool fits_locked(const struct reservation *reservation)
-{
-    const struct memory_pool *pool = reservation->pool;
-    uint64_t for_listings = MAX(pool->size / 4, LISTING_SIZE);
-
-    return pool->used + reservation->size <= pool->size &&
-           pool->used_by_bodies + reservation->body_size + for_listings <=
-               pool->size;
-}
-
-static bool acquire(const struct reservation *reservation)
-{
-    struct memory_pool *pool = reservation->pool;
-    int64_t until_ms = clock_mono_ms() + pool->wait_ms;
-    bool is_in_time = true;
-
-    pthread_mutex_lock(&pool->lock);
-    while (!fits_locked(reservation) && is_in_time) {
-        is_in_time = clock_cond_wait(&pool->released, &pool->lock, until_ms);
-    }
-    if (is_in_time) {
-        pool->used += reservation->size;
-        pool->used_by_bodies += reservation->body_size;
-    }
-    pthread_mutex_unlock(&pool->lock);
-    return is_in_time;
-}
-
 enum s3_error memory_reserve(struct memory_pool *pool,
                              struct s3_request *request)
 {
-    struct reservation *reservation =
-        ARENA_NEW(request->arena, struct reservation, 1);
+    struct reservation needed = estimate(pool, request);
 
-    *reservation = estimate(pool, request);
-    if (reservation->size == 0) {
+    if (needed.size == 0) {
         return S3_OK;
     }
-    if (!acquire(reservation)) {
+    if ((needed.is_for_body &&
+         !quota_claim(&pool->bodies, request, needed.size)) ||
+        !quota_claim(&pool->documents, request, needed.size)) {
         return s3_fail(request, S3_SLOW_DOWN,
                        "The gateway has no memory free for this request.");
     }
-    arena_defer(request->arena, release, reservation);
+    return S3_OK;
+}
+
+static enum s3_error reserve_for_body(void *pool, struct s3_request *request)
+{
+    return memory_reserve(pool, request);
+}
+
+enum s3_error memory_reserve_on_demand(struct memory_pool *pool,
+                                       struct s3_request *request)
+{
+    if (!estimate(pool, request).is_for_body) {
+        return memory_reserve(pool, request);
+    }
+    request->on_large_body = reserve_for_body;
+    request->large_body_context = pool;
     return S3_OK;
 }
 

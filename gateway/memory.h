@@ -15,12 +15,12 @@
  * when the process nears the total. */
 #pragma once
 
-#include <pthread.h>
 #include <stdint.h>
 
 #include "common/thread/worker.h"
 
 #include "gateway/protocol/request.h"
+#include "gateway/quota.h"
 
 #define MEMORY_MIN (UINT64_C(128) << 20)
 #define MEMORY_MAX (UINT64_C(64) << 30)
@@ -36,21 +36,22 @@ struct memory_shares memory_divide(uint64_t total);
 
 /* The memory for documents. Thread-safe. */
 struct memory_pool {
-    uint64_t size;
-    int64_t wait_ms;
-    pthread_mutex_t lock;
-    pthread_cond_t released;
-    uint64_t used;           /* guarded by lock */
-    uint64_t used_by_bodies; /* guarded by lock: a part of `used` */
+    struct quota documents;
+    struct quota bodies; /* a part of `documents`; claimed first */
 };
 
 void memory_pool_init(struct memory_pool *pool, uint64_t size, int64_t wait_ms);
 void memory_pool_close(struct memory_pool *pool);
 
 /* Reserve what a routed request needs, until its arena is closed. Most requests
- * need nothing. Errors: S3_SLOW_DOWN after `wait_ms` */
+ * need nothing. Errors: S3_SLOW_DOWN, see quota_claim() */
 MUST_CHECK enum s3_error memory_reserve(struct memory_pool *pool,
                                         struct s3_request *request);
+
+/* Call memory_reserve() now for a listing, and otherwise once more than a small
+ * body has been read. Announcing a body thus reserves nothing. */
+MUST_CHECK enum s3_error memory_reserve_on_demand(struct memory_pool *pool,
+                                                  struct s3_request *request);
 
 /* The thread that returns freed memory. */
 struct memory_trimmer {

@@ -4,6 +4,7 @@ gateway_sources = files(
   'dispatch.c',
   'memory.c',
   'options.c',
+  'quota.c',
   'request_metrics.c',
   'service.c',
   'usage.c',

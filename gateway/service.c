@@ -26,6 +26,9 @@
 #define PEM_SIZE_MAX          (64u << 10)
 #define FAILURE_LOG_PERIOD_MS 1000
 
+/* See gateway/http/connection.h. */
+#define PATIENCE_MS 1000
+
 struct service {
     const struct gateway_options *options; /* borrowed */
     const struct backend *backend;         /* atomic, borrowed; may be NULL */
@@ -34,6 +37,7 @@ struct service {
     struct arena arena;                    /* for the TLS files and `address` */
     const char *address; /* in `arena`: see service_address() */
     int64_t https_ends_s;
+    struct quota connections;
     struct memory_pool memory;
     struct memory_trimmer trimmer;
     struct access_log access_log;
@@ -132,7 +136,7 @@ static enum s3_error serve_s3(struct service *service,
         options->region != NULL ? options->region : DEFAULT_REGION;
     request->users = backend->users;
     request->store = backend->store;
-    return dispatch(request, options, &service->memory);
+    return dispatch(request, options, &service->connections, &service->memory);
 }
 
 /* With a virtual host, the path is a key like any other. */
@@ -237,6 +241,7 @@ static int start_server(struct service *service, struct errmsg *msg)
         .address = options->listen,
         .connections_max = options->max_connections,
         .idle_ms = options->idle_timeout_ms,
+        .patience_ms = PATIENCE_MS,
         .handle = handle_request,
         .context = service,
     };
@@ -287,6 +292,8 @@ int service_new(const struct gateway_options *options,
     /* Request ids of different gateways and runs then practically never meet.
      */
     service->next_request_number = mix64((uint64_t)clock_real_ns());
+    quota_init(&service->connections, options->max_connections,
+               options->timeout_ms);
     memory_pool_init(&service->memory,
                      memory_divide(options->memory).documents_size,
                      options->timeout_ms);
@@ -326,6 +333,7 @@ void service_free(struct service *service)
         access_log_close(&service->access_log);
         memory_trimmer_stop(&service->trimmer);
         memory_pool_close(&service->memory);
+        quota_close(&service->connections);
         arena_close(&service->arena);
         free(service);
     }

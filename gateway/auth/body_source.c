@@ -5,9 +5,16 @@ static enum s3_error read_http(struct body_source *source,
                                const void **ret_data,
                                size_t *ret_size)
 {
-    int rc = http_read(source->request->http, size_max, ret_data, ret_size);
+    struct s3_request *request = source->request;
+    int rc = http_read(request->http, size_max, ret_data, ret_size);
+    enum s3_error error = rc == 0 ? S3_OK : s3_fail_errno(request, rc);
 
-    return rc == 0 ? S3_OK : s3_fail_errno(source->request, rc);
+    if (error == S3_OK && request->on_large_body != NULL &&
+        request->http->n_received > S3_SMALL_BODY_SIZE_MAX) {
+        error = request->on_large_body(request->large_body_context, request);
+        request->on_large_body = NULL;
+    }
+    return error;
 }
 
 struct body_source *body_source_http(struct s3_request *request)

@@ -383,6 +383,9 @@ static void run_handler(void *context)
     struct exchange *exchange = context;
 
     exchange->config->handle(exchange->config->context, &exchange->request);
+    if (exchange->request.status >= MHD_HTTP_BAD_REQUEST) {
+        connection_set_state(exchange->connection, CONNECTION_UNAUTHORIZED);
+    }
 }
 
 /* Whether a response that is ready should be sent without reading the body. */
@@ -455,6 +458,7 @@ struct exchange *exchange_new(const struct http_server_config *config,
     exchange->mhd = mhd;
     exchange->connection = connection;
     exchange->request.arena = &exchange->arena;
+    exchange->request.connection = connection;
     exchange->request.peer = info->client_addr;
     exchange->request.is_tls = config->tls_key != NULL;
     exchange->request.tls_version = tls_version(mhd);

@@ -46,9 +46,10 @@ struct http_request {
     const char *query;   /* as sent, without the '?'; "" if there is none */
     const struct http_header *headers; /* in order; see head_join_lists() */
     size_t n_headers;
-    uint64_t body_size;          /* 0 without a body; or HTTP_SIZE_UNKNOWN */
-    const struct sockaddr *peer; /* AF_INET or AF_INET6 */
-    const char *tls_version;     /* "1.2" or "1.3"; NULL without TLS */
+    uint64_t body_size;            /* 0 without a body; or HTTP_SIZE_UNKNOWN */
+    struct connection *connection; /* borrowed; see gateway/http/connection.h */
+    const struct sockaddr *peer;   /* AF_INET or AF_INET6 */
+    const char *tls_version;       /* "1.2" or "1.3"; NULL without TLS */
     bool is_tls;
     enum http_flaw flaw;
 

@@ -176,8 +176,9 @@ int http_server_new(const struct http_server_config *config,
     server->listener = (struct listener){ .connections = &server->connections,
                                           .on_accept = on_accept,
                                           .context = server };
-    rc = connection_set_init(&server->connections, config->connections_max,
-                             config->idle_ms);
+    rc = connection_set_init(
+        &server->connections, config->connections_max, config->idle_ms,
+        config->patience_ms > 0 ? config->patience_ms : config->idle_ms);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         goto fail;

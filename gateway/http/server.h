@@ -20,6 +20,7 @@ struct http_server_config {
     const char *tls_key;         /* in PEM format; NULL: no TLS */
     unsigned connections_max;    /* further clients wait to be accepted */
     int64_t idle_ms;             /* see gateway/http/connection.h */
+    int64_t patience_ms;         /* see there, too; 0: `idle_ms` */
 
     /* Serve a request, and respond to it even if it has a flaw. Runs on many
      * threads at once. */

@@ -18,6 +18,8 @@
 
 #define S3_KEY_SIZE_MAX 1024u
 
+#define S3_SMALL_BODY_SIZE_MAX 4096u
+
 /* A query parameter, decoded. */
 struct s3_param {
     const char *name;
@@ -61,6 +63,11 @@ struct s3_request {
 
     /* NULL for ListBuckets and CreateBucket. */
     struct bucket *bucket;
+
+    /* Called once, when more than S3_SMALL_BODY_SIZE_MAX bytes of the body have
+     * arrived. An error fails that read. May be NULL. */
+    enum s3_error (*on_large_body)(void *context, struct s3_request *request);
+    void *large_body_context;
 
     /* Private to gateway/access/: the policy that was parsed last, or NULL. */
     const struct bucket_policy *policy;

@@ -266,6 +266,11 @@ class Policies(AccessTestCase):
                          [("keep", "AccessDenied"), ("tmp/b", "AccessDenied")])
         self.assertEqual(self.keys(), ["keep", "tmp/b"])
 
+    def test_a_bulk_deletion_that_nothing_allows_is_refused_unread(self):
+        self.set_policy(self.statement("Allow", "s3:GetObject"),
+                        self.statement("Allow", "s3:*", principal=self.other_user.name))
+        self.assertAllDenied(None, [("POST", "?delete")])
+
     def test_a_form_is_checked_with_its_key(self):
         def post(key):
             body = (f'--x\r\nContent-Disposition: form-data; name="key"\r\n\r\n{key}\r\n'

@@ -33,12 +33,12 @@ def is_refused(port):
 
 
 class ServerTestCase(s3test.TestCase):
-    def send_head(self, url, headers):
-        """Send the head of a PUT, and return the socket."""
+    def send_head(self, url, headers, method="PUT"):
+        """Send the head of a request, and return the socket."""
         parts = urllib.parse.urlsplit(url)
         connection = socket.create_connection((parts.hostname, parts.port), TIMEOUT)
         self.enterContext(connection)
-        lines = [f"PUT {parts.path} HTTP/1.1", f"Host: {parts.netloc}"]
+        lines = [f"{method} {url.partition(parts.netloc)[2]} HTTP/1.1", f"Host: {parts.netloc}"]
         lines += [f"{name}: {value}" for name, value in headers.items()]
         connection.sendall("\r\n".join([*lines, "", ""]).encode())
         return connection
@@ -208,6 +208,43 @@ class Options(ServerTestCase):
         self.assertEqual(sizes, {len(body)})
         if not is_sanitized:
             self.assertLess(peak, limit)
+
+
+class StalledClients(ServerTestCase):
+    """No timeout ends the stalled requests: the gateway must cut them to make room."""
+
+    def setUp(self):
+        self.bucket = self.new_bucket(ACL="public-read-write")
+        self.endpoint = self.enterContext(s3test.Gateway(
+            "--max-connections", "8", "--idle-timeout", "1h")).endpoint
+
+    def stall(self, method, target, user, n_sent):
+        url = f"{self.endpoint}/{self.bucket}{target}"
+        headers = {"Content-Length": str(2 * MIB)}
+        connection = self.send_head(url, s3test.sign(user, method, url, headers) if user
+                                    else headers, method)
+        connection.sendall(b" " * n_sent)
+
+    def test_uploads_make_room_for_the_health_check(self):
+        for user in [self.user] * 8 + [None] * 8:
+            self.stall("PUT", "/key", user, 1)
+        self.assertEqual(request("GET", "/-/health", endpoint=self.endpoint).status, 200)
+
+    def test_anonymous_requests_get_a_quarter_of_the_connections(self):
+        headers = {"Content-Length": "1", "Expect": "100-continue"}
+        connections = []
+        for _ in range(3):
+            connections.append(self.send_head(f"{self.endpoint}/{self.bucket}/key", headers))
+            self.assertIn(b" 100 ", connections[-1].recv(100))
+        self.assertEqual(connections[0].recv(100), b"")
+
+    def test_xml_bodies_release_their_memory(self):
+        for user in [self.user] * 3 + [None] * 2:
+            self.stall("POST", "?delete", user, 10000)
+        self.put("key")
+        body = b"<Delete><Object><Key>key</Key></Object></Delete>".ljust(2 * MIB)
+        response = request("POST", f"/{self.bucket}?delete", {}, body, self.user, self.endpoint)
+        self.assertEqual((response.status, self.keys()), (200, []))
 
 
 class LifeCycle(ServerTestCase):

@@ -9,6 +9,7 @@
 #include "common/fd_io.h"
 #include "tests/run_suite.h"
 
+#include "gateway/http/connection.h"
 #include "gateway/http/server.h"
 #include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
@@ -21,7 +22,8 @@
 
 static struct arena arena;
 static struct http_server *server;
-static int n_reset; /* atomic: handlers that have seen -ECONNRESET */
+static int64_t patience_ms; /* of the next server */
+static int n_reset;         /* atomic: handlers that have seen -ECONNRESET */
 
 static void count_reset(int rc)
 {
@@ -86,6 +88,7 @@ static void handle(void *context, struct http_request *request)
     const char *path = request->path;
 
     (void)context;
+    connection_set_state(request->connection, CONNECTION_SIGNED);
     if (request->flaw != HTTP_FLAW_NONE) {
         http_respond(request, 400, "flaw", 4);
     } else if (strcmp(path, "/echo") == 0) {
@@ -117,6 +120,7 @@ static void start(unsigned connections_max, int64_t idle_ms)
         .address = "127.0.0.1:0",
         .connections_max = connections_max,
         .idle_ms = idle_ms,
+        .patience_ms = patience_ms,
         .handle = handle,
     };
     struct errmsg msg = { "" };
@@ -128,6 +132,7 @@ static void start(unsigned connections_max, int64_t idle_ms)
 static void setup(void)
 {
     n_reset = 0;
+    patience_ms = 0;
     start(16, LONG_MS);
 }
 
@@ -426,6 +431,46 @@ START_TEST(stopping_ends_paused_handlers)
 }
 END_TEST
 
+START_TEST(only_a_refused_request_is_cut_while_there_is_room)
+{
+    int admitted, refused;
+
+    patience_ms = 50;
+    start(16, LONG_MS);
+    admitted = open_with(ECHO_HEAD EXPECT);
+    (void)expect(admitted, "100", "\r\n\r\n");
+    refused = open_with("PUT /refuse HTTP/1.1\r\nContent-Length: 5\r\n\r\n");
+    ck_assert_str_eq(get(refused, NULL), "");
+    put(admitted, "hello");
+    (void)expect(admitted, "200", "hello");
+}
+END_TEST
+
+START_TEST(a_trickling_body_makes_room)
+{
+    int slow, next;
+
+    patience_ms = 50;
+    start(1, LONG_MS);
+    slow = open_with("PUT /echo HTTP/1.1\r\nContent-Length: 99999\r\n" EXPECT);
+    (void)expect(slow, "100", "\r\n\r\n");
+    next = open_with(ECHO_HEAD "\r\nhello");
+    while (send(slow, "X", 1, MSG_NOSIGNAL) == 1) {
+        (void)usleep(10000);
+    }
+    (void)expect(next, "200", "hello");
+}
+END_TEST
+
+START_TEST(an_unread_download_makes_room)
+{
+    patience_ms = 50;
+    start(1, LONG_MS);
+    (void)expect(open_with("GET /endless HTTP/1.1\r\n\r\n"), "200", "\r\n\r\n");
+    (void)expect(open_with(ECHO_HEAD "\r\nhello"), "200", "hello");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("http_server");
@@ -453,6 +498,9 @@ int main(void)
     tcase_add_test(tcase, clients_beyond_the_limit_wait_for_their_turn);
     tcase_add_test(tcase, draining_lets_a_request_finish);
     tcase_add_test(tcase, stopping_ends_paused_handlers);
+    tcase_add_test(tcase, only_a_refused_request_is_cut_while_there_is_room);
+    tcase_add_test(tcase, a_trickling_body_makes_room);
+    tcase_add_test(tcase, an_unread_download_makes_room);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
