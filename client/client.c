@@ -172,11 +172,11 @@ static int flush_deferred(void *context, uint64_t ino)
 }
 
 /* session_config.deferred */
-static void deferred(void *context)
+static void deferred(void *context, size_t n_queued)
 {
     struct client *client = context;
 
-    leases_op_deferred(client->leases);
+    leases_op_deferred(client->leases, n_queued);
 }
 
 /* session_config.refused */

@@ -14,10 +14,13 @@
 #include "client/lease/leases_internal.h"
 
 /* Number of deferred ops that triggers a round before
- * leases_config.writeback_ms has passed; and the polling interval while there
- * are any. */
-#define OPS_MANY 2048u
-#define TICK_MS  250
+ * leases_config.writeback_ms has passed. They fill two messages, which the
+ * shard applies while the program goes on, so its next flush has little to wait
+ * for. */
+#define OPS_MANY 512u
+
+/* The polling interval while there are deferred ops. */
+#define TICK_MS 250
 
 /* How long a thread waits for a round if shards are unreachable or it needs
  * only one shard; and how often it checks that. */
@@ -34,8 +37,8 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     struct flush_state *flush_state = &leases->flush_state;
     size_t n = session_n_deferred(leases->config.session);
     int64_t now_ms = clock_mono_ms();
-    bool is_due = n > OPS_MANY || (n > 0 && now_ms - leases->flushed_ms >=
-                                                leases->config.writeback_ms);
+    bool is_due = n >= OPS_MANY || (n > 0 && now_ms - leases->flushed_ms >=
+                                                 leases->config.writeback_ms);
     bool begins;
 
     (void)pthread_mutex_lock(&leases->lock);
@@ -84,10 +87,11 @@ static int64_t write_back(void *context)
     return leases->was_clean ? WORKER_NO_TIMER : TICK_MS;
 }
 
-void leases_op_deferred(struct leases *leases)
+void leases_op_deferred(struct leases *leases, size_t n_queued)
 {
     if (leases != NULL) {
-        worker_wake_in(&leases->writeback, TICK_MS);
+        worker_wake_in(&leases->writeback,
+                       n_queued % OPS_MANY == 0 ? 0 : TICK_MS);
         lease_trim_schedule(leases); /* the op may have added a name */
     }
 }

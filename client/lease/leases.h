@@ -109,7 +109,7 @@ void leases_release_locks(struct leases *leases, uint64_t ino);
 void leases_session_lost(struct leases *leases);
 
 /* The session_config.deferred callback: schedule the writeback. */
-void leases_op_deferred(struct leases *leases);
+void leases_op_deferred(struct leases *leases, size_t n_queued);
 
 /* The session_config.refused callback: the shard has rejected a deferred op, so
  * drop the local state that depends on it. */

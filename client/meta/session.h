@@ -37,9 +37,9 @@ struct session_config {
     /* Whether the victim of a deferred unlink is still in use when the op is
      * sent. Must not call the session. May be NULL. */
     bool (*is_referenced)(void *context, uint64_t ino);
-    /* Called when an op has been deferred. Must not call the session. May be
-     * NULL. */
-    void (*deferred)(void *context);
+    /* Called when an op has been deferred, with the length of its queue. Must
+     * not call the session. May be NULL. */
+    void (*deferred)(void *context, size_t n_queued);
     /* Called when a shard rejects a deferred op with `rc` (a negative errno),
      * after the application's call has returned success. Must not call the
      * session. NULL if nothing is deferred. */

@@ -146,7 +146,7 @@ static void insert_locked(struct session *session,
     shard->n_deferred++;
     count_concerns_locked(session, deferred, true);
     if (session->config.deferred != NULL) {
-        session->config.deferred(session->config.context);
+        session->config.deferred(session->config.context, shard->n_deferred);
     }
 }
 

@@ -19,6 +19,7 @@ unsigned n_commits;
 uint32_t committed;
 uint64_t exposed;
 int64_t timeout_ms = 5000;
+int64_t writeback_ms = 1000;
 size_t n_shards = 1;
 int listing_error;
 
@@ -129,10 +130,10 @@ static void alive(void *context, int64_t until_ms)
     (void)until_ms; /* the fake's sessions live for milliseconds */
 }
 
-static void deferred(void *context)
+static void deferred(void *context, size_t n_queued)
 {
     (void)context;
-    leases_op_deferred(leases);
+    leases_op_deferred(leases, n_queued);
 }
 
 static void refused(void *context, const Gabion__Op *op, int rc)
@@ -172,7 +173,8 @@ void set_up(void)
                                              .flush_deferred = flush_deferred,
                                              .alive = alive,
                                              .lost = lost };
-    struct leases_config leases_config = { .root = 1, .writeback_ms = 1000 };
+    struct leases_config leases_config = { .root = 1,
+                                           .writeback_ms = writeback_ms };
     struct errmsg msg = { "" };
 
     when_committing = NULL;

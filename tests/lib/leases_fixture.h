@@ -22,6 +22,7 @@ extern unsigned n_commits;            /* of bytes; atomic */
 extern uint32_t committed;            /* of which shard, the last time */
 extern uint64_t exposed;              /* file whose bytes others may see now */
 extern int64_t timeout_ms;            /* of calls */
+extern int64_t writeback_ms;          /* read by set_up() */
 extern size_t n_shards;
 extern int listing_error;
 

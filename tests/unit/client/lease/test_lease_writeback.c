@@ -1,5 +1,6 @@
 /* The order in which a mount sends data and deferred ops, and what it does not
  * wait for. */
+#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -124,6 +125,28 @@ START_TEST(names_do_not_go_ahead_of_their_bytes)
 }
 END_TEST
 
+/* The shard applies them while the program goes on. */
+START_TEST(many_ops_are_sent_before_they_are_old)
+{
+    char name[16];
+
+    tear_down();
+    writeback_ms = 600000;
+    set_up();
+    writeback_ms = 1000;
+    know(DIR);
+    work_in(DIR);
+    for (unsigned i = 0; i < 512; i++) {
+        (void)snprintf(name, sizeof name, "%u", i);
+        know(900 + i);
+        ck_assert_int_eq(create(DIR, name, 900 + i), 0);
+    }
+    while (session_n_deferred(session) > 0) {
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease_writeback");
@@ -137,6 +160,7 @@ int main(void)
     tcase_add_test(tcase, a_shard_without_a_leader_keeps_no_bytes_from_others);
     tcase_add_test(tcase, a_question_waits_for_its_own_shard);
     tcase_add_test(tcase, names_do_not_go_ahead_of_their_bytes);
+    tcase_add_test(tcase, many_ops_are_sent_before_they_are_old);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
