@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 
@@ -16,10 +17,14 @@ struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
                       struct inode, link);
 }
 
+/* Files that were created together get different slots. Otherwise removing some
+ * of them would outdate the listed attributes of the next ones. */
 struct inode_history *inode_history_locked(struct inode_table *table,
                                            uint64_t ino)
 {
-    return &table->traces[mix64(ino) % INODE_HISTORY_SLOTS];
+    uint64_t first = mix64(ino - ino_sequence(ino));
+
+    return &table->traces[(first + ino) % INODE_HISTORY_SLOTS];
 }
 
 static struct inode *add_locked(struct inode_table *table, uint64_t ino)

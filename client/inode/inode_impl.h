@@ -130,6 +130,7 @@ struct inode {
     struct inode_pages pages;
     struct inode_name name;
     int64_t uncached_until_ms; /* see inode_name_watch_walks() */
+    unsigned n_walk_watches;   /* that have set uncached_until_ms */
 };
 
 struct inode_table {

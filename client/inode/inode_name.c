@@ -1,6 +1,7 @@
 #include "client/inode/inode_name.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
@@ -123,17 +124,39 @@ bool inode_name_take_outdated(struct inode *inode, int64_t since_ms)
 
 void inode_name_watch_walks(struct inode_table *table,
                             uint64_t directory,
-                            int64_t ms)
+                            int64_t until_ms)
 {
     struct inode *inode;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, directory);
     if (inode != NULL) {
-        inode->uncached_until_ms = clock_mono_ms() + ms;
+        if (clock_mono_ms() >= inode->uncached_until_ms) {
+            inode->n_walk_watches = 0;
+        }
+        inode->n_walk_watches++;
+        inode->uncached_until_ms = MAX(inode->uncached_until_ms, until_ms);
     }
     (void)pthread_mutex_unlock(&table->lock);
     inode_invalidate_kernel_attr(table, directory);
+}
+
+void inode_name_unwatch_walks(struct inode_table *table,
+                              uint64_t directory,
+                              int64_t until_ms)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, directory);
+    if (inode != NULL && inode->n_walk_watches > 0 &&
+        clock_mono_ms() < until_ms) {
+        inode->n_walk_watches--;
+        if (inode->n_walk_watches == 0) {
+            inode->uncached_until_ms = 0;
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
 }
 
 /* ------------------------------------------------------------------ SQLite */

@@ -30,10 +30,15 @@ void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp);
 bool inode_name_take_outdated(struct inode *inode, int64_t since_ms);
 
 /* Make the kernel request the directory's attributes whenever it resolves a
- * path through it, for the next `ms`. */
+ * path through it, until `until_ms`, a time of clock_mono_ms(). */
 void inode_name_watch_walks(struct inode_table *table,
                             uint64_t directory,
-                            int64_t ms);
+                            int64_t until_ms);
+
+/* End the watch with the same arguments early. Other watches continue. */
+void inode_name_unwatch_walks(struct inode_table *table,
+                              uint64_t directory,
+                              int64_t until_ms);
 
 /* Whether the inode is named NAME-shm, as the index of a SQLite write-ahead log
  * is (client/fs_wal.c). */

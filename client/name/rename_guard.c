@@ -36,6 +36,12 @@ struct resolved {
     char name[NAME_MAX + 1]; /* if `ino` is not 0 */
 };
 
+/* The arguments of inode_name_watch_walks(). */
+struct walk_watch {
+    uint64_t directory; /* 0: none */
+    int64_t until_ms;
+};
+
 struct thread {
     struct hash_link link;
     TAILQ_ENTRY(thread) recent_link;
@@ -44,6 +50,7 @@ struct thread {
     enum rename_guard_verdict repeat; /* if `last` is requested again at once */
     uint64_t refused_hash;            /* until the repeated call gets there */
     int64_t refused_ms;               /* of the last refusal; 0: none */
+    struct walk_watch watch;          /* needed until its next lookup */
 };
 
 struct removal {
@@ -66,7 +73,8 @@ struct history {
     enum rename_guard_verdict repeat;
     bool is_retry;    /* the call is repeated because of this name */
     bool was_refused; /* the call may have been repeated because of any name */
-    struct resolved source; /* by rule 1, unless its `ino` is 0 */
+    struct resolved source;  /* by rule 1, unless its `ino` is 0 */
+    struct walk_watch watch; /* that this lookup ends */
 };
 
 int rename_guard_new(struct inode_table *inodes,
@@ -186,6 +194,8 @@ static void record(struct rename_guard *guard,
     ret_history->is_retry =
         ret_history->was_refused && thread->refused_hash == hash;
     ret_history->source.ino = 0;
+    ret_history->watch = thread->watch;
+    thread->watch.directory = 0;
     set_last_locked(guard, thread, lookup, hash);
     if (lookup->thread != 0 && has_source_locked(guard, thread)) {
         ret_history->source = thread->before;
@@ -199,14 +209,18 @@ static void record(struct rename_guard *guard,
 
 /* Correct the record of a lookup that has not passed. */
 static void record_verdict(struct rename_guard *guard,
-                           uint32_t id,
+                           const struct rename_guard_lookup *lookup,
                            enum rename_guard_verdict verdict,
                            bool is_repeat)
 {
+    const struct walk_watch watch = { lookup->parent,
+                                      clock_mono_ms() + STALL_MS };
     struct thread *thread;
 
+    inode_name_watch_walks(guard->inodes, watch.directory, watch.until_ms);
     (void)pthread_mutex_lock(&guard->lock);
-    thread = use_locked(guard, id);
+    thread = use_locked(guard, lookup->thread);
+    thread->watch = watch;
     thread->before.ino = 0;
     thread->last.ino = 0;
     thread->repeat = is_repeat ? RENAME_GUARD_PASS : verdict;
@@ -290,14 +304,17 @@ enum rename_guard_verdict rename_guard_check(
     struct history history;
 
     record(guard, lookup, hash, &history);
+    if (history.watch.directory != 0) {
+        inode_name_unwatch_walks(guard->inodes, history.watch.directory,
+                                 history.watch.until_ms);
+    }
     if (lookup->inode == NULL) {
         return RENAME_GUARD_PASS;
     }
     verdict = decide(lookup, &history, hash);
     if (verdict != RENAME_GUARD_PASS) {
-        record_verdict(guard, lookup->thread, verdict,
+        record_verdict(guard, lookup, verdict,
                        history.repeat != RENAME_GUARD_PASS);
-        inode_name_watch_walks(guard->inodes, lookup->parent, STALL_MS);
     } else if (lookup->thread == 0) { /* rule 2 stands in for rule 1 */
         inode_name_use(lookup->inode, lookup->parent, lookup->stamp);
     }

@@ -12,6 +12,7 @@
 #include "tests/run_suite.h"
 
 #include "client/inode/inode.h"
+#include "client/inode/inode_name.h"
 #include "client/name/name_hints.h"
 
 #define ATTR_MS 60000
@@ -201,6 +202,41 @@ static int count_invalidation(void *context, uint64_t ino)
     ck_assert_uint_eq(ino, 7);
     return ++*n == 1 ? -ENOENT : 0;
 }
+
+/* rm -r would fetch the rest of a listing again and again. */
+START_TEST(forgotten_changes_do_not_outdate_the_next_inodes)
+{
+    inode_stamp listed = inode_table_now(table);
+
+    for (uint64_t ino = 100; ino < 10100; ino++) {
+        struct inode_change change;
+
+        ck_assert(inode_is_untouched(table, ino, listed));
+        inode_change_begin(table, ino, &change);
+        inode_change_end(&change, NULL);
+        ck_assert(!inode_is_untouched(table, ino, listed));
+    }
+    inode_put(inode);
+}
+END_TEST
+
+START_TEST(the_kernel_caches_attributes_again_after_the_last_watch)
+{
+    int64_t until_ms = clock_mono_ms() + 60000;
+    Gabion__Attr attr = some_attr(3);
+
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
+    inode_name_watch_walks(table, 7, until_ms);
+    inode_name_watch_walks(table, 7, until_ms);
+    inode_name_unwatch_walks(table, 7, until_ms);
+    inode_name_unwatch_walks(table, 7,
+                             clock_mono_ms()); /* one that has expired */
+    ck_assert_int_eq(inode_export_attr(inode, &attr), 0);
+    inode_name_unwatch_walks(table, 7, until_ms);
+    ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
+    inode_put(inode);
+}
+END_TEST
 
 START_TEST(attributes_are_fresh_only_under_a_lease)
 {
@@ -510,6 +546,9 @@ int main(void)
     tcase_add_test(tcase, overlapping_changes_leave_nothing_fresh);
     tcase_add_test(tcase, change_of_unknown_outcome_leaves_nothing_fresh);
     tcase_add_test(tcase, changes_outlive_being_forgotten);
+    tcase_add_test(tcase, forgotten_changes_do_not_outdate_the_next_inodes);
+    tcase_add_test(tcase,
+                   the_kernel_caches_attributes_again_after_the_last_watch);
     tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
     tcase_add_test(tcase, a_recall_may_overtake_the_answer_that_it_is_about);
     tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);
