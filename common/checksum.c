@@ -3,26 +3,7 @@
 #include <isa-l/crc.h>
 #include <limits.h>
 
-/* ISA-L 2.30 returns with the upper halves of the vector registers in use. On
- * x86 every SSE instruction after that is several times as slow, Jerasure's
- * above all (measured: 3 instead of 12 GB/s), until they are cleared. */
-#if defined(__x86_64__)
-__attribute__((target("avx"))) static void clear_upper_halves(void)
-{
-    __builtin_ia32_vzeroupper();
-}
-
-static void leave_vector_code(void)
-{
-    if (__builtin_cpu_supports("avx")) {
-        clear_upper_halves();
-    }
-}
-#else
-static void leave_vector_code(void)
-{
-}
-#endif
+#include "common/vector_state.h"
 
 /* Standard form. The vector registers are left as ISA-L leaves them. */
 static uint32_t crc_of(uint32_t previous, const void *data, size_t size)

@@ -3,30 +3,34 @@
  * decoding from that matrix times the inverse of the rows of the k blocks it
  * starts from.
  *
- * GF-Complete multiplies one source region into one target region per call. So
- * that k sources and all targets stay in the processor's cache between those
- * calls, blocks are walked in steps of STEP_BYTES. */
+ * Jerasure provides the matrices, which are part of the stored format. ISA-L
+ * applies them, because it computes all targets in one pass over the sources.
+ * Both use GF(2^8) with the polynomial 0x11d. */
 #include "common/object/ec.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <isa-l/erasure_code.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <gf_complete.h>
 #include <jerasure.h>
 #include <jerasure/galois.h>
 #include <jerasure/reed_sol.h>
 
-#define WORD_BITS  8
-#define STEP_BYTES ((size_t)16 << 10)
+#include "common/vector_state.h"
+
+#define WORD_BITS 8
+
+/* ec_init_tables() expands each factor to this many bytes. */
+#define TABLE_SIZE 32
 
 struct ec {
-    unsigned k;  /* data blocks per stripe */
-    unsigned m;  /* parity blocks per stripe */
-    gf_t *field; /* borrowed: Jerasure's own, never freed */
+    unsigned k; /* data blocks per stripe */
+    unsigned m; /* parity blocks per stripe */
     int coding[EC_M_MAX]
               [EC_K_MAX]; /* parity i = sum of coding[i][j] * data j */
 };
@@ -36,26 +40,22 @@ struct combination {
     unsigned n_targets;
     uint8_t *targets[EC_BLOCKS_MAX];      /* borrowed */
     int factors[EC_BLOCKS_MAX][EC_K_MAX]; /* per target and source */
-    const uint8_t *sources[EC_K_MAX];     /* borrowed: k of them */
+    uint8_t *sources[EC_K_MAX];           /* borrowed: k of them */
 };
 
 /* Jerasure fills its table of fields on first use, without a lock. Filling it
  * here once makes it read-only for all other callers. */
-static gf_t *shared_field(void)
+static bool init_field(void)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static bool ready;
-    gf_t *field = NULL;
+    bool is_ready;
 
     (void)pthread_mutex_lock(&lock);
-    if (!ready) {
-        ready = galois_init_default_field(WORD_BITS) == 0;
-    }
-    if (ready) {
-        field = galois_get_field_ptr(WORD_BITS);
-    }
+    ready = ready || galois_init_default_field(WORD_BITS) == 0;
+    is_ready = ready;
     (void)pthread_mutex_unlock(&lock);
-    return field;
+    return is_ready;
 }
 
 int ec_new(unsigned k, unsigned m, struct ec **ret_ec)
@@ -72,8 +72,7 @@ int ec_new(unsigned k, unsigned m, struct ec **ret_ec)
     }
     ec->k = k;
     ec->m = m;
-    ec->field = shared_field();
-    if (ec->field == NULL) {
+    if (!init_field()) {
         goto fail;
     }
     if (m > 0) {
@@ -109,43 +108,26 @@ unsigned ec_m(const struct ec *ec)
     return ec->m;
 }
 
-/* Compute bytes offset..offset+size-1 of one target. */
-static void combine_step(const struct ec *ec,
-                         const struct combination *c,
-                         unsigned target,
-                         size_t offset,
-                         size_t size)
-{
-    uint8_t *to = c->targets[target] + offset;
-    bool add = false;
-
-    for (unsigned j = 0; j < ec->k; j++) {
-        int factor = c->factors[target][j];
-        /* GF-Complete takes sources without const but only reads them. */
-        void *from = (void *)(uintptr_t)(c->sources[j] + offset);
-
-        if (factor == 0) {
-            continue;
-        }
-        ec->field->multiply_region.w32(ec->field, from, to, (gf_val_32_t)factor,
-                                       (int)size, add);
-        add = true;
-    }
-    assert(add); /* a row of zeros would make the code singular */
-}
-
 static void combine(const struct ec *ec,
-                    const struct combination *c,
+                    struct combination *c,
                     size_t block_size)
 {
-    for (size_t offset = 0; offset < block_size; offset += STEP_BYTES) {
-        size_t left = block_size - offset;
-        size_t size = left < STEP_BYTES ? left : STEP_BYTES;
+    uint8_t factors[EC_M_MAX * EC_K_MAX];
+    uint8_t tables[EC_M_MAX * EC_K_MAX * TABLE_SIZE];
 
-        for (unsigned i = 0; i < c->n_targets; i++) {
-            combine_step(ec, c, i, offset, size);
+    assert(c->n_targets <= ec->m && block_size <= INT_MAX);
+    if (c->n_targets == 0) {
+        return;
+    }
+    for (unsigned i = 0; i < c->n_targets; i++) {
+        for (unsigned j = 0; j < ec->k; j++) {
+            factors[i * ec->k + j] = (uint8_t)c->factors[i][j];
         }
     }
+    ec_init_tables((int)ec->k, (int)c->n_targets, factors, tables);
+    ec_encode_data((int)block_size, (int)ec->k, (int)c->n_targets, tables,
+                   c->sources, c->targets);
+    leave_vector_code();
 }
 
 static void assert_block(const uint8_t *block)

@@ -148,7 +148,7 @@ START_TEST(random_losses_of_the_widest_code_are_rebuilt)
 }
 END_TEST
 
-START_TEST(sizes_around_the_cache_step_decode)
+START_TEST(blocks_of_many_sizes_decode)
 {
     struct ec *ec = new_codec(4, 2);
 
@@ -423,7 +423,7 @@ int main(void)
     tcase_add_test(tcase, first_use_by_many_threads_at_once_is_safe);
     tcase_add_loop_test(tcase, any_k_blocks_give_back_all_others, 0, N_SHAPES);
     tcase_add_test(tcase, random_losses_of_the_widest_code_are_rebuilt);
-    tcase_add_test(tcase, sizes_around_the_cache_step_decode);
+    tcase_add_test(tcase, blocks_of_many_sizes_decode);
     tcase_add_test(tcase, only_wanted_blocks_are_touched);
     tcase_add_test(tcase, fewer_than_k_blocks_are_an_error);
     tcase_add_loop_test(tcase, encoding_equals_plain_field_arithmetic, 0,
