@@ -23,5 +23,8 @@
 /* Shards enforce the retention of files, for S3 object lock. */
 #define FEATURE_LEVEL_RETENTION FEATURE_LEVEL_GRANTS
 
+/* Attributes indicate annotations; files are published with ACL and policy. */
+#define FEATURE_LEVEL_SHARED_OBJECTS FEATURE_LEVEL_GRANTS
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS

@@ -19,8 +19,8 @@ subdir('bucket')
 subdir('multipart')
 
 gateway_lib = static_library('gateway', gateway_sources,
-  dependencies: [annotation, client, expat, jansson, microhttpd, openssl])
+  dependencies: [client, expat, jansson, microhttpd, openssl])
 gateway = declare_dependency(link_with: gateway_lib,
-  dependencies: [annotation, client, jansson])
+  dependencies: [client, jansson])
 gateway_program = executable('gabion-s3', 'main.c', dependencies: gateway,
   c_args: version_arg, install: true)

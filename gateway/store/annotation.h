@@ -1,12 +1,12 @@
-/* Encoding and decoding of annotations, whose format annotation.proto defines.
- * Everything that these functions return is in the arena. */
+/* Encoding and decoding of annotations, whose format proto/annotation.proto
+ * defines. Everything that these functions return is in the arena. */
 #pragma once
 
 #include "common/err.h"
+#include "proto/annotation.pb-c.h"
 
 #include "client/fs_whole.h"
 #include "gateway/http/arena.h"
-#include "gateway/store/annotation.pb-c.h"
 
 /* Return an annotation without content, in the current format. */
 Gabion__S3__Annotation *annotation_new(struct arena *arena);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
+#include "common/acl.h"
 #include "proto/name_order.h"
 #include "proto/validate_internal.h"
 
@@ -25,6 +26,7 @@ int validate_condition(const Gabion__Condition *condition, struct errmsg *msg)
     case GABION__CONDITION_KIND__CONDITION_ANY:
     case GABION__CONDITION_KIND__CONDITION_ABSENT:
         return REQUIRE(condition->ino == 0 && condition->content_version == 0 &&
+                           condition->attr_version_below == 0 &&
                            !condition->checks_annotation &&
                            condition->annotation.len == 0,
                        msg, "this kind of condition cannot describe an inode");
@@ -86,6 +88,17 @@ int validate_set_retention(const Gabion__Op *op, struct errmsg *msg)
 static int validate_properties(const Gabion__FileProperties *properties,
                                struct errmsg *msg)
 {
+    const ProtobufCBinaryData *acl = &properties->access_acl;
+    int rc = validate_packed_policy(properties->policy, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (acl->len > 0 &&
+        (acl->len > XATTR_VALUE_MAX || acl_check(acl->data, acl->len) != 0 ||
+         acl_is_minimal(acl->data, acl->len))) {
+        return INVALID(msg, "invalid or redundant ACL of %zu bytes", acl->len);
+    }
     if (properties->mode > 07777) {
         return INVALID(msg, "invalid permission bits %#o", properties->mode);
     }

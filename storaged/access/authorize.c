@@ -151,7 +151,15 @@ static bool is_root_only(const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
-        return root_only_node(op->create->mode, op->create->rdev);
+        return root_only_node(op->create->mode, op->create->rdev) ||
+               (op->create->presets != NULL &&
+                op->create->presets->annotation.len > 0);
+    case GABION__OP__BODY_PUBLISH:
+        return op->publish->properties != NULL &&
+               op->publish->properties->annotation.len > 0;
+    case GABION__OP__BODY_ANNOTATE:
+        return op->annotate->annotation.len > 0 ||
+               op->annotate->expected.len > 0;
     case GABION__OP__BODY_SET_XATTR:
         return root_only_xattr(op->set_xattr->name.data,
                                op->set_xattr->name.len);
@@ -367,7 +375,7 @@ static int check_op(const struct authorizer *authorizer,
     if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE &&
         is_root_only(op)) {
         errmsg_set(why, "root is squashed, and may not create device files or "
-                        "set file capabilities");
+                        "set file capabilities or S3 metadata");
         return -EACCES;
     }
     if (is_create) {

@@ -246,10 +246,23 @@ static bool uses_retention(const Gabion__Op *op)
     }
 }
 
+static bool publishes_acl_or_policy(const Gabion__Op *op)
+{
+    const Gabion__FileProperties *properties =
+        op->body_case == GABION__OP__BODY_PUBLISH ? op->publish->properties
+                                                  : NULL;
+
+    return properties != NULL &&
+           (properties->access_acl.len > 0 || properties->policy != 0);
+}
+
 uint32_t apply_feature_level(const Gabion__Op *op)
 {
     if (uses_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
+    }
+    if (publishes_acl_or_policy(op)) {
+        return FEATURE_LEVEL_SHARED_OBJECTS;
     }
     if (op->body_case == GABION__OP__BODY_CHANGE_HOLD) {
         return FEATURE_LEVEL_HOLDS;

@@ -210,8 +210,7 @@ static int create_new(struct apply *apply,
         rc = insert_symlink(apply->db, op);
     }
     if (rc == 0 && op->presets != NULL && op->presets->annotation.len > 0) {
-        rc =
-            meta_extra_annotate(apply->db, inode.ino, &op->presets->annotation);
+        rc = meta_extra_annotate(apply->db, &inode, &op->presets->annotation);
     }
     if (rc == 0) {
         rc = add_name(apply, parent, &op->name, &inode);

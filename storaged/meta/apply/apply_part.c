@@ -311,9 +311,11 @@ static int add_new_file(struct work *work,
         return -EINVAL;
     }
     *ret_file = &work->inodes[work->n++];
-    **ret_file =
-        (struct work_inode){ .inode = apply_new_file(work->apply, op->ino,
-                                                     parent->inode.policy) };
+    **ret_file = (struct work_inode){ .inode = apply_new_file(
+                                          work->apply, op->ino,
+                                          op->properties->policy != 0
+                                              ? op->properties->policy
+                                              : parent->inode.policy) };
     return 0;
 }
 
@@ -441,7 +443,7 @@ static void answer(struct work *work,
     }
 }
 
-static int write_inserted(struct apply *apply, const struct work_inode *work)
+static int write_inserted(struct apply *apply, struct work_inode *work)
 {
     const Gabion__TxnInode *inserted = work->inserted;
     struct apply_acl acl = {
@@ -455,8 +457,8 @@ static int write_inserted(struct apply *apply, const struct work_inode *work)
     int rc = meta_inode_insert(apply->db, &work->inode);
 
     if (rc == 0 && inserted->annotation.len > 0) {
-        rc = meta_extra_annotate(apply->db, work->inode.ino,
-                                 &inserted->annotation);
+        rc =
+            meta_extra_annotate(apply->db, &work->inode, &inserted->annotation);
     }
     return rc != 0 ? rc : apply_write_acl(apply, work->inode.ino, &acl);
 }

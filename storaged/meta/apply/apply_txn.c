@@ -400,6 +400,7 @@ static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
         .ctime_ns = attr->ctime_ns,
         .data_version = attr->data_version,
         .n_xattrs = attr->has_xattrs ? 1 : 0,
+        .has_annotation = attr->has_annotation,
         .parent = attr->parent,
         .policy = attr->policy,
         .flags = attr->is_retained ? META_INODE_RETAINED : 0,

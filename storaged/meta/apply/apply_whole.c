@@ -112,7 +112,7 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     }
     rc = meta_extra_check_annotation(apply->db, op->ino, &op->expected);
     if (rc == 0) {
-        rc = meta_extra_annotate(apply->db, op->ino, &op->annotation);
+        rc = meta_extra_annotate(apply->db, &inode, &op->annotation);
     }
     if (rc == 0 && op->set != NULL) {
         rc = apply_set_plain(apply, op->set, &inode);
@@ -197,6 +197,10 @@ int apply_check_condition(struct apply *apply,
 {
     int rc = apply_check_version(apply, inode, condition->content_version);
 
+    if (rc == 0 && condition->attr_version_below != 0 &&
+        inode->last_set.version >= condition->attr_version_below) {
+        return -EUCLEAN;
+    }
     if (rc == 0 && condition->checks_annotation) {
         rc = meta_extra_check_annotation(apply->db, inode->ino,
                                          &condition->annotation);
@@ -315,13 +319,31 @@ static int write_inode(struct apply *apply,
     }
 }
 
+/* Give a new file its ACL, before its inode is written. */
+static int write_acl(struct apply *apply,
+                     const Gabion__Publish *op,
+                     struct meta_inode *inode)
+{
+    struct apply_acl acl = { 0 };
+
+    if (op->source == GABION__PUBLISH_SOURCE__PUBLISH_LINKED ||
+        op->properties->access_acl.len == 0 || inode->n_xattrs > 0) {
+        return 0;
+    }
+    acl.access = op->properties->access_acl.data;
+    acl.size = op->properties->access_acl.len;
+    inode->n_xattrs = 1;
+    return apply_write_acl(apply, inode->ino, &acl);
+}
+
 int apply_publish_write(struct apply *apply,
                         const Gabion__Publish *op,
                         struct meta_inode *inode)
 {
-    int rc = 0;
+    int rc = write_acl(apply, op, inode);
 
-    if (op->properties != NULL && op->properties->retention != NULL) {
+    if (rc == 0 && op->properties != NULL &&
+        op->properties->retention != NULL) {
         rc = meta_retention_begin(apply->db, inode, op->properties->retention);
     }
     if (rc == 0) {
@@ -332,6 +354,6 @@ int apply_publish_write(struct apply *apply,
     }
     rc = apply_chmod_acl(apply, inode);
     return rc != 0 ? rc
-                   : meta_extra_annotate(apply->db, inode->ino,
+                   : meta_extra_annotate(apply->db, inode,
                                          &op->properties->annotation);
 }

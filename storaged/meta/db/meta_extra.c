@@ -66,12 +66,13 @@ int meta_extra_check_annotation(struct meta_db *db,
 }
 
 int meta_extra_annotate(struct meta_db *db,
-                        uint64_t ino,
+                        struct meta_inode *inode,
                         const ProtobufCBinaryData *annotation)
 {
-    sqlite3_stmt *upsert = statement_on(db, META_EXTRA_ANNOTATE, ino);
+    sqlite3_stmt *upsert = statement_on(db, META_EXTRA_ANNOTATE, inode->ino);
 
     meta_sql_bind_bytes(upsert, 2, annotation->data, annotation->len);
+    meta_inode_note_annotation(db, inode, annotation->len > 0);
     return meta_sql_run(upsert);
 }
 

@@ -46,7 +46,7 @@ MUST_CHECK int meta_extra_check_annotation(struct meta_db *db,
                                            uint64_t ino,
                                            const ProtobufCBinaryData *expected);
 MUST_CHECK int meta_extra_annotate(struct meta_db *db,
-                                   uint64_t ino,
+                                   struct meta_inode *inode,
                                    const ProtobufCBinaryData *annotation);
 
 /* The remaining functions do nothing below FEATURE_LEVEL_WHOLE_FILES. */

@@ -90,11 +90,30 @@ static int run_with_inode(struct meta_db *db,
                        n_columns);
 }
 
+static bool indicates_annotations(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_SHARED_OBJECTS;
+}
+
+void meta_inode_note_annotation(struct meta_db *db,
+                                struct meta_inode *inode,
+                                bool has_annotation)
+{
+    struct meta_inode *slot = cache_slot(db, inode->ino);
+
+    inode->has_annotation = has_annotation && indicates_annotations(db);
+    if (slot->ino == inode->ino) {
+        slot->has_annotation = inode->has_annotation;
+    }
+}
+
 int meta_inode_get(struct meta_db *db,
                    uint64_t ino,
                    struct meta_inode *ret_inode)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, META_INODE_GET);
+    bool is_indicated = indicates_annotations(db);
+    sqlite3_stmt *statement = meta_db_statement(
+        db, is_indicated ? META_INODE_GET_ANNOTATED : META_INODE_GET);
     struct meta_inode *slot = cache_slot(db, ino);
     int rc;
 
@@ -110,7 +129,9 @@ int meta_inode_get(struct meta_db *db,
         if (rc != 0) {
             return rc;
         }
-        meta_inode_from_row(statement, 0, slot);
+        meta_inode_from_row(statement, is_indicated ? 1 : 0, slot);
+        slot->has_annotation =
+            is_indicated && sqlite3_column_int(statement, 0) != 0;
         (void)sqlite3_reset(statement);
     }
     *ret_inode = *slot;
@@ -203,6 +224,7 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->data_version = inode->data_version;
     attr->attr_version = inode->last_set.version;
     attr->has_xattrs = inode->n_xattrs > 0;
+    attr->has_annotation = inode->has_annotation;
     attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;
     attr->is_retained = meta_inode_is_retained(inode);

@@ -60,6 +60,9 @@ struct meta_inode {
      * this directory; 0: the cluster's default. */
     uint32_t policy;
     uint32_t flags; /* META_INODE_* */
+    /* Not a column: meta_inode_get() derives it from inode_extra, from
+     * FEATURE_LEVEL_SHARED_OBJECTS on. */
+    bool has_annotation;
     uint64_t lease; /* directories: session holding the lease; 0: none */
     struct meta_change_mark last_write; /* of the data, in data versions */
     struct meta_change_mark last_set;   /* of attributes or xattrs */
@@ -84,6 +87,11 @@ MUST_CHECK int meta_inode_lease(struct meta_db *db,
                                 struct meta_inode *inode,
                                 uint64_t session);
 MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
+
+/* Set `has_annotation` in the inode and in its cached copy. */
+void meta_inode_note_annotation(struct meta_db *db,
+                                struct meta_inode *inode,
+                                bool has_annotation);
 
 /* Invalidate the cache after a rollback. */
 void meta_inode_cache_clear(struct meta_db *db);

@@ -5,6 +5,7 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
+#include "storaged/meta/db/meta_inode.h"
 
 /* The SQL that leads to each level from the one below. It must be
  * deterministic, and it never changes once it has been released. */
@@ -128,6 +129,7 @@ int meta_migrate(struct meta_db *db, uint32_t feature_level)
         }
     }
     if (rc == 0) {
+        meta_inode_cache_clear(db); /* `has_annotation` depends on the level */
         rc = meta_migrate_load_level(db);
     }
     if (rc == 0 && feature_level >= FEATURE_LEVEL_WHOLE_FILES) {

@@ -301,6 +301,9 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXTRA_PUT] =
         "INSERT INTO inode_extra VALUES (?1, ?2, ?3, x'')"
         " ON CONFLICT (ino) DO UPDATE SET version_offset = ?2, draft = ?3",
+    [META_INODE_GET_ANNOTATED] =
+        "SELECT length(annotation), inode.*"
+        " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
     [META_EXTRA_IS_ANNOTATED] =
         "SELECT 1 WHERE ?2 ="
         " coalesce((SELECT annotation FROM inode_extra WHERE ino = ?1), x'')",

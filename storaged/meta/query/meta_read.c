@@ -24,25 +24,20 @@
  * file. */
 #define ALSO_EXTENTS_MAX 4u
 
-static int set_attr(Gabion__Attr **attr, const struct meta_inode *inode)
-{
-    *attr = meta_inode_attr(inode);
-    return *attr != NULL ? 0 : -ENOMEM;
-}
-
 /* -------------------------------------------------------------- attributes */
 
 /* Set the attributes of a lookup result. For an inode that another session
  * has leased, only the number and type are current. */
-static int set_found(Gabion__Attr **attr,
+static int set_found(struct meta_reader *reader,
+                     Gabion__Attr **attr,
                      const struct meta_inode *inode,
                      uint64_t session)
 {
     struct meta_inode bare = { .ino = inode->ino,
                                .mode = inode->mode & S_IFMT };
 
-    return set_attr(attr,
-                    meta_reader_is_leased(inode, session) ? &bare : inode);
+    return meta_reader_attr(
+        reader, attr, meta_reader_is_leased(inode, session) ? &bare : inode);
 }
 
 /* The fast path: look up a local inode with one statement. Errors: -ENOENT the
@@ -155,7 +150,8 @@ static int lookup_in_transaction(struct meta_reader *reader,
             return set_next_name(reader, request, reply);
         }
     }
-    return rc != 0 ? rc : set_found(&reply->attr, &inode, request->session);
+    return rc != 0 ? rc
+                   : set_found(reader, &reply->attr, &inode, request->session);
 }
 
 static int check_lookup(struct meta_reader *reader,
@@ -191,7 +187,7 @@ int meta_read_lookup(struct meta_reader *reader,
     epoch = meta_reader_epoch(reader);
     rc = lookup_name(reader, request, &inode);
     if (rc == 0 && meta_reader_saw_no_locks(reader, epoch)) {
-        rc = set_found(&reply->attr, &inode, request->session);
+        rc = set_found(reader, &reply->attr, &inode, request->session);
     } else if (rc == 0 || rc == -ENOENT) {
         rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
                              request, reply);
@@ -211,7 +207,7 @@ static int fill_attr(struct meta_reader *reader,
     if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);
     }
-    return rc != 0 ? rc : set_attr(&reply->attr, &inode);
+    return rc != 0 ? rc : meta_reader_attr(reader, &reply->attr, &inode);
 }
 
 static int check_attr(struct meta_reader *reader,
@@ -244,7 +240,7 @@ static int fill_also(struct meta_reader *reader,
                  ? meta_reader_inode(reader, request->also[i], &inode)
                  : -ENOENT;
         if (rc == 0 && !meta_reader_is_leased(&inode, request->session)) {
-            rc = set_attr(&reply->also[reply->n_also], &inode);
+            rc = meta_reader_attr(reader, &reply->also[reply->n_also], &inode);
             reply->n_also += rc == 0;
         }
     }
@@ -296,7 +292,7 @@ int meta_read_attr(struct meta_reader *reader,
     } else if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);
         if (rc == 0) {
-            rc = set_attr(&reply->attr, &inode);
+            rc = meta_reader_attr(reader, &reply->attr, &inode);
         }
     }
     if (rc == 0 && request->n_also > 0) {
@@ -307,7 +303,7 @@ int meta_read_attr(struct meta_reader *reader,
 
 /* ------------------------------------------------------------- directories */
 
-static int add_entry(const struct meta_reader *reader,
+static int add_entry(struct meta_reader *reader,
                      sqlite3_stmt *row,
                      const Gabion__ReadDirRequest *request,
                      Gabion__ReadDirReply *reply)
@@ -332,7 +328,7 @@ static int add_entry(const struct meta_reader *reader,
     meta_inode_from_row(row, 4, &inode);
     return meta_reader_is_leased(&inode, request->session)
                ? 0
-               : set_attr(&entry->attr, &inode);
+               : meta_reader_attr(reader, &entry->attr, &inode);
 }
 
 static int fill_dir(struct meta_reader *reader,
@@ -354,7 +350,7 @@ static int fill_dir(struct meta_reader *reader,
     }
     reply->next_cookie = inode.next_cookie;
     if (request->plus && request->after == 0) {
-        rc = set_attr(&reply->attr, &inode);
+        rc = meta_reader_attr(reader, &reply->attr, &inode);
     }
     if (rc != 0 || request->after > INT64_MAX || inode.size == 0) {
         reply->end = true;
@@ -670,7 +666,7 @@ int meta_reader_layout(struct meta_reader *reader,
                        Gabion__GetLayoutReply *reply)
 {
     struct meta_object_tally objects = { 0 };
-    int rc = set_attr(&reply->attr, inode);
+    int rc = meta_reader_attr(reader, &reply->attr, inode);
 
     if (rc != 0) {
         return rc;

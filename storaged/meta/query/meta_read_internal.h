@@ -66,6 +66,7 @@ enum reader_statement {
     /* Prepared by meta_reader_prepare_whole(). */
     READ_INFO = READ_BASE_STATEMENTS,
     READ_BY_NAME,
+    READ_NEXT_EXTRA,
     READ_COSTLY_LOANS,
     READ_LOAN_REFUSAL,
     READ_CUT,
@@ -89,11 +90,14 @@ enum reader_statement {
 };
 
 struct meta_reader {
-    struct meta_db *db; /* borrowed: only for the shard id and lock epoch */
+    struct meta_db *db; /* borrowed: for its id, level and lock epoch */
     struct meta_sql sql;
     struct meta_lease_conflict leased; /* see meta_reader_take_conflict() */
     bool is_running;         /* in meta_reader_run(), which has read `slots` */
     struct meta_slots slots; /* of its snapshot */
+    /* In that snapshot, inode_extra has no rows in this range of inodes. */
+    int64_t plain_first;
+    int64_t plain_end;
 };
 
 /* Whether the shard serves the inode's slot. Only in meta_reader_run(). */
@@ -106,6 +110,12 @@ static inline bool meta_reader_owns(const struct meta_reader *reader,
 /* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
  * done. Errors: -EOPNOTSUPP the level is lower; those of SQLite */
 MUST_CHECK int meta_reader_prepare_whole(struct meta_reader *reader);
+
+/* Set `*attr` to a new message with the inode's attributes for a mount.
+ * Errors: -ENOMEM; those of SQLite */
+MUST_CHECK int meta_reader_attr(struct meta_reader *reader,
+                                Gabion__Attr **attr,
+                                const struct meta_inode *inode);
 
 /* Like meta_reader_prepare_whole(), for FEATURE_LEVEL_HOLDS. */
 MUST_CHECK int meta_reader_prepare_holds(struct meta_reader *reader);

@@ -145,6 +145,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                      " WHERE coordinator <> ?1"
                      " ORDER BY coordinator, number, part",
     [READ_SLOTS] = META_SLOTS_QUERY,
+    [READ_NEXT_EXTRA] = "SELECT ino, length(annotation) FROM inode_extra"
+                        " WHERE ino >= ?1 ORDER BY ino LIMIT 1",
     [READ_INFO] =
         "SELECT version_offset, annotation, inode.*"
         " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
@@ -304,6 +306,52 @@ int meta_reader_inode(struct meta_reader *reader,
     return rc;
 }
 
+/* One query covers the consecutive inodes of a listing that have none. */
+static int has_annotation(struct meta_reader *reader,
+                          uint64_t ino,
+                          bool *ret_has)
+{
+    const int64_t key = (int64_t)ino;
+    sqlite3_stmt *row;
+    int rc;
+
+    *ret_has = false;
+    if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_SHARED_OBJECTS ||
+        (reader->is_running && key >= reader->plain_first &&
+         key < reader->plain_end)) {
+        return 0;
+    }
+    rc = meta_reader_prepare_whole(reader);
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc; /* the migration is not committed */
+    }
+    row = meta_reader_statement(reader, READ_NEXT_EXTRA, &key, 1);
+    rc = meta_sql_row(row);
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    reader->plain_first = key;
+    reader->plain_end = rc == 0 ? sqlite3_column_int64(row, 0) : INT64_MAX;
+    *ret_has =
+        rc == 0 && reader->plain_end == key && sqlite3_column_int(row, 1) != 0;
+    (void)sqlite3_reset(row);
+    return 0;
+}
+
+int meta_reader_attr(struct meta_reader *reader,
+                     Gabion__Attr **attr,
+                     const struct meta_inode *inode)
+{
+    struct meta_inode complete = *inode;
+    int rc = has_annotation(reader, inode->ino, &complete.has_annotation);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *attr = meta_inode_attr(&complete);
+    return *attr != NULL ? 0 : -ENOMEM;
+}
+
 int meta_reader_entry(struct meta_reader *reader,
                       uint64_t parent,
                       const ProtobufCBinaryData *name,
@@ -377,6 +425,7 @@ int meta_reader_run(struct meta_reader *reader,
                          &reader->slots);
     if (rc == 0) {
         reader->is_running = true;
+        reader->plain_end = reader->plain_first;
         rc = body(reader, request, reply);
         reader->is_running = false;
     }

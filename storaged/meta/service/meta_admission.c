@@ -48,7 +48,9 @@ static uint64_t room_for_commit(const Gabion__CommitWrites *op)
 
 static uint64_t room_for_publish(const Gabion__Publish *op)
 {
-    return (op->properties != NULL ? op->properties->annotation.len : 0) +
+    return (op->properties != NULL ? op->properties->annotation.len +
+                                         op->properties->access_acl.len
+                                   : 0) +
            (op->content != NULL ? room_for_extents(op->content) : 0);
 }
 

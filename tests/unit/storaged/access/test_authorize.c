@@ -513,6 +513,11 @@ START_TEST(owners_of_whole_files_are_squashed)
     whole.set.valid = 2;
     ck_assert_int_eq(submit(""), 0);
     ck_assert_uint_eq(whole.set.uid, 65534);
+    whole.annotate.annotation = text("forged");
+    ck_assert_int_eq(submit("S3 metadata"), -EACCES);
+    init_whole(GABION__OP__BODY_PUBLISH, ino_of(A));
+    whole.properties.annotation = text("forged");
+    ck_assert_int_eq(submit("S3 metadata"), -EACCES);
 }
 END_TEST
 

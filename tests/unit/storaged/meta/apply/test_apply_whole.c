@@ -42,6 +42,54 @@ START_TEST(a_new_file_appears_complete)
 }
 END_TEST
 
+static void migrate_to_shared_objects(void)
+{
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+
+    migrate.feature_level = FEATURE_LEVEL_SHARED_OBJECTS;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+}
+
+static bool chmod_reports_annotation(uint64_t ino)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+
+    body.ino = ino;
+    body.valid = 1;
+    return meta_fixture_run(&f, GABION__OP__BODY_SET_ATTR, &body)
+        ->attr[0]
+        ->has_annotation;
+}
+
+START_TEST(attributes_indicate_annotations_after_the_migration)
+{
+    uint64_t old = whole_file("a");
+
+    ck_assert(!chmod_reports_annotation(old));
+    migrate_to_shared_objects();
+    ck_assert(!meta_fixture_attr(&f, ROOT).has_annotation);
+    ck_assert(meta_fixture_attr(&f, old).has_annotation);
+    ck_assert(chmod_reports_annotation(old));
+    ck_assert(chmod_reports_annotation(whole_file("b")));
+    ck_assert_int_eq(whole_annotate(old, "new", ""), 0);
+    ck_assert(!meta_fixture_attr(&f, old).has_annotation);
+    ck_assert(!chmod_reports_annotation(old));
+}
+END_TEST
+
+START_TEST(a_condition_notices_changed_attributes)
+{
+    Gabion__Condition condition = whole_condition(whole_file("a"), 0);
+
+    migrate_to_shared_objects();
+    (void)chmod_reports_annotation(condition.ino);
+    condition.attr_version_below = 1;
+    ck_assert_int_eq(whole_remove("a", false, &condition), EUCLEAN);
+    condition.attr_version_below = 2;
+    ck_assert_int_eq(whole_remove("a", false, &condition), 0);
+}
+END_TEST
+
 START_TEST(the_replaced_file_is_freed_with_its_annotation)
 {
     uint64_t old = whole_file("a");
@@ -540,6 +588,8 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, whole_setup, whole_teardown);
     tcase_add_test(tcase, a_new_file_appears_complete);
+    tcase_add_test(tcase, attributes_indicate_annotations_after_the_migration);
+    tcase_add_test(tcase, a_condition_notices_changed_attributes);
     tcase_add_test(tcase, the_replaced_file_is_freed_with_its_annotation);
     tcase_add_test(tcase, a_replaced_file_that_is_open_stays_readable);
     tcase_add_loop_test(tcase, publish_obeys_its_condition, 0,
