@@ -45,7 +45,7 @@ struct cluster_map;
 
 #define FS_ANNOTATION_MAX (512u << 10)
 
-/* Opaque bytes that belong to an inode. Mounts neither see nor copy them. An
+/* Opaque bytes that belong to an inode. Mounts show them only to root. An
  * inode without an annotation has one of size 0. */
 struct fs_annotation {
     const uint8_t *data;
@@ -91,15 +91,18 @@ struct fs_info {
     uint64_t ino;
     /* Files: rises when the bytes change, and at no other time. */
     uint64_t content_version;
-    uint64_t size;
+    /* Rises when a client sets attributes or xattrs, from feature level 3. */
+    uint64_t attr_version;
+    uint64_t size; /* directories: the number of entries */
     int64_t mtime_ns;
     int64_t ctime_ns;
     mode_t mode; /* type and permissions */
     uid_t uid;
     gid_t gid;
     uint32_t n_links;
-    uint32_t shard;                  /* the shard that stores the inode */
-    uint32_t policy;                 /* see common/object/policy.h */
+    uint32_t shard;  /* the shard that stores the inode */
+    uint32_t policy; /* see common/object/policy.h */
+    bool has_xattrs;
     struct fs_annotation annotation; /* owned, unless stated otherwise */
     struct fs_retention retention;
     bool is_retained; /* for a directory: it is pinned */
@@ -126,13 +129,23 @@ struct fs_condition {
     uint64_t content_version;
 };
 
-/* The properties of a new inode. No umask or default ACL applies. */
+/* A POSIX ACL as in common/acl.h, or with size 0, none. */
+struct fs_acl {
+    uint8_t *data;
+    size_t size;
+};
+
+/* The properties of a new inode. No umask applies. A directory inherits its
+ * parent's default ACL and setgid group, but a file does not. */
 struct fs_properties {
     mode_t mode; /* permissions only */
     uid_t uid;
     gid_t gid;
     struct fs_annotation annotation; /* borrowed */
     struct fs_retention retention;   /* only for fs_draft_publish() */
+    /* Drafts only; borrowed, and not minimal. Below feature level 3 the file
+     * gets neither the ACL nor permissions for its group and others. */
+    struct fs_acl acl;
 };
 
 /* The newest known cluster map, which is at most a few seconds old. The caller
@@ -336,8 +349,8 @@ MUST_CHECK int fs_whole_mkdir(struct client *client,
                               struct fs_info *ret_info);
 
 /* Remove an empty directory. Unless `expected` is NULL, the name must refer to
- * that inode and it must still have that annotation, or the condition fails.
- * Errors: -ENOTEMPTY */
+ * that inode and it must still have that annotation and `attr_version`, or the
+ * condition fails. Errors: -ENOTEMPTY */
 MUST_CHECK int fs_whole_rmdir(struct client *client,
                               struct fs_name name,
                               const struct fs_info *expected);
@@ -376,6 +389,39 @@ MUST_CHECK int fs_whole_retain(struct client *client,
 
 /* Pin a directory: until it is removed, no client can rename or lease it. */
 MUST_CHECK int fs_whole_pin(struct client *client, uint64_t directory);
+
+/* -------------------------------------------------------------- protection */
+
+enum fs_acl_kind {
+    FS_ACL_ACCESS,
+    FS_ACL_DEFAULT,
+};
+
+/* Get an ACL of the inode. The caller frees `ret_acl->data`. Costs no RPC for
+ * an inode without xattrs, and a default ACL is cached with its directory. */
+MUST_CHECK int fs_whole_get_acl(struct client *client,
+                                const struct fs_info *info,
+                                enum fs_acl_kind kind,
+                                struct fs_acl *ret_acl);
+
+/* Ensure that the cluster has a key for encryption. Costs no RPC once it has.
+ * Errors, with the reason in `msg`: -ENOKEY */
+MUST_CHECK int fs_whole_admit_encryption(struct client *client,
+                                         struct errmsg *msg);
+
+/* The encrypted variant of a policy, which may be 0. */
+uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy);
+
+/* Set the policy of an inode. A file is re-encoded in the background. */
+MUST_CHECK int fs_whole_set_policy(struct client *client,
+                                   uint64_t ino,
+                                   uint32_t policy);
+
+uint32_t fs_draft_policy(const struct fs_draft *draft);
+
+/* Give an unpublished draft a policy, not 0, that it keeps in any directory.
+ * Bytes that it has under another policy are copied. */
+MUST_CHECK int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy);
 
 /* ------------------------------------------------------------------- locks */
 

@@ -18,6 +18,7 @@ client_sources = files(
   'fs_xattr.c',
   'fs_xattr_prefetch.c',
 )
+subdir('annotation')
 subdir('meta')
 subdir('cluster')
 subdir('data')

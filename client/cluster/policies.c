@@ -103,6 +103,11 @@ int policies_find(struct policies *policies,
     return 0;
 }
 
+uint32_t policies_encrypt(struct policies *policies, uint32_t policy)
+{
+    return policy_encrypt(policy != 0 ? policy : get_default(policies));
+}
+
 void policies_name(struct policies *policies, uint32_t policy, char *ret_text)
 {
     policy_print_full(policy != 0 ? policy : get_default(policies), ret_text);

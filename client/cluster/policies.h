@@ -41,6 +41,9 @@ MUST_CHECK int policies_find(struct policies *policies,
                              uint32_t *ret_policy,
                              struct errmsg *msg);
 
+/* The encrypted variant of a policy, which may be 0. */
+uint32_t policies_encrypt(struct policies *policies, uint32_t policy);
+
 /* Write the policy's name to `ret_text`, which has POLICY_TEXT_SIZE bytes. */
 void policies_name(struct policies *policies, uint32_t policy, char *ret_text);
 

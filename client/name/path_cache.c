@@ -9,14 +9,18 @@
 #include "common/hash_table.h"
 #include "proto/wire.h"
 
+/* The entry with this name has the default ACL in place of an annotation. */
+#define ACL_NAME "/"
+
 /* A name in the directory `leased` or, with an empty name, that directory. */
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) lru_link;
-    uint64_t leased;   /* the directory whose lease covers the entry */
-    inode_stamp stamp; /* of the request */
-    Gabion__Attr attr; /* for a name, only `ino` is set */
-    size_t size;       /* of the allocation */
+    uint64_t leased;     /* the directory whose lease covers the entry */
+    inode_stamp stamp;   /* of the request */
+    inode_stamp arrival; /* of its reply */
+    Gabion__Attr attr;   /* for a name, only `ino` is set */
+    size_t size;         /* of the allocation */
     size_t annotation_size;
     char name[]; /* NUL-terminated, and followed by the annotation */
 };
@@ -122,6 +126,7 @@ static void put(struct path_cache *cache,
     }
     *entry = (struct entry){ .leased = leased,
                              .stamp = stamp,
+                             .arrival = inode_table_now(cache->inodes),
                              .attr = *info->attr,
                              .size = size,
                              .annotation_size = info->annotation.len };
@@ -196,6 +201,49 @@ int path_cache_get_directory(struct path_cache *cache,
         };
 
         rc = use(context, &info);
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return rc;
+}
+
+void path_cache_put_acl(struct path_cache *cache,
+                        uint64_t ino,
+                        ProtobufCBinaryData acl,
+                        inode_stamp request_stamp)
+{
+    Gabion__Attr attr = { .ino = ino };
+    const Gabion__InodeInfo info = { .attr = &attr, .annotation = acl };
+    const struct entry *directory;
+    bool is_covered;
+    inode_stamp stamp;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    directory = use_locked(cache, ino, "");
+    is_covered = directory != NULL && directory->arrival < request_stamp;
+    stamp = is_covered ? directory->stamp : 0;
+    (void)pthread_mutex_unlock(&cache->lock);
+    if (is_covered) {
+        put(cache, ino, ACL_NAME, &info, stamp);
+    }
+}
+
+int path_cache_get_acl(struct path_cache *cache,
+                       uint64_t ino,
+                       ProtobufCBinaryData *ret_acl)
+{
+    const struct entry *entry;
+    int rc = -ENODATA;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    entry = use_locked(cache, ino, ACL_NAME);
+    if (entry != NULL) {
+        uint8_t *data = malloc(entry->annotation_size + 1);
+
+        rc = data != NULL ? 0 : -ENOMEM;
+        if (data != NULL) {
+            memcpy(data, entry->name + sizeof ACL_NAME, entry->annotation_size);
+            *ret_acl = wire_bytes(data, entry->annotation_size);
+        }
     }
     (void)pthread_mutex_unlock(&cache->lock);
     return rc;

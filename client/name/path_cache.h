@@ -51,3 +51,17 @@ MUST_CHECK int path_cache_get_directory(
     uint64_t ino,
     int (*use)(void *context, const Gabion__InodeInfo *info),
     void *context);
+
+/* Copy a directory's default ACL, which may be empty, from the reply to the
+ * request of `request_stamp`. That request grants no lease, so the ACL is
+ * cached only under the lease of a directory that was cached before. */
+void path_cache_put_acl(struct path_cache *cache,
+                        uint64_t ino,
+                        ProtobufCBinaryData acl,
+                        inode_stamp request_stamp);
+
+/* Get a copy of the default ACL, which the caller frees.
+ * Errors: -ENODATA it is not cached; -ENOMEM */
+MUST_CHECK int path_cache_get_acl(struct path_cache *cache,
+                                  uint64_t ino,
+                                  ProtobufCBinaryData *ret_acl);

@@ -1,4 +1,5 @@
 client_sources += files(
+  'whole_acl.c',
   'whole_change.c',
   'whole_clone.c',
   'whole_draft.c',

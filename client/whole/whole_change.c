@@ -1,4 +1,4 @@
-/* Removing names, creating directories, and changing annotations.
+/* Removing names, creating directories, and changing annotations and policies.
  *
  * A shard does not recall a client's leases for that client's own ops. A change
  * of a cached directory is therefore bracketed by inode_change_begin() and
@@ -11,6 +11,9 @@
 
 #include "client/inode/dir_slot.h"
 #include "client/whole/whole_impl.h"
+
+/* metadata.proto's SetAttr.valid */
+#define VALID_POLICY 64u
 
 _Static_assert(FS_SET_MODE == FILE_SET_MODE && FS_SET_UID == FILE_SET_UID &&
                    FS_SET_GID == FILE_SET_GID,
@@ -144,11 +147,11 @@ int fs_whole_remove_all(struct client *client,
 
 /* ------------------------------------------------------------- directories */
 
-/* `annotation` is NULL if it does not matter. */
+/* `expected` is NULL if only the number matters. */
 static int remove_directory(struct client *client,
                             struct fs_name name,
                             uint64_t ino,
-                            const struct fs_annotation *annotation)
+                            const struct fs_info *expected)
 {
     Gabion__Condition condition = whole_encode_condition(
         (struct fs_condition){ .kind = FS_IF_CONTENT, .ino = ino });
@@ -156,9 +159,10 @@ static int remove_directory(struct client *client,
     Gabion__Remove body;
     int rc = encode_removal(name, &body, &op);
 
-    if (annotation != NULL) {
+    if (expected != NULL) {
+        condition.attr_version_below = expected->attr_version + 1;
         condition.checks_annotation = true;
-        condition.annotation = whole_encode_annotation(*annotation);
+        condition.annotation = whole_encode_annotation(expected->annotation);
     }
     op.held_open = false;
     body.directory = true;
@@ -175,8 +179,7 @@ int fs_whole_rmdir(struct client *client,
     int rc;
 
     if (expected != NULL) {
-        return remove_directory(client, name, expected->ino,
-                                &expected->annotation);
+        return remove_directory(client, name, expected->ino, expected);
     }
     do {
         struct fs_info found;
@@ -367,4 +370,35 @@ int fs_whole_pin(struct client *client, uint64_t directory)
     op.body_case = GABION__OP__BODY_SET_RETENTION;
     op.set_retention = &body;
     return submit_change(client, directory, &op, directory);
+}
+
+/* ---------------------------------------------------------------- policies */
+
+int fs_whole_admit_encryption(struct client *client, struct errmsg *msg)
+{
+    struct cluster_map *map = fs_whole_map(client);
+    bool has_key = map->n_keys > 0;
+
+    cluster_map_unref(map);
+    return has_key ? 0
+                   : policies_admit(client->policies,
+                                    fs_whole_encrypted_policy(client, 0), msg);
+}
+
+uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy)
+{
+    return policies_encrypt(client->policies, policy);
+}
+
+int fs_whole_set_policy(struct client *client, uint64_t ino, uint32_t policy)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.ino = ino;
+    body.valid = VALID_POLICY;
+    body.policy = policy;
+    op.body_case = GABION__OP__BODY_SET_ATTR;
+    op.set_attr = &body;
+    return submit_change(client, ino, &op, ino);
 }

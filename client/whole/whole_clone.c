@@ -1,4 +1,5 @@
-/* Appending ranges of other files to a draft. */
+/* Appending ranges of other files to a draft, and re-encoding a draft. */
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -249,4 +250,60 @@ int fs_draft_append(struct fs_draft *draft,
     }
     draft->error = rc;
     return rc;
+}
+
+/* ---------------------------------------------------------------- policies */
+
+uint32_t fs_draft_policy(const struct fs_draft *draft)
+{
+    return draft->memory.policy;
+}
+
+static int copy_draft(struct fs_draft *to, const struct fs_draft *from)
+{
+    struct fs_range all = { .length = from->size };
+    struct fs_reader *reader = NULL;
+    int rc;
+
+    if (from->inode == NULL) {
+        return from->size > 0
+                   ? fs_draft_write(to, from->memory.buf->data, from->size)
+                   : 0;
+    }
+    rc = file_flush(from->file);
+    if (rc == 0) {
+        rc =
+            whole_reader_open(from->client, inode_number(from->inode), &reader);
+    }
+    if (rc == 0) {
+        all.content_version = fs_reader_info(reader)->content_version;
+        rc = copy_from(to, reader, &all);
+    }
+    fs_reader_close(reader);
+    return rc == -ENOENT || rc == -ESTALE ? -EIO : rc;
+}
+
+int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
+{
+    struct fs_draft *old;
+
+    assert(policy != 0);
+    draft->has_own_policy = true;
+    if (draft->error != 0 || draft->memory.policy == policy) {
+        return draft->error;
+    }
+    old = malloc(sizeof *old);
+    if (old == NULL) {
+        return -ENOMEM;
+    }
+    *old = *draft;
+    *draft = (struct fs_draft){
+        .client = old->client,
+        .directory = old->directory,
+        .memory = { .store = old->memory.store, .policy = policy },
+        .has_own_policy = true,
+    };
+    draft->error = copy_draft(draft, old);
+    fs_draft_free(old);
+    return draft->error;
 }

@@ -20,11 +20,15 @@ struct fs_draft {
     struct object_info stored;  /* a copy of `memory`; size 0: there is none */
     struct inode *inode;        /* held, once the draft is staged */
     struct file *file;          /* borrowed from `inode` */
+    bool has_own_policy;        /* see fs_draft_set_policy() */
     bool is_complete;           /* publishing has been attempted */
     int error; /* not 0: the result of all further calls, except freeing */
 };
 
 /* ---------------------------------------------------------- whole_lookup.c */
+
+/* Whether the cluster has this level. Its shards migrate shortly after. */
+bool whole_has_level(struct client *client, uint32_t feature_level);
 
 /* Run one query, and follow a name to the shard of its inode. The result is
  * `(*ret_reply)->info[0]`; the caller frees the reply. */

@@ -65,6 +65,8 @@ struct fs_info whole_info(const struct client *client,
         .policy = attr->policy,
         .retention = decode_retention(from->retention),
         .is_retained = attr->is_retained,
+        .attr_version = attr->attr_version,
+        .has_xattrs = attr->has_xattrs,
         .annotation = { from->annotation.data, from->annotation.len },
     };
 }
@@ -126,14 +128,13 @@ static void cache_directory(struct client *client,
     }
 }
 
-/* Whether a shard that lacks the whole-file calls is about to get them. */
-static bool is_migration_due(struct client *client)
+bool whole_has_level(struct client *client, uint32_t feature_level)
 {
     struct cluster_map *map = fs_whole_map(client);
-    bool is_due = map->feature_level >= FEATURE_LEVEL_WHOLE_FILES;
+    bool has_level = map->feature_level >= feature_level;
 
     cluster_map_unref(map);
-    return is_due;
+    return has_level;
 }
 
 /* A query precedes any other use of a shard, so only queries wait for its
@@ -148,7 +149,8 @@ static int send_query(struct client *client,
 
     while ((rc = inspect_queue_run(client->inspections, query, ret_reply)) ==
                -EOPNOTSUPP &&
-           is_migration_due(client) && clock_mono_ms() < deadline_ms) {
+           whole_has_level(client, FEATURE_LEVEL_WHOLE_FILES) &&
+           clock_mono_ms() < deadline_ms) {
         (void)nanosleep(&pause, NULL);
     }
     return rc;

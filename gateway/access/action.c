@@ -30,6 +30,12 @@ static const struct action actions[S3_OP_COUNT] = {
     [S3_OP_GET_BUCKET_TAGGING] = READS("GetBucketTagging", BUCKET, NONE),
     [S3_OP_PUT_BUCKET_TAGGING] = CHANGES("PutBucketTagging", BUCKET, NONE),
     [S3_OP_DELETE_BUCKET_TAGGING] = CHANGES("PutBucketTagging", BUCKET, NONE),
+    [S3_OP_GET_BUCKET_ENCRYPTION] =
+        READS("GetEncryptionConfiguration", BUCKET, NONE),
+    [S3_OP_PUT_BUCKET_ENCRYPTION] =
+        CHANGES("PutEncryptionConfiguration", BUCKET, NONE),
+    [S3_OP_DELETE_BUCKET_ENCRYPTION] =
+        CHANGES("PutEncryptionConfiguration", BUCKET, NONE),
     [S3_OP_GET_BUCKET_ACL] = READS("GetBucketAcl", BUCKET, READ_ACP),
     [S3_OP_PUT_BUCKET_ACL] = CHANGES("PutBucketAcl", BUCKET, WRITE_ACP),
     [S3_OP_GET_BUCKET_POLICY] = READS("GetBucketPolicy", BUCKET, NONE),
@@ -101,7 +107,6 @@ static const char *const unimplemented[] = {
     "s3:GetBucketObjectLockConfiguration",
     "s3:GetBucketRequestPayment",
     "s3:GetBucketWebsite",
-    "s3:GetEncryptionConfiguration",
     "s3:GetIntelligentTieringConfiguration",
     "s3:GetInventoryConfiguration",
     "s3:GetLifecycleConfiguration",
@@ -120,7 +125,6 @@ static const char *const unimplemented[] = {
     "s3:PutBucketObjectLockConfiguration",
     "s3:PutBucketRequestPayment",
     "s3:PutBucketWebsite",
-    "s3:PutEncryptionConfiguration",
     "s3:PutIntelligentTieringConfiguration",
     "s3:PutInventoryConfiguration",
     "s3:PutLifecycleConfiguration",

@@ -13,6 +13,9 @@ s3_handler handle_get_bucket_location;
 s3_handler handle_get_bucket_tagging;
 s3_handler handle_put_bucket_tagging;
 s3_handler handle_delete_bucket_tagging;
+s3_handler handle_get_bucket_encryption;
+s3_handler handle_put_bucket_encryption;
+s3_handler handle_delete_bucket_encryption;
 s3_handler handle_get_bucket_versioning;
 s3_handler handle_put_bucket_versioning;
 

@@ -27,7 +27,7 @@ static bool is_object(const struct fs_info *info, struct object *ret_object)
     return kind == OBJECT_FILE || kind == OBJECT_FOLDER;
 }
 
-/* Describe a valid key that belongs to no common prefix. Returns 1 if it is an
+/* Describe a valid key. Returns 1 if it is an
  * object, 0 if it is not, or a negative errno. */
 static int describe(struct reader *reader,
                     const struct fs_info *listed,
@@ -49,6 +49,37 @@ static int describe(struct reader *reader,
     return rc;
 }
 
+static void skip_directory(struct reader *reader, const char *key)
+{
+    struct arena scratch = { 0 };
+
+    key_walk_seek(reader->walk, page_after_prefix(&scratch, key, strlen(key)));
+    arena_close(&scratch);
+}
+
+/* Decide whether a directory proves that its common prefix has a key. If not,
+ * the walk goes on to its entries. Returns 1, 0 or a negative errno. */
+static int proves_prefix(struct reader *reader, struct key_entry entry)
+{
+    const struct fs_info *info = entry.info;
+    bool is_counted = entry.is_listed && info->n_links >= 2;
+    struct object unused;
+    int rc;
+
+    /* A directory has two links, and one for each subdirectory. */
+    if (is_counted && info->size > info->n_links - 2 &&
+        object_describe(info, &unused) == OBJECT_IMPLICIT_DIRECTORY) {
+        return 1;
+    }
+    rc = describe(reader, info, &unused);
+    if (is_counted && info->size == 0) {
+        skip_directory(reader, entry.key);
+    } else {
+        key_walk_expect_seek(reader->walk);
+    }
+    return rc;
+}
+
 /* Turn an entry into an item, and skip what that makes irrelevant. Returns 1 if
  * there is an item, 0 if the entry is not listed, or a negative errno. */
 static int examine(struct reader *reader,
@@ -66,13 +97,16 @@ static int examine(struct reader *reader,
     if (!is_valid_key(entry.key) ||
         !page_can_list(&reader->query->page, entry.key)) {
         if (is_directory) {
-            key_walk_seek(reader->walk, page_after_prefix(arena, entry.key,
-                                                          strlen(entry.key)));
+            skip_directory(reader, entry.key);
         }
         return 0;
     }
     common_size = page_common_size(&reader->query->page, entry.key);
     if (common_size > 0) {
+        rc = is_directory ? proves_prefix(reader, entry) : 1;
+        if (rc != 1) {
+            return rc;
+        }
         ret_item->key = arena_copy(arena, entry.key, common_size);
         ret_item->is_common_prefix = true;
         key_walk_seek(reader->walk,
@@ -82,6 +116,7 @@ static int examine(struct reader *reader,
     rc = describe(reader, entry.info, &ret_item->object);
     if (rc == 1) {
         ret_item->key = arena_strdup(arena, entry.key);
+        object_identify(&ret_item->object, entry.key, reader->query->place);
     }
     return rc;
 }

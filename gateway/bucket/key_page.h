@@ -21,8 +21,9 @@
 #define KEY_PAGE_COST_MAX (1u << 18)
 
 struct key_page_query {
-    struct client *client; /* borrowed */
-    uint64_t root;         /* the directory of the bucket */
+    struct client *client;   /* borrowed */
+    uint64_t root;           /* the directory of the bucket */
+    enum object_place place; /* determines the version ids */
     struct page_query page;
     const char *from; /* borrowed: the lowest key to consider */
     uint64_t cost_max;

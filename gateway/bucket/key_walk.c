@@ -275,6 +275,11 @@ void key_walk_seek(struct key_walk *walk, const char *from)
     }
 }
 
+void key_walk_expect_seek(struct key_walk *walk)
+{
+    walk->level->limit = N_AFTER_SEEK;
+}
+
 /* Make an entry of the innermost directory the current one, unless its key is
  * too long. */
 static bool set_key(struct key_walk *walk, const char *name, const char *suffix)
@@ -327,7 +332,8 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
         return rc;
     }
     if (strcmp(walk->key, walk->from) >= 0) {
-        *ret_entry = (struct key_entry){ walk->key, taken.info };
+        *ret_entry = (struct key_entry){ walk->key, taken.info,
+                                         taken.info != &walk->found };
     }
     return enter(walk, taken.info->ino);
 }
@@ -340,7 +346,7 @@ static void take_listed(struct key_walk *walk, struct key_entry *ret_entry)
     if (S_ISDIR(entry->info.mode)) {
         defer(level, entry->name, strlen(entry->name), &entry->info);
     } else if (set_key(walk, entry->name, "")) {
-        *ret_entry = (struct key_entry){ walk->key, &entry->info };
+        *ret_entry = (struct key_entry){ walk->key, &entry->info, true };
     }
 }
 

@@ -10,6 +10,7 @@
  * keys exceed KEY_WALK_SIZE_MAX. A walk is used by one thread at a time. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -40,6 +41,7 @@ struct key_entry {
     /* A seek invalidates this, too. It may be incomplete for a directory: see
      * struct fs_list_entry. */
     const struct fs_info *info;
+    bool is_listed; /* `info` is not cached, so a directory's size is exact */
 };
 
 /* Errors: -ENOMEM */
@@ -52,6 +54,10 @@ void key_walk_free(struct key_walk *walk);
 /* Skip all keys below `from`, which may be any string. The walk never moves
  * backwards. This needs no RPC. */
 void key_walk_seek(struct key_walk *walk, const char *from);
+
+/* Announce that a seek will probably follow the first entry of the directory
+ * that was returned last, so that few entries are read. */
+void key_walk_expect_seek(struct key_walk *walk);
 
 /* Return the next entry. A directory that was removed counts as empty.
  * Errors: those of client/fs_whole.h, after which the walk can only be freed */

@@ -50,6 +50,7 @@ static int read_currents(struct merge *merge, const char *from)
         .from = from,
         .cost_max = KEY_PAGE_COST_MAX,
         .needs_marker = true,
+        .place = object_place_in(merge->request->bucket),
     };
 
     query.page.n_items_max++; /* the first may be on the previous page */

@@ -3,6 +3,7 @@ gateway_sources += files(
   'create_bucket.c',
   'delete_bucket.c',
   'dir_scan.c',
+  'encryption.c',
   'key_page.c',
   'key_walk.c',
   'list_buckets.c',

@@ -93,7 +93,7 @@ static int append_parts(struct s3_request *request,
     for (size_t i = 0; i < list->n_parts; i++) {
         ranges[i] = (struct fs_range){
             .ino = list->parts[i].ino,
-            .content_version = FS_CONTENT_PUBLISHED,
+            .content_version = list->parts[i].content_version,
             .length = list->parts[i].size,
         };
     }
@@ -131,6 +131,7 @@ static enum s3_error assemble(struct completion *completion,
         return error;
     }
     put->record->content = describe_content(completion, &list, &checksum);
+    metadata_reply_encryption(request, fs_draft_policy(put->draft));
     rc = append_parts(request, put->draft, &list);
     return rc == -ESTALE ? S3_OPERATION_ABORTED : upload_error(request, rc);
 }
@@ -139,6 +140,7 @@ static enum s3_error make_object(struct completion *completion,
                                  const struct upload *upload)
 {
     struct s3_request *request = completion->request;
+    uint64_t version = metadata_announce_version(request);
     enum s3_error error = S3_OPERATION_ABORTED;
 
     for (unsigned i = 0; error == S3_OPERATION_ABORTED && i < ATTEMPTS_MAX;
@@ -148,6 +150,7 @@ static enum s3_error make_object(struct completion *completion,
             .key = request->key,
             .condition = metadata_parse_condition(request),
             .record = &record,
+            .announced_version = version,
             .mode = upload->record->mode,
             .uid = upload->info.uid,
             .gid = upload->info.gid,
@@ -176,6 +179,7 @@ static enum s3_error complete(struct completion *completion)
     error = find_earlier_result(completion);
     if (error == S3_NO_SUCH_UPLOAD) {
         error = make_object(completion, &upload);
+        metadata_withdraw_version(request);
     }
     if (error == S3_OK) {
         rc = upload_end(request->store->client, &upload);

@@ -6,6 +6,7 @@
 
 #include "common/encoding.h"
 
+#include "client/annotation/record.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/content.h"
@@ -20,6 +21,7 @@ static struct part describe(uint32_t number,
     struct part part = {
         .number = number,
         .ino = info->ino,
+        .content_version = info->content_version,
         .mtime_ns = info->mtime_ns,
         .size = info->size,
         .checksum = content_checksum(content),
@@ -38,11 +40,11 @@ static bool decode(struct arena *arena,
     Gabion__S3__Annotation *annotation;
     uint64_t number;
 
-    if (!S_ISREG(info->mode) || info->content_version != FS_CONTENT_PUBLISHED ||
-        strlen(entry->name) != 5 ||
+    if (!S_ISREG(info->mode) || strlen(entry->name) != 5 ||
         !decimal_parse(entry->name, PART_NUMBER_MAX, &number) ||
         annotation_decode(arena, info->annotation, &annotation) != 0 ||
         annotation->object == NULL ||
+        !record_is_intact(annotation->object, info->content_version) ||
         annotation->object->content->md5.len != DIGEST_MD5_SIZE) {
         return false;
     }

@@ -13,6 +13,7 @@
 
 struct part {
     uint32_t number;
+    uint64_t content_version;
     uint64_t ino;
     int64_t mtime_ns;
     uint64_t size;

@@ -11,6 +11,8 @@
 #include "gateway/auth/users.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
+#include "gateway/object/metadata.h"
+#include "gateway/store/protection.h"
 #include "gateway/store/tree.h"
 
 int upload_read(struct arena *arena,
@@ -85,20 +87,20 @@ void upload_prune(const struct s3_request *request)
 }
 
 /* Get the directory of the request's key, or if that does not exist yet, the
- * ancestor whose placement it will have. The request's arena owns the result.
- * Errors: -ENOENT the directory has just been removed */
+ * ancestor whose placement it will have. Its `policy` is that for the object,
+ * which `encrypts` or the bucket may demand to be encrypted.
+ * Errors: -ENOENT the bucket is gone */
 static int stat_key_directory(const struct s3_request *request,
+                              bool encrypts,
                               struct fs_info *ret_info)
 {
     struct tree tree = { request->store->client, request->bucket->info.ino };
-    struct fs_name name;
-    int rc = tree_find_parent(tree, request->key, &name);
+    int rc = tree_stat_nearest(tree, request->key, ret_info);
 
-    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR) {
-        return rc;
+    if (encrypts || request->bucket->settings->encrypts) {
+        ret_info->policy =
+            fs_whole_encrypted_policy(tree.client, ret_info->policy);
     }
-    rc = fs_whole_stat(tree.client, name.parent, ret_info);
-    annotation_adopt(request->arena, ret_info);
     return rc;
 }
 
@@ -132,7 +134,7 @@ static int make_directory(struct s3_request *request,
     };
     struct fs_placement placement;
     struct fs_info directory;
-    int rc = stat_key_directory(request, &directory);
+    int rc = stat_key_directory(request, put->encrypts, &directory);
 
     if (rc == 0) {
         rc = bucket_make_reserved(request->store, request->bucket,
@@ -141,6 +143,7 @@ static int make_directory(struct s3_request *request,
     if (rc != 0) {
         return rc;
     }
+    metadata_reply_encryption(request, directory.policy);
     placement = (struct fs_placement){ directory.shard, directory.policy };
     return fs_whole_mkdir(request->store->client, name, &properties, &placement,
                           NULL);
@@ -233,11 +236,20 @@ enum s3_error upload_begin_part(struct s3_request *request,
                                 const struct upload *upload,
                                 struct put *put)
 {
-    int rc =
-        fs_draft_new(request->store->client, upload->info.ino, &put->draft);
+    struct client *client = request->store->client;
+    struct fs_info directory;
+    int rc = stat_key_directory(request, protection_is_encrypted(&upload->info),
+                                &directory);
 
     if (rc == 0) {
-        arena_defer(request->arena, free_draft, put->draft);
+        rc = fs_draft_new(client, upload->info.ino, &put->draft);
+    }
+    if (rc != 0) {
+        return upload_error(request, rc);
+    }
+    arena_defer(request->arena, free_draft, put->draft);
+    if (protection_is_encrypted(&directory)) {
+        rc = protection_encrypt_draft(client, put->draft);
     }
     return upload_error(request, rc);
 }
@@ -247,12 +259,13 @@ enum s3_error upload_begin_object(struct s3_request *request,
                                   struct put *put)
 {
     struct fs_info directory;
-    int rc = stat_key_directory(request, &directory);
+    int rc = stat_key_directory(request, protection_is_encrypted(&upload->info),
+                                &directory);
 
     if (rc != 0) {
-        return rc == -ENOENT ? put_begin(request, put)
-                             : s3_fail_errno(request, rc);
+        return upload_error(request, rc);
     }
+    put->encrypts = protection_is_encrypted(&directory);
     return ino_realm(directory.ino) == ino_realm(upload->info.ino) &&
                    directory.policy == upload->info.policy
                ? upload_begin_part(request, upload, put)

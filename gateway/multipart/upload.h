@@ -5,7 +5,8 @@
  *
  * upload_name.h defines NAME. The directory has the owner of the future file.
  * It has the shard and the storage policy of the key's directory, so that the
- * file can share the extents of the parts.
+ * file can share the extents of the parts. It is also encrypted if the request
+ * or the bucket demands that.
  *
  * An upload is *open* while its directory has the record. It ends in one step,
  * by losing the record; the removal of the parts and the directory follows. If
@@ -53,6 +54,7 @@ MUST_CHECK int upload_end(struct client *client, const struct upload *upload);
 void upload_prune(const struct s3_request *request);
 
 /* Create an upload in `request->bucket` for the object that `put` describes.
+ * Sets the response header for its encryption.
  * Errors: S3_NO_SUCH_BUCKET */
 MUST_CHECK enum s3_error upload_create(struct s3_request *request,
                                        const struct put *put,
@@ -68,8 +70,9 @@ MUST_CHECK enum s3_error upload_find_and_lock(struct s3_request *request,
                                               struct upload *ret_upload,
                                               struct fs_mutex **ret_mutex);
 
-/* Set `put->draft` to a new file beside the parts. It is freed with the
- * request. Errors: S3_NO_SUCH_UPLOAD */
+/* Set `put->draft` to a new file beside the parts, encrypted if the upload, the
+ * bucket or the key's directory is by now. It is freed with the request.
+ * Errors: S3_NO_SUCH_UPLOAD */
 MUST_CHECK enum s3_error upload_begin_part(struct s3_request *request,
                                            const struct upload *upload,
                                            struct put *put);

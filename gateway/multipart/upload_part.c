@@ -40,7 +40,12 @@ static enum s3_error begin_part(struct s3_request *request,
     if (error != S3_OK) {
         return error;
     }
-    return upload_begin_part(request, &ret_part->upload, &ret_part->put);
+    error = upload_begin_part(request, &ret_part->upload, &ret_part->put);
+    if (error == S3_OK) {
+        metadata_reply_encryption(request,
+                                  fs_draft_policy(ret_part->put.draft));
+    }
+    return error;
 }
 
 enum s3_error handle_upload_part(struct s3_request *request)

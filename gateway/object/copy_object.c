@@ -63,7 +63,8 @@ static bool is_pointless(const struct s3_request *request,
            strcmp(source->key, request->key) == 0 &&
            source->version_id == NULL && !copy->replaces_headers &&
            !copy->replaces_tags && copy->algorithm == S3_CHECKSUM_NONE &&
-           s3_header(request, "x-amz-storage-class") == NULL;
+           s3_header(request, "x-amz-storage-class") == NULL &&
+           !copy->put.encrypts;
 }
 
 /* Set the headers, tags and ACL of the copy. The ACL is never inherited. */
@@ -78,7 +79,7 @@ static enum s3_error describe_copy(struct s3_request *request,
     if (is_pointless(request, copy)) {
         return s3_fail(request, S3_INVALID_REQUEST,
                        "An object can be copied to itself only to change its "
-                       "metadata, tags or checksum.");
+                       "metadata, tags, checksum or encryption.");
     }
     if (copy->replaces_headers) {
         error = metadata_parse_headers(request, record);
@@ -163,11 +164,16 @@ enum s3_error handle_copy_object(struct s3_request *request)
     if (error == S3_OK) {
         error = put_begin(request, &copy.put);
     }
+    if (error == S3_OK && copy.put.draft != NULL) {
+        metadata_reply_encryption(request, fs_draft_policy(copy.put.draft));
+    }
     if (error == S3_OK) {
+        copy.put.announced_version = metadata_announce_version(request);
         error = copy_content(request, &copy);
     }
     if (error == S3_OK) {
         error = put_commit(request, &copy.put, &object);
     }
+    metadata_withdraw_version(request);
     return error != S3_OK ? error : reply(request, &object);
 }

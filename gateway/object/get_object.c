@@ -146,6 +146,7 @@ static void set_headers(const struct download *download)
 
     set_validators(request, object);
     metadata_reply_headers(request, object);
+    metadata_reply_encryption(request, object->info.policy);
     apply_overrides(request);
     http_set_header(request->http, "Accept-Ranges", "bytes");
     if (download->is_partial) {

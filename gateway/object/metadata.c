@@ -3,12 +3,15 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/object/policy.h"
+
 #include "gateway/access/access.h"
 #include "gateway/http/text.h"
 #include "gateway/object/content_type.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/key.h"
+#include "gateway/store/protection.h"
 
 #define USER_PREFIX "x-amz-meta-"
 
@@ -160,9 +163,24 @@ void metadata_copy_headers(struct arena *arena,
     }
 }
 
+static enum s3_error parse_encryption(struct s3_request *request,
+                                      struct put *put)
+{
+    const char *cipher = s3_header(request, METADATA_CIPHER_HEADER);
+
+    if (cipher != NULL && strcmp(cipher, METADATA_CIPHER) != 0) {
+        return s3_fail(
+            request, S3_INVALID_ARGUMENT,
+            "The encryption must be " METADATA_CIPHER ", not \"%s\".", cipher);
+    }
+    put->encrypts = cipher != NULL || request->bucket->settings->encrypts;
+    return put->encrypts ? protection_admit_encryption(request) : S3_OK;
+}
+
 enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
 {
     const char *storage_class = s3_header(request, "x-amz-storage-class");
+    enum s3_error error;
 
     *ret_put = (struct put){
         .key = request->key,
@@ -174,7 +192,8 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
         return s3_fail(request, S3_INVALID_STORAGE_CLASS,
                        "The only storage class is " METADATA_STORAGE_CLASS ".");
     }
-    return key_check(request, request->key);
+    error = key_check(request, request->key);
+    return error != S3_OK ? error : parse_encryption(request, ret_put);
 }
 
 struct condition metadata_parse_condition(const struct s3_request *request)
@@ -244,9 +263,38 @@ void metadata_reply_version(struct s3_request *request,
 void metadata_reply_new_version(struct s3_request *request,
                                 const struct object *object)
 {
+    metadata_reply_encryption(request, object->info.policy);
     if (object->version != 0) {
         http_set_header(request->http, "x-amz-version-id", object->version_id);
     }
+}
+
+void metadata_reply_encryption(struct s3_request *request, uint32_t policy)
+{
+    if (policy_is_encrypted(policy)) {
+        http_set_header(request->http, METADATA_CIPHER_HEADER, METADATA_CIPHER);
+    }
+}
+
+uint64_t metadata_announce_version(struct s3_request *request)
+{
+    char version_id[OBJECT_VERSION_ID_SIZE];
+    uint64_t version;
+
+    if (request->bucket->settings->versioning !=
+            GABION__S3__BUCKET__VERSIONING__ENABLED ||
+        key_is_folder(request->key)) {
+        return 0;
+    }
+    version = object_new_version(0);
+    object_format_version(version, version_id);
+    http_set_header(request->http, "x-amz-version-id", version_id);
+    return version;
+}
+
+void metadata_withdraw_version(struct s3_request *request)
+{
+    http_remove_header(request->http, "x-amz-version-id");
 }
 
 enum s3_error metadata_reply_missing(struct s3_request *request,

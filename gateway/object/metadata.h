@@ -16,6 +16,10 @@
 /* The only storage class. A directory's policy determines the redundancy. */
 #define METADATA_STORAGE_CLASS "STANDARD"
 
+/* The only algorithm of server-side encryption, and its header. */
+#define METADATA_CIPHER        "AES256"
+#define METADATA_CIPHER_HEADER "x-amz-server-side-encryption"
+
 /* Whether a header in lower case is stored with an object although it is not
  * user metadata: Content-Type, Cache-Control and so on. */
 bool metadata_is_standard_header(const char *name);
@@ -25,8 +29,9 @@ bool metadata_is_standard_header(const char *name);
 /* The If-Match and If-None-Match of a request that writes an object. */
 struct condition metadata_parse_condition(const struct s3_request *request);
 
-/* Begin a put with the request's key and condition, and an empty record.
- * Errors: those of key_check(); S3_INVALID_STORAGE_CLASS */
+/* Begin a put with the request's key, condition and encryption, and an empty
+ * record. Errors: those of key_check() and protection_admit_encryption();
+ * S3_INVALID_STORAGE_CLASS, S3_INVALID_ARGUMENT */
 MUST_CHECK enum s3_error metadata_new_put(struct s3_request *request,
                                           struct put *ret_put);
 
@@ -64,9 +69,19 @@ void metadata_reply_cache_headers(struct s3_request *request,
 void metadata_reply_version(struct s3_request *request,
                             const struct object *object);
 
-/* Set x-amz-version-id for a new object, unless it is the null version. */
+/* Set the encryption of a new object, and its version id unless that is null.
+ */
 void metadata_reply_new_version(struct s3_request *request,
                                 const struct object *object);
+
+/* Set x-amz-server-side-encryption if this storage policy encrypts. */
+void metadata_reply_encryption(struct s3_request *request, uint32_t policy);
+
+/* Set x-amz-version-id before the object exists, in case s3_keep_alive() sends
+ * the headers early. Returns the value for `put.announced_version`. Once the
+ * put has succeeded or failed, the caller withdraws the header. */
+uint64_t metadata_announce_version(struct s3_request *request);
+void metadata_withdraw_version(struct s3_request *request);
 
 /* Set the headers for an `error` of object_stat(), and return that error. */
 MUST_CHECK enum s3_error metadata_reply_missing(struct s3_request *request,

@@ -129,6 +129,11 @@ static const struct s3_error_info errors[S3_ERROR_COUNT] = {
                                   "The request body is empty." },
     [S3_MISSING_SECURITY_HEADER] = { "MissingSecurityHeader", 400,
                                      "A required header is missing." },
+    [S3_NO_ENCRYPTION_CONFIGURATION] = { "ServerSideEncryptionConfigurationNotF"
+                                         "oundError",
+                                         404,
+                                         "The bucket has no default "
+                                         "encryption." },
     [S3_NO_SUCH_BUCKET] = { "NoSuchBucket", 404,
                             "The specified bucket does not exist." },
     [S3_NO_SUCH_BUCKET_POLICY] = { "NoSuchBucketPolicy", 404,

@@ -8,6 +8,8 @@
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
+#define SSE "x-amz-server-side-encryption"
+
 struct route {
     const char *method;
     const char *subresource; /* "": none */
@@ -29,6 +31,9 @@ static const struct route bucket_routes[] = {
     { "GET", "cors", S3_OP_GET_BUCKET_CORS },
     { "PUT", "cors", S3_OP_PUT_BUCKET_CORS },
     { "DELETE", "cors", S3_OP_DELETE_BUCKET_CORS },
+    { "GET", "encryption", S3_OP_GET_BUCKET_ENCRYPTION },
+    { "PUT", "encryption", S3_OP_PUT_BUCKET_ENCRYPTION },
+    { "DELETE", "encryption", S3_OP_DELETE_BUCKET_ENCRYPTION },
     { "POST", "delete", S3_OP_DELETE_OBJECTS },
     { "GET", "list-type", S3_OP_LIST_OBJECTS_V2 },
     { "GET", "location", S3_OP_GET_BUCKET_LOCATION },
@@ -98,8 +103,10 @@ static const struct {
     const char *prefix;
     const char *feature;
 } unsupported_headers[] = {
-    { "x-amz-server-side-encryption", "Server-side encryption" },
-    { "x-amz-copy-source-server-side-encryption", "Server-side encryption" },
+    { SSE "-aws-kms-", "KMS" },
+    { SSE "-context", "KMS" },
+    { SSE "-customer-", "SSE-C" },
+    { "x-amz-copy-source-server-side-encryption", "SSE-C" },
     { "x-amz-object-lock-", "Object lock" },
     { "x-amz-bucket-object-lock-", "Object lock" },
     { "x-amz-mfa", "Multi-factor authentication" },
@@ -294,11 +301,50 @@ static enum s3_error refuse_unsupported(struct s3_request *request,
     return S3_OK;
 }
 
+static bool begins_object(enum s3_operation operation)
+{
+    return operation == S3_OP_PUT_OBJECT || operation == S3_OP_POST_OBJECT ||
+           operation == S3_OP_COPY_OBJECT ||
+           operation == S3_OP_CREATE_MULTIPART_UPLOAD;
+}
+
+/* Refuse a request for encryption that no handler would honour. */
+static enum s3_error check_encryption(struct s3_request *request)
+{
+    const char *cipher = s3_header(request, SSE);
+    bool is_sse_c = s3_header(request, SSE "-customer-algorithm") != NULL;
+
+    if (is_sse_c ? cipher != NULL
+                 : s3_header(request, SSE "-customer-key") != NULL) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "The headers for encryption are incomplete or "
+                       "contradict each other.");
+    }
+    if (request->operation == S3_OP_POST_OBJECT &&
+        http_header(request->http, SSE) != NULL) {
+        return s3_fail(request, S3_NOT_IMPLEMENTED,
+                       "A form must have " SSE " as a field, not as a header.");
+    }
+    if (cipher != NULL && has_prefix(cipher, "aws:kms")) {
+        return s3_fail(request, S3_NOT_IMPLEMENTED,
+                       "KMS is not implemented. Use AES256.");
+    }
+    if (cipher != NULL && !begins_object(request->operation)) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       SSE " does not apply to this operation.");
+    }
+    return S3_OK;
+}
+
 enum s3_error s3_refuse_unsupported(struct s3_request *request)
 {
     const struct http_request *http = request->http;
-    enum s3_error error =
-        refuse_unsupported(request, request->headers, request->n_headers);
+    enum s3_error error = check_encryption(request);
+
+    if (error == S3_OK) {
+        error =
+            refuse_unsupported(request, request->headers, request->n_headers);
+    }
 
     /* The fields of a form have replaced the HTTP headers. */
     if (error == S3_OK && request->operation == S3_OP_POST_OBJECT) {

@@ -18,6 +18,6 @@ MUST_CHECK enum s3_error s3_route(struct s3_request *request,
                                   const char *domain);
 
 /* Refuse a request whose headers, x-amz-* query parameters or form fields
- * request a feature that the gateway lacks, such as encryption or object lock.
+ * request a feature that the gateway lacks, such as KMS or object lock.
  * Errors: S3_NOT_IMPLEMENTED */
 MUST_CHECK enum s3_error s3_refuse_unsupported(struct s3_request *request);

@@ -1,7 +1,5 @@
 #include "gateway/store/change.h"
 
-#include "common/mix64.h"
-
 #include "gateway/store/key.h"
 
 struct tree change_tree(const struct change *change)
@@ -24,6 +22,11 @@ int change_look(struct change *change)
     annotation_adopt(&change->arena, &info);
     if (object_describe(&info, &change->occupant) == wanted) {
         change->current = &change->occupant;
+        object_identify(&change->occupant, change->key,
+                        change->versioning !=
+                                GABION__S3__BUCKET__VERSIONING__UNVERSIONED
+                            ? OBJECT_CURRENT
+                            : OBJECT_UNVERSIONED);
     }
     change->occupant.info = info;
     return 0;
@@ -86,17 +89,6 @@ int change_set_folder(struct change *change, Gabion__S3__Object *record)
                               info->mode);
 }
 
-/* All gateways must agree on this function. */
-static uint64_t mutex_slot(const char *key)
-{
-    uint64_t slot = 0;
-
-    for (; *key != '\0'; key++) {
-        slot = mix64(slot + (unsigned char)*key);
-    }
-    return slot;
-}
-
 /* Get the state of versioning, and the key's mutex if the history is involved.
  * Errors: -ENOENT the bucket is gone */
 static int prepare(struct change *change)
@@ -114,7 +106,7 @@ static int prepare(struct change *change)
         return rc;
     }
     rc = fs_whole_lock(change->store->client, change->bucket->info.ino,
-                       mutex_slot(change->key), &change->mutex);
+                       key_hash(change->key), &change->mutex);
     if (rc != 0) {
         return rc;
     }

@@ -192,9 +192,13 @@ static bool take_name(struct history_cursor *cursor,
         }
         return false;
     }
-    return history_name_parse(cursor->code, ret_entry->key,
-                              &ret_entry->position) &&
-           object_describe(&name->info, &ret_entry->object) == OBJECT_FILE;
+    if (!history_name_parse(cursor->code, ret_entry->key,
+                            &ret_entry->position) ||
+        object_describe(&name->info, &ret_entry->object) != OBJECT_FILE) {
+        return false;
+    }
+    object_identify(&ret_entry->object, ret_entry->key, OBJECT_IN_HISTORY);
+    return true;
 }
 
 /* Read the next entry into `ahead`, unless the history has ended. */
@@ -267,14 +271,18 @@ static void seek_position(struct history_cursor *cursor,
     seek_code(cursor, code);
 }
 
-int history_find(struct history_cursor *cursor,
-                 const char *key,
-                 uint64_t version,
-                 const struct object *current,
-                 const struct history_entry **ret_entry)
+uint64_t history_lowest_position(uint64_t version)
 {
-    /* Only the null version is not stored at the position of its number. */
-    seek_position(cursor, key, version != 0 ? version : UINT64_MAX);
+    return (version & OBJECT_VERSION_DERIVED) != 0 ? 0 : version;
+}
+
+/* As history_find(), from the cursor's place on. */
+static int find_below(struct history_cursor *cursor,
+                      const char *key,
+                      uint64_t version,
+                      const struct object *current,
+                      const struct history_entry **ret_entry)
+{
     for (;;) {
         const struct history_entry *entry;
         int rc = history_next(cursor, &entry);
@@ -283,7 +291,7 @@ int history_find(struct history_cursor *cursor,
             return rc;
         }
         if (entry == NULL || strcmp(entry->key, key) != 0 ||
-            entry->position < version) {
+            entry->position < history_lowest_position(version)) {
             return -ENOENT;
         }
         if (entry->object.version == version &&
@@ -294,24 +302,49 @@ int history_find(struct history_cursor *cursor,
     }
 }
 
-/* Get the position of a version. That of the null version is 0 if the history
- * does not have it. */
-static int find_position(struct history_cursor *cursor,
-                         const char *key,
-                         uint64_t version,
-                         uint64_t *ret_position)
+int history_find(struct history_cursor *cursor,
+                 const char *key,
+                 uint64_t version,
+                 const struct object *current,
+                 const struct history_entry **ret_entry)
 {
+    if (history_lowest_position(version) != 0) {
+        int rc;
+
+        seek_position(cursor, key, version);
+        rc = find_below(cursor, key, version, current, ret_entry);
+        if (rc != -ENOENT) {
+            return rc;
+        }
+    }
+    seek_position(cursor, key, UINT64_MAX);
+    return find_below(cursor, key, version, current, ret_entry);
+}
+
+/* As history_seek_after(), for a version that no longer exists. */
+static int seek_after_deleted(struct history_cursor *cursor,
+                              const char *key,
+                              uint64_t version,
+                              const struct object *current,
+                              bool *ret_is_current_after)
+{
+    uint64_t position = history_lowest_position(version);
     const struct history_entry *entry;
     int rc;
 
-    *ret_position = version;
-    if (version != 0) {
+    if (position == 0) {
+        /* Its place is unknown. Repeating entries does less harm than omitting
+         * some. */
+        history_seek(cursor, key);
+        *ret_is_current_after = current != NULL;
         return 0;
     }
-    rc = history_find(cursor, key, 0, NULL, &entry);
-    if (rc == 0) {
-        *ret_position = entry->position;
-    }
+    /* An older version that has become current still has its entry. */
+    rc = current != NULL
+             ? history_find(cursor, key, current->version, NULL, &entry)
+             : -ENOENT;
+    *ret_is_current_after = rc == 0 && entry->position < position;
+    seek_position(cursor, key, position - 1);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -321,8 +354,7 @@ int history_seek_after(struct history_cursor *cursor,
                        const struct object *current,
                        bool *ret_is_current_after)
 {
-    uint64_t current_position = 0;
-    uint64_t position;
+    const struct history_entry *entry;
     uint64_t version;
     int rc;
 
@@ -334,24 +366,10 @@ int history_seek_after(struct history_cursor *cursor,
         history_seek(cursor, key);
         return 0;
     }
-    rc = find_position(cursor, key, version, &position);
-    if (rc == 0 && current != NULL) {
-        rc = find_position(cursor, key, current->version, &current_position);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    if (position == 0) {
-        /* The null version is gone, and its place is unknown. Repeating
-         * entries does less harm than omitting some. */
-        history_seek(cursor, key);
-        *ret_is_current_after = current != NULL;
-        return 0;
-    }
-    seek_position(cursor, key, position - 1);
-    *ret_is_current_after =
-        current_position != 0 && current_position < position;
-    return 0;
+    rc = history_find(cursor, key, version, current, &entry);
+    return rc == -ENOENT ? seek_after_deleted(cursor, key, version, current,
+                                              ret_is_current_after)
+                         : rc;
 }
 
 bool history_is_hidden(const struct history_entry *entry,
@@ -361,6 +379,7 @@ bool history_is_hidden(const struct history_entry *entry,
         return entry->is_second_null;
     }
     if (entry->object.version == current->version ||
+        entry->object.info.ino == current->info.ino ||
         entry->covered_id == current->file_id) {
         return true;
     }

@@ -8,6 +8,10 @@
  * have an entry for the current file, and entries that an unfinished change has
  * left; history_is_hidden() recognizes both.
  *
+ * An entry's position is normally its version id. It is higher if the version
+ * became current after one with a higher id, as by a rename on a mount. The
+ * positions of the null version and of derived ids are unrelated to them.
+ *
  * A version is added to the history before it leaves the key's path, and stays
  * until it is deleted. A reader therefore misses none if it reads the current
  * files first and the history afterwards. */
@@ -68,13 +72,16 @@ MUST_CHECK int history_next(struct history_cursor *cursor,
                             const struct history_entry **ret_entry);
 
 /* Get the entry of one version that `current`, which may be NULL, does not
- * hide, and move behind it. The null version is found by reading the newer
- * entries. Errors: -ENOENT */
+ * hide, and move behind it. A version that is not at the position of its id is
+ * found by reading the newer entries. Errors: -ENOENT */
 MUST_CHECK int history_find(struct history_cursor *cursor,
                             const char *key,
                             uint64_t version,
                             const struct object *current,
                             const struct history_entry **ret_entry);
+
+/* The lowest position that the entry of this version can have. */
+uint64_t history_lowest_position(uint64_t version);
 
 /* Whether the entry must not be shown. `current` is the current file of its
  * key, or NULL. Hidden are the current file's own entry, a delete marker

@@ -3,6 +3,8 @@
 #include <limits.h>
 #include <string.h>
 
+#include "common/mix64.h"
+
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/store.h"
 
@@ -68,4 +70,14 @@ bool key_is_folder(const char *key)
     size_t length = strlen(key);
 
     return length > 0 && key[length - 1] == '/';
+}
+
+uint64_t key_hash(const char *key)
+{
+    uint64_t hash = 0;
+
+    for (; *key != '\0'; key++) {
+        hash = mix64(hash + (unsigned char)*key);
+    }
+    return hash;
 }

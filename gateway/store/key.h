@@ -2,6 +2,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "gateway/protocol/request.h"
 
@@ -17,3 +18,6 @@ MUST_CHECK enum s3_error key_check(struct s3_request *request, const char *key);
 /* Whether the key ends in a slash. Such a *folder* is stored in the annotation
  * of its directory. It has no versions and cannot be uploaded in parts. */
 bool key_is_folder(const char *key);
+
+/* A hash that is stored, and on which all gateways must agree. */
+uint64_t key_hash(const char *key);

@@ -9,6 +9,7 @@ gateway_sources += files(
   'history_name.c',
   'key.c',
   'object.c',
+  'protection.c',
   'put.c',
   'store.c',
   'tree.c',

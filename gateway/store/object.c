@@ -5,22 +5,34 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/random.h>
 
+#include "common/clock.h"
 #include "common/encoding.h"
 #include "common/mix64.h"
 
+#include "client/annotation/record.h"
 #include "gateway/store/content.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
 
+/* The range of the random part of a version id: a millisecond. */
+#define VERSION_JITTER (1u << 20)
+
 static const Gabion__S3__Content no_content = GABION__S3__CONTENT__INIT;
 
 /* ------------------------------------------------------------- description */
 
+static uint64_t hash_origin(struct record_bytes origin)
+{
+    return mix64(mix64(origin.ino) ^ origin.content_version);
+}
+
 static void format_etag(const Gabion__S3__Content *content,
-                        const struct fs_info *info,
+                        struct record_bytes origin,
                         char ret_etag[OBJECT_ETAG_SIZE])
 {
     char md5[ENCODING_HEX_SIZE(DIGEST_MD5_SIZE)];
@@ -28,8 +40,8 @@ static void format_etag(const Gabion__S3__Content *content,
     if (content->md5.len == 0) {
         /* Unique, because mix64() is a bijection. The suffix keeps clients from
          * taking it for an MD5. */
-        uint64_t low = mix64(mix64(info->ino) ^ info->content_version);
-        uint64_t high = mix64(info->ino ^ low);
+        uint64_t low = hash_origin(origin);
+        uint64_t high = mix64(origin.ino ^ low);
 
         (void)snprintf(ret_etag, OBJECT_ETAG_SIZE,
                        "\"%016" PRIx64 "%016" PRIx64 "-1\"", high, low);
@@ -65,35 +77,104 @@ bool object_parse_version(const char *version_id, uint64_t *ret_version)
     return strcmp(version_id, canonical) == 0;
 }
 
-static const Gabion__S3__Content *valid_content(
-    const struct fs_info *info,
-    const Gabion__S3__Object *record)
+uint64_t object_new_version(uint64_t highest)
 {
-    return S_ISDIR(info->mode) || info->content_version == FS_CONTENT_PUBLISHED
-               ? record->content
-               : &no_content;
+    uint64_t now_ns = (uint64_t)clock_real_ns();
+    uint32_t random;
+
+    if (getrandom(&random, sizeof random, 0) != sizeof random) {
+        random = (uint32_t)clock_mono_ms();
+    }
+    return MAX(highest + 1, now_ns) + random % VERSION_JITTER;
+}
+
+static struct object_claim claim_of(const struct fs_info *info,
+                                    const Gabion__S3__Object *record,
+                                    struct record_bytes origin)
+{
+    /* Every upload has a Content-Type. */
+    bool is_upload = record->n_headers > 0;
+    bool is_old = record->key_hash == 0 &&
+                  record->original_version <= FS_CONTENT_PUBLISHED;
+
+    return (struct object_claim){
+        .version = record->version,
+        .key_hash = record->key_hash,
+        .derived = hash_origin(origin) | OBJECT_VERSION_DERIVED,
+        .is_intact = S_ISDIR(info->mode) ||
+                     record_is_intact(record, info->content_version),
+        .is_delete_marker = record->is_delete_marker,
+        .is_old_upload = is_old && is_upload &&
+                         origin.content_version == FS_CONTENT_PUBLISHED,
+        .is_old_entry = is_old && (record->version == 0 ||
+                                   (!is_upload && !record->is_delete_marker &&
+                                    record->content_version == 0)),
+    };
+}
+
+static uint64_t version_at(const struct object_claim *claim,
+                           const char *key,
+                           enum object_place place)
+{
+    if (place == OBJECT_IN_HISTORY && claim->is_old_entry) {
+        return claim->version;
+    }
+    if (place == OBJECT_UNVERSIONED) {
+        return claim->is_intact ? claim->version : 0;
+    }
+    if (!claim->is_intact ||
+        (claim->is_delete_marker && place == OBJECT_CURRENT)) {
+        return claim->derived;
+    }
+    return claim->version != 0 || claim->is_old_upload ||
+                   claim->key_hash == key_hash(key)
+               ? claim->version
+               : claim->derived;
+}
+
+enum object_place object_place_in(const struct bucket *bucket)
+{
+    return bucket_has_versions(bucket) ? OBJECT_CURRENT : OBJECT_UNVERSIONED;
+}
+
+void object_identify(struct object *object,
+                     const char *key,
+                     enum object_place place)
+{
+    const struct object_claim *claim = &object->claim;
+
+    object->version =
+        S_ISDIR(object->info.mode) ? 0 : version_at(claim, key, place);
+    object->is_delete_marker = claim->is_delete_marker && claim->is_intact &&
+                               place == OBJECT_IN_HISTORY;
+    object_format_version(object->version, object->version_id);
 }
 
 void object_describe_record(const struct fs_info *info,
                             const Gabion__S3__Object *record,
                             struct object *ret_object)
 {
-    const Gabion__S3__Content *content = valid_content(info, record);
+    const struct record_bytes file = { info->ino, info->content_version };
+    const struct record_bytes origin = record_origin(record, file);
+    const struct object_claim claim = claim_of(info, record, origin);
+    const Gabion__S3__Content *content =
+        claim.is_intact ? record->content : &no_content;
     bool is_folder = S_ISDIR(info->mode);
 
     *ret_object = (struct object){
         .size = is_folder ? record->folder_body.len : info->size,
         .mtime_ns = is_folder ? record->folder_mtime_ns : info->mtime_ns,
-        .version = record->version,
-        .file_id = record->original_ino != 0 ? record->original_ino : info->ino,
-        .is_delete_marker = record->is_delete_marker,
+        .file_id = claim.is_intact && record->original_ino != 0
+                       ? record->original_ino
+                       : info->ino,
+        .claim = claim,
         .owner = record->acl->owner,
         .checksum = content_checksum(content),
         .info = *info,
     };
     ret_object->info.annotation = (struct fs_annotation){ 0 };
-    format_etag(content, info, ret_object->etag);
-    object_format_version(record->version, ret_object->version_id);
+    format_etag(content, origin, ret_object->etag);
+    object_identify(ret_object, "", OBJECT_UNVERSIONED);
 }
 
 /* Also gives a record to a file that a mount has created. */
@@ -225,7 +306,15 @@ static int load(struct lookup *lookup, uint64_t root, const char *path)
     object_describe_record(&info, lookup->annotation->object, object);
     object->info = info;
     object->record = lookup->annotation->object;
-    object->content = valid_content(&info, object->record);
+    object->content = object->record->content;
+    if (!object->claim.is_intact) {
+        object->content = &no_content;
+        record_drop_content_headers(object->record);
+    }
+    object_identify(object, lookup->name.key,
+                    root == lookup->name.bucket->info.ino
+                        ? object_place_in(lookup->name.bucket)
+                        : OBJECT_IN_HISTORY);
     object->reader = reader;
     return 0;
 }

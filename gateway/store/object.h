@@ -1,4 +1,10 @@
-/* Reading of objects, and changes of their tags and grants. */
+/* Reading of objects, and changes of their tags and grants.
+ *
+ * A version id never stands for other bytes than it once did. A file has the id
+ * in its record only while that is intact (client/annotation/record.h), and is
+ * the null version only under the key that it was written for. In a bucket with
+ * versions, any other file has an id that is *derived* from its inode and
+ * content version. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,6 +19,21 @@
 /* The id of the version that is written while versioning is not enabled. */
 #define OBJECT_NULL_VERSION "null"
 
+/* The bit that is set in derived version ids. */
+#define OBJECT_VERSION_DERIVED (UINT64_C(1) << 63)
+
+/* What object_identify() needs to know of a file and its record. */
+struct object_claim {
+    uint64_t version;  /* in the record */
+    uint64_t key_hash; /* in the record */
+    uint64_t derived;  /* the derived version id */
+    bool is_intact;
+    bool is_delete_marker;
+    /* Release f6ad5198 stored no `key_hash` or `content_version`. */
+    bool is_old_upload; /* its bytes are as that release received them */
+    bool is_old_entry; /* in the history, that release has given it `version` */
+};
+
 /* One version of an object, or a delete marker. */
 struct object {
     uint64_t size;
@@ -21,6 +42,7 @@ struct object {
     uint64_t version;            /* 0: the null version */
     char version_id[OBJECT_VERSION_ID_SIZE];
     uint64_t file_id; /* tells null versions apart: normally the inode */
+    struct object_claim claim;
     bool is_delete_marker;
     uint64_t owner;              /* as in its Acl */
     struct s3_checksum checksum; /* of the present bytes, if known */
@@ -52,6 +74,26 @@ enum object_kind object_describe(const struct fs_info *info,
 void object_describe_record(const struct fs_info *info,
                             const Gabion__S3__Object *record,
                             struct object *ret_object);
+
+/* Where a file was found. */
+enum object_place {
+    OBJECT_UNVERSIONED, /* at its key's path, in a bucket without versions */
+    OBJECT_CURRENT,     /* at its key's path, in a bucket with versions */
+    OBJECT_IN_HISTORY,
+};
+
+/* The place of the files at the paths of a bucket's keys. */
+enum object_place object_place_in(const struct bucket *bucket);
+
+/* Set the version and `is_delete_marker` of a described object, which depend on
+ * where it is. Until then, they are as for OBJECT_UNVERSIONED. */
+void object_identify(struct object *object,
+                     const char *key,
+                     enum object_place place);
+
+/* Choose the id of a new version, above `highest`. It follows the clock and is
+ * partly random, so that a deleted version's id is not used again. */
+uint64_t object_new_version(uint64_t highest);
 
 void object_format_version(uint64_t version,
                            char ret_version_id[OBJECT_VERSION_ID_SIZE]);

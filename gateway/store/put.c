@@ -6,12 +6,14 @@
 
 #include "gateway/store/change.h"
 #include "gateway/store/key.h"
+#include "gateway/store/protection.h"
 #include "gateway/store/versioning.h"
 
 /* The context of the attempts to commit a put. */
 struct commit {
     struct put *put;
     struct object *result;
+    uint64_t promised_version; /* that the client has received, or 0 */
 };
 
 static struct change change_of(const struct s3_request *request,
@@ -80,6 +82,28 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
                              : change_fail(request, put->key, rc);
     }
     arena_defer(request->arena, free_draft, put->draft);
+    if (put->encrypts) {
+        rc = protection_encrypt_draft(request->store->client, put->draft);
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+/* The body of a folder is stored in an annotation, which is never encrypted. */
+static enum s3_error check_folder_is_plain(struct s3_request *request,
+                                           const struct put *put)
+{
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    struct fs_info directory;
+    int rc = tree_stat_nearest(tree, put->key, &directory);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? S3_NO_SUCH_BUCKET : s3_fail_errno(request, rc);
+    }
+    if (put->encrypts || protection_is_encrypted(&directory)) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "A key that ends in a slash is a directory, and must be "
+                       "empty where objects are encrypted.");
+    }
     return S3_OK;
 }
 
@@ -110,7 +134,12 @@ enum s3_error put_write(struct s3_request *request,
     int rc;
 
     if (put->draft == NULL) {
-        return write_folder(request, &put->record->folder_body, data, size);
+        enum s3_error error =
+            size > 0 ? check_folder_is_plain(request, put) : S3_OK;
+
+        return error != S3_OK ? error
+                              : write_folder(request, &put->record->folder_body,
+                                             data, size);
     }
     rc = fs_draft_write(put->draft, data, size);
     return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
@@ -154,8 +183,13 @@ static int publish(struct change *change,
         .gid = put->gid,
     };
     struct fs_info info;
-    int rc;
+    int rc = protection_inherit(&change->arena, change->store->client,
+                                name.parent, put->draft, &properties);
 
+    if (rc != 0) {
+        return rc;
+    }
+    put->record->key_hash = key_hash(put->key);
     annotation->object = put->record;
     properties.annotation = annotation_encode(&change->arena, annotation);
     rc = fs_draft_publish(put->draft, name, condition, &properties, &info);
@@ -185,7 +219,8 @@ static int attempt_file(struct change *change, void *context)
         rc = change_make_name(change, put->uid, put->gid, &name);
     }
     if (rc == 0 && has_history) {
-        rc = versioning_begin_put(change, put->record);
+        rc =
+            versioning_begin_put(change, commit->promised_version, put->record);
     }
     if (rc == 0) {
         rc = publish(change, commit, name, condition);
@@ -201,7 +236,9 @@ enum s3_error put_commit(struct s3_request *request,
                          struct object *ret_object)
 {
     struct change change = change_of(request, put);
-    struct commit commit = { put, ret_object };
+    struct commit commit = { put, ret_object,
+                             request->is_kept_alive ? put->announced_version
+                                                    : 0 };
     enum s3_error error = key_check(request, put->key);
 
     if (error != S3_OK) {

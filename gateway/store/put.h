@@ -19,8 +19,11 @@ struct put {
     /* From annotation_new_object(). It may change until put_commit(), which
      * sets its version. */
     Gabion__S3__Object *record;
-    mode_t mode; /* permissions of the file */
-    uid_t uid;   /* of the file and of the directories created for it */
+    /* The version id that s3_keep_alive() sends, if it does; or 0. */
+    uint64_t announced_version;
+    bool encrypts; /* even if the key's directory does not */
+    mode_t mode;   /* permissions of the file; see protection.h */
+    uid_t uid;     /* of the file and of the directories created for it */
     gid_t gid;
     /* Set by put_begin(), except for a folder, and freed with the request. A
      * caller that has its own draft sets this instead of calling that. */
@@ -32,7 +35,8 @@ struct put {
  * Errors: those of put_commit() */
 MUST_CHECK enum s3_error put_begin(struct s3_request *request, struct put *put);
 
-/* Append bytes. Errors: S3_INVALID_ARGUMENT too many for a folder */
+/* Append bytes. Errors: S3_INVALID_ARGUMENT too many for a folder, or any for
+ * one that must be encrypted */
 MUST_CHECK enum s3_error put_write(struct s3_request *request,
                                    struct put *put,
                                    const void *data,

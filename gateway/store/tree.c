@@ -6,7 +6,8 @@
 
 #include "gateway/protocol/request.h"
 #include "gateway/store/annotation.h"
-#include "gateway/store/object.h"
+#include "gateway/store/protection.h"
+#include "gateway/store/store.h"
 
 /* The most directories that a key can have. */
 #define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
@@ -67,20 +68,70 @@ int tree_lookup(struct tree tree, const char *path, struct fs_info *ret_info)
                : fs_whole_lookup(tree.client, name, ret_info);
 }
 
+int tree_stat_nearest(struct tree tree,
+                      const char *path,
+                      struct fs_info *ret_info)
+{
+    struct fs_name name = { 0 };
+    struct fs_info info = { 0 };
+    int rc = -ENOENT;
+
+    /* The directory may be pruned between the two calls. */
+    for (unsigned i = 0;
+         i < STORE_ATTEMPTS_MAX && rc == -ENOENT && name.parent != tree.root;
+         i++) {
+        rc = tree_find_parent(tree, path, &name);
+        if (rc == 0 || rc == -ENOENT || rc == -ENOTDIR) {
+            rc = fs_whole_stat(tree.client, name.parent, &info);
+        }
+    }
+    *ret_info = info;
+    ret_info->annotation = (struct fs_annotation){ 0 };
+    fs_info_clear(&info);
+    return rc;
+}
+
+/* How missing directories are created. */
+struct recipe {
+    struct fs_properties properties;
+    bool is_implicit; /* each parent determines the mode and the group */
+};
+
+static struct fs_annotation encode_implicit(
+    struct arena *arena,
+    const struct fs_properties *properties)
+{
+    Gabion__S3__Annotation annotation = *annotation_new(arena);
+    Gabion__S3__Owner creator = GABION__S3__OWNER__INIT;
+
+    creator.uid = properties->uid;
+    creator.gid = properties->gid;
+    annotation.is_implicit = true;
+    annotation.creator = &creator;
+    return annotation_encode(arena, &annotation);
+}
+
 /* A directory stays in its parent's shard, so that a file that was begun in the
  * parent, or a copy of one there, needs no transaction between shards. */
 static int make_directory(struct client *client,
                           struct fs_name name,
-                          const struct fs_properties *properties)
+                          const struct recipe *recipe)
 {
+    struct fs_properties properties = recipe->properties;
+    struct arena arena = { 0 };
     struct fs_info parent;
     int rc = fs_whole_stat(client, name.parent, &parent);
 
+    if (rc == 0 && recipe->is_implicit) {
+        rc = protection_of_directory(client, &parent, &properties);
+        properties.annotation = encode_implicit(&arena, &properties);
+    }
     if (rc == 0) {
         struct fs_placement placement = { parent.shard, parent.policy };
 
-        rc = fs_whole_mkdir(client, name, properties, &placement, NULL);
+        rc = fs_whole_mkdir(client, name, &properties, &placement, NULL);
     }
+    arena_close(&arena);
     fs_info_clear(&parent);
     return rc == -EEXIST ? 0 : rc;
 }
@@ -88,7 +139,7 @@ static int make_directory(struct client *client,
 /* Replace `*directory` by its subdirectory `name`, which may be new. */
 static int enter(struct client *client,
                  const char *name,
-                 const struct fs_properties *properties,
+                 const struct recipe *recipe,
                  uint64_t *directory)
 {
     struct fs_name entry = { *directory, name };
@@ -97,18 +148,18 @@ static int enter(struct client *client,
     if (rc != -ENOENT) {
         return rc;
     }
-    rc = make_directory(client, entry, properties);
+    rc = make_directory(client, entry, recipe);
     if (rc != 0) {
         return rc;
     }
     return fs_whole_walk(client, entry.parent, name, strlen(name), directory);
 }
 
-int tree_make(struct tree tree,
-              const char *path,
-              size_t length,
-              const struct fs_properties *properties,
-              uint64_t *ret_ino)
+static int make_path(struct tree tree,
+                     const char *path,
+                     size_t length,
+                     const struct recipe *recipe,
+                     uint64_t *ret_ino)
 {
     const char *end = path + length;
     int rc = 0;
@@ -120,11 +171,22 @@ int tree_make(struct tree tree,
 
         rc = copy_name(path, name_length, name);
         if (rc == 0) {
-            rc = enter(tree.client, name, properties, ret_ino);
+            rc = enter(tree.client, name, recipe, ret_ino);
         }
         path += name_length + 1;
     }
     return rc;
+}
+
+int tree_make(struct tree tree,
+              const char *path,
+              size_t length,
+              const struct fs_properties *properties,
+              uint64_t *ret_ino)
+{
+    const struct recipe recipe = { .properties = *properties };
+
+    return make_path(tree, path, length, &recipe, ret_ino);
 }
 
 int tree_make_parent(struct tree tree,
@@ -133,25 +195,11 @@ int tree_make_parent(struct tree tree,
                      gid_t gid,
                      struct fs_name *ret_name)
 {
-    struct fs_properties properties = {
-        .mode = TREE_DIRECTORY_MODE,
-        .uid = uid,
-        .gid = gid,
-    };
+    const struct recipe recipe = { { .uid = uid, .gid = gid }, true };
     size_t length = length_of_parent(path);
-    struct arena arena = { 0 };
-    int rc;
 
-    if (length > 0) {
-        Gabion__S3__Annotation *annotation = annotation_new(&arena);
-
-        annotation->is_implicit = true;
-        properties.annotation = annotation_encode(&arena, annotation);
-    }
     ret_name->name = path + name_offset(length);
-    rc = tree_make(tree, path, length, &properties, &ret_name->parent);
-    arena_close(&arena);
-    return rc;
+    return make_path(tree, path, length, &recipe, &ret_name->parent);
 }
 
 static int remove_unused(struct client *client,
@@ -183,22 +231,42 @@ static int remove_children(struct client *client, uint64_t ino, unsigned depth)
     return rc;
 }
 
+/* Errors: -ENOTEMPTY the inode must stay even without entries */
+static int check_dispensable(struct client *client,
+                             uint64_t parent,
+                             const struct fs_info *info)
+{
+    Gabion__S3__Annotation *annotation;
+    struct arena arena = { 0 };
+    int rc = -ENOTEMPTY;
+
+    if (S_ISDIR(info->mode) &&
+        annotation_decode(&arena, info->annotation, &annotation) == 0 &&
+        annotation->is_implicit && annotation->object == NULL) {
+        rc = protection_check_ordinary(client, parent, info,
+                                       annotation->creator);
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 /* Succeeds if the directory is gone, even if another caller has removed it. */
 static int remove_unused(struct client *client,
                          struct fs_name name,
                          unsigned depth)
 {
-    struct object unused;
+
     struct fs_info info;
     int rc = fs_whole_lookup(client, name, &info);
 
     if (rc == 0) {
-        rc = object_describe(&info, &unused) == OBJECT_IMPLICIT_DIRECTORY
-                 ? remove_children(client, info.ino, depth)
-                 : -ENOTEMPTY;
+        rc = check_dispensable(client, name.parent, &info);
     }
     if (rc == 0) {
-        /* The condition fails if the directory has become a folder. */
+        rc = remove_children(client, info.ino, depth);
+    }
+    if (rc == 0) {
+        /* The condition fails if the directory has changed since the check. */
         rc = fs_whole_rmdir(client, name, &info);
     }
     fs_info_clear(&info);

@@ -4,7 +4,8 @@
  * the missing directories of its path and then its file; if a directory is gone
  * by then, it starts again. A caller that has removed a file, or has failed to
  * create one, prunes the path afterwards. Of several such callers the last one
- * finds the directory empty, so only a killed process leaves one behind.
+ * finds the directory empty, so only a killed process leaves one behind. A
+ * directory that a mount has given its own protection is never pruned.
  *
  * A path consists of valid names with single slashes between them. Symbolic
  * links are not followed. Errors are those of client/fs_whole.h. */
@@ -34,6 +35,12 @@ MUST_CHECK int tree_find_parent(struct tree tree,
 MUST_CHECK int tree_lookup(struct tree tree,
                            const char *path,
                            struct fs_info *ret_info);
+
+/* Get the directory of the last name in `path` or, if that does not exist, the
+ * deepest one above it. The result has no annotation, and needs no clearing. */
+MUST_CHECK int tree_stat_nearest(struct tree tree,
+                                 const char *path,
+                                 struct fs_info *ret_info);
 
 /* Find the directory named by the first `length` bytes of `path`, and create
  * what is missing, in the shard of its parent.

@@ -1,9 +1,10 @@
 #include "gateway/store/versioning.h"
 
-#include "common/clock.h"
-
+#include "client/annotation/record.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
+#include "gateway/store/key.h"
+#include "gateway/store/protection.h"
 
 #define MARKER_MODE 0600
 
@@ -72,9 +73,10 @@ static int remove_entry(const struct change *change, uint64_t position)
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Create a file that has the bytes of `source`. */
+/* Create a file that has the bytes and the policy of `source`, unless that is
+ * NULL. */
 static int publish(struct client *client,
-                   const struct fs_range *source,
+                   const struct fs_info *source,
                    struct fs_name name,
                    struct fs_condition condition,
                    const struct fs_properties *properties)
@@ -82,8 +84,14 @@ static int publish(struct client *client,
     struct fs_draft *draft = NULL;
     int rc = fs_draft_new(client, name.parent, &draft);
 
-    if (rc == 0 && source->length > 0) {
-        rc = fs_draft_append(draft, source, 1);
+    if (rc == 0 && source != NULL && source->policy != 0) {
+        rc = fs_draft_set_policy(draft, source->policy);
+    }
+    if (rc == 0 && source != NULL) {
+        const struct fs_range all = { source->ino, source->content_version, 0,
+                                      source->size };
+
+        rc = fs_draft_append(draft, &all, 1);
     }
     if (rc == 0) {
         rc = fs_draft_publish(draft, name, condition, properties, NULL);
@@ -92,23 +100,56 @@ static int publish(struct client *client,
     return rc;
 }
 
-/* Get the present annotation of a file, with a record. */
-static int read_annotation(struct change *change,
-                           uint64_t ino,
-                           struct fs_info *ret_info,
-                           Gabion__S3__Annotation **ret_annotation)
+/* Get the present annotation of the object's file, with a record that is intact
+ * and has the object's version. Errors: -ESTALE the bytes have changed */
+static int renew_annotation(struct change *change,
+                            const struct object *object,
+                            struct fs_info *ret_info,
+                            Gabion__S3__Annotation **ret_annotation)
 {
-    int rc = fs_whole_stat(change->store->client, ino, ret_info);
+    const struct record_bytes file = { object->info.ino,
+                                       object->info.content_version };
+    Gabion__S3__Object *record;
+    int rc = fs_whole_stat(change->store->client, file.ino, ret_info);
 
     annotation_adopt(&change->arena, ret_info);
     if (rc == 0) {
-        rc = annotation_decode(&change->arena, ret_info->annotation,
-                               ret_annotation);
+        rc = ret_info->content_version == file.content_version
+                 ? annotation_decode(&change->arena, ret_info->annotation,
+                                     ret_annotation)
+                 : -ESTALE;
     }
-    if (rc == 0 && (*ret_annotation)->object == NULL) {
+    if (rc != 0) {
+        return rc;
+    }
+    if ((*ret_annotation)->object == NULL) {
         (*ret_annotation)->object = annotation_new_object(&change->arena);
     }
-    return rc;
+    record = (*ret_annotation)->object;
+    record_renew(record, file);
+    record->version = object->version;
+    record->key_hash = key_hash(change->key);
+    record->is_delete_marker = false;
+    return 0;
+}
+
+/* Store the object's version in its record, so that it has the same one in the
+ * history and at the key's path. Costs nothing for an unchanged upload. */
+static int record_version(struct change *change, const struct object *object)
+{
+    const struct object_claim *claim = &object->claim;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info info;
+    int rc;
+
+    if (claim->is_intact && claim->version == object->version &&
+        (object->version != 0 || claim->key_hash != 0)) {
+        return 0;
+    }
+    rc = renew_annotation(change, object, &info, &annotation);
+    return rc != 0 ? rc
+                   : annotation_replace(change->store->client, &info,
+                                        annotation, info.mode);
 }
 
 static int copy_file(struct change *change,
@@ -116,26 +157,39 @@ static int copy_file(struct change *change,
                      struct fs_name name,
                      struct fs_condition condition)
 {
-    const struct fs_info *file = &object->info;
-    struct fs_range bytes = { file->ino, file->content_version, 0, file->size };
-    struct fs_properties properties = {
-        .mode = file->mode & ACCESSPERMS,
-        .uid = file->uid,
-        .gid = file->gid,
-    };
+    struct client *client = change->store->client;
+    struct fs_properties properties = { 0 };
     Gabion__S3__Annotation *annotation;
-    struct fs_info info;
-    int rc = read_annotation(change, file->ino, &info, &annotation);
+    struct fs_info file;
+    int rc = renew_annotation(change, object, &file, &annotation);
 
+    if (rc == 0) {
+        rc = protection_get_acl(&change->arena, client, &file, FS_ACL_ACCESS,
+                                &properties.acl);
+    }
     if (rc != 0) {
         return rc;
     }
-    if (file->content_version != FS_CONTENT_PUBLISHED) {
-        annotation->object->content = NULL;
-    }
-    annotation->object->original_ino = object->file_id;
+    annotation->object->content_version = FS_CONTENT_PUBLISHED;
+    properties.mode = file.mode & ACCESSPERMS;
+    properties.uid = file.uid;
+    properties.gid = file.gid;
     properties.annotation = annotation_encode(&change->arena, annotation);
-    return publish(change->store->client, &bytes, name, condition, &properties);
+    return publish(client, &file, name, condition, &properties);
+}
+
+/* Encrypt a version that is older than the encryption of its key's directory.
+ * The policy of a locked version cannot change. */
+static int follow_directory(const struct change *change,
+                            const struct fs_info *file)
+{
+    struct fs_info directory;
+    int rc = tree_stat_nearest(change_tree(change), change->key, &directory);
+
+    if (rc == 0 && protection_is_encrypted(&directory)) {
+        rc = protection_encrypt(change->store->client, file);
+    }
+    return rc == -EPERM ? 0 : rc;
 }
 
 /* Give a file another name. A directory to which a client is confined is a
@@ -145,9 +199,15 @@ static int link_file(struct change *change,
                      struct fs_name name,
                      struct fs_condition condition)
 {
-    int rc =
-        fs_whole_link(change->store->client, &object->info, name, condition);
+    int rc = record_version(change, object);
 
+    if (rc == 0) {
+        rc = follow_directory(change, &object->info);
+    }
+    if (rc == 0) {
+        rc = fs_whole_link(change->store->client, &object->info, name,
+                           condition);
+    }
     return rc == -EXDEV ? copy_file(change, object, name, condition) : rc;
 }
 
@@ -166,27 +226,21 @@ static int restore(struct change *change, const struct history_entry *entry)
 
 /* ---------------------------------------------------------------- clean-up */
 
-/* Turn a null version into a regular one, whose number is its position. */
+/* Turn a null version into one with a derived id. */
 static int assign_version(struct change *change,
                           const struct history_entry *entry)
 {
-    Gabion__S3__Annotation *annotation;
-    struct fs_info info;
-    int rc =
-        read_annotation(change, entry->object.info.ino, &info, &annotation);
+    struct object object = entry->object;
 
-    if (rc != 0) {
-        return rc;
-    }
-    annotation->object->version = entry->position;
-    return annotation_replace(change->store->client, &info, annotation,
-                              info.mode);
+    object.version = object.claim.derived;
+    return record_version(change, &object);
 }
 
 static bool is_current(const struct change *change,
                        const struct history_entry *entry)
 {
     return change->current != NULL &&
+           entry->object.version == change->current->version &&
            entry->object.file_id == change->current->file_id;
 }
 
@@ -242,6 +296,13 @@ static int clean_up(struct change *change,
             rc = history_next(open_history(change), &newest);
         }
     }
+    if (rc == 0 && newest != NULL && latest != NULL &&
+        newest->object.info.ino == latest->info.ino &&
+        newest->object.version != latest->version) {
+        /* Release f6ad5198 has linked a mount's file without a record. */
+        rc = record_version(change, latest);
+        return rc != 0 ? rc : FS_CONDITION_FAILED;
+    }
     *ret_newest = newest;
     if (rc != 0 || newest == NULL ||
         (latest != NULL ? latest : &newest->object)->version != 0) {
@@ -268,33 +329,50 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
 static uint64_t position_of_current(const struct change *change,
                                     const struct history_entry *newest)
 {
-    if (change->current->version != 0) {
-        return change->current->version;
+    if (newest != NULL && is_current(change, newest)) {
+        return newest->position;
     }
-    if (newest == NULL) {
-        return 1;
-    }
-    return is_current(change, newest) ? newest->position : newest->position + 1;
+    return max_u64(history_lowest_position(change->current->version),
+                   newest != NULL ? newest->position + 1 : 1);
 }
 
-/* Link the current file, if any, into the history. `*ret_next` is a position
- * above all others. It follows the clock so that a deleted version's id is not
- * used again. */
+/* Remove the entry of a version that a mount has made current again.
+ * Errors: -EPERM it is locked */
+static int remove_former_entry(struct change *change)
+{
+    const struct history_entry *entry;
+    int rc = history_find(open_history(change), change->key,
+                          change->current->version, NULL, &entry);
+
+    if (rc == 0 && is_current(change, entry)) {
+        return remove_entry(change, entry->position);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Link the current file, if any, into the history as its newest entry.
+ * `*ret_next` is a new version id above all positions. */
 static int archive(struct change *change,
                    const struct history_entry *newest,
                    uint64_t *ret_next)
 {
     const struct object *current = change->current;
+    uint64_t highest = newest != NULL ? newest->position : 0;
     uint64_t position =
-        current != NULL ? position_of_current(change, newest) : 0;
-    uint64_t highest = max_u64(position, newest != NULL ? newest->position : 0);
+        current != NULL ? position_of_current(change, newest) : highest;
     struct place place;
     int rc;
 
-    *ret_next = max_u64(highest + 1, (uint64_t)clock_real_ns());
+    *ret_next = object_new_version(position);
     if (current == NULL ||
         (newest != NULL && newest->object.info.ino == current->info.ino)) {
         return 0;
+    }
+    if (newest != NULL && position > highest && position != current->version) {
+        rc = remove_former_entry(change);
+        if (rc != 0) {
+            return rc == -EPERM ? 0 : rc;
+        }
     }
     /* This replaces an earlier copy, which may be out of date. */
     rc = make_place(change, position, &place);
@@ -303,19 +381,22 @@ static int archive(struct change *change,
                                (struct fs_condition){ .kind = FS_IF_ANY });
 }
 
-int versioning_begin_put(struct change *change, Gabion__S3__Object *record)
+int versioning_begin_put(struct change *change,
+                         uint64_t promised,
+                         Gabion__S3__Object *record)
 {
     const struct history_entry *newest;
     uint64_t next = 0;
     int rc = clean_up(change, &newest);
-    bool keeps_current = is_enabled(change) || (change->current != NULL &&
-                                                change->current->version != 0);
+    bool has_id = is_enabled(change) || promised != 0;
+    bool keeps_current =
+        has_id || (change->current != NULL && change->current->version != 0);
 
     if (rc == 0 && keeps_current) {
         rc = archive(change, newest, &next);
     }
-    record->version = is_enabled(change) ? next : 0;
-    record->replaces_null = !is_enabled(change);
+    record->version = is_enabled(change) && promised == 0 ? next : promised;
+    record->replaces_null = !has_id;
     return rc;
 }
 
@@ -341,7 +422,7 @@ static int create_marker(struct change *change,
     annotation->object->version = version;
     annotation->object->is_delete_marker = true;
     properties.annotation = annotation_encode(&change->arena, annotation);
-    return publish(change->store->client, &(struct fs_range){ 0 }, place.name,
+    return publish(change->store->client, NULL, place.name,
                    (struct fs_condition){ .kind = FS_IF_ABSENT }, &properties);
 }
 

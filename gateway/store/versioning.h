@@ -25,8 +25,10 @@
 #include "gateway/store/delete.h"
 
 /* Prepare to replace the current file, and set the version in the record of its
- * successor. */
+ * successor. An id that the client has received is `promised`, or else that is
+ * 0. */
 MUST_CHECK int versioning_begin_put(struct change *change,
+                                    uint64_t promised,
                                     Gabion__S3__Object *record);
 
 /* Clean up after the current file has been replaced. A failure is ignored: what

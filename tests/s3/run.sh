@@ -57,7 +57,8 @@ run_file() {
 export -f run_file
 
 short_form_cluster 3 4
-up_and_mount
+(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
+up_and_mount --set-node "keys=$work/data.key"
 wait_healthy "at the start"
 
 GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
@@ -65,6 +66,7 @@ start_gateway
 start_gateway
 GABION_S3_ENDPOINTS=${endpoints[0]},${endpoints[1]}
 export GABION_CLUSTER GABION_S3_ENDPOINTS GABION_BUILD=$build GABION_S3_MOUNT=$mnt
+export GABION_S3_DISKS=$work/cluster
 
 status=0
 printf '%s\0' "${files[@]}" | xargs -0 -n 1 -P $FILES_AT_ONCE bash -c 'run_file "$1"' - || status=$?

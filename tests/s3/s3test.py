@@ -7,6 +7,7 @@ is already up, set them yourself and run `/usr/bin/python3 tests/s3/test_AREA.py
     GABION_CLUSTER        the nodes, as for `gabion`; with TLS, also set GABION_IDENTITY
     GABION_S3_ENDPOINTS   http://127.0.0.1:PORT of one or two gateways, separated by a comma
     GABION_S3_MOUNT       where the root of the filesystem is mounted
+    GABION_S3_DISKS       the folder that contains the nodes' data; the nodes need keys
     GABION_S3_BUCKETS     the gateways' --buckets (default: /buckets)
 
 Files run side by side, so each test uses its own buckets and each file its own users.
@@ -83,6 +84,17 @@ def run(*command, **options):
 
 def gabion(*arguments):
     return run(BUILD / "ctl/gabion", *arguments)
+
+
+def encrypt(path):
+    gabion("policy", path, "default,encrypted")
+
+
+def files_containing(text):
+    """The files of the nodes that contain these bytes. Files may vanish meanwhile."""
+    command = ["grep", "-rlaFs", "-e", text, os.environ["GABION_S3_DISKS"]]
+    return subprocess.run(command, stdout=subprocess.PIPE, timeout=10 * TIMEOUT,
+                          env=os.environ | {"LC_ALL": "C"}).stdout.splitlines()
 
 
 def new_user(*options):
@@ -221,6 +233,19 @@ class TestCase(unittest.TestCase):
         paginator = self.second.get_paginator("list_objects_v2")
         return [entry["Key"] for page in paginator.paginate(Bucket=self.bucket, **arguments)
                 for entry in page.get("Contents", [])]
+
+    def enable_versioning(self):
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Enabled"})
+
+    def put_parts(self, key, bodies, **arguments):
+        """Upload in parts, and return the reply of the completion."""
+        upload = dict(Bucket=self.bucket, Key=key)
+        upload["UploadId"] = self.s3.create_multipart_upload(**upload, **arguments)["UploadId"]
+        parts = [{"PartNumber": number,
+                  "ETag": self.s3.upload_part(**upload, PartNumber=number, Body=body)["ETag"]}
+                 for number, body in enumerate(bodies, 1)]
+        return self.s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
 
     @contextlib.contextmanager
     def assertFails(self, status, code=None):

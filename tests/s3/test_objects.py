@@ -162,7 +162,7 @@ class Metadata(ObjectTest):
             path.chmod(0o640)
             self.assertEqual(self.head(path.name)["ETag"], etags[-1])
         self.assertEqual(len(set(etags)), 3)
-        self.assertEqual(self.head(path.name)["Metadata"], {"a": "b"})
+        self.assertEqual(self.head(path.name)["Metadata"], {})
 
     def test_small_synced_writes_change_the_etag_no_later_than_their_close(self):
         path = self.directory / "journal"
@@ -303,9 +303,9 @@ class Versions(ObjectTest):
             path = self.directory / key
             path.parent.mkdir()
             path.write_bytes(b"mount")
-            etag = self.head(key)["ETag"]
+            first = self.head(key)
             version = self.put(key, b"second")["VersionId"]
-            self.assertEqual(self.head(key, VersionId="null")["ETag"], etag)
+            self.assertEqual(self.head(key, VersionId=first["VersionId"])["ETag"], first["ETag"])
             self.s3.delete_object(Bucket=self.bucket, Key=key, VersionId=version)
             self.assertEqual(path.read_bytes(), b"mount")
 

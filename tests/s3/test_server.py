@@ -76,7 +76,7 @@ class Protocol(ServerTestCase):
                 ("DELETE", f"/{self.bucket}?lifecycle", {}),
                 ("PUT", f"/{self.bucket}?object-lock", {}),
                 ("PUT", f"{key}?retention", {}),
-                ("PUT", key, {"x-amz-server-side-encryption": "AES256"}),
+                ("PUT", key, {"x-amz-server-side-encryption": "aws:kms"}),
                 ("PUT", key, {"x-amz-object-lock-legal-hold": "ON"}),
                 ("PUT", key, {"x-amz-write-offset-bytes": "3"}),
                 ("PUT", f"/{self.bucket}-new", {"x-amz-bucket-object-lock-enabled": "true"})]:

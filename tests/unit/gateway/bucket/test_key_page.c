@@ -23,6 +23,9 @@ struct node {
     const char *key;
     mode_t mode;
     bool is_folder;
+    bool is_implicit;
+    uint32_t n_entries;
+    uint32_t n_subdirectories;
 };
 
 struct strings {
@@ -34,6 +37,7 @@ static struct arena arena;
 static struct node nodes[N_NODES_MAX];
 static size_t n_nodes;
 static struct fs_annotation folder_annotation;
+static struct fs_annotation implicit_annotation;
 static uint64_t random_state;
 
 /* The behaviour of the fake library, and the work that it has done. */
@@ -70,6 +74,13 @@ static struct fs_info info_of(uint64_t ino)
 {
     struct fs_info info = { .ino = ino, .mode = nodes[ino].mode, .n_links = 1 };
 
+    if (S_ISDIR(info.mode)) {
+        info.size = nodes[ino].n_entries;
+        info.n_links = 2 + nodes[ino].n_subdirectories;
+    }
+    if (nodes[ino].is_implicit) {
+        info.annotation = implicit_annotation;
+    }
     if (nodes[ino].is_folder) {
         info.annotation = folder_annotation;
     }
@@ -96,7 +107,8 @@ int __wrap_fs_whole_list(struct client *client,
     for (uint64_t ino = ROOT + 1; ino < n_nodes; ino++) {
         const struct node *node = &nodes[ino];
         struct fs_info partial = { .ino = ino, .mode = node->mode };
-        bool is_elsewhere = S_ISDIR(node->mode) && ino % 2 == 0;
+        bool is_elsewhere =
+            S_ISDIR(node->mode) && !node->is_implicit && ino % 2 == 0;
 
         if (node->parent == query->directory &&
             strcmp(node->name, query->from) >= 0 &&
@@ -169,6 +181,8 @@ static void set_up(void)
 {
     Gabion__S3__Annotation *annotation = annotation_new(&arena);
 
+    annotation->is_implicit = true;
+    implicit_annotation = annotation_encode(&arena, annotation);
     annotation->object = annotation_new_object(&arena);
     folder_annotation = annotation_encode(&arena, annotation);
     nodes[ROOT] = (struct node){ .key = "", .mode = S_IFDIR };
@@ -191,6 +205,8 @@ static uint64_t add(uint64_t parent, const char *name, mode_t mode)
                             S_ISDIR(mode) ? "/" : ""),
         .mode = mode,
     };
+    nodes[parent].n_entries++;
+    nodes[parent].n_subdirectories += S_ISDIR(mode);
     return n_nodes++;
 }
 
@@ -291,8 +307,9 @@ static const char *item_of(const struct node *node,
     const char *key = node->key;
     const char *found;
 
-    if (S_ISLNK(node->mode) || strlen(key) > S3_KEY_SIZE_MAX ||
-        !utf8_is_valid(key) || strstr(key, STORE_RESERVED_NAME "/") == key ||
+    if (!(S_ISREG(node->mode) || node->is_folder) ||
+        strlen(key) > S3_KEY_SIZE_MAX || !utf8_is_valid(key) ||
+        strstr(key, STORE_RESERVED_NAME "/") == key ||
         strcmp(key, STORE_RESERVED_NAME) == 0 ||
         strstr(key, query->prefix) != key) {
         return NULL;
@@ -302,7 +319,7 @@ static const char *item_of(const struct node *node,
         return arena_printf(&arena, "%.*s%s", (int)(found - key), key,
                             query->delimiter);
     }
-    return S_ISREG(node->mode) || node->is_folder ? key : NULL;
+    return key;
 }
 
 static void list_model(const struct page_query *query,
@@ -439,6 +456,13 @@ START_TEST(common_prefixes_are_skipped_unread)
         const char *name = arena_printf(&arena, "%u", i);
 
         add_many(add(ROOT, name, S_IFDIR), "key", 2000, S_IFREG);
+    }
+    ck_assert_uint_eq(read_page(&query).n_items, 10);
+    ck_assert_uint_le(n_rpcs, 1 + 2 * 10);
+    ck_assert_uint_le(n_entries_read, 100);
+
+    for (uint64_t ino = ROOT + 1; ino < n_nodes; ino++) {
+        nodes[ino].is_implicit = S_ISDIR(nodes[ino].mode);
     }
     ck_assert_uint_eq(read_page(&query).n_items, 10);
     ck_assert_uint_eq(n_rpcs, 1);

@@ -133,8 +133,12 @@ static const struct {
     const char *target, *name, *value;
     enum s3_error error;
 } protections[] = {
-    { "/b/k", "X-Amz-Server-Side-Encryption", "AES256", S3_NOT_IMPLEMENTED },
+    { "/b/k", "X-Amz-Server-Side-Encryption", "aws:kms", S3_NOT_IMPLEMENTED },
+    { "/b/k?tagging", "x-amz-server-side-encryption", "AES256",
+      S3_INVALID_ARGUMENT },
     { "/b/k", "x-amz-server-side-encryption-customer-key", "",
+      S3_INVALID_ARGUMENT },
+    { "/b/k", "x-amz-server-side-encryption-customer-algorithm", "AES256",
       S3_NOT_IMPLEMENTED },
     { "/b/k?X-Amz-Object-Lock-Mode=COMPLIANCE", "a", "", S3_NOT_IMPLEMENTED },
     { "/b", "x-amz-bucket-object-lock-enabled", "true", S3_NOT_IMPLEMENTED },

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/object/policy.h"
 
 #define ROOT      1u
 #define DATA_MAX  32u
@@ -15,6 +16,7 @@
 struct fs_draft {
     char data[DATA_MAX];
     size_t size;
+    uint32_t policy;
 };
 
 struct fs_reader {
@@ -161,7 +163,8 @@ static int vacate(struct fs_name name, struct fs_condition condition)
 
     if ((condition.kind == FS_IF_ABSENT && old != NULL) ||
         (condition.kind == FS_IF_CONTENT &&
-         (old == NULL || old->ino != condition.ino))) {
+         (old == NULL || old->ino != condition.ino ||
+          info_of(old->ino)->content_version != condition.content_version))) {
         return FS_CONDITION_FAILED;
     }
     if (old != NULL && S_ISDIR(info_of(old->ino)->mode)) {
@@ -321,7 +324,9 @@ int fs_draft_new(struct client *client,
         return -ENOENT;
     }
     *ret_draft = calloc(1, sizeof(**ret_draft));
-    return *ret_draft != NULL ? 0 : -ENOMEM;
+    assert(*ret_draft != NULL);
+    (*ret_draft)->policy = info_of(directory)->policy;
+    return 0;
 }
 
 void fs_draft_free(struct fs_draft *draft)
@@ -365,6 +370,7 @@ int fs_draft_publish(struct fs_draft *draft,
     ino = new_inode(S_IFREG, properties);
     inodes[ino - 1].bytes = *draft;
     info_of(ino)->size = draft->size;
+    info_of(ino)->policy = draft->policy;
     add(name, ino);
     if (ret_info != NULL) {
         *ret_info = *info_of(ino);
@@ -443,12 +449,12 @@ int fs_whole_mkdir(struct client *client,
     int rc = begin_change(name.parent);
 
     (void)client;
-    (void)placement;
     assert(ret_info == NULL);
     if (rc != 0 || find(name) != NULL) {
         return rc != 0 ? rc : -EEXIST;
     }
     add(name, new_inode(S_IFDIR, properties));
+    info_of(n_inodes)->policy = placement != NULL ? placement->policy : 0;
     return 0;
 }
 
@@ -465,6 +471,7 @@ int fs_whole_rmdir(struct client *client,
     }
     if (expected != NULL &&
         (found->ino != expected->ino ||
+         info_of(found->ino)->attr_version != expected->attr_version ||
          !is_equal(info_of(found->ino)->annotation, expected->annotation))) {
         return FS_CONDITION_FAILED;
     }
@@ -510,4 +517,54 @@ void fs_whole_unlock(struct fs_mutex *mutex)
     if (mutex != NULL) {
         is_locked = false;
     }
+}
+
+/* -------------------------------------------------------------- protection */
+
+int fs_whole_get_acl(struct client *client,
+                     const struct fs_info *info,
+                     enum fs_acl_kind kind,
+                     struct fs_acl *ret_acl)
+{
+    (void)client;
+    (void)info;
+    (void)kind;
+    *ret_acl = (struct fs_acl){ 0 };
+    return 0;
+}
+
+int fs_whole_admit_encryption(struct client *client, struct errmsg *msg)
+{
+    (void)client;
+    (void)msg;
+    return 0;
+}
+
+uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy)
+{
+    (void)client;
+    return policy_encrypt(policy != 0 ? policy : policy_pack(4, 2));
+}
+
+int fs_whole_set_policy(struct client *client, uint64_t ino, uint32_t policy)
+{
+    int rc = begin_change(ino);
+
+    (void)client;
+    if (rc == 0) {
+        info_of(ino)->policy = policy;
+        info_of(ino)->attr_version++;
+    }
+    return rc;
+}
+
+uint32_t fs_draft_policy(const struct fs_draft *draft)
+{
+    return draft->policy;
+}
+
+int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
+{
+    draft->policy = policy;
+    return 0;
 }

@@ -198,6 +198,26 @@ START_TEST(a_put_survives_the_pruning_of_its_directories)
 }
 END_TEST
 
+static void encrypt_directory(void)
+{
+    uint64_t ino;
+
+    ck_assert_int_eq(
+        fs_whole_walk(NULL, request.bucket->info.ino, "a", 1, &ino), 0);
+    ck_assert_int_eq(
+        fs_whole_set_policy(NULL, ino, fs_whole_encrypted_policy(NULL, 0)), 0);
+}
+
+START_TEST(a_directory_that_is_encrypted_meanwhile_is_not_pruned)
+{
+    ck_assert_int_eq(put("a/k", 1), S3_OK);
+    before_change(1 + _i, encrypt_directory);
+    ck_assert_int_eq(delete_key("a/k"), S3_OK);
+    ck_assert_uint_eq(n_directories(), 1);
+    ck_assert_int_eq(put("a", 2), S3_KEY_CONFLICT);
+}
+END_TEST
+
 static void put_rival(void)
 {
     ck_assert_int_eq(put("a/k", 2), S3_OK);
@@ -426,8 +446,8 @@ START_TEST(a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version)
                      S3_OK);
     list_versions("k", &seen);
     ck_assert_str_eq(format_versions(&seen),
-                     _i == 0 ? "3 0-null 2 1 " : "3-marker 0-null 2 1 ");
-    ck_assert_uint_eq(get("k", "null"), 9);
+                     _i == 0 ? "3 0 2 1 " : "3-marker 0 2 1 ");
+    ck_assert_uint_eq(get("k", seen.objects[1].version_id), 9);
 }
 END_TEST
 
@@ -441,8 +461,33 @@ START_TEST(a_mount_does_not_destroy_the_old_null_version)
     write_on_mount("k", 9);
     ck_assert_int_eq(put("k", 3), S3_OK);
     list_versions("k", &seen);
-    ck_assert_str_eq(format_versions(&seen), "3 0-null 1 ");
+    ck_assert_str_eq(format_versions(&seen), "3 0 1-null ");
     ck_assert_uint_eq(get("k", seen.objects[2].version_id), 1);
+}
+END_TEST
+
+START_TEST(a_slow_put_keeps_its_announced_id_and_is_the_latest)
+{
+    static struct versions seen;
+    struct put slow = { .key = "k",
+                        .record = annotation_new_object(&arena),
+                        .announced_version = 77 };
+    struct object object;
+
+    set_versioning(ENABLED);
+    slow.record->acl->owner = 2;
+    ck_assert_int_eq(put_begin(&request, &slow), S3_OK);
+    ck_assert_int_eq(put_write(&request, &slow, &(uint64_t){ 2 }, 8), S3_OK);
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    set_versioning(_i == 0 ? ENABLED : SUSPENDED);
+    request.is_kept_alive = true;
+    ck_assert_int_eq(put_commit(&request, &slow, &object), S3_OK);
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put("k", 3), S3_OK);
+    list_versions("k", &seen);
+    ck_assert_str_eq(format_versions(&seen), "3 2 1 ");
+    ck_assert_uint_eq(seen.objects[1].version, 77);
+    check_reads("k", &seen);
 }
 END_TEST
 
@@ -562,6 +607,10 @@ int main(void)
                         2);
     tcase_add_test(tcase, a_condition_is_tested_when_the_deletion_commits);
     tcase_add_test(tcase, directories_of_a_killed_put_do_not_block_their_name);
+    tcase_add_loop_test(
+        tcase, a_directory_that_is_encrypted_meanwhile_is_not_pruned, 0, 2);
+    tcase_add_loop_test(
+        tcase, a_slow_put_keeps_its_announced_id_and_is_the_latest, 0, 2);
     tcase_add_test(tcase, keys_in_one_directory_are_deleted_together);
     tcase_add_loop_test(
         tcase, a_change_that_is_killed_at_any_step_is_all_or_nothing, 0, 30);

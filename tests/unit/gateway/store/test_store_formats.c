@@ -125,7 +125,7 @@ START_TEST(a_stored_etag_lasts_until_the_bytes_change)
 
     for (size_t i = 0; i < COUNT(objects); i++, info.content_version++) {
         ck_assert_int_eq(object_describe(&info, &objects[i]), OBJECT_FILE);
-        ck_assert_str_eq(objects[i].version_id, "0000000000000002");
+        ck_assert_uint_eq(objects[i].version, i == 0 ? 2 : 0);
     }
     ck_assert_str_eq(objects[0].etag, "\"30313233343536373839616263646566-1\"");
     ck_assert_str_ne(objects[1].etag, objects[0].etag);

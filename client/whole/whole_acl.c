@@ -1,0 +1,67 @@
+/* Reading POSIX ACLs, through the cache of directories. */
+#include <stdlib.h>
+
+#include "common/acl.h"
+#include "proto/wire.h"
+
+#include "client/whole/whole_impl.h"
+
+/* The caller frees `ret_value->data`. */
+static int fetch(struct client *client,
+                 uint64_t ino,
+                 const char *name,
+                 ProtobufCBinaryData *ret_value)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply;
+    int rc;
+
+    query.ino = ino;
+    query.name = wire_text(name);
+    rc = meta_client_get_xattr(client->meta, &query, &reply);
+    if (rc != 0) {
+        return rc == -ENODATA ? 0 : rc;
+    }
+    rc = acl_check(reply->value.data, reply->value.len) == 0 ? 0 : -EPROTO;
+    if (rc == 0) {
+        *ret_value = reply->value;
+        reply->value = (ProtobufCBinaryData){ 0 };
+    }
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+static int get_default(struct client *client,
+                       uint64_t ino,
+                       ProtobufCBinaryData *ret_value)
+{
+    inode_stamp stamp;
+    int rc = path_cache_get_acl(client->paths, ino, ret_value);
+
+    if (rc != -ENODATA) {
+        return rc;
+    }
+    stamp = inode_table_now(client->inodes);
+    rc = fetch(client, ino, ACL_XATTR_DEFAULT, ret_value);
+    if (rc == 0) {
+        path_cache_put_acl(client->paths, ino, *ret_value, stamp);
+    }
+    return rc;
+}
+
+int fs_whole_get_acl(struct client *client,
+                     const struct fs_info *info,
+                     enum fs_acl_kind kind,
+                     struct fs_acl *ret_acl)
+{
+    ProtobufCBinaryData value = { 0 };
+    int rc = 0;
+
+    if (info->has_xattrs) {
+        rc = kind == FS_ACL_DEFAULT
+                 ? get_default(client, info->ino, &value)
+                 : fetch(client, info->ino, ACL_XATTR_ACCESS, &value);
+    }
+    *ret_acl = (struct fs_acl){ value.data, value.len };
+    return rc;
+}

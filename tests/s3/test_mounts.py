@@ -1,0 +1,118 @@
+"""Objects and directories that a mount changes or shares."""
+import os
+import unittest
+
+import s3test
+from s3test import MIB, run
+
+
+class Edits(s3test.TestCase):
+    def bodies(self, key):
+        """Of all versions, newest first, listed one per page."""
+        pages = self.second.get_paginator("list_object_versions").paginate(
+            Bucket=self.bucket, Prefix=key, MaxKeys=1)
+        return [self.get(key, VersionId=entry["VersionId"])
+                for page in pages for entry in page.get("Versions", [])]
+
+    def test_an_edit_ends_the_metadata_of_the_old_bytes(self):
+        self.put("k", b"old", Metadata={"md5": "old"}, ContentEncoding="gzip",
+                 ContentType="a/b", Tagging="t=1")
+        os.truncate(self.directory / "k", 2)
+        self.s3.copy_object(Bucket=self.bucket, Key="copy", CopySource=f"{self.bucket}/k")
+        for key in "k", "copy":
+            reply = self.second.get_object(Bucket=self.bucket, Key=key)
+            self.assertEqual([reply["Metadata"], reply.get("ContentEncoding"),
+                              reply["ContentType"], reply["TagCount"]], [{}, None, "a/b", 1])
+
+    def test_the_null_version_never_gives_other_bytes(self):
+        for key in "edited", "kept", "source":
+            self.put(key, key.encode())
+        self.enable_versioning()
+        (self.directory / "edited").write_bytes(b"new")
+        with self.assertFails(404, "NoSuchVersion"):
+            self.get("edited", VersionId="null")
+        self.put("kept")
+        (self.directory / "source").rename(self.directory / "kept")
+        self.assertEqual(self.get("kept", VersionId="null"), b"kept")
+        self.put("kept", b"last")
+        self.assertEqual(self.bodies("kept"), [b"last", b"source", b"kept"])
+
+    def test_an_old_version_that_a_mount_brings_back_is_the_newest(self):
+        self.enable_versioning()
+        first = self.put("k", b"1")["VersionId"]
+        os.link(self.directory / "k", self.directory / "saved")
+        for body in b"2", b"3", b"replaced":
+            self.put("k", body)
+        (self.directory / "saved").rename(self.directory / "k")
+        self.assertEqual(self.bodies("k"), [b"1", b"3", b"2"])
+        last = self.put("k", b"4")["VersionId"]
+        self.assertEqual(self.bodies("k"), [b"4", b"1", b"3", b"2"])
+        for version, uncovered in (last, b"1"), (first, b"3"):
+            self.s3.delete_object(Bucket=self.bucket, Key="k", VersionId=version)
+            self.assertEqual(self.get("k"), uncovered)
+
+
+class Directories(s3test.TestCase):
+    def test_only_prefixes_with_keys_are_listed(self):
+        for name in "empty", "nested/a/b", "link", "deep/a", "deep/b/c":
+            (self.directory / name).mkdir(parents=True)
+        (self.directory / "link/k").symlink_to("x")
+        (self.directory / "deep/b/c/k").touch()
+        self.put("folder/")
+        self.put("put/k")
+        for operation in "list_objects", "list_objects_v2", "list_object_versions":
+            pages = self.second.get_paginator(operation).paginate(
+                Bucket=self.bucket, Delimiter="/", MaxKeys=1)
+            self.assertEqual(list(pages.search("CommonPrefixes[].Prefix")),
+                             ["deep/", "folder/", "put/"])
+
+    def test_a_directory_with_its_own_protection_outlasts_its_keys(self):
+        changes = {"mode": ["chmod", "700"], "acl": ["setfacl", "-dm", "g:2000:r"],
+                   "xattr": ["setfattr", "-n", "user.a"], "touched": ["touch"]}
+        if os.getuid() == 0:
+            changes["owner"] = ["chown", "2001"]
+        for name, command in changes.items():
+            self.put(f"{name}/k")
+            run(*command, self.directory / name)
+            self.s3.delete_object(Bucket=self.bucket, Key=f"{name}/k")
+        self.assertEqual(set(os.listdir(self.directory)), changes.keys() - {"touched"})
+        listing = self.s3.list_objects_v2(Bucket=self.bucket, Delimiter="/")
+        self.assertNotIn("CommonPrefixes", listing)
+        self.s3.delete_bucket(Bucket=self.bucket)
+
+    def upload_in_every_way(self):
+        self.put("empty")
+        self.put("a/b/small", b"1")
+        self.put("a/large", bytes(2 * MIB))
+        self.put_parts("a/parts", [b"1"])
+        self.s3.copy_object(Bucket=self.bucket, Key="copy", CopySource=f"{self.bucket}/a/large")
+        return ["empty", "a/b/small", "a/large", "a/parts", "copy"]
+
+    def permissions(self, name):
+        path = self.directory / name
+        return oct(path.stat().st_mode), path.stat().st_gid, run("getfacl", "-cnp", path)
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root")
+    def test_uploads_are_shared_with_a_setgid_group(self):
+        os.chown(self.directory, -1, 2000)
+        self.directory.chmod(0o2770)
+        for key in self.upload_in_every_way():
+            self.assertEqual(self.permissions(key)[:2], ("0o100660", 2000), key)
+        self.assertEqual(self.permissions("a/b")[:2], ("0o42775", 2000))
+
+    def test_uploads_inherit_a_default_acl_as_files_of_a_mount_do(self):
+        for acl in "g::rx", "g:2000:rwx", "u:2001:r,g:2000:-":
+            run("setfacl", "-dm", acl, self.directory)
+            (self.directory / "file").touch()
+            (self.directory / "directory").mkdir()
+            keys = self.upload_in_every_way()
+            self.assertEqual(self.permissions("a/b"), self.permissions("directory"))
+            for key in keys + ["file"]:
+                self.assertEqual(self.permissions(key), self.permissions("file"), key)
+                self.s3.delete_object(Bucket=self.bucket, Key=key)
+            (self.directory / "directory").rmdir()
+            self.assertEqual(os.listdir(self.directory), [])
+
+
+if __name__ == "__main__":
+    s3test.main()
