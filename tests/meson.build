@@ -1,5 +1,5 @@
 check = dependency('check', version: '>= 0.15')
-check = declare_dependency(dependencies: check,
+check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_point',
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 everything = [storaged, fusefs, gateway, client, ctl, proto, common, grpc, isal, jerasure]
 

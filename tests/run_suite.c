@@ -1,6 +1,21 @@
 #include "tests/run_suite.h"
 
 #include <stdlib.h>
+#include <unistd.h>
+
+/* The linker's --wrap sends all calls of _mark_point() to mark_in_main(). */
+void mark_in_check(const char *file, int line) __asm__("__real__mark_point");
+void mark_in_main(const char *file, int line) __asm__("__wrap__mark_point");
+
+/* Each assertion that holds records its position in a file. With CK_FORK=no,
+ * Check replaces that file after a fixture's set-up, without regard to threads
+ * that the fixture has started. They must therefore not write to it. */
+void mark_in_main(const char *file, int line)
+{
+    if (gettid() == getpid()) {
+        mark_in_check(file, line);
+    }
+}
 
 int run_suite(Suite *suite)
 {
