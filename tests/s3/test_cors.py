@@ -47,6 +47,10 @@ class Cors(s3test.TestCase):
                 self.set_rules(rules)
         self.assertEqual(self.s3.get_bucket_cors(Bucket=self.bucket)["CORSRules"], RULES)
 
+    def test_the_names_of_a_preflight_request_are_limited(self):
+        self.assertEqual([self.preflight(ORIGIN, "PUT", "x-amz-a," * n).status for n in (256, 257)],
+                         [200, 403])
+
     def test_a_preflight_request_gets_the_first_matching_rule(self):
         response = self.preflight(ORIGIN, "PUT", "Content-Type,x-amz-acl")
         self.assertEqual((response.status, cors_headers(response)), (200, {

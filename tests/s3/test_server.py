@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import select
 import signal
 import socket
 import ssl
@@ -236,7 +237,8 @@ class StalledClients(ServerTestCase):
         for _ in range(3):
             connections.append(self.send_head(f"{self.endpoint}/{self.bucket}/key", headers))
             self.assertIn(b" 100 ", connections[-1].recv(100))
-        self.assertEqual(connections[0].recv(100), b"")
+        cut, _, _ = select.select(connections[:2], [], [], TIMEOUT)
+        self.assertEqual({connection.recv(100) for connection in cut}, {b""})
 
     def test_xml_bodies_release_their_memory(self):
         for user in [self.user] * 3 + [None] * 2:
