@@ -155,6 +155,16 @@ class Acls(AccessTestCase):
         with self.denied():
             self.anonymous.get_object(**target)
 
+    def test_a_v2_url_cannot_become_another_operation(self):
+        client = s3test.client(self.user, signature_version="s3")
+        for operation, key, names in [
+                ("put_object", {"Key": "a"}, ["acl", "legal-hold", "retention"]),
+                ("create_bucket", {}, ["encryption", "lifecycle", "object-lock"])]:
+            url = client.generate_presigned_url(operation, {"Bucket": self.bucket, **key})
+            for name in names:
+                self.assertIn(s3test.error_code(s3test.request("PUT", f"{url}&{name}")),
+                              ["SignatureDoesNotMatch", "NotImplemented"], name)
+
     def test_the_expected_owner_is_checked(self):
         self.put("a", ExpectedBucketOwner=self.user.name)
         with self.denied():
