@@ -221,8 +221,7 @@ static bool is_whole(const Gabion__Op *op)
 
 static bool publishes_retention(const Gabion__Publish *op)
 {
-    return op != NULL && op->properties != NULL &&
-           op->properties->retention != NULL;
+    return op->properties != NULL && op->properties->retention != NULL;
 }
 
 /* The coordinator has checked its own level with the client's op. */
@@ -236,7 +235,9 @@ static bool uses_retention(const Gabion__Op *op)
         return publishes_retention(op->publish);
     case GABION__OP__BODY_TXN_PREPARE:
         for (size_t i = 0; i < op->txn_prepare->n_step; i++) {
-            if (publishes_retention(op->txn_prepare->step[i]->publish)) {
+            const Gabion__Publish *publish = op->txn_prepare->step[i]->publish;
+
+            if (publish != NULL && publishes_retention(publish)) {
                 return true;
             }
         }
