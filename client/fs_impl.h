@@ -325,6 +325,33 @@ MUST_CHECK int fs_get_policy_xattr(const struct fs_caller *caller,
                                    const char *name,
                                    struct errmsg *ret_text);
 
+/* Give the inode the encrypted variant of `policy`, its present one.
+ * Errors: those of policies_admit() and fs_submit_change() */
+MUST_CHECK int fs_encrypt(struct client *client,
+                          struct inode *inode,
+                          uint32_t policy);
+
+/* --------------------------------------------------------- fs_annotation.c */
+
+#define FS_XATTR_ANNOTATION "trusted.gabion.s3"
+
+/* Whether the caller sees FS_XATTR_ANNOTATION on the inode. */
+bool fs_shows_annotation(const struct fs_caller *caller,
+                         const Gabion__Attr *attr);
+
+/* Get its value, which the caller frees. Errors: -ENODATA */
+MUST_CHECK int fs_get_annotation(const struct fs_caller *caller,
+                                 uint64_t ino,
+                                 ProtobufCBinaryData *ret_value);
+
+/* Set it, with the flags of setxattr(2). Errors: -EPERM the caller is not root,
+ * or the inode is retained; -EINVAL, -EEXIST, -ENODATA; -EAGAIN a gateway has
+ * changed the annotation meanwhile; those of fs_encrypt() */
+MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
+                                 uint64_t ino,
+                                 ProtobufCBinaryData value,
+                                 int flags);
+
 /* -------------------------------------------------------------- fs_cache.c */
 
 /* Invalidate the attributes in the front end's cache, if it has one. */

@@ -1,4 +1,5 @@
 /* Extended attributes, including POSIX ACLs. */
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/xattr.h>
@@ -13,6 +14,11 @@
 static bool has_prefix(const char *name, const char *prefix)
 {
     return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_annotation(const char *name)
+{
+    return strcmp(name, FS_XATTR_ANNOTATION) == 0;
 }
 
 static bool is_access_acl(const char *name)
@@ -177,6 +183,9 @@ static int set_xattr(const struct fs_caller *caller,
     if ((flags & ~(XATTR_CREATE | XATTR_REPLACE)) != 0) {
         return -EINVAL;
     }
+    if (is_annotation(name)) {
+        return fs_set_annotation(caller, ino, wire_bytes(value, size), flags);
+    }
     if (caller->client->is_squashed && root_only_xattr(name, strlen(name))) {
         return -EPERM;
     }
@@ -217,7 +226,8 @@ static int remove_xattr(const struct fs_caller *caller,
     Gabion__Op op = GABION__OP__INIT;
     int rc = check_xattr_name(name);
 
-    if (rc != 0) {
+    /* rsync -X of ordinary files into a bucket must not remove its settings. */
+    if (rc != 0 || is_annotation(name)) {
         return rc;
     }
     body.ino = ino;
@@ -361,6 +371,12 @@ int fs_getxattr(const struct fs_caller *caller,
 
         rc = fs_get_policy_xattr(caller, ino, name, &text);
         output_add(&output, text.text, strlen(text.text));
+    } else if (is_annotation(name)) {
+        ProtobufCBinaryData portable = { 0 };
+
+        rc = fs_get_annotation(caller, ino, &portable);
+        output_add(&output, portable.data, portable.len);
+        free(portable.data);
     } else {
         rc = get_xattr(caller->client, ino, name, &output);
     }
@@ -372,12 +388,14 @@ struct listing {
     struct output *output;          /* borrowed */
 };
 
-/* Only the superuser sees "trusted." names. */
+/* Only the superuser sees "trusted." names. An older mount may have stored the
+ * annotation's name as that of an ordinary xattr. */
 static void add_name(void *context, const char *name)
 {
     const struct listing *listing = context;
 
-    if (fs_is_privileged(listing->caller) || !has_prefix(name, "trusted.")) {
+    if (!has_prefix(name, "trusted.") ||
+        (fs_is_privileged(listing->caller) && !is_annotation(name))) {
         output_add(listing->output, name, strlen(name) + 1);
     }
 }
@@ -391,6 +409,9 @@ static int list_names(const struct fs_caller *caller,
     Gabion__Attr attr;
     int rc = fs_attr_get(caller->client, inode, &attr);
 
+    if (rc == 0 && fs_shows_annotation(caller, &attr)) {
+        output_add(output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
+    }
     if (rc == 0 && attr.has_xattrs) {
         rc = fs_prefetch_xattrs(caller->client, inode);
     }

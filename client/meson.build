@@ -1,6 +1,7 @@
 client_sources = files(
   'client.c',
   'client_metrics.c',
+  'fs_annotation.c',
   'fs_append.c',
   'fs_attr.c',
   'fs_cache.c',

@@ -1,3 +1,4 @@
 client_sources += files(
+  'portable.c',
   'record.c',
 )

@@ -51,6 +51,12 @@ const struct bucket_policy *bucket_policy_parse(struct arena *arena,
                                                 const char *bucket_name,
                                                 struct errmsg *msg);
 
+/* Parse a policy that a bucket has stored. A mount may have renamed or copied
+ * the bucket since, so resources of any other bucket stand for this one's. */
+const struct bucket_policy *bucket_policy_parse_stored(struct arena *arena,
+                                                       const char *text,
+                                                       const char *bucket_name);
+
 /* Apply the policy to a query whose operation has an action. A Deny overrides
  * any Allow. A condition on a deferred key counts in the user's favour. The
  * work for one request is bounded, and beyond that the result is POLICY_DENY.

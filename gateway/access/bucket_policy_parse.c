@@ -14,6 +14,7 @@
 struct parser {
     struct arena *arena;
     const char *bucket_name;
+    bool is_stored;
     bool has_variables;
     struct errmsg *msg;
 };
@@ -194,6 +195,25 @@ static bool parse_actions(struct parser *parser,
     return true;
 }
 
+/* Replace `bucket`, with which the pattern starts, by the bucket's present
+ * name. A final star may also match keys, so it stays. */
+static const char *follow_rename(const struct parser *parser,
+                                 const char *pattern,
+                                 const char *bucket)
+{
+    char *name = arena_strdup(parser->arena, parser->bucket_name);
+    size_t length = strlen(bucket);
+
+    /* A name from a mount must not act as a star or a variable. */
+    for (char *c = strpbrk(name, "*$"); c != NULL; c = strpbrk(c, "*$")) {
+        *c = '?';
+    }
+    if (length > 0 && bucket[length - 1] == '*') {
+        length--;
+    }
+    return arena_printf(parser->arena, "%s%s", name, pattern + length);
+}
+
 /* Reduce an ARN to its pattern. Returns NULL unless the pattern could match the
  * policy's bucket or its keys. */
 static const char *resource_pattern(const struct parser *parser,
@@ -211,8 +231,10 @@ static const char *resource_pattern(const struct parser *parser,
     }
     pattern = arn + strlen(S3_ARN);
     bucket = arena_copy(parser->arena, pattern, strcspn(pattern, "/"));
-    return wildcard_match(bucket, parser->bucket_name, &syntax) ? pattern
-                                                                : NULL;
+    if (wildcard_match(bucket, parser->bucket_name, &syntax)) {
+        return pattern;
+    }
+    return parser->is_stored ? follow_rename(parser, pattern, bucket) : NULL;
 }
 
 static bool parse_resources(struct parser *parser,
@@ -354,6 +376,26 @@ static bool parse_policy(struct parser *parser,
            refuse(parser, "Missing or empty element", "Statement");
 }
 
+static const struct bucket_policy *parse(struct parser *parser,
+                                         const char *text)
+{
+    struct bucket_policy *policy =
+        ARENA_NEW(parser->arena, struct bucket_policy, 1);
+    json_error_t error;
+    json_t *json = json_loads(text, JSON_REJECT_DUPLICATES, &error);
+    bool is_valid;
+
+    if (json == NULL) {
+        errmsg_set(parser->msg, "Invalid JSON in line %d: %s", error.line,
+                   error.text);
+        return NULL;
+    }
+    policy->text = text;
+    is_valid = parse_policy(parser, json, policy);
+    json_decref(json);
+    return is_valid ? policy : NULL;
+}
+
 const struct bucket_policy *bucket_policy_parse(struct arena *arena,
                                                 const char *text,
                                                 const char *bucket_name,
@@ -362,17 +404,17 @@ const struct bucket_policy *bucket_policy_parse(struct arena *arena,
     struct parser parser = { .arena = arena,
                              .bucket_name = bucket_name,
                              .msg = msg };
-    struct bucket_policy *policy = ARENA_NEW(arena, struct bucket_policy, 1);
-    json_error_t error;
-    json_t *json = json_loads(text, JSON_REJECT_DUPLICATES, &error);
-    bool is_valid;
 
-    if (json == NULL) {
-        errmsg_set(msg, "Invalid JSON in line %d: %s", error.line, error.text);
-        return NULL;
-    }
-    policy->text = text;
-    is_valid = parse_policy(&parser, json, policy);
-    json_decref(json);
-    return is_valid ? policy : NULL;
+    return parse(&parser, text);
+}
+
+const struct bucket_policy *bucket_policy_parse_stored(struct arena *arena,
+                                                       const char *text,
+                                                       const char *bucket_name)
+{
+    struct parser parser = { .arena = arena,
+                             .bucket_name = bucket_name,
+                             .is_stored = true };
+
+    return parse(&parser, text);
 }

@@ -17,7 +17,7 @@ const struct bucket_policy *decision_policy(struct s3_request *request,
     }
     if (request->policy == NULL || request->policy->text != text) {
         request->policy =
-            bucket_policy_parse(request->arena, text, bucket->name, NULL);
+            bucket_policy_parse_stored(request->arena, text, bucket->name);
     }
     return request->policy;
 }

@@ -18,7 +18,9 @@ build_previous() {
     # The build outlasts this test, so it must not use the python3 in $work.
     [ -e "$source/build/build.ninja" ] ||
         PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
-    ninja -C "$source/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion
+    local programs=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
+    [ ! -d "$source/gateway" ] || programs+=(gateway/gabion-s3)
+    ninja -C "$source/build" --quiet "${programs[@]}"
     local rc=$?
     exec 201>&-
     old=$source/build
@@ -44,4 +46,14 @@ with() {
     local programs=$1
     shift
     "$top/scripts/dev-cluster" --build "$programs" --dir "$work/cluster" --port "$port" "$@" >/dev/null
+}
+
+# shards_have_level LEVEL: at least
+shards_have_level() {
+    local db
+    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
+        [ -e "$db" ] || return 1
+        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" -ge $((9 + $1)) ] ||
+            return 1
+    done
 }

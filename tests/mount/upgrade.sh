@@ -54,16 +54,6 @@ superblock_formats() {
     sed -sn '1s/^format = //p' "$work"/cluster/node*/data/superblock | sort -u | xargs
 }
 
-# shards_have_level LEVEL: at least
-shards_have_level() {
-    local db
-    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
-        [ -e "$db" ] || return 1
-        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" -ge $((9 + $1)) ] ||
-            return 1
-    done
-}
-
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 with "$old" up --shards "$N_SHARDS" --set-node "keys=$work/data.key"
 old_is_92a8e1c || wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"

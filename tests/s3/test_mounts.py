@@ -1,4 +1,5 @@
 """Objects and directories that a mount changes or shares."""
+import json
 import os
 import unittest
 
@@ -79,6 +80,21 @@ class Directories(s3test.TestCase):
         listing = self.s3.list_objects_v2(Bucket=self.bucket, Delimiter="/")
         self.assertNotIn("CommonPrefixes", listing)
         self.s3.delete_bucket(Bucket=self.bucket)
+
+    def test_the_policy_follows_a_renamed_bucket(self):
+        self.put("k", b"1")
+        self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": [
+            {"Effect": effect, "Principal": "*", "Action": action,
+             "Resource": f"arn:aws:s3:::{self.bucket}{keys}"}
+            for effect, action, keys in [("Allow", "s3:GetObject", "/k"),
+                                         ("Deny", "s3:DeleteObject", "*")]]}))
+        self.bucket = s3test.unique("renamed")
+        self.directory.rename(s3test.MOUNTED_BUCKETS / self.bucket)
+        self.put("private")
+        self.assertEqual([s3test.request("GET", f"/{self.bucket}/{key}").status
+                          for key in self.keys()], [200, 403])
+        with self.assertFails(403):
+            self.s3.delete_object(Bucket=self.bucket, Key="k")
 
     def upload_in_every_way(self):
         self.put("empty")

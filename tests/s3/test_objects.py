@@ -3,6 +3,8 @@ import base64
 import concurrent.futures
 import hashlib
 import os
+import signal
+import time
 import urllib.parse
 import zlib
 
@@ -308,6 +310,20 @@ class Versions(ObjectTest):
             self.assertEqual(self.head(key, VersionId=first["VersionId"])["ETag"], first["ETag"])
             self.s3.delete_object(Bucket=self.bucket, Key=key, VersionId=version)
             self.assertEqual(path.read_bytes(), b"mount")
+
+    def test_a_slow_copy_reports_its_version(self):
+        self.put("large", bytes(64 * MIB))
+        with s3test.Gateway() as gateway, concurrent.futures.ThreadPoolExecutor() as pool:
+            copy = pool.submit(s3test.client(self.user, gateway.endpoint).copy_object,
+                               Bucket=self.bucket, Key="a/k", CopySource=f"{self.bucket}/large",
+                               ChecksumAlgorithm="SHA256")
+            # Slow it down for longer than the 5 s after which it sends the headers.
+            for _ in range(35):
+                gateway.process.send_signal(signal.SIGSTOP)
+                time.sleep(0.25)
+                gateway.process.send_signal(signal.SIGCONT)
+                time.sleep(0.002)
+            self.assertEqual(copy.result()["VersionId"], self.head("a/k")["VersionId"])
 
     def test_keys_of_a_confined_client_have_versions(self):
         s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/realm")

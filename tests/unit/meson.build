@@ -6,6 +6,7 @@ mount_sim = ['lib/file_nodes.c', 'sim/mount/calls_sim.c', 'sim/mount/mount_sim.c
 
 # Each test, and the sources below tests/ that it shares with others.
 unit_tests = {
+  'client/annotation/test_portable.c': [],
   'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_idle.c': ['lib/fs_fixture.c', 'lib/node_world.c'],

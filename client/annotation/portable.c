@@ -1,0 +1,361 @@
+#include "client/annotation/portable.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/crypto/digest.h"
+#include "common/object/compression.h"
+
+#define MAGIC             0x314e4147u /* "GAN1" */
+#define LENGTH_MAX        (1u << 20)
+#define READ_SIZE         (1u << 20)
+#define PARTS_MAX         10000u
+#define ANNOTATION_FORMAT 1u
+
+struct header {
+    uint32_t magic;
+    uint32_t length;
+};
+
+/* ------------------------------------------------------------------ memory */
+
+/* Allocations that are freed together, so that a message may lose members. */
+struct pool {
+    struct allocation {
+        struct allocation *next; /* owned */
+        max_align_t data[];
+    } * first; /* owned */
+    bool has_failed;
+};
+
+static void *pool_allocate(void *context, size_t size)
+{
+    struct allocation *allocation = calloc(1, sizeof *allocation + size);
+    struct pool *pool = context;
+
+    if (allocation == NULL) {
+        pool->has_failed = true;
+        return NULL;
+    }
+    allocation->next = pool->first;
+    pool->first = allocation;
+    return allocation->data;
+}
+
+static void pool_keep(void *context, void *memory)
+{
+    (void)context;
+    (void)memory;
+}
+
+static void pool_close(struct pool *pool)
+{
+    while (pool->first != NULL) {
+        struct allocation *next = pool->first->next;
+
+        free(pool->first);
+        pool->first = next;
+    }
+}
+
+/* Returns NULL if the bytes are invalid, or memory is short. */
+static void *unpack(struct pool *pool,
+                    const ProtobufCMessageDescriptor *type,
+                    ProtobufCBinaryData bytes)
+{
+    ProtobufCAllocator allocator = { pool_allocate, pool_keep, pool };
+
+    return protobuf_c_message_unpack(type, &allocator, bytes.len, bytes.data);
+}
+
+static bool is_known(const Gabion__S3__Annotation *annotation)
+{
+    return annotation != NULL && annotation->format == ANNOTATION_FORMAT;
+}
+
+/* --------------------------------------------------------------- exporting */
+
+/* The caller frees `ret_value->data`. */
+static int encode(struct pool *pool,
+                  const Gabion__S3__Portable *portable,
+                  ProtobufCBinaryData *ret_value)
+{
+    uint32_t length = (uint32_t)gabion__s3__portable__get_packed_size(portable);
+    const struct header header = { htole32(MAGIC), htole32(length) };
+    uint8_t *message = pool_allocate(pool, length);
+    uint8_t *value = malloc(sizeof header + length);
+    uint32_t stored_length = 0;
+    int rc = message != NULL && value != NULL ? 0 : -ENOMEM;
+
+    if (rc == 0) {
+        (void)gabion__s3__portable__pack(portable, message);
+    }
+    if (rc == 0 && sizeof header + length > PORTABLE_SIZE_WANTED) {
+        rc = compression_encode(message, length, 1, value + sizeof header,
+                                &stored_length);
+    }
+    if (rc != 0) {
+        free(value);
+        return rc;
+    }
+    memcpy(value, &header, sizeof header);
+    if (stored_length == 0) {
+        memcpy(value + sizeof header, message, length);
+        stored_length = length;
+    }
+    *ret_value = (ProtobufCBinaryData){ sizeof header + stored_length, value };
+    return 0;
+}
+
+static int export_inode(struct pool *pool,
+                        const struct portable_inode *inode,
+                        ProtobufCBinaryData *ret_value)
+{
+    Gabion__S3__Portable portable = GABION__S3__PORTABLE__INIT;
+    Gabion__S3__Object *record;
+    int rc;
+
+    portable.annotation =
+        unpack(pool, &gabion__s3__annotation__descriptor, inode->annotation);
+    if (!is_known(portable.annotation)) {
+        return pool->has_failed ? -ENOMEM : -ENODATA;
+    }
+    portable.is_directory = inode->is_directory;
+    portable.is_encrypted = inode->is_encrypted;
+    record = inode->is_directory ? NULL : portable.annotation->object;
+    if (record != NULL) {
+        record_renew(record, inode->bytes);
+        record->content_version = 0; /* so that a copy has the same value */
+        portable.size = inode->size;
+    }
+    rc = encode(pool, &portable, ret_value);
+    if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED || record == NULL ||
+        record->content == NULL) {
+        return rc;
+    }
+    free(ret_value->data);
+    *ret_value = (ProtobufCBinaryData){ 0 };
+    record->content->part_checksums.len = 0;
+    if (record->content->extended_checksum != NULL) {
+        record->content->extended_checksum->part_checksums.len = 0;
+    }
+    return encode(pool, &portable, ret_value);
+}
+
+int portable_export(const struct portable_inode *inode,
+                    ProtobufCBinaryData *ret_value)
+{
+    struct pool pool = { 0 };
+    int rc = export_inode(&pool, inode, ret_value);
+
+    pool_close(&pool);
+    return rc;
+}
+
+/* --------------------------------------------------------------- verifying */
+
+/* One pass over the bytes of a file. */
+struct pass {
+    portable_read_cb *read;
+    void *context; /* borrowed */
+    uint64_t offset;
+    uint64_t size;
+    uint8_t *buffer;      /* owned: READ_SIZE bytes */
+    struct digest *part;  /* owned */
+    struct digest *parts; /* owned: of their digests */
+};
+
+/* Errors: -EBADMSG the file is too short */
+static int digest_part(struct pass *pass, uint64_t size, uint8_t *ret_md5)
+{
+    if (size > pass->size - pass->offset) {
+        return -EBADMSG;
+    }
+    for (uint64_t end = pass->offset + size; pass->offset < end;) {
+        size_t n = MIN(end - pass->offset, READ_SIZE);
+        int rc = pass->read(pass->context, pass->offset, pass->buffer, n);
+
+        if (rc != 0) {
+            return rc;
+        }
+        digest_update(pass->part, pass->buffer, n);
+        pass->offset += n;
+    }
+    return digest_finish(pass->part, ret_md5);
+}
+
+static int digest_parts(struct pass *pass,
+                        const Gabion__S3__Content *content,
+                        uint8_t *ret_md5)
+{
+    unsigned n_parts = 0;
+
+    for (size_t i = 0; i < content->n_runs; i++) {
+        for (uint32_t j = 0; j < content->runs[i]->count; j++) {
+            int rc = ++n_parts <= PARTS_MAX
+                         ? digest_part(pass, content->runs[i]->size, ret_md5)
+                         : -EINVAL;
+
+            if (rc != 0) {
+                return rc;
+            }
+            digest_update(pass->parts, ret_md5, DIGEST_MD5_SIZE);
+        }
+    }
+    return digest_finish(pass->parts, ret_md5);
+}
+
+/* Editors and other programs also copy xattrs to files with other bytes.
+ * Errors: -EBADMSG the bytes are not those that the record describes */
+static int verify(struct pass *pass, const Gabion__S3__Portable *portable)
+{
+    const Gabion__S3__Content *content = portable->annotation->object->content;
+    uint8_t md5[DIGEST_MD5_SIZE];
+    int rc;
+
+    if (portable->size != pass->size) {
+        return -EBADMSG;
+    }
+    if (content == NULL || content->md5.len != DIGEST_MD5_SIZE) {
+        return 0;
+    }
+    pass->buffer = malloc(READ_SIZE);
+    rc = pass->buffer != NULL ? digest_new(DIGEST_MD5, &pass->part) : -ENOMEM;
+    if (rc == 0) {
+        rc = digest_new(DIGEST_MD5, &pass->parts);
+    }
+    if (rc == 0) {
+        rc = content->n_runs > 0 ? digest_parts(pass, content, md5)
+                                 : digest_part(pass, pass->size, md5);
+    }
+    digest_free(pass->parts);
+    digest_free(pass->part);
+    free(pass->buffer);
+    return rc == 0 && memcmp(md5, content->md5.data, sizeof md5) != 0 ? -EBADMSG
+                                                                      : rc;
+}
+
+/* --------------------------------------------------------------- importing */
+
+/* Replace `*message` by the `length` bytes that it has in compressed form. */
+static int decompress(struct pool *pool,
+                      uint32_t length,
+                      ProtobufCBinaryData *message)
+{
+    struct frame_table table = { .length = length,
+                                 .block_size = stripe_block_size(
+                                     (uint32_t)message->len, 1) };
+    const struct block_range all = { 0, length };
+    struct decompressor_pool decompressors = { 0 };
+    uint8_t *block =
+        pool_allocate(pool, table.block_size + COMPRESSION_HEAD_MAX);
+    uint8_t *data = pool_allocate(pool, length);
+    int rc;
+
+    if (block == NULL || data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(block, message->data, message->len);
+    rc = compression_parse_table(block, 1, &table);
+    if (rc == 0) {
+        rc = compression_decode(&decompressors, &table, all,
+                                block + compression_locate(&table, all).start,
+                                data);
+    }
+    decompressor_pool_close(&decompressors);
+    *message = (ProtobufCBinaryData){ length, data };
+    return rc == -EBADMSG ? -EINVAL : rc;
+}
+
+static int decode(struct pool *pool,
+                  ProtobufCBinaryData value,
+                  Gabion__S3__Portable **ret_portable)
+{
+    ProtobufCBinaryData message;
+    struct header header;
+    uint32_t length;
+    int rc;
+
+    if (value.len <= sizeof header) {
+        return -EINVAL;
+    }
+    memcpy(&header, value.data, sizeof header);
+    length = le32toh(header.length);
+    message.data = value.data + sizeof header;
+    message.len = value.len - sizeof header;
+    if (le32toh(header.magic) != MAGIC || length > LENGTH_MAX ||
+        length < message.len) {
+        return -EINVAL;
+    }
+    rc = message.len < length ? decompress(pool, length, &message) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_portable = unpack(pool, &gabion__s3__portable__descriptor, message);
+    if (*ret_portable == NULL || !is_known((*ret_portable)->annotation)) {
+        return pool->has_failed ? -ENOMEM : -EINVAL;
+    }
+    return 0;
+}
+
+/* Adapt the annotation in `portable` to the inode. */
+static int adapt(struct pool *pool,
+                 const struct portable_inode *inode,
+                 struct pass *pass,
+                 const Gabion__S3__Portable *portable)
+{
+    Gabion__S3__Annotation *annotation = portable->annotation;
+    int rc = 0;
+
+    if (portable->is_directory != inode->is_directory) {
+        return -EINVAL;
+    }
+    if (inode->is_directory && annotation->bucket == NULL) {
+        const Gabion__S3__Annotation *old = unpack(
+            pool, &gabion__s3__annotation__descriptor, inode->annotation);
+
+        annotation->bucket = old != NULL ? old->bucket : NULL;
+        return pool->has_failed ? -ENOMEM : 0;
+    }
+    if (!inode->is_directory && annotation->object != NULL) {
+        rc = verify(pass, portable);
+        annotation->object->content_version =
+            rc == 0 ? inode->bytes.content_version : RECORD_NEVER_INTACT;
+    }
+    return rc == -EBADMSG ? 0 : rc;
+}
+
+int portable_import(const struct portable_inode *inode,
+                    ProtobufCBinaryData value,
+                    portable_read_cb *read,
+                    void *context,
+                    struct portable_import *ret_import)
+{
+    struct pass pass = { .read = read,
+                         .context = context,
+                         .size = inode->size };
+    ProtobufCBinaryData *bytes = &ret_import->annotation;
+    Gabion__S3__Portable *portable;
+    struct pool pool = { 0 };
+    int rc = decode(&pool, value, &portable);
+
+    *ret_import = (struct portable_import){ 0 };
+    if (rc == 0) {
+        rc = adapt(&pool, inode, &pass, portable);
+    }
+    if (rc == 0) {
+        bytes->data = malloc(
+            gabion__s3__annotation__get_packed_size(portable->annotation));
+        rc = bytes->data != NULL ? 0 : -ENOMEM;
+    }
+    if (rc == 0) {
+        bytes->len =
+            gabion__s3__annotation__pack(portable->annotation, bytes->data);
+        ret_import->was_encrypted = portable->is_encrypted;
+    }
+    pool_close(&pool);
+    return rc;
+}

@@ -1,0 +1,97 @@
+"""Copying a bucket out of a mount and back, as root."""
+import errno
+import os
+import shutil
+import subprocess
+import unittest
+
+import s3test
+import sample_bucket
+from s3test import run
+
+XATTR = "trusted.gabion.s3"
+
+
+@unittest.skipUnless(sample_bucket.has_trusted_xattrs(), "needs root")
+class Restore(s3test.TestCase):
+    def copy_out_and_back(self, *command):
+        saved = self.temporary_directory() / "saved"
+        run(*command, f"{self.directory}/", saved)
+        shutil.rmtree(self.directory)
+        run(*command, f"{saved}/", self.directory)
+
+    def test_a_bucket_comes_back_whole(self):
+        sample_bucket.fill(self)
+        self.put("encrypted", b"1", ServerSideEncryption="AES256")
+        self.put("edited", b"old", Metadata={"md5": "old"}, Tagging="a=b")
+        (self.directory / "edited").write_bytes(b"new")
+        before = sample_bucket.describe(self)
+        for command in ["cp", "-a"], ["rsync", "-aX"]:
+            self.copy_out_and_back(*command)
+            self.assertEqual(sample_bucket.describe(self), before, command)
+        added = [{"Key": "undeleted", **self.put("undeleted")}]
+        for entry in added + before["Versions"] + before["DeleteMarkers"]:
+            self.s3.delete_object(Bucket=self.bucket, Key=entry["Key"],
+                                  VersionId=entry["VersionId"])
+        self.s3.delete_bucket(Bucket=self.bucket)
+
+    def test_the_default_encryption_comes_back(self):
+        self.s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={
+            "Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]})
+        self.put("k", b"1")
+        before = sample_bucket.describe(self)
+        self.copy_out_and_back("cp", "-a")
+        self.assertEqual(sample_bucket.describe(self), before)
+        self.assertIn(b"encrypted", os.getxattr(self.directory, "gabion.policy"))
+
+    def test_an_upload_continues(self):
+        def parts():
+            yield b"part"
+            self.copy_out_and_back("cp", "-a")
+        self.put_parts("k", parts())
+        self.assertEqual(self.get("k"), b"part")
+
+    def test_a_copy_with_other_bytes_is_another_version(self):
+        self.enable_versioning()
+        saved = self.temporary_directory() / "k"
+        for body in b"new", b"longer":
+            old = self.put("k", b"old", Metadata={"md5": "old"})
+            run("cp", "-a", self.directory / "k", saved)
+            saved.write_bytes(body)
+            run("cp", "-a", saved, self.directory / "k")
+            new = self.second.head_object(Bucket=self.bucket, Key="k")
+            self.assertEqual(new["Metadata"], {})
+            for name in "ETag", "VersionId":
+                self.assertNotEqual(new[name], old[name])
+
+    def test_files_from_elsewhere_leave_the_settings_alone(self):
+        self.enable_versioning()
+        self.put("sub/k")
+        for source in self.directory / "sub", self.temporary_directory():
+            run("rsync", "-aX", f"{source}/", self.directory)
+            self.assertEqual(self.s3.get_bucket_versioning(Bucket=self.bucket)["Status"], "Enabled")
+
+    def test_only_root_has_the_attribute(self):
+        self.put("k")
+        path = self.directory / "k"
+        value = os.getxattr(path, XATTR)
+        self.directory.chmod(0o755)
+        os.chown(path, 2001, 2001)
+        owner = dict(user=2001, cwd=self.directory)
+        self.assertEqual(run("getfattr", "-m-", "k", **owner), "")
+        result = subprocess.run(["setfattr", "-n", XATTR, "-v", f"0x{value.hex()}", "k"],
+                                capture_output=True, env=os.environ | {"LC_ALL": "C"}, **owner)
+        self.assertIn(b"not permitted", result.stderr)
+        top = os.environ["GABION_S3_MOUNT"]
+        self.assertNotIn(XATTR, os.listxattr(top))
+        for code, call, *arguments in [(errno.ENODATA, os.getxattr, top, XATTR),
+                                       (errno.EPERM, os.setxattr, top, XATTR, value),
+                                       (errno.EINVAL, os.setxattr, self.directory, XATTR, value),
+                                       (errno.EINVAL, os.setxattr, path, XATTR, value[:-1])]:
+            with self.assertRaises(OSError) as caught:
+                call(*arguments)
+            self.assertEqual(caught.exception.errno, code)
+
+
+if __name__ == "__main__":
+    s3test.main()

@@ -1,0 +1,20 @@
+#!/bin/bash
+# A bucket that release f6ad5198 has written, on a cluster without keys: see upgrade.py.
+#
+#   upgrade.sh BUILD-FOLDER
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/../mount/lib.sh"
+# shellcheck source=tests/mount/previous.bash
+. "$top/tests/mount/previous.bash" f6ad5198
+
+N_NODES=3 N_SHARDS=2
+GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
+export GABION_CLUSTER GABION_S3_ENDPOINTS='' GABION_S3_MOUNT=$mnt GABION_S3_STATE=$work/state
+
+build=$old up_and_mount
+GABION_BUILD=$old python3 -B "$top/tests/s3/upgrade.py" Before || fail "the old release"
+build=$old cluster down
+up_and_mount
+wait_until 120 shards_have_level 3 || fail "the shards are not migrated"
+GABION_BUILD=$build python3 -B "$top/tests/s3/upgrade.py" After || fail "after the upgrade"
+check_metadata
