@@ -3,13 +3,22 @@
 #include <errno.h>
 #include <fts.h>
 #include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "common/object/policy.h"
 #include "ctl/util/json.h"
+#include "proto/history_escape.h"
 
 #define NAME   "gabion.policy"
 #define REASON "gabion.policy.refusal"
+
+/* Where a bucket has its noncurrent versions. */
+#define S3_RESERVED "/.gabion-s3"
+#define S3_HISTORY  "/versions"
 
 /* Describe a failure with the mount's own reason, or else with the errno. */
 static void explain(const char *path, int error, struct errmsg *msg)
@@ -64,8 +73,32 @@ static int set_one(const char *path, const char *policy, struct errmsg *msg)
     return 0;
 }
 
-/* Set the policy of everything below the root of the tree. */
+/* The inodes below a directory that get a policy. */
+struct selection {
+    char *root; /* borrowed */
+    /* Only the files whose paths below it start with this, apart from their
+     * slashes. NULL: all files and directories. */
+    const char *code;
+};
+
+static bool is_selected(const struct selection *selection, const FTSENT *entry)
+{
+    const char *code = selection->code;
+
+    if (code == NULL) {
+        return entry->fts_info == FTS_F || entry->fts_info == FTS_D;
+    }
+    for (const char *c = entry->fts_path + strlen(selection->root);
+         *code != '\0'; c++) {
+        if (*c != '/' && *c != *code++) {
+            return false;
+        }
+    }
+    return entry->fts_info == FTS_F;
+}
+
 static int set_below(FTS *tree,
+                     const struct selection *selection,
                      const char *policy,
                      FILE *errors,
                      struct errmsg *msg)
@@ -80,8 +113,7 @@ static int set_below(FTS *tree,
         if (entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
             rc = -entry->fts_errno;
             explain(entry->fts_path, entry->fts_errno, msg);
-        } else if (entry->fts_level > 0 &&
-                   (entry->fts_info == FTS_F || entry->fts_info == FTS_D)) {
+        } else if (entry->fts_level > 0 && is_selected(selection, entry)) {
             rc = set_one(entry->fts_path, policy, msg);
         }
         if (rc != 0 && rc != -ENOENT) { /* removed in the meantime */
@@ -100,16 +132,78 @@ static int set_below(FTS *tree,
     return first_rc;
 }
 
+static int set_selected(struct selection selection,
+                        const char *policy,
+                        FILE *errors,
+                        struct errmsg *msg)
+{
+    char *paths[] = { selection.root, NULL };
+    int follow = selection.code == NULL ? FTS_COMFOLLOW : 0;
+    FTS *tree =
+        fts_open(paths, FTS_PHYSICAL | follow | FTS_NOCHDIR | FTS_XDEV, NULL);
+    int rc;
+
+    if (tree == NULL) {
+        rc = -errno;
+        errmsg_set(msg, "%s: %s", selection.root, err_text(rc));
+        return rc;
+    }
+    rc = set_below(tree, &selection, policy, errors, msg);
+    (void)fts_close(tree);
+    return rc;
+}
+
+/* If the first `length` bytes of the directory's real path name a bucket, set
+ * the policy of the noncurrent versions of the directory's keys. */
+static int set_versions(const char *directory,
+                        int length,
+                        const char *policy,
+                        FILE *errors,
+                        struct errmsg *msg)
+{
+    char history[PATH_MAX + sizeof S3_RESERVED S3_HISTORY];
+    char code[2 * PATH_MAX + 1];
+    char *end = code;
+    struct stat status;
+
+    (void)snprintf(history, sizeof history, "%.*s" S3_RESERVED, length,
+                   directory);
+    if (lstat(history, &status) != 0 || !S_ISDIR(status.st_mode)) {
+        return 0;
+    }
+    memcpy(history + strlen(history), S3_HISTORY, sizeof S3_HISTORY);
+    if (lstat(history, &status) != 0) {
+        if (errno != ENOENT) {
+            (void)fprintf(errors,
+                          "gabion: S3 versions in %s keep their policy: %s\n",
+                          history, err_text(errno));
+        }
+        return 0;
+    }
+    for (const char *c = directory + length + 1; *c != '\0'; c++) {
+        end = history_escape(*c, end);
+    }
+    *history_escape('/', end) = '\0';
+    return set_selected((struct selection){ history, code }, policy, errors,
+                        msg);
+}
+
+static bool encrypts(const char *policy)
+{
+    uint32_t k, m, suffixes;
+
+    return policy_parse_full(policy, &k, &m, &suffixes, NULL) == 0 &&
+           (suffixes & POLICY_ENCRYPTED) != 0;
+}
+
 int path_policy_set(const char *path,
                     const char *policy,
                     bool recursive,
                     FILE *errors,
                     struct errmsg *msg)
 {
-    char copy[4096];
-    char *paths[] = { copy, NULL };
+    char copy[PATH_MAX];
     int rc = set_one(path, policy, msg);
-    FTS *tree;
 
     if (rc != 0 || !recursive) {
         return rc;
@@ -118,14 +212,15 @@ int path_policy_set(const char *path,
         errmsg_set(msg, "%s", err_text(ENAMETOOLONG));
         return -ENAMETOOLONG;
     }
-    tree = fts_open(
-        paths, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR | FTS_XDEV, NULL);
-    if (tree == NULL) {
-        rc = -errno;
-        errmsg_set(msg, "%s: %s", path, err_text(rc));
+    rc = set_selected((struct selection){ copy, NULL }, policy, errors, msg);
+    if (!encrypts(policy) || realpath(path, copy) == NULL) {
         return rc;
     }
-    rc = set_below(tree, policy, errors, msg);
-    (void)fts_close(tree);
+    for (int i = 1; copy[i] != '\0'; i++) {
+        int version_rc =
+            copy[i] == '/' ? set_versions(copy, i, policy, errors, msg) : 0;
+
+        rc = rc != 0 ? rc : version_rc;
+    }
     return rc;
 }

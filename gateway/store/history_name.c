@@ -5,26 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/history_escape.h"
+
 #define KEY_END         ' '
-#define LOW_ESCAPE      '!'
-#define LOW_SHIFT       64
-#define SLASH_ESCAPE    '.'
-#define SLASH_ESCAPED   '_'
 #define POSITION_DIGITS 16u
 
 /* Returns the end of the code. */
 static char *escape(const char *key, char *code)
 {
     for (size_t i = 0; i <= S3_KEY_SIZE_MAX && key[i] != '\0'; i++) {
-        if ((unsigned char)key[i] <= LOW_ESCAPE) {
-            *code++ = LOW_ESCAPE;
-            *code++ = (char)(key[i] + LOW_SHIFT);
-        } else if (key[i] == SLASH_ESCAPE || key[i] == '/') {
-            *code++ = SLASH_ESCAPE;
-            *code++ = key[i] == '/' ? SLASH_ESCAPED : SLASH_ESCAPE;
-        } else {
-            *code++ = key[i];
-        }
+        code = history_escape(key[i], code);
     }
     *code = '\0';
     return code;
@@ -90,10 +80,11 @@ bool history_name_parse(const char *code,
         return false;
     }
     for (const char *c = code; c < end && length < S3_KEY_SIZE_MAX; c++) {
-        if (*c == LOW_ESCAPE) {
-            ret_key[length++] = (char)(*++c - LOW_SHIFT);
-        } else if (*c == SLASH_ESCAPE) {
-            ret_key[length++] = *++c == SLASH_ESCAPED ? '/' : SLASH_ESCAPE;
+        if (*c == HISTORY_LOW_ESCAPE) {
+            ret_key[length++] = (char)(*++c - HISTORY_LOW_SHIFT);
+        } else if (*c == HISTORY_SLASH_ESCAPE) {
+            ret_key[length++] =
+                *++c == HISTORY_SLASH_ESCAPED ? '/' : HISTORY_SLASH_ESCAPE;
         } else {
             ret_key[length++] = *c;
         }

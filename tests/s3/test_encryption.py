@@ -97,6 +97,19 @@ class Encryption(s3test.TestCase):
             self.assertEncrypted(key, b"plain", VersionId=plain)
             self.assertEncrypted(key, self.secret(), VersionId=secret)
 
+    def test_encrypting_a_tree_includes_its_old_versions(self):
+        self.enable_versioning()
+        name = "h r/" + "." * 150
+        keys = {f"{name}/k": True, f"{name}/gone/k": True, f"{name}2/k": False}
+        versions = {key: self.put(key, b"1")["VersionId"] for key in keys}
+        for key in keys:
+            self.s3.delete_object(Bucket=self.bucket, Key=key)
+        self.put(f"{name}/k")
+        s3test.gabion("policy", self.directory / name, "default,encrypted", "-R")
+        for key, is_encrypted in keys.items():
+            reply = self.s3.head_object(Bucket=self.bucket, Key=key, VersionId=versions[key])
+            self.assertEqual("ServerSideEncryption" in reply, is_encrypted, key)
+
     def test_parts_follow_a_directory_that_is_encrypted_during_the_upload(self):
         def parts():
             yield bytes(5 * MIB)
