@@ -27,6 +27,7 @@ subdir('tls')
 subdir('crypto')
 subdir('object')
 subdir('rpc')
+subdir('rpc/path')
 
 common_lib = static_library('common', common_sources,
   include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],

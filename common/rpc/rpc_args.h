@@ -16,6 +16,13 @@
 /* See rpc_probe.h. */
 #define RPC_PROBE_METHOD "/gabion.Rpc/Probe"
 
+/* See common/rpc/path/relay.c. These take their parameters in a header. */
+#define RPC_FORWARD_METHOD "/gabion.Rpc/Forward"
+#define RPC_DELIVER_METHOD "/gabion.Rpc/Deliver"
+#define RPC_ECHO_METHOD    "/gabion.Rpc/Echo"
+#define RPC_HEADER_KEY     "gabion-relay"
+#define RPC_HEADER_SIZE    256
+
 /* How many calls a server accepts at a time on one connection. */
 #define RPC_CONCURRENT_CALLS_MAX 128
 
@@ -40,6 +47,10 @@ grpc_call *rpc_grpc_call(grpc_channel *channel,
                          grpc_completion_queue *cq,
                          const char *method,
                          int64_t deadline_ms);
+
+/* RPC_HEADER_KEY with a copy of `text`, which must be printable ASCII. The
+ * caller releases the value. */
+grpc_metadata rpc_header(const char *text);
 
 /* Whether a call that ended with `status` shows that the server responds. */
 bool rpc_status_is_reply(grpc_status_code status);

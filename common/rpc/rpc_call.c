@@ -1,7 +1,9 @@
 /* Client-side completion queues, and the life cycle of a call. */
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
@@ -22,6 +24,12 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
 
+/* TCP takes at least 200 ms to repeat the last packet of a message. */
+#define SLOW_NS INT64_C(190000000)
+
+/* A call without a reply for this long was not just overtaken by another. */
+#define STUCK_NS INT64_C(500000000)
+
 /* A queue with its own cq is used by one thread, except that another may cancel
  * a call. A queue on a server's cq is used by any thread. */
 struct rpc_queue {
@@ -37,17 +45,20 @@ struct rpc_queue {
 };
 
 struct rpc_call_impl {
-    struct rpc_event event;         /* the tag; first */
-    struct rpc_call *call;          /* borrowed */
-    struct rpc_queue *queue;        /* borrowed */
-    struct rpc_peer *peer;          /* borrowed */
-    LIST_ENTRY(rpc_call_impl) link; /* in queue->in_flight */
+    struct rpc_event event;  /* the tag; first */
+    struct rpc_call *call;   /* borrowed */
+    struct rpc_queue *queue; /* borrowed */
+    struct rpc_peer *peer;   /* borrowed */
+    struct rpc_peer *relay;  /* borrowed; NULL: the call is direct */
+    const ProtobufCMessageDescriptor *request_type; /* static */
+    LIST_ENTRY(rpc_call_impl) link;                 /* in queue->in_flight */
     struct rpc_exchange exchange;
     int64_t started_ns;       /* clock_mono_ns() */
     struct rpc_message reply; /* its header is call->reply meanwhile */
     char *reason;             /* owned: see rpc_call_reason(); may be NULL */
 
     /* gRPC writes these until the batch has completed. */
+    grpc_metadata header;       /* with a relay */
     grpc_byte_buffer *sent;     /* owned */
     grpc_byte_buffer *received; /* owned; NULL when no message came */
     grpc_metadata_array initial_metadata;
@@ -134,7 +145,21 @@ void rpc_queue_free(struct rpc_queue *queue)
 
 static struct rpc_link *link_of(const struct rpc_call_impl *impl)
 {
-    return &impl->peer->links[impl->call->lane];
+    struct rpc_peer *first = impl->relay != NULL ? impl->relay : impl->peer;
+
+    return &first->links[impl->call->lane];
+}
+
+/* See common/rpc/path/relay.c. */
+static void add_relay_header(struct rpc_call_impl *impl, grpc_op *op)
+{
+    char text[RPC_HEADER_SIZE];
+
+    (void)snprintf(text, sizeof text, "%" PRIu32 " %s", impl->peer->node,
+                   impl->call->method);
+    impl->header = rpc_header(text);
+    op->data.send_initial_metadata.count = 1;
+    op->data.send_initial_metadata.metadata = &impl->header;
 }
 
 static void start_batch(struct rpc_exchange *exchange)
@@ -146,6 +171,9 @@ static void start_batch(struct rpc_exchange *exchange)
 
     memset(ops, 0, sizeof ops);
     ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    if (impl->relay != NULL) {
+        add_relay_header(impl, &ops[0]);
+    }
     ops[1].op = GRPC_OP_SEND_MESSAGE;
     ops[1].data.send_message.send_message = impl->sent;
     ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
@@ -207,11 +235,15 @@ static int try_start(struct rpc_queue *queue,
     impl->call = call;
     impl->queue = queue;
     impl->peer = peer;
+    impl->relay = __atomic_load_n(&peer->relay, __ATOMIC_ACQUIRE);
+    impl->request_type = call->request->descriptor;
     impl->started_ns = clock_mono_ns();
     grpc_metadata_array_init(&impl->initial_metadata);
     grpc_metadata_array_init(&impl->trailing_metadata);
     impl->details = grpc_empty_slice();
-    impl->exchange = (struct rpc_exchange){ .method = call->method,
+    impl->exchange = (struct rpc_exchange){ .method = impl->relay != NULL
+                                                          ? RPC_FORWARD_METHOD
+                                                          : call->method,
                                             .cq = queue->cq,
                                             .deadline_ms = call->deadline_ms,
                                             .start = start_batch };
@@ -332,14 +364,37 @@ static void decode_reply(struct rpc_call_impl *impl)
     call->reply = impl->reply.header;
 }
 
+/* A long poll is slow, and is cancelled, by design. */
+static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
+{
+    bool is_broken = impl->status == GRPC_STATUS_UNAVAILABLE;
+    bool is_stuck = duration_ns >= STUCK_NS;
+    unsigned symptoms = RPC_SYMPTOM_SLOW;
+
+    if (protobuf_c_message_descriptor_get_field_by_name(impl->request_type,
+                                                        "wait_ms") != NULL ||
+        (is_broken && !is_stuck)) {
+        symptoms = is_broken ? RPC_SYMPTOM_FAILED : 0;
+    } else if (!rpc_status_is_reply(impl->status)) {
+        symptoms |=
+            RPC_SYMPTOM_UNANSWERED | (is_stuck ? RPC_SYMPTOM_FAILED : 0);
+    }
+    rpc_peer_suspect(impl->peer, symptoms);
+}
+
 /* A call also counts as failed if its reply contains an error. */
 static void count_call(const struct rpc_call_impl *impl)
 {
     const struct rpc_call *call = impl->call;
+    int64_t duration_ns = clock_mono_ns() - impl->started_ns;
 
+    if (duration_ns >= SLOW_NS ||
+        (call->rc != 0 && !rpc_status_is_reply(impl->status))) {
+        note_symptoms(impl, duration_ns);
+    }
     rpc_client_count(impl->queue->client, rpc_metrics_name(call->method),
                      call->rc != 0 ? call->rc : rpc_metrics_error(call->reply),
-                     clock_mono_ns() - impl->started_ns);
+                     duration_ns);
 }
 
 /* Release what is needed only while the call is in flight. */
@@ -348,6 +403,9 @@ static void end_grpc_call(struct rpc_call_impl *impl)
     grpc_metadata_array_destroy(&impl->initial_metadata);
     grpc_metadata_array_destroy(&impl->trailing_metadata);
     grpc_slice_unref(impl->details);
+    if (impl->relay != NULL) {
+        grpc_slice_unref(impl->header.value);
+    }
     grpc_byte_buffer_destroy(impl->sent);
     impl->sent = NULL;
     if (impl->received != NULL) {

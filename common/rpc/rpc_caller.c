@@ -37,6 +37,7 @@ int rpc_caller_find(struct grpc_call *call, struct rpc_caller *ret_caller)
     }
     grpc_auth_context_release(context);
     ret_caller->call = call;
+    ret_caller->forwarded_from = NULL;
     return rc;
 }
 
@@ -44,7 +45,12 @@ void rpc_caller_address(const struct rpc_caller *caller, char *text)
 {
     char *peer = grpc_call_get_peer(caller->call);
 
-    (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s", peer);
+    if (caller->forwarded_from != NULL) {
+        (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s,via=%s",
+                       caller->forwarded_from, peer);
+    } else {
+        (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s", peer);
+    }
     gpr_free(peer);
 }
 
@@ -54,7 +60,9 @@ char *rpc_caller_certificate(const struct rpc_caller *caller)
     grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(
         context, GRPC_X509_PEM_CERT_PROPERTY_NAME);
     const grpc_auth_property *pem = grpc_auth_property_iterator_next(&all);
-    char *text = pem != NULL ? strndup(pem->value, pem->value_length) : NULL;
+    char *text = pem != NULL && caller->forwarded_from == NULL
+                     ? strndup(pem->value, pem->value_length)
+                     : NULL;
 
     grpc_auth_context_release(context);
     return text;

@@ -12,6 +12,9 @@ struct grpc_call;
 struct rpc_caller {
     struct role role;       /* from the certificate */
     struct grpc_call *call; /* private; borrowed */
+    /* Borrowed: the caller's address if a node has forwarded the call, and
+     * vouches for `role`. NULL: the call is direct. */
+    const char *forwarded_from;
 };
 
 /* Identify the caller of `call`. For the rpc_* modules only.
@@ -21,9 +24,11 @@ struct rpc_caller {
 MUST_CHECK int rpc_caller_find(struct grpc_call *call,
                                struct rpc_caller *ret_caller);
 
-/* Format the caller's address, such as "ipv4:10.0.0.7:51234". */
+/* Format the caller's address, such as "ipv4:10.0.0.7:51234". For a
+ * forwarded call, ",via=" and the address of the relay follow. */
 void rpc_caller_address(const struct rpc_caller *caller, char *text);
 
 /* The caller's certificate as PEM text, which the caller of this function
- * frees. NULL if there is none, or when out of memory. */
+ * frees. NULL if there is none, if the call is forwarded, or when out of
+ * memory. */
 char *rpc_caller_certificate(const struct rpc_caller *caller);

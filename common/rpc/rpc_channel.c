@@ -31,21 +31,28 @@ static int64_t on_grid(int64_t ms)
 }
 
 /* gRPC's minimum backoff is its time limit for a connection attempt. */
-static grpc_channel *create_grpc(const struct rpc_channel *channel)
+grpc_channel *rpc_channel_create_grpc(const struct rpc_route *route,
+                                      const char *target,
+                                      bool is_patient)
 {
-    const struct rpc_route *route = channel->route;
     grpc_arg list[ARGS_MAX];
     const grpc_channel_args args = { route->args->num_args, list };
 
     assert(args.num_args <= ARGS_MAX);
     for (size_t i = 0; i < args.num_args; i++) {
         list[i] = route->args->args[i];
-        if (channel->is_patient &&
+        if (is_patient &&
             strcmp(list[i].key, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS) == 0) {
             list[i].value.integer = RPC_CHANNEL_PATIENT_MS;
         }
     }
-    return grpc_channel_create(route->target, route->credentials, &args);
+    return grpc_channel_create(target, route->credentials, &args);
+}
+
+static grpc_channel *create_grpc(const struct rpc_channel *channel)
+{
+    return rpc_channel_create_grpc(channel->route, channel->route->target,
+                                   channel->is_patient);
 }
 
 /* ---------------------------------------------------------------- exchanges */

@@ -70,6 +70,12 @@ struct rpc_channel {
 struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
                                     bool is_patient);
 
+/* Create a bare gRPC channel to a numeric `target`, which the caller destroys.
+ */
+grpc_channel *rpc_channel_create_grpc(const struct rpc_route *route,
+                                      const char *target,
+                                      bool is_patient);
+
 /* It must have no exchanges. */
 void rpc_channel_free(struct rpc_channel *channel);
 

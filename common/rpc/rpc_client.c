@@ -39,9 +39,10 @@ struct rpc_client {
     uint64_t last_waits;           /* `waits` at the poller's previous step */
     int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
 
-    pthread_mutex_t lock;      /* guards what follows */
-    struct identity *identity; /* counted; NULL: plain text */
-    struct rpc_peer *peers;    /* owned; only ever grows */
+    pthread_mutex_t lock;            /* guards what follows */
+    struct identity *identity;       /* counted; NULL: plain text */
+    struct rpc_peer *peers;          /* owned; only ever grows */
+    struct rpc_extension *extension; /* owned; may be NULL */
     size_t n_queues;
 };
 
@@ -209,6 +210,31 @@ int rpc_client_set_identity(struct rpc_client *client,
     return rc;
 }
 
+bool rpc_client_has_identity(struct rpc_client *client)
+{
+    bool has_identity;
+
+    (void)pthread_mutex_lock(&client->lock);
+    has_identity = client->identity != NULL;
+    (void)pthread_mutex_unlock(&client->lock);
+    return has_identity;
+}
+
+struct rpc_extension *rpc_client_extend(
+    struct rpc_client *client,
+    struct rpc_extension *(*create)(struct rpc_client *client))
+{
+    struct rpc_extension *extension;
+
+    (void)pthread_mutex_lock(&client->lock);
+    if (client->extension == NULL) {
+        client->extension = create(client);
+    }
+    extension = client->extension;
+    (void)pthread_mutex_unlock(&client->lock);
+    return extension;
+}
+
 const struct metric_table *rpc_client_calls(const struct rpc_client *client)
 {
     return client->calls;
@@ -238,6 +264,9 @@ void rpc_client_free(struct rpc_client *client)
     assert(client->n_queues == 0);
     (void)pthread_mutex_unlock(&client->lock);
     rpc_timers_stop(client->timers);
+    if (client->extension != NULL) {
+        client->extension->free(client->extension);
+    }
     while ((peer = client->peers) != NULL) {
         client->peers = peer->next;
         rpc_peer_free(peer);

@@ -73,7 +73,8 @@ MUST_CHECK int rpc_client_peer(struct rpc_client *client,
 /* Returns false if the last call to the peer failed for lack of a connection,
  * and true before the first call. A peer that was down counts as up again when
  * a call succeeds or, at the latest, a second after the failure, so that
- * callers retry it. */
+ * callers retry it. Also returns false while the network path to the peer is
+ * faulty (common/rpc/path/path_watch.h). */
 bool rpc_peer_is_up(const struct rpc_peer *peer);
 
 const char *rpc_peer_address(const struct rpc_peer *peer);

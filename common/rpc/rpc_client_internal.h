@@ -45,3 +45,17 @@ void rpc_client_count(struct rpc_client *client,
                       const char *name,
                       int rc,
                       int64_t duration_ns);
+
+bool rpc_client_has_identity(struct rpc_client *client);
+
+/* State of a higher layer that lives as long as the client. */
+struct rpc_extension {
+    /* Runs after the timers have stopped, and before the peers are freed. */
+    void (*free)(struct rpc_extension *extension);
+};
+
+/* Return the client's only extension. If it has none, `create` is called with
+ * the client's lock held, and may return NULL. */
+struct rpc_extension *rpc_client_extend(
+    struct rpc_client *client,
+    struct rpc_extension *(*create)(struct rpc_client *client));

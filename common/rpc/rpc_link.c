@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -285,4 +286,36 @@ void rpc_link_set_credentials(struct rpc_link *link,
         try_next_locked(link);
     }
     (void)pthread_mutex_unlock(&link->lock);
+}
+
+/* ------------------------------------------------------------- examinations */
+
+void rpc_link_get_target(struct rpc_link *link,
+                         char ret_target[RPC_LOOKUP_TARGET_SIZE])
+{
+    (void)pthread_mutex_lock(&link->lock);
+    memcpy(ret_target, link->route.target, sizeof link->route.target);
+    (void)pthread_mutex_unlock(&link->lock);
+}
+
+bool rpc_link_is_connected(struct rpc_link *link)
+{
+    bool is_connected;
+
+    (void)pthread_mutex_lock(&link->lock);
+    is_connected =
+        link->current != NULL &&
+        rpc_channel_state(link->current, false) == GRPC_CHANNEL_READY;
+    (void)pthread_mutex_unlock(&link->lock);
+    return is_connected;
+}
+
+grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target)
+{
+    grpc_channel *channel;
+
+    (void)pthread_mutex_lock(&link->lock);
+    channel = rpc_channel_create_grpc(&link->route, target, true);
+    (void)pthread_mutex_unlock(&link->lock);
+    return channel;
 }

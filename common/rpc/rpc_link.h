@@ -44,6 +44,16 @@ void rpc_link_close(struct rpc_link *link);
 void rpc_link_set_credentials(struct rpc_link *link,
                               grpc_channel_credentials *credentials);
 
+/* Copy the server's numeric addresses; "" if its name is not resolved. */
+void rpc_link_get_target(struct rpc_link *link,
+                         char ret_target[RPC_LOOKUP_TARGET_SIZE]);
+
+bool rpc_link_is_connected(struct rpc_link *link);
+
+/* Create a patient channel with the link's credentials, apart from the link.
+ * The caller destroys it. */
+grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target);
+
 /* Begin an exchange. On success the caller starts its batches on
  * `exchange->call`.
  *

@@ -45,7 +45,7 @@ int rpc_peer_new(struct rpc_timers *timers,
         route.args = i == RPC_DATA ? &rpc_args_data : &rpc_args_control;
         route.credentials = rpc_credentials_channel(identity, node);
         rpc_link_init(&peer->links[i], &route, peer->address,
-                      node == RPC_ANY_NODE);
+                      node == RPC_ANY_NODE || i == RPC_RELAY_LANE);
     }
     *ret_peer = peer;
     return 0;
@@ -76,7 +76,8 @@ bool rpc_peer_is_up(const struct rpc_peer *peer)
 {
     int64_t since = __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED);
 
-    return since == 0 || clock_mono_ms() - since >= DOWN_MS;
+    return !__atomic_load_n(&peer->is_avoided, __ATOMIC_RELAXED) &&
+           (since == 0 || clock_mono_ms() - since >= DOWN_MS);
 }
 
 const char *rpc_peer_address(const struct rpc_peer *peer)
@@ -94,4 +95,38 @@ void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status)
                __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED) != 0) {
         __atomic_store_n(&peer->down_since_ms, 0, __ATOMIC_RELAXED);
     }
+}
+
+void rpc_peer_watch(struct rpc_peer *peer, struct rpc_timer *watch)
+{
+    __atomic_store_n(&peer->watch, watch, __ATOMIC_SEQ_CST);
+}
+
+void rpc_peer_suspect(struct rpc_peer *peer, unsigned symptoms)
+{
+    unsigned old =
+        __atomic_fetch_or(&peer->symptoms, symptoms, __ATOMIC_SEQ_CST);
+    struct rpc_timer *watch = __atomic_load_n(&peer->watch, __ATOMIC_SEQ_CST);
+
+    if (watch != NULL && (symptoms & ~old) != 0) {
+        rpc_timer_advance(watch, 0);
+    }
+}
+
+unsigned rpc_peer_symptoms(const struct rpc_peer *peer)
+{
+    return __atomic_load_n(&peer->symptoms, __ATOMIC_SEQ_CST);
+}
+
+unsigned rpc_peer_take_symptoms(struct rpc_peer *peer)
+{
+    return __atomic_exchange_n(&peer->symptoms, 0, __ATOMIC_SEQ_CST);
+}
+
+void rpc_peer_route(struct rpc_peer *peer,
+                    bool is_avoided,
+                    struct rpc_peer *relay)
+{
+    __atomic_store_n(&peer->is_avoided, is_avoided, __ATOMIC_RELAXED);
+    __atomic_store_n(&peer->relay, relay, __ATOMIC_RELEASE);
 }

@@ -8,7 +8,14 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_link.h"
 
-#define RPC_N_LANES 2
+/* After those of enum rpc_lane comes one for calls that a node forwards. */
+#define RPC_RELAY_LANE 2
+#define RPC_N_LANES    3
+
+/* Reasons to examine the network path to a peer; bits. */
+#define RPC_SYMPTOM_SLOW       1u /* a call took as long as a retransmission */
+#define RPC_SYMPTOM_UNANSWERED 2u /* a call was ended without its reply */
+#define RPC_SYMPTOM_FAILED     4u /* a call or a stream has failed */
 
 struct identity;
 
@@ -17,6 +24,13 @@ struct rpc_peer {
     uint32_t node;         /* or RPC_ANY_NODE */
     char *address;         /* owned: as given */
     int64_t down_since_ms; /* atomic, clock_mono_ms(); 0: up */
+
+    /* Atomic, and shared with common/rpc/path/path_watch.c. */
+    struct rpc_peer *relay;  /* borrowed: takes the calls; NULL: none */
+    struct rpc_timer *watch; /* borrowed; NULL: the path is not watched */
+    unsigned symptoms;
+    bool is_avoided;
+
     struct rpc_link links[RPC_N_LANES]; /* by enum rpc_lane */
 };
 
@@ -38,3 +52,19 @@ MUST_CHECK int rpc_peer_set_identity(struct rpc_peer *peer,
 
 /* Update the peer's up/down state from the status of a finished call. */
 void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status);
+
+/* Have `watch` (borrowed) run whenever the peer gets a new symptom. */
+void rpc_peer_watch(struct rpc_peer *peer, struct rpc_timer *watch);
+
+/* Add symptoms. The caller may hold any lock. */
+void rpc_peer_suspect(struct rpc_peer *peer, unsigned symptoms);
+
+/* Return the symptoms. Taking also clears them. */
+unsigned rpc_peer_symptoms(const struct rpc_peer *peer);
+unsigned rpc_peer_take_symptoms(struct rpc_peer *peer);
+
+/* Set whether the peer counts as down, and the node that forwards new unary
+ * calls to it, or NULL. */
+void rpc_peer_route(struct rpc_peer *peer,
+                    bool is_avoided,
+                    struct rpc_peer *relay);

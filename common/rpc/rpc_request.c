@@ -13,6 +13,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -47,10 +48,19 @@ enum request_state {
     REQUEST_REPLIED
 };
 
+/* What only the request of a raw method has. */
+struct envelope {
+    char header[RPC_HEADER_SIZE];
+    char role[ROLE_TEXT_SIZE]; /* of rpc_request_serve_for() */
+    char address[RPC_CALLER_ADDRESS_SIZE];
+};
+
 struct rpc_request {
     struct rpc_event event;    /* gRPC's tag; must be first */
     struct request_lane *lane; /* borrowed */
     struct rpc_request *next;  /* in lane->spare */
+    /* Borrowed: that of the lane, unless the call has been forwarded. */
+    const struct rpc_method *method;
     enum request_state state;
     grpc_call *call;            /* owned from arrival until the reply is sent */
     bool is_probe;              /* not counted as a call */
@@ -67,7 +77,14 @@ struct rpc_request {
     grpc_byte_buffer *sent; /* owned; NULL: none */
     grpc_slice text;        /* of the status */
     int was_cancelled;
+
+    struct envelope envelope[]; /* one if the lane's method is raw */
 };
+
+static bool is_raw(const struct rpc_method *method)
+{
+    return method != NULL && method->request_type == NULL;
+}
 
 /* ---------------------------------------------------------------- requests */
 
@@ -81,7 +98,9 @@ static struct rpc_request *take_request(struct request_lane *lane)
         lane->spare = request->next;
         return request;
     }
-    request = calloc(1, sizeof *request);
+    request =
+        calloc(1, sizeof *request +
+                      (is_raw(lane->method) ? sizeof *request->envelope : 0));
     if (request != NULL) {
         request->event.run = run_event;
         request->lane = lane;
@@ -127,14 +146,19 @@ static int arm_one(struct request_lane *lane)
     return 0;
 }
 
+static bool may_wait(const struct rpc_method *method)
+{
+    return is_raw(method) ? strcmp(method->path, RPC_DELIVER_METHOD) == 0
+                          : protobuf_c_message_descriptor_get_field_by_name(
+                                method->request_type, "wait_ms") != NULL;
+}
+
 static bool has_room(const struct request_lane *lane)
 {
     size_t n = lane->n_serving + lane->n_armed;
 
     return n < SERVING_MAX ||
-           (n < WAITING_MAX && lane->method != NULL &&
-            protobuf_c_message_descriptor_get_field_by_name(
-                lane->method->request_type, "wait_ms") != NULL);
+           (n < WAITING_MAX && lane->method != NULL && may_wait(lane->method));
 }
 
 /* Arm requests up to the limit. After -ENOMEM, the next call makes up for
@@ -255,12 +279,19 @@ const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
 int rpc_request_caller(const struct rpc_request *request,
                        struct rpc_caller *ret_caller)
 {
-    return rpc_caller_find(request->call, ret_caller);
+    if (request->method == request->lane->method) {
+        return rpc_caller_find(request->call, ret_caller);
+    }
+    ret_caller->call = request->call;
+    ret_caller->forwarded_from = request->envelope->address;
+    return role_parse(request->envelope->role, &ret_caller->role) == 0
+               ? 0
+               : -EACCES;
 }
 
 const char *rpc_request_method(const struct rpc_request *request)
 {
-    return request->lane->method->path;
+    return request->method->path;
 }
 
 const struct rpc_server *rpc_request_server(const struct rpc_request *request)
@@ -293,13 +324,13 @@ static void log_malformed(const struct rpc_request *request)
     }
     peer = grpc_call_get_peer(request->call);
     log_warn("malformed request refused method=%s peer=%s more=%llu",
-             request->lane->method->path, peer, (unsigned long long)n_dropped);
+             request->method->path, peer, (unsigned long long)n_dropped);
     gpr_free(peer);
 }
 
 static void serve(struct rpc_request *request)
 {
-    const struct rpc_method *method = request->lane->method;
+    const struct rpc_method *method = request->method;
     grpc_byte_buffer *received = request->received;
     struct errmsg why;
     int rc;
@@ -308,27 +339,30 @@ static void serve(struct rpc_request *request)
         rpc_reject(request, -ENOSYS, "no such method");
         return;
     }
-    rc = rpc_server_authorize(request->lane->server, request->call,
-                              method->path, &why);
+    rc = rpc_server_authorize_request(request->lane->server, request, &why);
     if (rc != 0) {
         rpc_reject(request, rc, why.text);
         return;
     }
-    if (received == NULL) {
+    if (received == NULL && !is_raw(method)) {
         /* The client cancelled before its message was complete. */
         count_call(request, -ECANCELED);
         start_reply(request, GRPC_STATUS_CANCELLED, NULL);
         return;
     }
-    if (grpc_byte_buffer_length(received) > RPC_MESSAGE_SIZE_MAX) {
+    if (received != NULL &&
+        grpc_byte_buffer_length(received) > RPC_MESSAGE_SIZE_MAX) {
         /* gRPC's own limit is that of streams. */
         count_call(request, -EMSGSIZE);
         start_reply(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
                     "the request is too large");
         return;
     }
-    request->received = NULL;
-    rc = rpc_message_unpack(method->request_type, received, &request->message);
+    if (!is_raw(method)) {
+        request->received = NULL;
+        rc = rpc_message_unpack(method->request_type, received,
+                                &request->message);
+    }
     if (rc == -ENOMEM) {
         rpc_reject(request, rc, "out of memory");
     } else if (rc != 0) {
@@ -360,6 +394,22 @@ static void release_call(struct rpc_request *request)
     }
 }
 
+static void copy_header(struct rpc_request *request)
+{
+    char *header = request->envelope->header;
+
+    header[0] = '\0';
+    for (size_t i = 0; i < request->metadata.count; i++) {
+        const grpc_metadata *entry = &request->metadata.metadata[i];
+
+        if (grpc_slice_str_cmp(entry->key, RPC_HEADER_KEY) == 0) {
+            (void)snprintf(header, RPC_HEADER_SIZE, "%.*s",
+                           (int)GRPC_SLICE_LENGTH(entry->value),
+                           (const char *)GRPC_SLICE_START_PTR(entry->value));
+        }
+    }
+}
+
 static void on_arrival(struct rpc_request *request, bool is_ok)
 {
     struct request_lane *lane = request->lane;
@@ -377,6 +427,10 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     request->is_probe =
         lane->method == NULL &&
         grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
+    request->method = lane->method;
+    if (is_raw(lane->method)) {
+        copy_header(request);
+    }
     release_arrival(request);
     request->state = REQUEST_SERVING;
     request->arrived_ns = clock_mono_ns();
@@ -438,4 +492,58 @@ void reply_queue_close(struct reply_queue *replies)
     if (replies->cq != NULL) {
         rpc_cq_free(replies->cq);
     }
+}
+
+/* ------------------------------------------------------------- raw methods */
+
+const char *rpc_request_header(const struct rpc_request *request)
+{
+    assert(is_raw(request->method));
+    return request->envelope->header;
+}
+
+grpc_byte_buffer *rpc_request_take_raw(struct rpc_request *request)
+{
+    grpc_byte_buffer *received = request->received;
+
+    request->received = NULL;
+    return received;
+}
+
+grpc_completion_queue *rpc_request_cq(const struct rpc_request *request)
+{
+    return request->lane->cq;
+}
+
+int64_t rpc_request_deadline_ms(const struct rpc_request *request)
+{
+    gpr_timespec left = gpr_convert_clock_type(request->deadline, GPR_TIMESPAN);
+
+    return clock_mono_ms() + gpr_time_to_millis(left);
+}
+
+void rpc_request_reply_raw(struct rpc_request *request,
+                           grpc_status_code status,
+                           const char *text,
+                           grpc_byte_buffer *message)
+{
+    request->sent = message;
+    count_call(request, rpc_status_is_reply(status) ? 0 : -EHOSTUNREACH);
+    start_reply(request, status, text);
+}
+
+void rpc_request_serve_for(struct rpc_request *request,
+                           const char *method,
+                           const char *role,
+                           const char *address)
+{
+    const struct rpc_method *found =
+        rpc_server_find_method(request->lane->server, method);
+    struct envelope *envelope = request->envelope;
+
+    assert(is_raw(request->method));
+    (void)snprintf(envelope->role, sizeof envelope->role, "%s", role);
+    (void)snprintf(envelope->address, sizeof envelope->address, "%s", address);
+    request->method = is_raw(found) ? NULL : found;
+    serve(request);
 }

@@ -1,5 +1,5 @@
 /* The unary requests of an rpc_server, from arrival to reply. For rpc_server.c
- * only; the interface for handlers is in common/rpc/rpc_server.h. */
+ * and the relay; the interface for handlers is in common/rpc/rpc_server.h. */
 #pragma once
 
 #include <grpc/grpc.h>
@@ -49,3 +49,32 @@ int rpc_request_arm(struct request_lane *lane);
 
 /* Free the lane's recycled requests, after its poller has stopped. */
 void rpc_request_free_spare(struct request_lane *lane);
+
+/* ------------------------------------------------------------- raw methods
+ *
+ * The handler of a method without a `request_type` uses these functions. */
+
+/* The value of RPC_HEADER_KEY, or "". Borrowed. */
+const char *rpc_request_header(const struct rpc_request *request);
+
+/* Hand over the message. NULL: there is none. */
+grpc_byte_buffer *rpc_request_take_raw(struct rpc_request *request);
+
+/* The queue of the request's poller. Borrowed. */
+grpc_completion_queue *rpc_request_cq(const struct rpc_request *request);
+
+/* The caller's deadline in clock_mono_ms(), at most 24 days from now. */
+int64_t rpc_request_deadline_ms(const struct rpc_request *request);
+
+/* Reply, and take over `message`. It and `text` may be NULL. */
+void rpc_request_reply_raw(struct rpc_request *request,
+                           grpc_status_code status,
+                           const char *text,
+                           grpc_byte_buffer *message);
+
+/* Authorize and serve the request as a call of `method`, which must not be raw,
+ * by a caller with this role, as text, and this address. */
+void rpc_request_serve_for(struct rpc_request *request,
+                           const char *method,
+                           const char *role,
+                           const char *address);

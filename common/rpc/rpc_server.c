@@ -89,23 +89,62 @@ bool rpc_server_enter(struct rpc_server *server)
     return true;
 }
 
+static bool is_guarded(const struct rpc_server *server)
+{
+    return rpc_server_identity_is_secure(server->server_identity) &&
+           server->guard.admit != NULL;
+}
+
+/* `caller` is NULL if it has no role. */
+static int admit(const struct rpc_server *server,
+                 const struct rpc_caller *caller,
+                 const char *method,
+                 struct errmsg *why)
+{
+    if (caller == NULL) {
+        errmsg_set(why, "the client certificate has no Gabion role");
+        return -EACCES;
+    }
+    return server->guard.admit(server->guard.context, caller, method, why);
+}
+
 int rpc_server_authorize(const struct rpc_server *server,
                          grpc_call *call,
                          const char *method,
                          struct errmsg *why)
 {
-    const struct rpc_guard *guard = &server->guard;
     struct rpc_caller caller;
 
-    if (!rpc_server_identity_is_secure(server->server_identity) ||
-        guard->admit == NULL) {
+    if (!is_guarded(server)) {
         return 0;
     }
-    if (rpc_caller_find(call, &caller) != 0) {
-        errmsg_set(why, "the client certificate has no Gabion role");
-        return -EACCES;
+    return admit(server, rpc_caller_find(call, &caller) == 0 ? &caller : NULL,
+                 method, why);
+}
+
+int rpc_server_authorize_request(const struct rpc_server *server,
+                                 const struct rpc_request *request,
+                                 struct errmsg *why)
+{
+    struct rpc_caller caller;
+
+    if (!is_guarded(server)) {
+        return 0;
     }
-    return guard->admit(guard->context, &caller, method, why);
+    return admit(server,
+                 rpc_request_caller(request, &caller) == 0 ? &caller : NULL,
+                 rpc_request_method(request), why);
+}
+
+const struct rpc_method *rpc_server_find_method(const struct rpc_server *server,
+                                                const char *path)
+{
+    for (size_t i = 0; i < server->n_methods; i++) {
+        if (strcmp(server->methods[i].path, path) == 0) {
+            return &server->methods[i];
+        }
+    }
+    return NULL;
 }
 
 /* ----------------------------------------------------------------- pollers */

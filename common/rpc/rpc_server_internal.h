@@ -19,3 +19,13 @@ MUST_CHECK int rpc_server_authorize(const struct rpc_server *server,
                                     grpc_call *call,
                                     const char *method,
                                     struct errmsg *why);
+
+/* Like rpc_server_authorize(), for the caller of a unary request, which may
+ * have been forwarded. */
+MUST_CHECK int rpc_server_authorize_request(const struct rpc_server *server,
+                                            const struct rpc_request *request,
+                                            struct errmsg *why);
+
+/* The unary method with this path, borrowed, or NULL. */
+const struct rpc_method *rpc_server_find_method(const struct rpc_server *server,
+                                                const char *path);

@@ -282,6 +282,9 @@ static void release_connection(struct rpc_stream *stream)
     assert(stream->is_ended && stream->first == NULL);
     stream->code =
         rpc_link_end(link_of(stream), &stream->exchange, stream->code);
+    if (stream->code == GRPC_STATUS_UNAVAILABLE) {
+        rpc_peer_suspect(stream->config.peer, RPC_SYMPTOM_FAILED);
+    }
     log_end(stream);
     grpc_slice_unref(stream->details);
     grpc_metadata_array_destroy(&stream->trailing_metadata);

@@ -1,0 +1,8 @@
+common_sources += files(
+  'path_exam.c',
+  'path_fault.c',
+  'path_watch.c',
+  'raw_call.c',
+  'relay.c',
+  'wire_probe.c',
+)

@@ -1,0 +1,599 @@
+/* Decides which path to examine when, and applies the verdicts to the peers.
+ * Budgets bound the cost, whatever the number of nodes and of faults. */
+#include "common/rpc/path/path_watch.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/log.h"
+#include "common/metrics.h"
+#include "common/mix64.h"
+#include "common/rpc/path/path_exam.h"
+#include "common/rpc/rpc_client_internal.h"
+
+/* The rest between two examinations of one path. For a node that seems to be
+ * down, it doubles up to DOWN_DOUBLINGS times. */
+#define REST_FAILED_MS 1000
+#define REST_FAULTY_MS 2000
+#define REST_SLOW_MS   3000
+#define DOWN_DOUBLINGS 3u
+
+#define PATROL_MS 2000
+
+/* The budgets: one per period, after a burst. An echo costs a handshake. */
+#define EXAM_PERIOD_MS 330
+#define EXAM_BURST     12
+#define ECHO_PERIOD_MS 4000
+#define ECHO_BURST     2
+
+/* Small packets that end a probe if none is lost. */
+#define SAMPLES_BRIEF   12u
+#define SAMPLES_SUSPECT 64u
+
+/* The losses in WIRE_SAMPLES_MAX packets with which a path stays sound, and
+ * with which a lossy one becomes sound again. */
+#define LOSSES_TOLERATED 4u
+#define LOSSES_RECOVERED 1u
+
+#define FAULT_METRIC "gabion_link_fault"
+
+struct path {
+    struct rpc_peer *peer;  /* borrowed */
+    struct path_exam *exam; /* owned; NULL: none is running */
+    bool is_listed;         /* by the last path_watch_set_nodes() */
+
+    /* Of the last examination. */
+    bool can_relay; /* `witness` can be the relay */
+    enum path_fault fault;
+    struct rpc_peer *witness; /* borrowed: reaches the peer; may be NULL */
+    unsigned n_repeats;       /* earlier ones in a row with this result */
+    uint32_t loss_percent;
+    int64_t begin_ms;
+    int64_t end_ms; /* 0: there was none */
+};
+
+struct path_watch {
+    struct rpc_extension extension;
+    struct rpc_client *client; /* borrowed */
+    struct rpc_timer timer;
+    pthread_mutex_t lock; /* guards what follows; taken before the client's */
+    struct path *paths;   /* owned; only ever grows */
+    size_t n_paths;
+    uint64_t version;
+    uint64_t n_exams;
+    size_t witness_turn;
+    size_t patrol_turn;
+    int64_t patrol_ms;     /* the next one; INT64_MAX: never */
+    int64_t exam_spent_ms; /* when the budget is whole again */
+    int64_t echo_spent_ms;
+};
+
+/* ----------------------------------------------------------------- verdicts */
+
+/* A node that starts between the probe and the query of the witness looks like
+ * a cut, but only once. */
+static bool is_certain(const struct path *path)
+{
+    return path->fault == PATH_CUT
+               ? path->witness != NULL && path->n_repeats > 0
+               : path->fault != PATH_SOUND;
+}
+
+/* If most paths lose packets, the fault is on this side, and no other node is
+ * a better choice. */
+static bool is_own_loss_locked(const struct path_watch *watch)
+{
+    size_t n_lossy = 0;
+    size_t n_sound = 0;
+
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        const struct path *path = &watch->paths[i];
+
+        n_lossy += path->is_listed && path->fault == PATH_LOSS;
+        n_sound += path->is_listed && path->fault == PATH_SOUND;
+    }
+    return n_lossy > n_sound;
+}
+
+static void route_locked(const struct path_watch *watch,
+                         const struct path *path)
+{
+    bool is_avoided = path->is_listed &&
+                      (is_certain(path) || path->can_relay) &&
+                      (path->fault != PATH_LOSS || !is_own_loss_locked(watch));
+
+    rpc_peer_route(path->peer, is_avoided,
+                   is_avoided && path->can_relay ? path->witness : NULL);
+}
+
+static void log_change(const struct path *before, const struct path *path)
+{
+    if (is_certain(path) &&
+        (!is_certain(before) || before->fault != path->fault)) {
+        log_warn("faulty network link node=%" PRIu32 " fault=%s relay=%" PRIu32,
+                 path->peer->node, path_fault_name(path->fault),
+                 path->can_relay ? path->witness->node : 0);
+    } else if (is_certain(before) && path->fault == PATH_SOUND) {
+        log_info("network link works again node=%" PRIu32, path->peer->node);
+    }
+}
+
+static void take_verdict(struct path *path, int64_t now_ms)
+{
+    struct path_exam *exam = path->exam;
+    struct rpc_peer *witness = exam->fault != PATH_SOUND ? exam->witness : NULL;
+    bool is_same = exam->fault == path->fault &&
+                   (witness != NULL) == (path->witness != NULL);
+
+    path->n_repeats = is_same ? MIN(path->n_repeats + 1, DOWN_DOUBLINGS) : 0;
+    path->fault = exam->fault;
+    path->witness = witness;
+    path->can_relay = witness != NULL && exam->can_relay;
+    path->loss_percent = exam->fault == PATH_LOSS
+                             ? 100 * exam->wire.n_losses / exam->wire.n_samples
+                             : 0;
+    path->begin_ms = exam->begin_ms;
+    path->end_ms = now_ms;
+    path->exam = NULL;
+    free(exam);
+}
+
+/* A new fault may be on this side, which the other paths will show. */
+static void end_exam_locked(struct path_watch *watch,
+                            struct path *path,
+                            int64_t now_ms)
+{
+    const struct path before = *path;
+
+    take_verdict(path, now_ms);
+    log_change(&before, path);
+    route_locked(watch, path);
+    for (size_t i = 0; i < watch->n_paths && path->fault != before.fault; i++) {
+        const struct path *other = &watch->paths[i];
+
+        if (other->fault == PATH_LOSS) {
+            route_locked(watch, other);
+        } else if (other->fault == PATH_SOUND && is_certain(path)) {
+            rpc_peer_suspect(other->peer, RPC_SYMPTOM_SLOW);
+        }
+    }
+}
+
+/* Calls that have failed need not wait until the probe has timed out. Returns
+ * when to continue. */
+static int64_t continue_exam_locked(struct path_watch *watch,
+                                    struct path *path,
+                                    int64_t now_ms)
+{
+    struct path_exam *exam = path->exam;
+    int64_t next_ms = path_exam_step(exam, now_ms);
+
+    if (exam->state == EXAM_DONE) {
+        end_exam_locked(watch, path, now_ms);
+        return INT64_MAX;
+    }
+    if (exam->can_relay && exam->has_failed &&
+        exam->wire.state == WIRE_CONNECTING) {
+        rpc_peer_route(path->peer, true, exam->witness);
+    }
+    return next_ms;
+}
+
+/* --------------------------------------------------------------- scheduling */
+
+/* When the path needs its next examination; INT64_MAX: it needs none. */
+static int64_t due_ms_of(const struct path *path)
+{
+    unsigned symptoms = rpc_peer_symptoms(path->peer);
+
+    if (!path->is_listed || path->exam != NULL ||
+        (path->fault == PATH_SOUND && symptoms == 0)) {
+        return INT64_MAX;
+    }
+    if (path->fault == PATH_CUT && path->witness == NULL) {
+        return path->end_ms + (REST_FAILED_MS << path->n_repeats);
+    }
+    if (path->end_ms == 0 || (path->fault == PATH_CUT && !is_certain(path))) {
+        return path->end_ms;
+    }
+    if ((symptoms & RPC_SYMPTOM_FAILED) != 0) {
+        return path->end_ms + REST_FAILED_MS;
+    }
+    return path->end_ms +
+           (path->fault != PATH_SOUND ? REST_FAULTY_MS : REST_SLOW_MS);
+}
+
+/* Calls wait for a new failure to be examined. */
+static bool is_urgent(const struct path *path)
+{
+    return (rpc_peer_symptoms(path->peer) & RPC_SYMPTOM_FAILED) != 0 &&
+           (path->fault == PATH_SOUND || path->can_relay);
+}
+
+/* The path to examine next, or NULL. */
+static struct path *find_next_locked(struct path_watch *watch,
+                                     int64_t now_ms,
+                                     int64_t *ret_due_ms)
+{
+    struct path *next = NULL;
+
+    *ret_due_ms = INT64_MAX;
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        int64_t due_ms = due_ms_of(&watch->paths[i]);
+
+        if (due_ms <= now_ms && is_urgent(&watch->paths[i])) {
+            due_ms -= now_ms;
+        }
+        if (due_ms < *ret_due_ms) {
+            *ret_due_ms = due_ms;
+            next = &watch->paths[i];
+        }
+    }
+    return next;
+}
+
+/* The last witness comes first, so that the relay stays the same. For a node
+ * that seems to be down, each examination queries just one, at random. */
+static void choose_witnesses_locked(struct path_watch *watch,
+                                    const struct path *path,
+                                    struct path_exam *exam)
+{
+    bool seems_down = path->fault == PATH_CUT && path->witness == NULL;
+    size_t n_max = seems_down ? 1 : PATH_WITNESSES_MAX;
+    size_t first = (size_t)mix64(watch->witness_turn++) % watch->n_paths;
+
+    if (path->witness != NULL && rpc_peer_is_up(path->witness)) {
+        exam->witnesses[exam->n_witnesses++] = path->witness;
+    }
+    for (size_t i = 0; i < watch->n_paths && exam->n_witnesses < n_max; i++) {
+        const struct path *other = &watch->paths[(first + i) % watch->n_paths];
+
+        if (other != path && other->is_listed && other->fault == PATH_SOUND &&
+            other->peer != path->witness && rpc_peer_is_up(other->peer)) {
+            exam->witnesses[exam->n_witnesses++] = other->peer;
+        }
+    }
+}
+
+static bool spend_echo_locked(struct path_watch *watch, int64_t now_ms)
+{
+    if (watch->echo_spent_ms - now_ms >
+        (int64_t)(ECHO_BURST - 1) * ECHO_PERIOD_MS) {
+        return false;
+    }
+    watch->echo_spent_ms = MAX(watch->echo_spent_ms, now_ms) + ECHO_PERIOD_MS;
+    return true;
+}
+
+static void size_probe(const struct path *path,
+                       unsigned symptoms,
+                       struct wire_probe *wire)
+{
+    bool is_lossy = path->fault == PATH_LOSS;
+
+    wire->losses_max = is_lossy ? LOSSES_RECOVERED : LOSSES_TOLERATED;
+    wire->samples_min = is_lossy                             ? WIRE_SAMPLES_MAX
+                        : (symptoms & RPC_SYMPTOM_SLOW) != 0 ? SAMPLES_SUSPECT
+                                                             : SAMPLES_BRIEF;
+}
+
+static void start_exam_locked(struct path_watch *watch,
+                              struct path *path,
+                              int64_t now_ms)
+{
+    struct path_exam *exam = calloc(1, sizeof *exam);
+    unsigned symptoms = rpc_peer_take_symptoms(path->peer);
+
+    watch->exam_spent_ms = MAX(watch->exam_spent_ms, now_ms) + EXAM_PERIOD_MS;
+    if (exam == NULL) {
+        return;
+    }
+    exam->peer = path->peer;
+    exam->cq = rpc_timers_cq(rpc_client_timers(watch->client));
+    exam->previous = path->fault;
+    exam->has_failed = (symptoms & RPC_SYMPTOM_FAILED) != 0;
+    exam->wants_echo = path->fault == PATH_LARGE_IN ||
+                       (path->fault == PATH_SOUND &&
+                        (symptoms & RPC_SYMPTOM_UNANSWERED) != 0 &&
+                        spend_echo_locked(watch, now_ms));
+    exam->wire.is_tls = rpc_client_has_identity(watch->client);
+    size_probe(path, symptoms, &exam->wire);
+    choose_witnesses_locked(watch, path, exam);
+    path_exam_start(exam, now_ms);
+    path->exam = exam;
+    watch->n_exams++;
+}
+
+/* Returns when the next one can start. */
+static int64_t start_due_locked(struct path_watch *watch, int64_t now_ms)
+{
+    for (;;) {
+        int64_t due_ms;
+        struct path *path = find_next_locked(watch, now_ms, &due_ms);
+
+        due_ms = MAX(due_ms, watch->exam_spent_ms -
+                                 (int64_t)(EXAM_BURST - 1) * EXAM_PERIOD_MS);
+        if (path == NULL || due_ms > now_ms) {
+            return due_ms;
+        }
+        start_exam_locked(watch, path, now_ms);
+        rpc_timer_advance(&watch->timer, now_ms);
+    }
+}
+
+static void patrol_locked(struct path_watch *watch, int64_t now_ms)
+{
+    watch->patrol_ms = now_ms - now_ms % PATROL_MS + PATROL_MS;
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        struct path *path =
+            &watch->paths[watch->patrol_turn++ % watch->n_paths];
+
+        if (path->is_listed && path->exam == NULL &&
+            path->fault == PATH_SOUND) {
+            start_exam_locked(watch, path, now_ms);
+            return;
+        }
+    }
+}
+
+/* The watch's timer. */
+static int64_t check(void *context, int64_t now_ms)
+{
+    struct path_watch *watch = context;
+    int64_t next_ms;
+    int64_t due_ms;
+
+    (void)pthread_mutex_lock(&watch->lock);
+    if (now_ms >= watch->patrol_ms) {
+        patrol_locked(watch, now_ms);
+    }
+    next_ms = watch->patrol_ms;
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        if (watch->paths[i].exam != NULL) {
+            due_ms = continue_exam_locked(watch, &watch->paths[i], now_ms);
+            next_ms = MIN(next_ms, due_ms);
+        }
+    }
+    due_ms = start_due_locked(watch, now_ms);
+    (void)pthread_mutex_unlock(&watch->lock);
+    return MIN(next_ms, due_ms);
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+static void free_watch(struct rpc_extension *extension)
+{
+    struct path_watch *watch =
+        CONTAINER_OF(extension, struct path_watch, extension);
+
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        if (watch->paths[i].exam != NULL) {
+            path_exam_abort(watch->paths[i].exam);
+            free(watch->paths[i].exam);
+        }
+    }
+    (void)pthread_mutex_destroy(&watch->lock);
+    free(watch->paths);
+    free(watch);
+}
+
+/* Each process starts its turns elsewhere, to spread the load. */
+static struct rpc_extension *new_watch(struct rpc_client *client)
+{
+    struct path_watch *watch = calloc(1, sizeof *watch);
+
+    if (watch == NULL) {
+        return NULL;
+    }
+    watch->extension.free = free_watch;
+    watch->client = client;
+    watch->timer = (struct rpc_timer){ .run = check, .context = watch };
+    watch->witness_turn = (size_t)mix64((uint64_t)clock_mono_ns());
+    watch->patrol_turn = watch->witness_turn;
+    watch->patrol_ms = INT64_MAX;
+    (void)pthread_mutex_init(&watch->lock, NULL);
+    rpc_timers_add(rpc_client_timers(client), &watch->timer);
+    return &watch->extension;
+}
+
+/* Return the client's watch, locked, or NULL when out of memory. */
+static struct path_watch *lock_watch(struct rpc_client *client)
+{
+    struct rpc_extension *extension = rpc_client_extend(client, new_watch);
+    struct path_watch *watch;
+
+    if (extension == NULL) {
+        return NULL;
+    }
+    watch = CONTAINER_OF(extension, struct path_watch, extension);
+    (void)pthread_mutex_lock(&watch->lock);
+    return watch;
+}
+
+/* NULL is allowed. */
+static void unlock_watch(struct path_watch *watch)
+{
+    if (watch != NULL) {
+        (void)pthread_mutex_unlock(&watch->lock);
+    }
+}
+
+/* Errors: -ENOMEM */
+static int list_peer_locked(struct path_watch *watch, struct rpc_peer *peer)
+{
+    size_t i = 0;
+
+    while (i < watch->n_paths && watch->paths[i].peer != peer) {
+        i++;
+    }
+    if (i == watch->n_paths) {
+        if (ARRAY_GROW(&watch->paths, watch->n_paths) != 0) {
+            return -ENOMEM;
+        }
+        watch->paths[watch->n_paths++] = (struct path){ .peer = peer };
+        rpc_peer_watch(peer, &watch->timer);
+    }
+    watch->paths[i].is_listed = true;
+    return 0;
+}
+
+int path_watch_set_nodes(struct rpc_client *client,
+                         uint64_t version,
+                         struct rpc_peer *const *peers,
+                         size_t n_peers,
+                         bool patrols)
+{
+    struct path_watch *watch = lock_watch(client);
+    int rc = watch != NULL ? 0 : -ENOMEM;
+
+    if (watch == NULL || (watch->n_paths > 0 && version <= watch->version)) {
+        unlock_watch(watch);
+        return rc;
+    }
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        watch->paths[i].is_listed = false;
+    }
+    for (size_t i = 0; i < n_peers && rc == 0; i++) {
+        rc = list_peer_locked(watch, peers[i]);
+    }
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        route_locked(watch, &watch->paths[i]);
+    }
+    watch->version = rc == 0 ? version : watch->version;
+    watch->patrol_ms = patrols ? clock_mono_ms() + PATROL_MS : INT64_MAX;
+    rpc_timer_advance(&watch->timer, 0);
+    unlock_watch(watch);
+    return rc;
+}
+
+/* ------------------------------------------------------------------ queries */
+
+/* `watch` may be NULL. */
+static const struct path *find_locked(const struct path_watch *watch,
+                                      uint32_t node)
+{
+    for (size_t i = 0; watch != NULL && i < watch->n_paths; i++) {
+        if (watch->paths[i].is_listed && watch->paths[i].peer->node == node) {
+            return &watch->paths[i];
+        }
+    }
+    return NULL;
+}
+
+/* The link notices the return of a node before the next examination does. */
+static bool is_faulty(const struct path *path)
+{
+    return path->is_listed && path->fault != PATH_SOUND &&
+           (is_certain(path) ||
+            !rpc_link_is_connected(&path->peer->links[RPC_CONTROL]));
+}
+
+static struct path_report describe(const struct path *path)
+{
+    int64_t age_ms = clock_mono_ms() - path->begin_ms;
+
+    return (struct path_report){
+        .node = path->peer->node,
+        .fault = path->fault,
+        .loss_percent = path->loss_percent,
+        .relay = path->can_relay ? path->witness->node : 0,
+        .age_ms = (uint32_t)MIN(age_ms, UINT32_MAX),
+        .is_certain = is_certain(path),
+    };
+}
+
+size_t path_watch_list(struct rpc_client *client,
+                       struct path_report *ret_reports,
+                       size_t n_max)
+{
+    struct path_watch *watch = lock_watch(client);
+    size_t n = 0;
+
+    for (unsigned pass = 0; watch != NULL && pass < 2; pass++) {
+        for (size_t i = 0; i < watch->n_paths && n < n_max; i++) {
+            const struct path *path = &watch->paths[i];
+
+            if (is_certain(path) == (pass == 0) && is_faulty(path)) {
+                ret_reports[n++] = describe(path);
+            }
+        }
+    }
+    unlock_watch(watch);
+    return n;
+}
+
+bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path = find_locked(watch, node);
+    bool is_reached =
+        path != NULL && (path->witness != NULL ||
+                         (path->exam != NULL && path->exam->witness != NULL));
+
+    unlock_watch(watch);
+    return is_reached;
+}
+
+struct rpc_peer *path_watch_find(struct rpc_client *client,
+                                 uint32_t node,
+                                 bool *ret_is_sound)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path = find_locked(watch, node);
+    struct rpc_peer *peer = path != NULL ? path->peer : NULL;
+
+    *ret_is_sound = path != NULL && !is_faulty(path);
+    unlock_watch(watch);
+    return peer;
+}
+
+void path_watch_suspect(struct rpc_client *client, uint32_t node)
+{
+    bool is_sound;
+    struct rpc_peer *peer = path_watch_find(client, node, &is_sound);
+
+    if (peer != NULL) {
+        rpc_peer_suspect(peer, RPC_SYMPTOM_SLOW | RPC_SYMPTOM_UNANSWERED);
+    }
+}
+
+/* A series for each sound path would grow with the square of the cluster. */
+void path_watch_write_metrics(struct rpc_client *client, FILE *page)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct metric_label none[] = {
+        { "peer", "all" }, { "fault", path_fault_name(PATH_SOUND) }
+    };
+    size_t n_faults = 0;
+
+    if (watch == NULL) {
+        return;
+    }
+    metric_write(page, "gabion_link_examinations_total", METRIC_COUNTER,
+                 "Tests of the network path to a node", (double)watch->n_exams);
+    metric_begin(page, FAULT_METRIC, METRIC_GAUGE,
+                 "1 while the network path to a running node is faulty");
+    for (size_t i = 0; i < watch->n_paths; i++) {
+        const struct path *path = &watch->paths[i];
+        char node[16];
+        const struct metric_label labels[] = {
+            { "peer", node }, { "fault", path_fault_name(path->fault) }
+        };
+
+        if (path->is_listed && is_certain(path)) {
+            (void)snprintf(node, sizeof node, "%" PRIu32, path->peer->node);
+            metric_sample(page, FAULT_METRIC, labels, 2, 1);
+            n_faults++;
+        }
+    }
+    if (n_faults == 0) {
+        metric_sample(page, FAULT_METRIC, none, 2, 0);
+    }
+    unlock_watch(watch);
+}

@@ -1,0 +1,57 @@
+/* A client's view of its network paths to the nodes of a cluster
+ * (docs/design/network-faults.md).
+ *
+ * A slow or failed call has its path examined. While a path is faulty, its peer
+ * counts as down for rpc_peer_is_up(), so that callers with a choice avoid it.
+ * The remaining calls go through another node, if one has a sound path.
+ *
+ * Thread-safe. Until path_watch_set_nodes(), no path is watched. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "common/err.h"
+#include "common/rpc/path/path_fault.h"
+#include "common/rpc/rpc_client.h"
+
+/* Watch exactly these peers of `client`, unless an earlier call had at least
+ * this `version`. With `patrols`, paths are also examined in turn without a
+ * cause. The watch ends with the client. Errors: -ENOMEM */
+MUST_CHECK int path_watch_set_nodes(struct rpc_client *client,
+                                    uint64_t version,
+                                    struct rpc_peer *const *peers,
+                                    size_t n_peers,
+                                    bool patrols);
+
+/* One faulty path. */
+struct path_report {
+    uint32_t node;
+    enum path_fault fault;
+    uint32_t loss_percent; /* of round trips, with PATH_LOSS */
+    uint32_t relay;        /* the node that forwards the calls; 0: none */
+    uint32_t age_ms;       /* since the last examination began */
+    bool is_certain;       /* false: the node may simply be down */
+};
+
+/* Store up to `n_max` faulty paths, the certain ones first. Returns their
+ * number. */
+size_t path_watch_list(struct rpc_client *client,
+                       struct path_report *ret_reports,
+                       size_t n_max);
+
+/* Whether the path to `node` is faulty, but another node gets its replies. */
+bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node);
+
+/* Return the peer of a watched node, borrowed, or NULL. */
+struct rpc_peer *path_watch_find(struct rpc_client *client,
+                                 uint32_t node,
+                                 bool *ret_is_sound);
+
+/* Have the path to `node` examined soon, in both directions. */
+void path_watch_suspect(struct rpc_client *client, uint32_t node);
+
+/* Write the metrics to `page` (common/metrics.h). */
+void path_watch_write_metrics(struct rpc_client *client, FILE *page);

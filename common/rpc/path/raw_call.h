@@ -1,0 +1,51 @@
+/* A unary call whose messages are not decoded. It is never relayed, and is not
+ * counted in the metrics. For the modules of this folder only. */
+#pragma once
+
+#include <stdbool.h>
+
+#include <grpc/grpc.h>
+
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_event.h"
+#include "common/rpc/rpc_link.h"
+
+/* The caller zeroes it, and sets the fields up to `done`. */
+struct raw_call {
+    /* Set its method, its deadline, and a queue whose tags are of type struct
+     * rpc_event. */
+    struct rpc_exchange exchange;
+    char header[RPC_HEADER_SIZE]; /* the value of RPC_HEADER_KEY */
+    grpc_byte_buffer *sent;       /* owned; NULL: no message */
+    /* Runs on the thread of the queue. It must call raw_call_clear(). */
+    void (*done)(struct raw_call *call);
+
+    /* Results. The first two outlast raw_call_clear(). */
+    bool is_running;
+    grpc_status_code status;
+    grpc_slice details;
+    grpc_byte_buffer *received; /* owned; NULL: no message */
+
+    /* Private. */
+    struct rpc_event event;
+    struct rpc_link *link; /* borrowed; NULL with `channel` */
+    grpc_channel *channel; /* owned */
+    grpc_metadata metadata;
+    grpc_metadata_array initial_metadata;
+    grpc_metadata_array trailing_metadata;
+};
+
+/* Start the call on a link, from the thread of its queue.
+ * Errors: -ENOMEM `done` will not run, and the status is UNAVAILABLE */
+int raw_call_start(struct raw_call *call, struct rpc_link *link);
+
+/* Start the call on a channel, which it takes over. The caller must enforce the
+ * deadline. */
+void raw_call_start_alone(struct raw_call *call, grpc_channel *channel);
+
+/* `done` still runs. A call on a link may be cancelled from any thread. Does
+ * nothing to a call that has ended or is zeroed. */
+void raw_call_cancel(struct raw_call *call);
+
+/* Release the messages and the details. */
+void raw_call_clear(struct raw_call *call);

@@ -1,0 +1,230 @@
+/* The header of Forward is "NODE METHOD". That of Deliver is "METHOD ROLE
+ * ADDRESS", where the role is "-" without TLS.
+ *
+ * A forwarded RPC_PROBE_METHOD asks whether this node can be the relay:
+ *
+ *   OK                   It can.
+ *   FAILED_PRECONDITION  The target replies, but the path to it is faulty, or
+ *                        its release has no Deliver.
+ *   any other status     The target does not reply. */
+#include "common/rpc/path/relay.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "common/container.h"
+#include "common/rpc/path/path_watch.h"
+#include "common/rpc/path/raw_call.h"
+#include "common/rpc/path/wire_probe.h"
+#include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_peer.h"
+#include "common/rpc/rpc_request.h"
+
+#define METHOD_SIZE 64
+
+struct relay {
+    struct rpc_client *client; /* borrowed */
+    struct rpc_method methods[3];
+    pthread_mutex_t lock; /* guards what follows; taken before a link's */
+    LIST_HEAD(, forward) forwards; /* owned */
+    bool is_stopped;
+};
+
+/* A call between the relay and its target. */
+struct forward {
+    struct raw_call call;
+    LIST_ENTRY(forward) link;
+    struct relay *relay;         /* borrowed */
+    struct rpc_request *request; /* owned */
+    bool is_probe;
+    bool is_sound; /* the path to the target */
+};
+
+/* ---------------------------------------------------------------- the relay */
+
+static grpc_status_code status_for_caller(const struct forward *forward)
+{
+    grpc_status_code status = forward->call.status;
+
+    if (status == GRPC_STATUS_CANCELLED) {
+        return GRPC_STATUS_UNAVAILABLE;
+    }
+    if (forward->is_probe && rpc_status_is_reply(status) &&
+        (status != GRPC_STATUS_OK || !forward->is_sound)) {
+        return GRPC_STATUS_FAILED_PRECONDITION;
+    }
+    return status;
+}
+
+static void on_forwarded(struct raw_call *call)
+{
+    struct forward *forward = CONTAINER_OF(call, struct forward, call);
+    struct errmsg details;
+
+    (void)pthread_mutex_lock(&forward->relay->lock);
+    LIST_REMOVE(forward, link);
+    (void)pthread_mutex_unlock(&forward->relay->lock);
+    errmsg_set(&details, "%.*s", (int)GRPC_SLICE_LENGTH(call->details),
+               (const char *)GRPC_SLICE_START_PTR(call->details));
+    rpc_request_reply_raw(forward->request, status_for_caller(forward),
+                          details.text, call->received);
+    call->received = NULL;
+    raw_call_clear(call);
+    free(forward);
+}
+
+static void describe_caller(const struct rpc_request *request,
+                            const char method[METHOD_SIZE],
+                            char ret_header[RPC_HEADER_SIZE])
+{
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    char role[ROLE_TEXT_SIZE] = "-";
+    struct rpc_caller caller;
+
+    if (rpc_request_caller(request, &caller) == 0) {
+        role_print(&caller.role, role);
+    }
+    rpc_caller_address(&caller, address);
+    (void)snprintf(ret_header, RPC_HEADER_SIZE, "%.63s %s %s", method, role,
+                   address);
+}
+
+/* Forwarded calls have a connection of their own, so that they cannot delay
+ * Raft. A probe prompts this node to examine its own path. */
+static void start_forward(struct forward *forward, struct rpc_peer *target)
+{
+    struct relay *relay = forward->relay;
+    struct rpc_link *link =
+        &target->links[forward->is_probe ? RPC_CONTROL : RPC_RELAY_LANE];
+    int rc;
+
+    if (forward->is_probe) {
+        rpc_peer_suspect(target, RPC_SYMPTOM_SLOW);
+    } else {
+        forward->call.sent = rpc_request_take_raw(forward->request);
+    }
+    (void)pthread_mutex_lock(&relay->lock);
+    LIST_INSERT_HEAD(&relay->forwards, forward, link);
+    rc = relay->is_stopped ? -ECANCELED : raw_call_start(&forward->call, link);
+    (void)pthread_mutex_unlock(&relay->lock);
+    if (rc != 0) {
+        forward->call.status = GRPC_STATUS_UNAVAILABLE;
+        on_forwarded(&forward->call);
+    }
+}
+
+/* The method has no spaces, so a caller cannot append a role to it. */
+static void handle_forward(struct rpc_request *request, void *context)
+{
+    struct relay *relay = context;
+    char method[METHOD_SIZE];
+    char node[10];
+    struct forward *forward;
+    struct rpc_peer *target;
+    bool is_sound = false;
+
+    if (sscanf(rpc_request_header(request), "%9[0-9] %63[A-Za-z0-9./]", node,
+               method) != 2) {
+        rpc_reject(request, -EINVAL, "malformed relay header");
+        return;
+    }
+    target = path_watch_find(relay->client, (uint32_t)strtoul(node, NULL, 10),
+                             &is_sound);
+    forward = target != NULL ? calloc(1, sizeof *forward) : NULL;
+    if (forward == NULL) {
+        rpc_request_reply_raw(request, GRPC_STATUS_UNAVAILABLE,
+                              "cannot forward to that node", NULL);
+        return;
+    }
+    forward->relay = relay;
+    forward->request = request;
+    forward->is_probe = strcmp(method, RPC_PROBE_METHOD) == 0;
+    forward->is_sound = is_sound;
+    forward->call.exchange.method = RPC_DELIVER_METHOD;
+    forward->call.exchange.cq = rpc_request_cq(request);
+    forward->call.exchange.deadline_ms = rpc_request_deadline_ms(request);
+    forward->call.done = on_forwarded;
+    describe_caller(request, method, forward->call.header);
+    start_forward(forward, target);
+}
+
+/* --------------------------------------------------------------- the target */
+
+static void handle_deliver(struct rpc_request *request, void *context)
+{
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    char method[METHOD_SIZE];
+    char role[ROLE_TEXT_SIZE];
+
+    (void)context;
+    if (sscanf(rpc_request_header(request), "%63s %63s %127s", method, role,
+               address) != 3) {
+        rpc_reject(request, -EINVAL, "malformed relay header");
+    } else if (strcmp(method, RPC_PROBE_METHOD) == 0) {
+        rpc_request_reply_raw(request, GRPC_STATUS_OK, NULL, NULL);
+    } else {
+        rpc_request_serve_for(request, method, role, address);
+    }
+}
+
+static void handle_echo(struct rpc_request *request, void *context)
+{
+    static const char filler[WIRE_LARGE_SIZE];
+    grpc_slice slice = grpc_slice_from_static_buffer(filler, sizeof filler);
+
+    (void)context;
+    rpc_request_reply_raw(request, GRPC_STATUS_OK, NULL,
+                          grpc_raw_byte_buffer_create(&slice, 1));
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int relay_new(struct rpc_client *client, struct relay **ret_relay)
+{
+    struct relay *relay = malloc(sizeof *relay);
+
+    if (relay == NULL) {
+        return -ENOMEM;
+    }
+    *relay = (struct relay){
+        .client = client,
+        .methods = { { RPC_FORWARD_METHOD, NULL, handle_forward, relay },
+                     { RPC_DELIVER_METHOD, NULL, handle_deliver, relay },
+                     { RPC_ECHO_METHOD, NULL, handle_echo, relay } },
+    };
+    (void)pthread_mutex_init(&relay->lock, NULL);
+    *ret_relay = relay;
+    return 0;
+}
+
+const struct rpc_method *relay_methods(struct relay *relay, size_t *ret_n)
+{
+    *ret_n = sizeof relay->methods / sizeof *relay->methods;
+    return relay->methods;
+}
+
+void relay_stop(struct relay *relay)
+{
+    struct forward *forward;
+
+    (void)pthread_mutex_lock(&relay->lock);
+    relay->is_stopped = true;
+    LIST_FOREACH (forward, &relay->forwards, link) {
+        raw_call_cancel(&forward->call);
+    }
+    (void)pthread_mutex_unlock(&relay->lock);
+}
+
+void relay_free(struct relay *relay)
+{
+    if (relay != NULL) {
+        assert(LIST_EMPTY(&relay->forwards));
+        (void)pthread_mutex_destroy(&relay->lock);
+        free(relay);
+    }
+}
