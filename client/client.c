@@ -134,6 +134,7 @@ static Gabion__MountReport *report(void *context, uint64_t number)
 
     client->report.message.clock_offset_ms =
         agreed_time_offset_ms(map_watch_time(client->watch));
+    mount_report_set_links(&client->report, client->rpc);
     return mount_report_update(&client->report, number,
                                map_watch_expiry(client->watch),
                                clock_mono_ms());

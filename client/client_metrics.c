@@ -1,6 +1,7 @@
 /* The client's Prometheus metrics. */
 #include "common/clock.h"
 #include "common/metrics.h"
+#include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/tls/expiry.h"
 #include "proto/time/agreed_time.h"
@@ -72,4 +73,5 @@ void fs_write_metrics(struct client *client, FILE *page)
     expiry_write_metrics(map_watch_expiry(client->watch),
                          client->config.description.https_ends_s, page);
     rpc_metrics_write_client(page, client->rpc);
+    path_watch_write_metrics(client->rpc, page);
 }

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/tls/identity.h"
+#include "proto/link_faults.h"
 
 /* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
@@ -155,6 +156,9 @@ int cluster_client_get_map(struct rpc_client *rpc,
 
         rc = query_seed(rpc, query, nodes != NULL ? nodes[at].id : RPC_ANY_NODE,
                         seed, ret_map, msg);
+        if (rc == 0) {
+            link_faults_watch(rpc, *ret_map, 0);
+        }
         if (!is_transient(rc)) {
             return rc;
         }

@@ -33,6 +33,7 @@ proto_sources = files(
   'hold_client.c',
   'leader_call.c',
   'legacy_map.c',
+  'link_faults.c',
   'map_follow.c',
   'renewal.c',
   'shard_plan.c',

@@ -60,7 +60,7 @@
 #define LOG_PAGES_MIN  256u
 #define LOG_PAGES_MAX  16384u
 #define STOP_GRACE_MS  5000
-#define METHODS_MAX    64u
+#define METHODS_MAX    80u
 
 /* In order of creation; released in reverse. */
 struct node {
@@ -393,9 +393,12 @@ static int make_report(struct node *node)
     if (node->identity != NULL) {
         expiry_set(&node->expiry, node->identity);
     }
-    node->report =
-        (struct node_report){ metadata_get_space(node->meta), &node->expiry,
-                              node->callers, node->maps, node->time };
+    node->report = (struct node_report){ metadata_get_space(node->meta),
+                                         &node->expiry,
+                                         node->callers,
+                                         node->maps,
+                                         node->time,
+                                         node->rpc };
     block_service_on_stats(node->blocks, node_report_send, &node->report);
     return rc;
 }

@@ -3,7 +3,9 @@
 #include <stdlib.h>
 
 #include "common/metrics.h"
+#include "common/rpc/path/path_watch.h"
 #include "proto/cluster_space.h"
+#include "proto/link_faults.h"
 
 #define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
 
@@ -65,6 +67,7 @@ void node_report_send(void *context,
     struct space_usage usage;
     struct rpc_caller caller;
     Gabion__ServedCalls served[4];
+    struct link_faults faults;
 
     if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
         reply->agreed_ns = 0;
@@ -85,11 +88,17 @@ void node_report_send(void *context,
     reply->certificate_ends_s = report->expiry->certificate_ends_s;
     reply->authority_ends_s = report->expiry->authority_ends_s;
     reply->renewal_fails = report->expiry->renewal_fails;
+    if (message->callers) {
+        link_faults_get(report->rpc, LINK_FAULTS_MAX, &faults);
+        reply->link_fault = faults.list;
+        reply->n_link_fault = faults.n;
+    }
     if (message->callers && rpc_request_caller(request, &caller) == 0) {
         send_with_callers(report, request, &caller.role, reply);
     } else {
         rpc_reply(request, &reply->base, NULL, 0, 0);
     }
+    reply->link_fault = NULL;
 }
 
 static void write_space(struct meta_space *space, FILE *page)
@@ -117,6 +126,7 @@ void node_report_write_metrics(const struct node_report *report, FILE *page)
 
     write_space(report->space, page);
     agreed_time_write_metrics(report->time, page);
+    path_watch_write_metrics(report->rpc, page);
     expiry_write_metrics(report->expiry, 0, page);
     metric_begin(page, CALLER_EXPIRY, METRIC_GAUGE,
                  "When the certificate expires that a client or an "

@@ -1,5 +1,6 @@
-/* What a node reports about its metadata disk, calls, clock and certificates,
- * in NodeStats and as metrics. Thread-safe; may block on the disk. */
+/* What a node reports about its metadata disk, calls, clock, links and
+ * certificates, in NodeStats and as metrics. Thread-safe; may block on the
+ * disk. */
 #pragma once
 
 #include <stdio.h>
@@ -19,6 +20,7 @@ struct node_report {
     struct callers *callers;
     struct map_tracker *maps;
     struct agreed_time *time;
+    struct rpc_client *rpc;
 };
 
 /* A block_service_stats_cb; the context is a struct node_report. */

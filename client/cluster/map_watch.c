@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/cluster_client.h"
+#include "proto/link_faults.h"
 #include "proto/map_follow.h"
 #include "proto/time/agreed_time.h"
 
@@ -97,6 +98,7 @@ void map_watch_announce(struct map_watch *watch, uint64_t version)
 
 static void keep_if_newest(struct map_watch *watch, struct cluster_map *map)
 {
+    link_faults_watch(watch->rpc, map, 0);
     (void)pthread_mutex_lock(&watch->lock);
     if (map->version > watch->newest->version) {
         cluster_map_unref(watch->newest);

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "common/tls/expiry.h"
+#include "proto/link_faults.h"
 #include "proto/metadata.pb-c.h"
 
 #include "client/cluster/client_config.h"
@@ -16,6 +17,7 @@ struct mount_report {
     Gabion__MountReport message;
     const struct client_load *load; /* borrowed; may be NULL */
     int64_t measured_ms;            /* when the message got its totals */
+    struct link_faults faults;
     char version[64];
     char location[256];
 };
@@ -32,3 +34,7 @@ Gabion__MountReport *mount_report_update(struct mount_report *report,
                                          uint64_t session,
                                          const struct expiry *expiry,
                                          int64_t now_ms);
+
+/* Update the faulty paths in the message from those of `rpc`. */
+void mount_report_set_links(struct mount_report *report,
+                            struct rpc_client *rpc);

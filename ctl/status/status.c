@@ -11,8 +11,10 @@
 
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "ctl/status/status_links.h"
 #include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
+#include "proto/link_faults.h"
 #include "proto/metadata.pb-c.h"
 
 #define MEMBERS_MAX 15u       /* of a group */
@@ -404,6 +406,9 @@ static void assess(struct cluster_status *status)
     }
     status->health = status_space_get(status).health;
     status->health = MAX(status->health, status->redundancy);
+    if (status_links_count(status) > 0) {
+        status->health = MAX(status->health, HEALTH_DEGRADED);
+    }
 }
 
 bool status_is_node_down(const struct cluster_status *status, size_t i)
@@ -453,6 +458,10 @@ int status_collect(struct rpc_client *rpc,
     rc = query_all(rpc, &status, deadline_ms);
     if (rc != 0) {
         goto fail;
+    }
+    status.own_faults = malloc(sizeof *status.own_faults);
+    if (status.own_faults != NULL) {
+        link_faults_get(rpc, LINK_FAULTS_MAX, status.own_faults);
     }
     assess(&status);
     *ret_status = status;
@@ -517,6 +526,7 @@ void status_clear(struct cluster_status *status)
         gabion__node_stats_reply__free_unpacked(status->nodes[i].reply, NULL);
     }
     gabion__list_mounts_reply__free_unpacked(status->mounts, NULL);
+    free(status->own_faults);
     free(status->nodes);
     free(status->shards);
     cluster_map_unref(status->map);

@@ -145,8 +145,9 @@ struct cluster_status {
     struct shard_status *shards; /* owned: one per shard of the map */
     size_t n_shards;
     struct repair_status repair;
-    enum status_health redundancy;   /* the health if space is ignored */
+    enum status_health redundancy;   /* ignoring space and links */
     enum status_health health;       /* overall */
+    struct link_faults *own_faults;  /* owned: of this process; may be NULL */
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
 };
 
@@ -186,10 +187,11 @@ bool status_is_node_down(const struct cluster_status *status, size_t i);
 uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
-/* Call `report` with each warning: mass-deletion alarms, certificates that
- * expire soon or are not renewed, edits of cluster.conf that have no effect,
- * clock skew, blocks that are not spread over the hosts, and a disk that limits
- * the capacity. For the warnings about space, see status_space.h. */
+/* Call `report` with each warning: faulty links, mass-deletion alarms,
+ * certificates that expire soon or are not renewed, edits of cluster.conf that
+ * have no effect, clock skew, blocks that are not spread over the hosts, and a
+ * disk that limits the capacity. For the warnings about space, see
+ * status_space.h. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,

@@ -8,6 +8,7 @@
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_links.h"
 #include "ctl/status/status_space.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
@@ -53,6 +54,7 @@ void status_describe_health(const struct cluster_status *status,
         FULL,
         DOWN,
         MAINTENANCE,
+        LINKS,
         NO_LEADER,
         REPLICAS,
         LOST,
@@ -67,6 +69,7 @@ void status_describe_health(const struct cluster_status *status,
         [FULL] = { space.n_full, "node", "full" },
         [DOWN] = { 0, "node", "down" },
         [MAINTENANCE] = { 0, "node", "down for maintenance" },
+        [LINKS] = { status_links_count(status), "network link", "faulty" },
         [NO_LEADER] = { 0, "shard", "without a leader" },
         [REPLICAS] = { 0, "shard", "with replicas down" },
         [LOST] = { repair->n_lost, "object", "lost" },
@@ -398,6 +401,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&object, "zones", json_uint(tolerance.n_zones));
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
+    status_links_put(status, &object);
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
     json_put(&object, "slots_to_move",

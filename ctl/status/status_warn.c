@@ -8,6 +8,7 @@
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
+#include "ctl/status/status_links.h"
 
 /* Clocks that NTP synchronizes differ by less than this. */
 #define SKEW_MS_MAX 2000
@@ -130,6 +131,7 @@ void status_find_warnings(const struct cluster_status *status,
     int64_t median_ms = median_offset(status, offsets);
 
     free(offsets);
+    status_links_warn(status, report, context);
     if (host_tolerance_needs_spread(status->map)) {
         report(HOST_TOLERANCE_WARNING, context);
     }

@@ -68,6 +68,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} ({{ $labels.job }}) does not reply"
           description: Check its host, read its log and start it. See "gabion status".
+      - alert: GabionLinkFaulty
+        expr: max_over_time(gabion_link_fault[1m]) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} is faulty: {{ $labels.fault }}"
+          description: Check firewalls, cables and the MTU. "gabion status" names the likely cause.
       - alert: GabionDiskFull
         expr: gabion_space_full == 1 or gabion_space_available_bytes == 0
         for: 1m

@@ -49,6 +49,8 @@ static const struct rule {
     { "/gabion.Cluster/AdmitPolicy", LEVEL_MOUNTS },
     { "/gabion.Cluster/Renew", LEVEL_MOUNTS },
     { "/gabion.Cluster/GetKey", LEVEL_MOUNTS },
+    { "/gabion.Rpc/Forward", LEVEL_MOUNTS },
+    { "/gabion.Rpc/Echo", LEVEL_MOUNTS },
 
     { "/gabion.Block/CheckObjects", LEVEL_ADMINS },
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
@@ -171,6 +173,11 @@ int access_admit(void *context,
     struct access *access = context;
     const char *fault = find_denial(access, &caller->role, find_level(method));
 
+    /* Otherwise a node could obtain the certificate of any role. */
+    if (caller->forwarded_from != NULL &&
+        strcmp(method, "/gabion.Cluster/Renew") == 0) {
+        fault = "a certificate is renewed only over a direct connection";
+    }
     if (fault == NULL) {
         note_caller(access, caller, method);
         return 0;
@@ -248,7 +255,9 @@ void access_wrap_method(struct access *access,
                         struct rpc_method *method,
                         struct access_wrapper *ret_wrapper)
 {
-    if (find_level(method->path) != LEVEL_MOUNTS) {
+    /* The target of a forwarded call checks and limits it. */
+    if (find_level(method->path) != LEVEL_MOUNTS ||
+        method->request_type == NULL) {
         return;
     }
     *ret_wrapper =

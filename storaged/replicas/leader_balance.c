@@ -35,18 +35,21 @@ struct leader_balance {
 
 /* A leadership transfer to the first eligible one of `nodes`. */
 struct move {
+    const struct cluster_map *map; /* borrowed */
     uint32_t shard;
     bool is_resignation; /* for lack of space on this node */
+    unsigned handicap;   /* of this node's links */
     uint64_t room;       /* bytes that the new leader must have */
     size_t n_with_room;  /* so many of the nodes must have it */
     uint32_t nodes[RAFT_MEMBERS_MAX];
     size_t n_nodes;
 };
 
-/* The free space that nodes have reported. */
+/* The free space and the links that nodes have reported. */
 struct rooms {
     uint32_t nodes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
-    uint64_t bytes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
+    /* Owned; NULL: the node has not replied. */
+    Gabion__RoomReply *replies[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
     size_t n;
 };
 
@@ -136,28 +139,35 @@ static void expire_resignation(struct leader_balance *balance,
 /* Whether the shard's leadership should be transferred. */
 static bool find_move(struct leader_balance *balance,
                       const struct cluster_map *map,
+                      const struct bad_links *links,
                       uint32_t shard,
                       struct move *ret_move)
 {
     struct raft_view view;
     uint64_t bytes = requested_bytes(balance, shard);
 
-    *ret_move = (struct move){ .shard = shard,
-                               .is_resignation = bytes > 0,
-                               .n_with_room = 1 };
+    *ret_move =
+        (struct move){ .map = map,
+                       .shard = shard,
+                       .handicap = link_view_handicap(links, map, shard),
+                       .is_resignation = bytes > 0,
+                       .n_with_room = 1 };
     if (raft_node_view(balance->config.raft, shard, &view) != 0 ||
         !view.is_leader) {
         end_resignation(balance, shard);
         return false;
     }
-    if (bytes == 0) {
-        ret_move->room = LEADER_BALANCE_SPACE_RETURN;
+    ret_move->room = LEADER_BALANCE_SPACE_RETURN;
+    if (bytes == 0 && ret_move->handicap == 0) {
         ret_move->nodes[ret_move->n_nodes++] = map->shards[shard].replicas[0];
-        return ret_move->nodes[0] != balance->config.node;
+        return ret_move->nodes[0] != balance->config.node &&
+               !link_view_has(links, ret_move->nodes[0]);
     }
-    ret_move->n_with_room = view.n_needed + 1; /* a majority without us */
-    ret_move->room =
-        bytes > LEADER_BALANCE_SPACE_MIN ? bytes : LEADER_BALANCE_SPACE_MIN;
+    if (bytes > 0) {
+        ret_move->n_with_room = view.n_needed + 1; /* a majority without us */
+        ret_move->room =
+            bytes > LEADER_BALANCE_SPACE_MIN ? bytes : LEADER_BALANCE_SPACE_MIN;
+    }
     for (size_t i = 0; i < view.n_voters; i++) {
         /* Each shard starts at another voter, to spread the leaders. */
         ret_move->nodes[ret_move->n_nodes++] =
@@ -196,16 +206,17 @@ static void query_rooms(struct leader_balance *balance,
         }
     }
     if (rooms->n > 0) {
-        config->query_space(config->context, rooms->nodes, rooms->n,
-                            rooms->bytes);
+        meta_space_query(config->space, rooms->nodes, rooms->n, rooms->replies);
     }
 }
 
-static uint64_t room_of(const struct rooms *rooms, uint32_t node)
+/* NULL: it is unknown. */
+static const Gabion__RoomReply *room_of(const struct rooms *rooms,
+                                        uint32_t node)
 {
     size_t i = find_room(rooms, node);
 
-    return i < rooms->n ? rooms->bytes[i] : META_SPACE_UNKNOWN;
+    return i < rooms->n ? rooms->replies[i] : NULL;
 }
 
 struct hand_over {
@@ -244,9 +255,27 @@ static bool has_room(const struct rooms *rooms,
                      const struct move *move,
                      uint32_t node)
 {
-    uint64_t room = room_of(rooms, node);
+    const Gabion__RoomReply *room = room_of(rooms, node);
 
-    return room != META_SPACE_UNKNOWN && room >= move->room;
+    return room != NULL && room->available >= move->room;
+}
+
+/* Whether a node has space, and links that justify the move. A slow leader is
+ * better than a full one. */
+static bool is_fit(const struct rooms *rooms,
+                   const struct move *move,
+                   uint32_t node)
+{
+    const Gabion__RoomReply *room = room_of(rooms, node);
+    struct bad_links links;
+    unsigned handicap;
+
+    if (room == NULL || room->available < move->room) {
+        return false;
+    }
+    links = (struct bad_links){ room->badly_linked, room->n_badly_linked };
+    handicap = link_view_handicap(&links, move->map, move->shard);
+    return move->is_resignation || handicap == 0 || handicap < move->handicap;
 }
 
 /* Count the candidates that have enough space, and those whose space is
@@ -260,13 +289,12 @@ static size_t count_rooms(const struct rooms *rooms,
     *ret_n_unknown = 0;
     for (size_t i = 0; i < move->n_nodes; i++) {
         n += has_room(rooms, move, move->nodes[i]);
-        *ret_n_unknown += room_of(rooms, move->nodes[i]) == META_SPACE_UNKNOWN;
+        *ret_n_unknown += room_of(rooms, move->nodes[i]) == NULL;
     }
     return n;
 }
 
-/* Transfer leadership to the first candidate that has space and is up to date.
- */
+/* Transfer leadership to the first candidate that is fit and up to date. */
 static void try_nodes(struct leader_balance *balance,
                       const struct move *move,
                       const struct rooms *rooms)
@@ -275,7 +303,7 @@ static void try_nodes(struct leader_balance *balance,
 
     for (size_t i = 0; i < move->n_nodes && !to.is_begun; i++) {
         to.node = move->nodes[i];
-        if (has_room(rooms, move, to.node)) {
+        if (is_fit(rooms, move, to.node)) {
             int rc = raft_node_call(balance->config.raft, move->shard,
                                     hand_over, &to);
 
@@ -287,6 +315,10 @@ static void try_nodes(struct leader_balance *balance,
             "transferring leadership to a node with free space shard=%" PRIu32
             " node=%" PRIu32,
             move->shard, to.node);
+    } else if (to.is_begun && move->handicap > 0) {
+        log_info("transferring leadership to a node with better links "
+                 "shard=%" PRIu32 " node=%" PRIu32,
+                 move->shard, to.node);
     }
 }
 
@@ -310,20 +342,27 @@ static int64_t balance_step(void *context)
 {
     struct leader_balance *balance = context;
     struct cluster_map *map = balance->config.map(balance->config.context);
+    uint32_t badly_linked[PLACEMENT_NODES_MAX];
+    const struct bad_links links = {
+        badly_linked, link_view_list(balance->config.links, badly_linked)
+    };
     struct move moves[META_SHARDS_MAX];
     struct rooms rooms;
     bool is_resignation = false; /* check the outcome soon */
     size_t n = 0;
 
     for (uint32_t i = 0; i < map->n_shards && i < META_SHARDS_MAX; i++) {
-        n += find_move(balance, map, i, &moves[n]);
+        n += find_move(balance, map, &links, i, &moves[n]);
     }
-    cluster_map_unref(map);
     query_rooms(balance, moves, n, &rooms);
     for (size_t i = 0; i < n; i++) {
         make_move(balance, &moves[i], &rooms);
         is_resignation |= moves[i].is_resignation;
     }
+    for (size_t i = 0; i < rooms.n; i++) {
+        gabion__room_reply__free_unpacked(rooms.replies[i], NULL);
+    }
+    cluster_map_unref(map);
     return is_resignation ? RETRY_MS : LEADER_BALANCE_PERIOD_MS;
 }
 

@@ -1,7 +1,9 @@
 /* Balances shard leadership over the nodes. A leader transfers leadership
  * - to the replica that the cluster map prefers, as soon as that replica is up
- *   and has the whole log and free disk space. Otherwise all leaders would
- *   accumulate on the node that started first;
+ *   and has the whole log, free disk space and sound links. Otherwise all
+ *   leaders would accumulate on the node that started first;
+ * - to a replica with a lower handicap, when this node's links are faulty
+ *   (storaged/membership/link_view.h);
  * - to any other replica, when this node has no space for new metadata and a
  *   majority of the replicas has. With less than a majority, the other disks
  *   would fill up too, until nothing could be committed, not even operations
@@ -31,22 +33,20 @@
 #define LEADER_BALANCE_REFUSE_MS 5000
 
 struct leader_balance;
+struct link_view;
+struct meta_space;
 
 struct leader_balance_config {
-    struct raft_node *raft; /* borrowed */
-    uint32_t node;          /* this node's id */
+    struct raft_node *raft;   /* borrowed */
+    struct meta_space *space; /* borrowed */
+    struct link_view *links;  /* borrowed */
+    uint32_t node;            /* this node's id */
 
     /* `map` returns a new reference to the newest map. `is_up` returns whether
      * a node is connected. */
     struct cluster_map *(*map)(void *context);
     bool (*is_up)(void *context, uint32_t node);
 
-    /* Query how many more bytes of metadata each node can store;
-     * META_SPACE_UNKNOWN if that is unknown. May block briefly. */
-    void (*query_space)(void *context,
-                        const uint32_t *nodes,
-                        size_t n,
-                        uint64_t *ret_bytes);
     void *context; /* borrowed, for the callbacks */
 };
 

@@ -11,6 +11,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/path/path_watch.h"
+#include "proto/link_faults.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 
@@ -86,6 +88,15 @@ static bool is_up(void *context, uint32_t node)
     return raft_peers_is_up(metadata->peers, node);
 }
 
+/* cluster_view.is_up. One node's view must not get another declared dead. */
+static bool is_alive(void *context, uint32_t node)
+{
+    struct metadata *metadata = context;
+
+    return is_up(metadata, node) ||
+           path_watch_is_reached_by_others(metadata->config.rpc, node);
+}
+
 struct rpc_peer *metadata_find_peer(void *context, uint32_t node)
 {
     struct metadata *metadata = context;
@@ -136,6 +147,13 @@ static int connections_new(struct metadata *metadata)
     if (rc == 0) {
         rc = read_check_new(&reads, &metadata->reads);
     }
+    if (rc == 0) {
+        rc = link_view_new(config->rpc, config->map->id, config->node,
+                           &metadata->links);
+    }
+    if (rc == 0) {
+        rc = relay_new(config->rpc, &metadata->relay);
+    }
     return rc;
 }
 
@@ -171,6 +189,7 @@ static int room_new(struct metadata *metadata)
                                         .cluster = metadata->config.map->id,
                                         .reserve = metadata->config.reserve,
                                         .rpc = metadata->config.rpc,
+                                        .links = metadata->links,
                                         .peer = metadata_find_peer,
                                         .context = metadata };
 
@@ -241,7 +260,7 @@ int metadata_new(const struct metadata_config *config,
     metadata->config = *config;
     metadata->config.map = cluster_map_ref(config->map);
     metadata->map = cluster_map_ref(config->map);
-    metadata->view = (struct cluster_view){ current_map, is_up, metadata };
+    metadata->view = (struct cluster_view){ current_map, is_alive, metadata };
     (void)pthread_mutex_init(&metadata->lock, NULL);
     rc = copy_strings(metadata, config);
     if (rc == 0) {
@@ -258,6 +277,10 @@ int metadata_new(const struct metadata_config *config,
     add_methods(metadata, &method, 1);
     method = meta_space_method(metadata->room);
     add_methods(metadata, &method, 1);
+    method = link_view_method(metadata->links);
+    add_methods(metadata, &method, 1);
+    methods = relay_methods(metadata->relay, &n);
+    add_methods(metadata, methods, n);
     *ret_metadata = metadata;
     return 0;
 }
@@ -275,6 +298,8 @@ void metadata_free(struct metadata *metadata)
     meta_space_free(metadata->room);
     txn_runner_free(metadata->txns);
     copy_source_free(metadata->copies);
+    relay_free(metadata->relay);
+    link_view_free(metadata->links);
     read_check_free(metadata->reads);
     raft_peers_free(metadata->peers);
     meta_router_free(metadata->router);
@@ -312,6 +337,9 @@ int metadata_start(struct metadata *metadata, struct rpc_server *server)
     if (rc == 0) {
         rc = txn_runner_start(metadata->txns, server);
     }
+    if (rc == 0) {
+        rc = link_view_start(metadata->links);
+    }
     return rc;
 }
 
@@ -348,23 +376,14 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
     return rc;
 }
 
-static void query_space(void *context,
-                        const uint32_t *nodes,
-                        size_t n,
-                        uint64_t *ret_bytes)
-{
-    struct metadata *metadata = context;
-
-    meta_space_query(metadata->room, nodes, n, ret_bytes);
-}
-
 static int balance_new(struct metadata *metadata)
 {
     struct leader_balance_config config = { .raft = metadata->raft,
                                             .node = metadata->config.node,
                                             .map = current_map,
                                             .is_up = is_up,
-                                            .query_space = query_space,
+                                            .space = metadata->room,
+                                            .links = metadata->links,
                                             .context = metadata };
 
     return leader_balance_new(&config, &metadata->balance);
@@ -471,6 +490,7 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
     (void)pthread_mutex_unlock(&metadata->lock);
     cluster_map_unref(old);
     atomic_store(&metadata->feature_level, map->feature_level);
+    link_faults_watch(metadata->config.rpc, map, metadata->config.node);
     txn_runner_set_map(metadata->txns, map);
     rc = raft_peers_set_map(metadata->peers, map);
     if (rc != 0) {
@@ -532,6 +552,8 @@ void metadata_close(struct metadata *metadata)
     }
     if (metadata->is_started) {
         metadata->is_started = false;
+        relay_stop(metadata->relay);
+        link_view_stop(metadata->links);
         read_check_stop(metadata->reads);
         raft_peers_stop(metadata->peers);
     }

@@ -5,6 +5,8 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+#include "common/rpc/path/relay.h"
+#include "storaged/membership/link_view.h"
 #include "storaged/membership/reconciler.h"
 #include "storaged/membership/replica_manager.h"
 #include "storaged/meta/service/meta_router.h"
@@ -17,7 +19,7 @@
 #include "storaged/replicas/leader_balance.h"
 #include "storaged/replicas/metadata.h"
 
-#define METADATA_METHODS_MAX 48u
+#define METADATA_METHODS_MAX 64u
 
 /* The replica of one shard. metadata_open() and metadata_close() modify it;
  * between them, only the replica_manager thread does. */
@@ -42,6 +44,8 @@ struct metadata {
     struct meta_router *router; /* owned */
     struct raft_peers *peers;   /* owned */
     struct read_check *reads;   /* owned */
+    struct link_view *links;    /* owned */
+    struct relay *relay;        /* owned */
     struct copy_source *copies; /* owned */
     struct txn_runner *txns;    /* owned */
     struct meta_space *room;    /* owned */

@@ -4,9 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/rpc/rpc_caller.h"
+#include "proto/link_faults.h"
 #include "storaged/meta/query/meta_read_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -32,7 +34,7 @@ void meta_mounts_record(struct sessions *sessions,
     char version[TEXT_SIZE];
     Gabion__MountReport report;
     struct rpc_caller caller;
-    uint8_t packed[4 * TEXT_SIZE];
+    uint8_t packed[5 * TEXT_SIZE];
 
     if (rpc_request_caller(rpc, &caller) == 0) {
         role_print(&caller.role, identity);
@@ -41,6 +43,7 @@ void meta_mounts_record(struct sessions *sessions,
         }
     }
     rpc_caller_address(&caller, address);
+    address[strcspn(address, ",")] = '\0'; /* without a relay */
     gabion__mount_info__init(&info);
     info.identity = identity;
     info.address = without_scheme(address);
@@ -49,6 +52,7 @@ void meta_mounts_record(struct sessions *sessions,
         report.base.n_unknown_fields = 0;
         (void)snprintf(location, sizeof location, "%s", report.location);
         (void)snprintf(version, sizeof version, "%s", report.version);
+        report.n_link_fault = MIN(report.n_link_fault, LINK_FAULTS_MOUNT_MAX);
         report.location = location;
         report.version = version;
         info.report = &report;

@@ -28,6 +28,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     struct meta_space *room = context;
     struct space_usage figures = { 0 };
     Gabion__RoomReply reply = GABION__ROOM_REPLY__INIT;
+    uint32_t badly_linked[PLACEMENT_NODES_MAX];
     int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
 
     if (rc == 0) {
@@ -35,6 +36,8 @@ static void handle_room(struct rpc_request *rpc, void *context)
     }
     reply.error = -rc;
     reply.available = figures.available;
+    reply.badly_linked = badly_linked;
+    reply.n_badly_linked = link_view_list(room->config.links, badly_linked);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
@@ -89,25 +92,26 @@ static bool ask(struct meta_space *room,
     return true;
 }
 
-static uint64_t answered(const struct rpc_call *call)
+static Gabion__RoomReply *take_reply(struct rpc_call *call)
 {
     const Gabion__RoomReply *reply = (const void *)call->reply;
 
-    return call->rc == 0 && reply->error == 0 ? reply->available
-                                              : META_SPACE_UNKNOWN;
+    return call->rc == 0 && reply->error == 0
+               ? (Gabion__RoomReply *)rpc_call_take_reply(call)
+               : NULL;
 }
 
 void meta_space_query(struct meta_space *room,
                       const uint32_t *nodes,
                       size_t n,
-                      uint64_t *ret_bytes)
+                      Gabion__RoomReply **ret_replies)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(room->config.rpc);
     struct rpc_call *calls = calloc(n + 1, sizeof *calls);
     bool *is_asked = calloc(n + 1, sizeof *is_asked);
 
     for (size_t i = 0; i < n; i++) {
-        ret_bytes[i] = META_SPACE_UNKNOWN;
+        ret_replies[i] = NULL;
         if (queue != NULL && calls != NULL && is_asked != NULL) {
             is_asked[i] = ask(room, queue, nodes[i], &calls[i]);
         }
@@ -117,7 +121,7 @@ void meta_space_query(struct meta_space *room,
             while (!calls[i].is_finished) {
                 (void)rpc_queue_wait(queue, INT64_MAX);
             }
-            ret_bytes[i] = answered(&calls[i]);
+            ret_replies[i] = take_reply(&calls[i]);
             rpc_call_clear(&calls[i]);
         }
     }

@@ -1,5 +1,5 @@
 /* Client and server of "/gabion.Raft/Room", the RPC with which nodes query each
- * other's free space for metadata.
+ * other's fitness to lead: their free space for metadata, and their links.
  *
  * Lifecycle: create it, register the method with an rpc_server, make queries,
  * stop the server, free it. Thread-safe. */
@@ -11,13 +11,12 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/raft.pb-c.h"
+#include "storaged/membership/link_view.h"
 #include "storaged/state/space.h"
 
 /* How long to wait for replies. */
 #define META_SPACE_QUERY_MS 500
-
-/* Returned instead of a byte count for a node that has not reported one. */
-#define META_SPACE_UNKNOWN UINT64_MAX
 
 struct meta_space;
 
@@ -25,7 +24,8 @@ struct meta_space_config {
     const char *dir;  /* of the databases; borrowed during meta_space_new() */
     uint64_t cluster; /* id */
     uint64_t reserve; /* bytes that space-consuming ops must leave free */
-    struct rpc_client *rpc; /* borrowed */
+    struct rpc_client *rpc;  /* borrowed */
+    struct link_view *links; /* borrowed */
 
     /* Return a node's peer, borrowed, or NULL if it is unknown. */
     struct rpc_peer *(*peer)(void *context, uint32_t node);
@@ -46,10 +46,10 @@ MUST_CHECK int meta_space_measure(struct meta_space *room,
 /* For rpc_server_new(). */
 struct rpc_method meta_space_method(struct meta_space *room);
 
-/* Store in `ret_bytes` how many more bytes each of the `n` nodes accepts, or
- * META_SPACE_UNKNOWN. Queries the nodes in parallel and waits for at most
+/* Store the reply of each of the `n` nodes, which the caller frees, or NULL
+ * after an error. Queries the nodes in parallel and waits for at most
  * META_SPACE_QUERY_MS. */
 void meta_space_query(struct meta_space *room,
                       const uint32_t *nodes,
                       size_t n,
-                      uint64_t *ret_bytes);
+                      Gabion__RoomReply **ret_replies);

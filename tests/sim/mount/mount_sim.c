@@ -12,6 +12,7 @@
 
 #include "fusefs/ops/ops.h"
 #include "proto/cluster_client.h"
+#include "proto/link_faults.h"
 #include "tests/lib/file_nodes.h"
 #include "tests/lib/mount_sim_request.h"
 #include "tests/sim/mount/thread_sim.h"
@@ -61,6 +62,7 @@ size_t fuse_add_direntry(fuse_req_t req,
 __typeof__(cluster_client_new) __wrap_cluster_client_new;
 __typeof__(cluster_client_get_map) __wrap_cluster_client_get_map;
 __typeof__(rpc_client_free) __wrap_rpc_client_free;
+__typeof__(link_faults_get) __wrap_link_faults_get;
 __typeof__(block_client_new) __wrap_block_client_new;
 __typeof__(block_client_free) __wrap_block_client_free;
 __typeof__(block_client_io) __wrap_block_client_io;
@@ -114,6 +116,15 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
 void __wrap_rpc_client_free(struct rpc_client *rpc)
 {
     (void)rpc;
+}
+
+void __wrap_link_faults_get(struct rpc_client *rpc,
+                            size_t n_max,
+                            struct link_faults *ret_faults)
+{
+    (void)rpc;
+    (void)n_max;
+    ret_faults->n = 0;
 }
 
 int __wrap_block_client_new(struct rpc_client *rpc,

@@ -8,7 +8,10 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/rpc/path/path_watch.h"
+#include "common/rpc/path/relay.h"
 #include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/client.h"
 #include "proto/cluster_client.h"
@@ -46,11 +49,17 @@ static void make_map(void)
 
 static void start(void)
 {
+    static char authority[256], conf[256];
     struct node_config config = { .id = 1, .reserve = NODE_RESERVE_DEFAULT };
     struct errmsg msg = { "" };
 
     identity_files_make();
     make_map();
+    (void)snprintf(authority, sizeof authority, "%s",
+                   identity_file("ours.pem"));
+    (void)snprintf(conf, sizeof conf, "%s", identity_file("cluster.conf"));
+    config.authority = authority;
+    config.conf = conf;
     config.data = identity_file("data");
     ck_assert_int_eq(mkdir(config.data, 0700), 0);
     config.map = map;
@@ -259,6 +268,9 @@ static const struct {
     { "/gabion.Meta/Txn", false, false },
     { "/gabion.Raft/TermCheck", false, false },
     { "/gabion.Raft/Room", false, false },
+    { "/gabion.Cluster/ReportLink", false, false },
+    { "/gabion.Rpc/Deliver", false, false },
+    { "/gabion.Rpc/Forward", true, true },
     { STREAM, false, false },
 };
 
@@ -535,6 +547,94 @@ START_TEST(a_confined_client_that_is_not_known_yet_must_wait)
 }
 END_TEST
 
+/* ---------------------------------------------------------- forwarded calls */
+
+/* A client whose calls to the node go through `relay`. Both know the node as
+ * RPC_ANY_NODE, like the helpers above. */
+static struct rpc_client *connect_through(const struct rpc_server *relay,
+                                          const char *path)
+{
+    struct rpc_client *rpc = connect_as(path);
+    struct rpc_peer *first;
+    struct rpc_peer *target;
+    char text[32];
+
+    (void)snprintf(text, sizeof text, "127.0.0.1:%d", rpc_server_port(relay));
+    ck_assert_int_eq(rpc_client_node(rpc, 2, text, &first), 0);
+    ck_assert_int_eq(rpc_client_peer(rpc, address, &target), 0);
+    rpc_peer_route(target, true, first);
+    return rpc;
+}
+
+static void check_forwarded_roles(const struct rpc_server *relay)
+{
+    struct rpc_client *rpc =
+        connect_through(relay, identity_issue("ours", LAPTOP, DAY_S));
+
+    ck_assert(!is_refused(rpc, "/gabion.Meta/Lookup"));
+    ck_assert(is_refused(rpc, "/gabion.Meta/ListObjects"));
+    ck_assert(is_refused(rpc, "/gabion.Meta/Txn"));
+    ck_assert(is_refused(rpc, "/gabion.Meta/Txn node/2 here"));
+    ck_assert(is_refused(rpc, "/gabion.Cluster/Renew"));
+    rpc_client_free(rpc);
+}
+
+static void check_forwarded_restrictions(const struct rpc_server *relay)
+{
+    struct rpc_client *admin =
+        connect_as(identity_issue("ours", "admin/ann", DAY_S));
+    struct cluster_map *newest = fetch_map(admin);
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+    char path[] = "/web";
+    struct client_new web = { .name = "web", .path = path };
+    struct errmsg msg = { "" };
+    struct rpc_client *rpc;
+
+    web.authority = identity_file("ours.pem");
+    web.file = identity_file("web.pem");
+    ck_assert_msg(client_add(admin, newest, &web, &msg) == 0, "%s", msg.text);
+    rpc = connect_through(relay, web.file);
+    while (!says(ask_inode(rpc, 1), "is not in /web")) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+    }
+    rpc_client_free(rpc);
+    cluster_map_unref(newest);
+    rpc_client_free(admin);
+}
+
+START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
+{
+    struct rpc_client *rpc =
+        connect_as(identity_issue("ours", "node/2", DAY_S));
+    const struct rpc_guard guard = { .listen = "127.0.0.1:0",
+                                     .identity =
+                                         identity_make("ours", "node/2"),
+                                     .admit = admit_all };
+    const struct rpc_method *list;
+    struct errmsg msg = { "" };
+    struct rpc_server *server;
+    struct rpc_peer *target;
+    struct relay *relay;
+    size_t n;
+
+    ck_assert_int_eq(rpc_client_peer(rpc, address, &target), 0);
+    ck_assert_int_eq(path_watch_set_nodes(rpc, 1, &target, 1, false), 0);
+    ck_assert_int_eq(relay_new(rpc, &relay), 0);
+    list = relay_methods(relay, &n);
+    ck_assert_int_eq(rpc_server_new_guarded(&guard, list, n, 1, &server, &msg),
+                     0);
+    ck_assert_int_eq(rpc_server_start(server), 0);
+    check_forwarded_roles(server);
+    check_forwarded_restrictions(server);
+    relay_stop(relay);
+    rpc_server_stop(server, 0);
+    rpc_server_free(server);
+    relay_free(relay);
+    rpc_client_free(rpc);
+    identity_unref(guard.identity);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("access");
@@ -554,6 +654,7 @@ int main(void)
     tcase_add_test(tc, a_confined_client_has_its_directory_and_nothing_else);
     tcase_add_test(tc, a_confined_client_that_is_not_known_yet_must_wait);
     tcase_add_test(tc, a_limited_client_waits_and_others_do_not);
+    tcase_add_test(tc, a_forwarded_call_has_the_rights_of_its_caller);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }

@@ -1,0 +1,353 @@
+#include "ctl/status/status_links.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/rpc/path/path_fault.h"
+#include "ctl/util/json.h"
+#include "ctl/util/node_set.h"
+#include "proto/link_faults.h"
+
+/* A node that has started shortly before a probe may not have listened yet. A
+ * mount's report also ages until its next heartbeat. */
+#define START_MARGIN_MS 3000
+
+/* The rest is in the JSON output. */
+#define WARNINGS_MAX 16u
+
+/* The *ends* of links are numbered: the nodes in the order of the map, then
+ * this machine, then the mounts in the order of their list. */
+struct link {
+    size_t from;                    /* the end that has reported the fault */
+    size_t to;                      /* a node */
+    const Gabion__LinkFault *fault; /* borrowed */
+};
+
+struct links {
+    const struct cluster_status *status; /* borrowed */
+    struct link *list;                   /* owned */
+    size_t n;
+};
+
+/* The faults of one kind that have one end in common. */
+struct cause {
+    size_t end;
+    enum path_fault kind;
+    struct node_set nodes; /* among the other ends */
+    size_t n_clients;      /* among the other ends */
+    size_t client;         /* one of those */
+    bool is_source;        /* of lost packets or failed connections */
+    bool is_destination;
+    uint32_t loss_percent; /* the mean */
+    uint32_t relay;        /* of one of the links */
+};
+
+/* --------------------------------------------------------------- collecting */
+
+/* An unreachable node shows a faulty link only if it was running. */
+static bool is_evident(const struct node_status *to,
+                       const Gabion__LinkFault *fault,
+                       uint64_t delay_ms)
+{
+    if (fault->kind != PATH_CUT) {
+        return fault->kind > PATH_SOUND && fault->kind < PATH_N_FAULTS;
+    }
+    return to->reply != NULL &&
+           to->reply->serving_ms > fault->age_ms + delay_ms + START_MARGIN_MS;
+}
+
+static void add_faults(struct links *links,
+                       size_t from,
+                       Gabion__LinkFault *const *faults,
+                       size_t n,
+                       uint64_t delay_ms)
+{
+    const struct cluster_map *map = links->status->map;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(map, faults[i]->node);
+        size_t to = node != NULL ? (size_t)(node - map->nodes) : from;
+
+        if (to != from &&
+            is_evident(&links->status->nodes[to], faults[i], delay_ms) &&
+            ARRAY_GROW(&links->list, links->n) == 0) {
+            links->list[links->n++] = (struct link){ from, to, faults[i] };
+        }
+    }
+}
+
+/* Both kinds of lost large packets have the same cause. */
+static enum path_fault kind_of(const struct link *link)
+{
+    return link->fault->kind == PATH_LARGE_IN
+               ? PATH_LARGE_OUT
+               : (enum path_fault)link->fault->kind;
+}
+
+/* Equal for both directions of a link. */
+static uint64_t pair_of(const struct link *link)
+{
+    return (uint64_t)MIN(link->from, link->to) << 32 |
+           MAX(link->from, link->to);
+}
+
+static int compare(const void *a, const void *b)
+{
+    const struct link *x = a;
+    const struct link *y = b;
+
+    if (pair_of(x) != pair_of(y)) {
+        return pair_of(x) < pair_of(y) ? -1 : 1;
+    }
+    return (x->from > y->from) - (x->from < y->from);
+}
+
+/* The list is sorted by pair. The caller frees it. */
+static struct links collect(const struct cluster_status *status)
+{
+    const Gabion__ListMountsReply *mounts = status->mounts;
+    size_t n_nodes = status->map->n_nodes;
+    struct links links = { .status = status };
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+
+        if (reply != NULL) {
+            add_faults(&links, i, reply->link_fault, reply->n_link_fault, 0);
+        }
+    }
+    if (status->own_faults != NULL) {
+        add_faults(&links, n_nodes, status->own_faults->list,
+                   status->own_faults->n, 0);
+    }
+    for (size_t i = 0; mounts != NULL && i < mounts->n_mount; i++) {
+        const Gabion__MountInfo *mount = mounts->mount[i];
+
+        add_faults(&links, n_nodes + 1 + i, mount->report->link_fault,
+                   mount->report->n_link_fault, mount->idle_ms);
+    }
+    if (links.n > 0) {
+        qsort(links.list, links.n, sizeof *links.list, compare);
+    }
+    return links;
+}
+
+size_t status_links_count(const struct cluster_status *status)
+{
+    struct links links = collect(status);
+    size_t n = 0;
+
+    for (size_t i = 0; i < links.n; i++) {
+        n += links.list[i].from < status->map->n_nodes &&
+             (i == 0 || pair_of(&links.list[i]) != pair_of(&links.list[i - 1]));
+    }
+    free(links.list);
+    return n;
+}
+
+/* ------------------------------------------------------------------- causes */
+
+/* The end and the kind with the most faults. Of two ends with equally many,
+ * the accused one wins. Errors: -ENOMEM */
+static int find_cause(const struct links *links, struct cause *ret_cause)
+{
+    const struct cluster_status *status = links->status;
+    size_t n_ends = status->map->n_nodes + 1 +
+                    (status->mounts != NULL ? status->mounts->n_mount : 0);
+    size_t *scores = calloc(n_ends * PATH_N_FAULTS, sizeof *scores);
+    size_t best = 0;
+
+    if (scores == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < links->n; i++) {
+        const struct link *link = &links->list[i];
+
+        scores[link->from * PATH_N_FAULTS + kind_of(link)] += links->n;
+        scores[link->to * PATH_N_FAULTS + kind_of(link)] += links->n + 1;
+    }
+    for (size_t i = 0; i < n_ends * PATH_N_FAULTS; i++) {
+        best = scores[i] > scores[best] ? i : best;
+    }
+    free(scores);
+    *ret_cause =
+        (struct cause){ .end = best / PATH_N_FAULTS,
+                        .kind = (enum path_fault)(best % PATH_N_FAULTS) };
+    return 0;
+}
+
+static void add_end(const struct cluster_map *map,
+                    struct cause *cause,
+                    size_t end)
+{
+    if (end < map->n_nodes) {
+        node_set_add(&cause->nodes, map->nodes[end].id);
+    } else {
+        cause->n_clients++;
+        cause->client = end;
+    }
+}
+
+/* Complete the cause, and remove the links that it explains. */
+static void take_links(struct links *links, struct cause *cause)
+{
+    size_t previous = cause->end;
+    uint64_t percents = 0;
+    size_t n_left = 0;
+
+    for (size_t i = 0; i < links->n; i++) {
+        const struct link link = links->list[i];
+        bool is_own = link.from == cause->end;
+        bool is_source = is_own != (link.fault->kind == PATH_LARGE_IN);
+        size_t other = is_own ? link.to : link.from;
+
+        if (kind_of(&link) != cause->kind ||
+            (!is_own && link.to != cause->end)) {
+            links->list[n_left++] = link;
+            continue;
+        }
+        if (other != previous) {
+            add_end(links->status->map, cause, other);
+        }
+        previous = other;
+        cause->is_source |= is_source;
+        cause->is_destination |= !is_source;
+        cause->relay = link.fault->relay;
+        percents += MIN(link.fault->loss_percent, 100);
+    }
+    assert(n_left < links->n);
+    cause->loss_percent = (uint32_t)(percents / (links->n - n_left));
+    links->n = n_left;
+}
+
+/* -------------------------------------------------------------------- texts */
+
+static struct errmsg name_end(const struct cluster_status *status, size_t end)
+{
+    size_t n_nodes = status->map->n_nodes;
+    struct errmsg name = { "this machine" };
+
+    if (end < n_nodes) {
+        errmsg_set(&name, "node %" PRIu32, status->map->nodes[end].id);
+    } else if (end > n_nodes && status->mounts != NULL) {
+        const Gabion__MountInfo *mount =
+            status->mounts->mount[end - n_nodes - 1];
+
+        errmsg_set(&name, "%s %.60s on %.40s",
+                   mount->report->kind == GABION__MOUNT_KIND__MOUNT_S3
+                       ? "gateway"
+                       : "mount",
+                   mount->report->location, mount->host);
+    }
+    return name;
+}
+
+static struct errmsg name_others(const struct cluster_status *status,
+                                 const struct cause *cause)
+{
+    struct errmsg clients = { "" };
+    struct errmsg names;
+
+    if (cause->n_clients == 1) {
+        clients = name_end(status, cause->client);
+    } else if (cause->n_clients > 1) {
+        errmsg_set(&clients, "%zu clients", cause->n_clients);
+    }
+    if (cause->nodes.n == 0) {
+        return clients;
+    }
+    errmsg_set(&names, "%s%s%s", node_set_text(&cause->nodes).text,
+               cause->n_clients > 0 ? " and " : "", clients.text);
+    return names;
+}
+
+static struct errmsg describe(const struct cluster_status *status,
+                              const struct cause *cause)
+{
+    const struct errmsg end = name_end(status, cause->end);
+    const struct errmsg others = name_others(status, cause);
+    bool is_single = cause->nodes.n + cause->n_clients == 1;
+    struct errmsg text;
+
+    if (cause->kind == PATH_LOSS) {
+        errmsg_set(&text,
+                   "packets between %s and %s are lost, in about %" PRIu32
+                   " %% of round trips: check %s%s",
+                   end.text, others.text, cause->loss_percent,
+                   is_single ? "the cables and switches between them"
+                             : "the cable and switch port of ",
+                   is_single ? "" : end.text);
+    } else if (cause->kind == PATH_LARGE_OUT) {
+        errmsg_set(
+            &text,
+            "large packets %s %s are lost: check the MTU between it and %s",
+            cause->is_destination ? "to" : "from", end.text, others.text);
+    } else {
+        errmsg_set(&text, "%s cannot reach %s%s: check firewalls and routes",
+                   cause->is_destination ? others.text : end.text,
+                   cause->is_destination ? end.text : others.text,
+                   cause->relay != 0 ? ", so calls go through another node"
+                                     : "");
+    }
+    return text;
+}
+
+void status_links_warn(const struct cluster_status *status,
+                       status_warning_cb *report,
+                       void *context)
+{
+    struct links links = collect(status);
+    struct cause cause;
+
+    for (unsigned i = 0;
+         i < WARNINGS_MAX && links.n > 0 && find_cause(&links, &cause) == 0;
+         i++) {
+        take_links(&links, &cause);
+        report(describe(status, &cause).text, context);
+    }
+    if (links.n > 0) {
+        report("more network links are faulty: see gabion status --json",
+               context);
+    }
+    free(links.list);
+}
+
+static json_t *link_json(const struct cluster_status *status,
+                         const struct link *link)
+{
+    const Gabion__LinkFault *fault = link->fault;
+    json_t *object = json_object();
+
+    json_put(&object, "from", json_text(name_end(status, link->from).text));
+    if (link->from < status->map->n_nodes) {
+        json_put(&object, "from_node",
+                 json_uint(status->map->nodes[link->from].id));
+    }
+    json_put(&object, "to_node", json_uint(fault->node));
+    json_put(&object, "fault",
+             json_text(path_fault_name((enum path_fault)fault->kind)));
+    if (fault->kind == PATH_LOSS) {
+        json_put(&object, "loss_percent", json_uint(fault->loss_percent));
+    }
+    if (fault->relay != 0) {
+        json_put(&object, "relay", json_uint(fault->relay));
+    }
+    return object;
+}
+
+void status_links_put(const struct cluster_status *status, json_t **object)
+{
+    struct links links = collect(status);
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < links.n; i++) {
+        json_append(&array, link_json(status, &links.list[i]));
+    }
+    json_put(object, "link_faults", array);
+    free(links.list);
+}

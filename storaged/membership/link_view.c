@@ -1,0 +1,222 @@
+#include "storaged/membership/link_view.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/rpc/path/path_watch.h"
+#include "common/thread/worker.h"
+#include "proto/cluster.pb-c.h"
+
+#define METHOD "/gabion.Cluster/ReportLink"
+
+#define PERIOD_MS 1000
+#define CALL_MS   1000
+
+/* A node with more faulty paths than this is the cause, and has noticed it. */
+#define REPORTS_MAX 64u
+
+struct bad_link {
+    uint32_t node;
+    int64_t until_ms;
+};
+
+struct link_view {
+    struct rpc_client *rpc; /* borrowed */
+    uint64_t cluster;
+    uint32_t node;
+    struct worker worker;
+    pthread_mutex_t lock; /* guards what follows */
+    size_t n_links;
+    struct bad_link links[PLACEMENT_NODES_MAX];
+};
+
+/* ----------------------------------------------------------------- the list */
+
+/* Returns whether the fault is new. */
+static bool note(struct link_view *view, uint32_t node)
+{
+    size_t i = 0;
+    bool is_new;
+
+    (void)pthread_mutex_lock(&view->lock);
+    while (i < view->n_links && view->links[i].node != node) {
+        i++;
+    }
+    is_new = i == view->n_links;
+    if (i < PLACEMENT_NODES_MAX) {
+        view->links[i] =
+            (struct bad_link){ node, clock_mono_ms() + LINK_VIEW_HOLD_MS };
+        view->n_links += is_new;
+    }
+    (void)pthread_mutex_unlock(&view->lock);
+    return is_new;
+}
+
+size_t link_view_list(struct link_view *view,
+                      uint32_t ret_nodes[PLACEMENT_NODES_MAX])
+{
+    struct path_report own[PLACEMENT_NODES_MAX];
+    size_t n_own = path_watch_list(view->rpc, own, PLACEMENT_NODES_MAX);
+    int64_t now_ms = clock_mono_ms();
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_own && own[i].is_certain; i++) {
+        (void)note(view, own[i].node);
+    }
+    (void)pthread_mutex_lock(&view->lock);
+    for (size_t i = 0; i < view->n_links; i++) {
+        if (view->links[i].until_ms > now_ms) {
+            ret_nodes[n] = view->links[i].node;
+            view->links[n++] = view->links[i];
+        }
+    }
+    view->n_links = n;
+    (void)pthread_mutex_unlock(&view->lock);
+    return n;
+}
+
+bool link_view_has(const struct bad_links *links, uint32_t node)
+{
+    for (size_t i = 0; i < links->n; i++) {
+        if (links->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned link_view_handicap(const struct bad_links *links,
+                            const struct cluster_map *map,
+                            uint32_t shard)
+{
+    const struct cluster_shard *place = &map->shards[shard];
+    size_t n_sound = 0; /* replicas, including the leader */
+    size_t n_alive = 0;
+
+    if (links->n == 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < place->n_replicas; i++) {
+        n_sound += !link_view_has(links, place->replicas[i]);
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        n_alive += !map->nodes[i].is_dead;
+    }
+    return (2 * n_sound <= place->n_replicas ? 2u : 0u) +
+           (2 * links->n >= n_alive ? 1u : 0u);
+}
+
+/* ------------------------------------------------------------------ reports */
+
+static void handle_report(struct rpc_request *rpc, void *context)
+{
+    const Gabion__ReportLinkRequest *request =
+        (const void *)rpc_request_message(rpc);
+    Gabion__ReportLinkReply reply = GABION__REPORT_LINK_REPLY__INIT;
+    struct link_view *view = context;
+    bool is_sound;
+
+    if (request->cluster != view->cluster) {
+        reply.error = ESTALE;
+    } else if (path_watch_find(view->rpc, request->node, &is_sound) == NULL) {
+        reply.error = ENOENT;
+    } else if (note(view, request->node)) {
+        path_watch_suspect(view->rpc, request->node);
+    }
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+struct rpc_method link_view_method(struct link_view *view)
+{
+    return (struct rpc_method){ METHOD,
+                                &gabion__report_link_request__descriptor,
+                                handle_report, view };
+}
+
+/* Returns whether there is a call to wait for. */
+static bool start_report(struct link_view *view,
+                         uint32_t node,
+                         struct rpc_call *ret_call)
+{
+    Gabion__ReportLinkRequest request = GABION__REPORT_LINK_REQUEST__INIT;
+    struct rpc_queue *queue = rpc_client_thread_queue(view->rpc);
+    bool is_sound;
+    struct rpc_peer *peer = path_watch_find(view->rpc, node, &is_sound);
+
+    if (queue == NULL || peer == NULL) {
+        return false;
+    }
+    request.cluster = view->cluster;
+    request.node = view->node;
+    *ret_call = (struct rpc_call){
+        .method = METHOD,
+        .request = &request.base,
+        .reply_type = &gabion__report_link_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_MS,
+    };
+    rpc_call_start(queue, peer, ret_call);
+    ret_call->request = NULL;
+    return true;
+}
+
+/* A worker_step. */
+static int64_t send_reports(void *context)
+{
+    struct link_view *view = context;
+    struct path_report own[REPORTS_MAX];
+    struct rpc_call calls[REPORTS_MAX];
+    size_t n_own = path_watch_list(view->rpc, own, REPORTS_MAX);
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_own && own[i].is_certain; i++) {
+        n += start_report(view, own[i].node, &calls[n]);
+    }
+    for (size_t i = 0; i < n; i++) {
+        while (!calls[i].is_finished) {
+            (void)rpc_queue_wait(rpc_client_thread_queue(view->rpc), INT64_MAX);
+        }
+        rpc_call_clear(&calls[i]);
+    }
+    return PERIOD_MS;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int link_view_new(struct rpc_client *rpc,
+                  uint64_t cluster,
+                  uint32_t node,
+                  struct link_view **ret_view)
+{
+    struct link_view *view = calloc(1, sizeof *view);
+
+    if (view == NULL) {
+        return -ENOMEM;
+    }
+    view->rpc = rpc;
+    view->cluster = cluster;
+    view->node = node;
+    (void)pthread_mutex_init(&view->lock, NULL);
+    *ret_view = view;
+    return 0;
+}
+
+int link_view_start(struct link_view *view)
+{
+    return worker_start_shared(&view->worker, "link-reports", send_reports,
+                               view, 0);
+}
+
+void link_view_stop(struct link_view *view)
+{
+    worker_stop(&view->worker);
+}
+
+void link_view_free(struct link_view *view)
+{
+    if (view != NULL) {
+        (void)pthread_mutex_destroy(&view->lock);
+        free(view);
+    }
+}

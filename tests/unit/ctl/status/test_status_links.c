@@ -1,0 +1,104 @@
+/* How status explains the faults that are reported to it. */
+#include <check.h>
+
+#include "common/rpc/path/path_fault.h"
+#include "ctl/status/status_links.h"
+#include "proto/link_faults.h"
+#include "tests/run_suite.h"
+
+#define N_NODES    4u
+#define HERE       0u /* as a reporter: the command itself */
+#define SERVING_MS 60000u
+
+static const struct {
+    struct {
+        uint32_t from, to, kind, age_ms;
+    } faults[5];
+    size_t n_links;
+    const char *warnings;
+} cases[] = {
+    { { { 2, 1, PATH_CUT, 0 }, { 1, 2, PATH_CUT, 0 } },
+      1,
+      "node 2 cannot reach node 1: check firewalls and routes;" },
+    { { { 3, 1, PATH_CUT, 0 }, { 3, 2, PATH_CUT, 0 } },
+      2,
+      "node 3 cannot reach nodes 1 and 2: check firewalls and routes;" },
+    { { { 1, 4, PATH_LARGE_OUT, 0 },
+        { 4, 2, PATH_LARGE_IN, 0 },
+        { 2, 3, PATH_CUT, 0 } },
+      3,
+      "large packets to node 4 are lost: check the MTU between it and nodes 1 "
+      "and 2;"
+      "node 2 cannot reach node 3: check firewalls and routes;" },
+    { { { HERE, 2, PATH_LARGE_IN, 0 } },
+      0,
+      "large packets from node 2 are lost: check the MTU between it and this "
+      "machine;" },
+    { { { HERE, 1, PATH_LOSS, 0 }, { HERE, 2, PATH_LOSS, 0 } },
+      0,
+      "packets between this machine and nodes 1 and 2 are lost, in about 9 % "
+      "of round trips: check the cable and switch port of this machine;" },
+    /* The node had not started yet. */
+    { { { 1, 2, PATH_CUT, SERVING_MS } }, 0, "" },
+    /* An unknown node, an unknown kind, and the reporter itself. */
+    { { { 1, 9, PATH_LOSS, 0 },
+        { 1, 2, PATH_N_FAULTS, 0 },
+        { 1, 1, PATH_LOSS, 0 } },
+      0,
+      "" },
+};
+
+static void append(const char *warning, void *context)
+{
+    struct errmsg *text = context;
+    const struct errmsg before = *text;
+
+    errmsg_set(text, "%s%s;", before.text, warning);
+}
+
+START_TEST(faults_are_grouped_by_their_likely_cause)
+{
+    struct cluster_node places[N_NODES] = { 0 };
+    struct node_status nodes[N_NODES] = { 0 };
+    struct link_faults faults[N_NODES + 1] = { 0 };
+    Gabion__NodeStatsReply replies[N_NODES];
+    struct cluster_map map = { .nodes = places, .n_nodes = N_NODES };
+    const struct cluster_status status = { .map = &map,
+                                           .nodes = nodes,
+                                           .own_faults = &faults[HERE] };
+    struct errmsg warnings = { "" };
+
+    for (size_t i = 0; cases[_i].faults[i].to != 0; i++) {
+        struct link_faults *own = &faults[cases[_i].faults[i].from];
+
+        own->messages[i] =
+            (Gabion__LinkFault){ .node = cases[_i].faults[i].to,
+                                 .kind = cases[_i].faults[i].kind,
+                                 .age_ms = cases[_i].faults[i].age_ms,
+                                 .loss_percent = 9 };
+        own->list[own->n++] = &own->messages[i];
+    }
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        places[i].id = i + 1;
+        replies[i] =
+            (Gabion__NodeStatsReply){ .serving_ms = SERVING_MS,
+                                      .link_fault = faults[i + 1].list,
+                                      .n_link_fault = faults[i + 1].n };
+        nodes[i].reply = &replies[i];
+    }
+    status_links_warn(&status, append, &warnings);
+    ck_assert_str_eq(warnings.text, cases[_i].warnings);
+    ck_assert_uint_eq(status_links_count(&status), cases[_i].n_links);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("status_links");
+    TCase *tc = tcase_create("status_links");
+
+    tcase_add_loop_test(tc, faults_are_grouped_by_their_likely_cause, 0,
+                        sizeof cases / sizeof *cases);
+    suite_add_tcase(suite, tc);
+    return run_suite(suite);
+}
