@@ -1,6 +1,7 @@
 """Measure Gabion beside GlusterFS and libfuse's passthrough_ll, and print a table.
 
 The systems take turns in each round, each time with a new, empty filesystem.
+'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
 """
 import argparse
 import resource
