@@ -18,9 +18,9 @@ build_previous() {
     # The build outlasts this test, so it must not use the python3 in $work.
     [ -e "$source/build/build.ninja" ] ||
         PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
-    local programs=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
-    [ ! -d "$source/gateway" ] || programs+=(gateway/gabion-s3)
-    ninja -C "$source/build" --quiet "${programs[@]}"
+    local targets=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
+    [ ! -d "$source/gateway" ] || targets+=(gateway/gabion-s3)
+    ninja -C "$source/build" --quiet "${targets[@]}"
     local rc=$?
     exec 201>&-
     old=$source/build

@@ -11,7 +11,7 @@ class Edits(s3test.TestCase):
     def bodies(self, key):
         """Of all versions, newest first, listed one per page."""
         pages = self.second.get_paginator("list_object_versions").paginate(
-            Bucket=self.bucket, Prefix=key, MaxKeys=1)
+            Bucket=self.bucket, Prefix=key, MaxKeys=1, PaginationConfig={"MaxItems": 10})
         return [self.get(key, VersionId=entry["VersionId"])
                 for page in pages for entry in page.get("Versions", [])]
 
