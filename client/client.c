@@ -620,6 +620,13 @@ int fs_agreed_time(struct client *client, int64_t *ret_ns)
     return agreed_time_get(map_watch_time(client->watch), ret_ns);
 }
 
+int fs_agreed_time_cached(struct client *client, int64_t *ret_ns)
+{
+    int rc = agreed_time_get(map_watch_time(client->watch), ret_ns);
+
+    return rc == 0 ? 0 : fs_agreed_time(client, ret_ns);
+}
+
 int fs_connect(const struct client_config *config,
                bool (*is_interrupted)(void),
                struct client **ret_client,

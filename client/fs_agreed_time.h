@@ -14,3 +14,7 @@ struct client;
  *
  * Errors: -EAGAIN  There is no agreement: delete nothing, and retry later. */
 MUST_CHECK int fs_agreed_time(struct client *client, int64_t *ret_ns);
+
+/* As fs_agreed_time(), but it measures and blocks only if the last periodic
+ * measurement has left no agreed time. For the path of a request. */
+MUST_CHECK int fs_agreed_time_cached(struct client *client, int64_t *ret_ns);

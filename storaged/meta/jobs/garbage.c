@@ -16,6 +16,7 @@
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/hold_expiry.h"
 #include "storaged/meta/jobs/loans.h"
+#include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Most changes wake the collector. One pass serves all of this period. */
@@ -71,6 +72,7 @@ struct garbage {
     size_t waiting_index;        /* this pass's position in `waiting` */
 
     struct hold_expiry holds;
+    int64_t retention_wait_ms; /* from retention_expiry_run() */
     struct loans_schedule loans;
     int64_t loans_wait_ms; /* the result of the last loans_collect() */
 
@@ -512,6 +514,10 @@ static int pass(struct garbage *garbage)
     if (rc == 0) {
         rc = hold_expiry_run(&garbage->holds, garbage->config.shard);
     }
+    if (rc == 0) {
+        rc = retention_expiry_run(garbage->config.shard, garbage->config.time,
+                                  &garbage->retention_wait_ms);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -571,9 +577,10 @@ static int64_t garbage_step(void *context)
     if (rc < 0) {
         return GARBAGE_BACK_OFF_MAX_MS;
     }
-    return earlier(garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
-                                            : next_retry_ms(garbage),
-                   earlier(garbage->loans_wait_ms, garbage->holds.wait_ms));
+    return earlier(
+        garbage->has_unconfirmed ? GARBAGE_PERIOD_MS : next_retry_ms(garbage),
+        earlier(garbage->loans_wait_ms,
+                earlier(garbage->holds.wait_ms, garbage->retention_wait_ms)));
 }
 
 /* --------------------------------------------------------------- lifecycle */

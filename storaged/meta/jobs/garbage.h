@@ -36,9 +36,10 @@
 struct garbage;
 
 struct garbage_config {
-    struct shard *shard;     /* borrowed */
-    struct rpc_client *rpc;  /* borrowed */
-    struct cluster_map *map; /* reference-counted: initial map */
+    struct shard *shard;      /* borrowed */
+    struct agreed_time *time; /* borrowed; NULL: the local clock */
+    struct rpc_client *rpc;   /* borrowed */
+    struct cluster_map *map;  /* reference-counted: initial map */
     /* borrowed: provides the newest map; NULL: always use `map` */
     const struct cluster_view *view;
     int64_t (*real_ns)(void); /* timestamps the collector's ops */

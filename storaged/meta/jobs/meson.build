@@ -13,6 +13,7 @@ storaged_sources += files(
   'busy_files.c',
   'reaper.c',
   'replica_compare.c',
+  'retention_expiry.c',
   'rewrite_plan.c',
   'rewriter.c',
   'sparse_objects.c',

@@ -409,6 +409,7 @@ static int jobs_new(struct meta_service *service,
     struct reaper_config reaper = { service->shard, service->sessions, real_ns,
                                     serves, service };
     struct garbage_config garbage = { .shard = service->shard,
+                                      .time = config->time,
                                       .rpc = config->rpc,
                                       .map = config->map,
                                       .view = config->view,
@@ -475,9 +476,9 @@ static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,        service->sessions, service->admission,
-        config->txns,          service->recall,   service->shared_leases,
-        service->lease_service
+        service->shard,         config->time,          service->sessions,
+        service->admission,     config->txns,          service->recall,
+        service->shared_leases, service->lease_service
     };
 
     return meta_submit_new(&submit, &service->submit);

@@ -10,6 +10,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/session_limits.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -338,7 +339,8 @@ static void submit_done(struct shard_request *request)
 /* ------------------------------------------------------------------ serving */
 
 /* Set the fields that the leader decides: each op waits for the previous one,
- * a contended lease is not granted, and a deadlock between leases ends. */
+ * a contended lease is not granted, retention follows the agreed time, and a
+ * deadlock between leases ends. */
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
@@ -350,6 +352,9 @@ static void complete(struct meta_submit *submit,
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
                 recall_is_contended(submit->config.recall, op->take_lease->ino);
+        } else if (op->body_case == GABION__OP__BODY_SET_RETENTION) {
+            op->set_retention->agreed_ms =
+                retention_expiry_now_ms(submit->config.time);
         }
     }
 }

@@ -26,6 +26,7 @@ struct meta_submit;
 /* All pointers are borrowed. */
 struct meta_submit_config {
     struct shard *shard;
+    struct agreed_time *time; /* borrowed; NULL: the local clock */
     struct sessions *sessions;
     struct meta_admission *admission;
     struct txn_runner *txns;

@@ -1,0 +1,55 @@
+#include "storaged/meta/jobs/retention_expiry.h"
+
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "proto/time/agreed_time.h"
+#include "storaged/meta/query/meta_read_retention.h"
+#include "storaged/meta/shard/shard.h"
+
+#define RUN_MS 1000
+
+/* The agreed time may step, or come back after a disagreement. */
+#define WAIT_MS_MAX 10000
+
+int64_t retention_expiry_now_ms(struct agreed_time *time)
+{
+    int64_t now_ns;
+
+    return agreed_time_get(time, &now_ns) == 0 ? MAX(now_ns / 1000000, 0) : 0;
+}
+
+static int read_end(struct shard *shard, int64_t *ret_until_ms)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_retention_end(reader, ret_until_ms);
+        shard_reader_release(shard, reader);
+    }
+    return rc;
+}
+
+int retention_expiry_run(struct shard *shard,
+                         struct agreed_time *time,
+                         int64_t *ret_wait_ms)
+{
+    Gabion__EndRetention op = GABION__END_RETENTION__INIT;
+    int64_t stop_ms = clock_mono_ms() + RUN_MS;
+    int64_t until_ms = 0;
+    int rc = read_end(shard, &until_ms);
+
+    op.agreed_ms = retention_expiry_now_ms(time);
+    while (rc == 0 && until_ms != 0 && until_ms <= op.agreed_ms &&
+           clock_mono_ms() < stop_ms) {
+        rc = shard_run_op(shard, clock_real_ns(),
+                          GABION__OP__BODY_END_RETENTION, &op);
+        if (rc == 0) {
+            rc = read_end(shard, &until_ms);
+        }
+    }
+    *ret_wait_ms =
+        until_ms != 0 ? MIN(MAX(until_ms - op.agreed_ms, 0), WAIT_MS_MAX) : -1;
+    return rc;
+}
