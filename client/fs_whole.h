@@ -437,6 +437,12 @@ MUST_CHECK int fs_whole_lock(struct client *client,
                              uint64_t slot,
                              struct fs_mutex **ret_mutex);
 
+/* As fs_whole_lock(), without waiting. Errors: also -EBUSY */
+MUST_CHECK int fs_whole_try_lock(struct client *client,
+                                 uint64_t directory,
+                                 uint64_t slot,
+                                 struct fs_mutex **ret_mutex);
+
 /* Release and free the mutex. A failed release is retried in the background.
  * NULL is allowed. */
 void fs_whole_unlock(struct fs_mutex *mutex);

@@ -7,6 +7,7 @@
 
 #include "client/fs_whole.h"
 #include "gateway/auth/users.h"
+#include "gateway/lifecycle/lifecycle.h"
 #include "gateway/memory.h"
 #include "gateway/multipart/expiry.h"
 #include "gateway/store/store.h"
@@ -77,6 +78,10 @@ int backend_new(const struct gateway_options *options,
         rc = upload_expiry_start(backend->store, options->upload_expiry_ms,
                                  &backend->expiry);
     }
+    if (rc == 0) {
+        rc = lifecycle_start(backend->store, options->lifecycle_day_ms,
+                             &backend->lifecycle);
+    }
     if (rc != 0) {
         goto fail;
     }
@@ -93,6 +98,7 @@ fail:
 void backend_free(struct backend *backend)
 {
     if (backend != NULL) {
+        lifecycle_stop(backend->lifecycle);
         upload_expiry_stop(backend->expiry);
         store_free(backend->store);
         users_free(backend->users);

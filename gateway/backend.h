@@ -15,6 +15,7 @@ struct backend {
     struct users *users;
     struct store *store;
     struct upload_expiry *expiry;
+    struct lifecycle *lifecycle;
     struct client_load *load; /* of the S3 requests */
 };
 

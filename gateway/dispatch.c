@@ -8,6 +8,8 @@
 #include "gateway/auth/users.h"
 #include "gateway/bucket/handlers.h"
 #include "gateway/http/connection.h"
+#include "gateway/lifecycle/handlers.h"
+#include "gateway/lock/handlers.h"
 #include "gateway/multipart/handlers.h"
 #include "gateway/object/handlers.h"
 #include "gateway/protocol/route.h"
@@ -28,6 +30,13 @@ static s3_handler *const handlers[S3_OP_COUNT] = {
     [S3_OP_POST_OBJECT] = handle_post_object,
     [S3_OP_GET_BUCKET_VERSIONING] = handle_get_bucket_versioning,
     [S3_OP_PUT_BUCKET_VERSIONING] = handle_put_bucket_versioning,
+    [S3_OP_GET_OBJECT_LOCK_CONFIGURATION] =
+        handle_get_object_lock_configuration,
+    [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] =
+        handle_put_object_lock_configuration,
+    [S3_OP_GET_BUCKET_LIFECYCLE] = handle_get_bucket_lifecycle,
+    [S3_OP_PUT_BUCKET_LIFECYCLE] = handle_put_bucket_lifecycle,
+    [S3_OP_DELETE_BUCKET_LIFECYCLE] = handle_delete_bucket_lifecycle,
     [S3_OP_GET_BUCKET_TAGGING] = handle_get_bucket_tagging,
     [S3_OP_PUT_BUCKET_TAGGING] = handle_put_bucket_tagging,
     [S3_OP_DELETE_BUCKET_TAGGING] = handle_delete_bucket_tagging,
@@ -63,6 +72,10 @@ static s3_handler *const handlers[S3_OP_COUNT] = {
     [S3_OP_DELETE_OBJECT_TAGGING] = handle_delete_object_tagging,
     [S3_OP_GET_OBJECT_ACL] = handle_get_object_acl,
     [S3_OP_PUT_OBJECT_ACL] = handle_put_object_acl,
+    [S3_OP_GET_OBJECT_RETENTION] = handle_get_object_retention,
+    [S3_OP_PUT_OBJECT_RETENTION] = handle_put_object_retention,
+    [S3_OP_GET_OBJECT_LEGAL_HOLD] = handle_get_object_legal_hold,
+    [S3_OP_PUT_OBJECT_LEGAL_HOLD] = handle_put_object_legal_hold,
     [S3_OP_CREATE_MULTIPART_UPLOAD] = handle_create_multipart_upload,
     [S3_OP_UPLOAD_PART] = handle_upload_part,
     [S3_OP_UPLOAD_PART_COPY] = handle_upload_part_copy,

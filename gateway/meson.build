@@ -14,9 +14,11 @@ subdir('protocol')
 subdir('auth')
 subdir('store')
 subdir('access')
+subdir('lock')
 subdir('object')
 subdir('bucket')
 subdir('multipart')
+subdir('lifecycle')
 
 gateway_lib = static_library('gateway', gateway_sources,
   dependencies: [client, expat, jansson, microhttpd, openssl])

@@ -26,6 +26,7 @@ static const struct gateway_options defaults = {
     .idle_timeout_ms = 60000,
     .shutdown_timeout_ms = 30000,
     .upload_expiry_ms = INT64_C(7) * 86400 * 1000,
+    .lifecycle_day_ms = INT64_C(86400) * 1000,
     .log_level = LOG_INFO,
 };
 
@@ -179,6 +180,7 @@ SETTER(timeout_ms, parse_time)
 SETTER(idle_timeout_ms, parse_time)
 SETTER(shutdown_timeout_ms, parse_time)
 SETTER(upload_expiry_ms, parse_time)
+SETTER(lifecycle_day_ms, parse_time)
 SETTER(log_level, parse_level)
 
 /* The nodes are written as in the source of a mount, whose ":/" may be left
@@ -226,6 +228,7 @@ static const struct config_key keys[] = {
     { "s3", "idle_timeout", set_idle_timeout_ms },
     { "s3", "shutdown_timeout", set_shutdown_timeout_ms },
     { "s3", "upload_expiry", set_upload_expiry_ms },
+    { "s3", "lifecycle_day", set_lifecycle_day_ms },
     { "s3", "log_level", set_log_level },
 };
 

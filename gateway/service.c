@@ -136,6 +136,7 @@ static enum s3_error serve_s3(struct service *service,
         options->region != NULL ? options->region : DEFAULT_REGION;
     request->users = backend->users;
     request->store = backend->store;
+    request->lifecycle = backend->lifecycle;
     return dispatch(request, options, &service->connections, &service->memory);
 }
 

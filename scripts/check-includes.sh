@@ -10,7 +10,7 @@ bad=0
 shared=(common common/{config,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock} client client/whole)
 mount=(fusefs/ops fusefs)
-gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gateway)
+gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/{db,copy,slots,apply,query,check,shard,session,txn,heal,jobs,planner,service}

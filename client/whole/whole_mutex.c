@@ -54,10 +54,11 @@ static void free_mutex(struct fs_mutex *mutex)
     free(mutex);
 }
 
-int fs_whole_lock(struct client *client,
-                  uint64_t directory,
-                  uint64_t slot,
-                  struct fs_mutex **ret_mutex)
+static int acquire(struct client *client,
+                   uint64_t directory,
+                   uint64_t slot,
+                   bool waits,
+                   struct fs_mutex **ret_mutex)
 {
     struct fs_mutex *mutex = calloc(1, sizeof *mutex);
     struct file_lock_grant unused;
@@ -78,7 +79,7 @@ int fs_whole_lock(struct client *client,
     lock->first = slot & INT64_MAX;
     lock->last = lock->first;
     rc = file_locks_set(client->locks, lock, &mutex->holder, &unused);
-    if (rc == -EBUSY) {
+    if (rc == -EBUSY && waits) {
         rc = await_lock(mutex);
     }
     if (rc != 0) {
@@ -87,6 +88,22 @@ int fs_whole_lock(struct client *client,
     }
     *ret_mutex = mutex;
     return 0;
+}
+
+int fs_whole_lock(struct client *client,
+                  uint64_t directory,
+                  uint64_t slot,
+                  struct fs_mutex **ret_mutex)
+{
+    return acquire(client, directory, slot, true, ret_mutex);
+}
+
+int fs_whole_try_lock(struct client *client,
+                      uint64_t directory,
+                      uint64_t slot,
+                      struct fs_mutex **ret_mutex)
+{
+    return acquire(client, directory, slot, false, ret_mutex);
 }
 
 /* Closing alone would do, but delays the directory's other locks meanwhile. */

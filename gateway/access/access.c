@@ -108,6 +108,8 @@ static enum s3_error check_request(struct s3_request *request,
     }
     /* The handler repeats these queries once it has the objects. */
     query.is_preliminary = action->scope == ACTION_ON_OBJECT ||
+                           request->operation == S3_OP_PUT_OBJECT_RETENTION ||
+                           request->operation == S3_OP_PUT_OBJECT_LEGAL_HOLD ||
                            strcmp(action->name, "s3:PutObject") == 0;
     return check(&query);
 }
@@ -309,6 +311,17 @@ enum s3_error access_update_object(struct s3_request *request,
     return error;
 }
 
+bool access_allows(struct s3_request *request,
+                   enum s3_operation operation,
+                   struct object_name name,
+                   const Gabion__S3__Object *record)
+{
+    struct query query = object_query(request, name);
+
+    query.object = record;
+    return decide_as(query, operation) == DECISION_ALLOWED;
+}
+
 enum s3_error access_check_delete(struct s3_request *request,
                                   struct object_name name)
 {
@@ -354,6 +367,12 @@ static enum s3_error check_new_object(struct s3_request *request,
          decide_as(query, S3_OP_PUT_OBJECT_ACL) == DECISION_DENIED) ||
         (put->record->n_tags > 0 &&
          decide_as(query, S3_OP_PUT_OBJECT_TAGGING) == DECISION_DENIED)) {
+        return S3_ACCESS_DENIED;
+    }
+    if ((put->retention.mode != FS_RETENTION_NONE &&
+         decide_as(query, S3_OP_PUT_OBJECT_RETENTION) != DECISION_ALLOWED) ||
+        (put->retention.hold != FS_HOLD_UNSET &&
+         decide_as(query, S3_OP_PUT_OBJECT_LEGAL_HOLD) != DECISION_ALLOWED)) {
         return S3_ACCESS_DENIED;
     }
     query.object = NULL;

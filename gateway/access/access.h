@@ -48,6 +48,13 @@ MUST_CHECK enum s3_error access_update_object(struct s3_request *request,
                                               void *context,
                                               struct object *ret_object);
 
+/* Whether the user may also carry out another operation on an object. `record`
+ * may be NULL unless the action is ACTION_ON_OBJECT. */
+bool access_allows(struct s3_request *request,
+                   enum s3_operation operation,
+                   struct object_name name,
+                   const Gabion__S3__Object *record);
+
 /* Authorize the deletion of one key or version by DeleteObjects. */
 MUST_CHECK enum s3_error access_check_delete(struct s3_request *request,
                                              struct object_name name);

@@ -27,6 +27,16 @@ static const struct action actions[S3_OP_COUNT] = {
     [S3_OP_GET_BUCKET_VERSIONING] = READS("GetBucketVersioning", BUCKET, NONE),
     [S3_OP_PUT_BUCKET_VERSIONING] =
         CHANGES("PutBucketVersioning", BUCKET, NONE),
+    [S3_OP_GET_OBJECT_LOCK_CONFIGURATION] =
+        READS("GetBucketObjectLockConfiguration", BUCKET, NONE),
+    [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] =
+        CHANGES("PutBucketObjectLockConfiguration", BUCKET, NONE),
+    [S3_OP_GET_BUCKET_LIFECYCLE] =
+        READS("GetLifecycleConfiguration", BUCKET, NONE),
+    [S3_OP_PUT_BUCKET_LIFECYCLE] =
+        CHANGES("PutLifecycleConfiguration", BUCKET, NONE),
+    [S3_OP_DELETE_BUCKET_LIFECYCLE] =
+        CHANGES("PutLifecycleConfiguration", BUCKET, NONE),
     [S3_OP_GET_BUCKET_TAGGING] = READS("GetBucketTagging", BUCKET, NONE),
     [S3_OP_PUT_BUCKET_TAGGING] = CHANGES("PutBucketTagging", BUCKET, NONE),
     [S3_OP_DELETE_BUCKET_TAGGING] = CHANGES("PutBucketTagging", BUCKET, NONE),
@@ -79,6 +89,14 @@ static const struct action actions[S3_OP_COUNT] = {
         CHANGES("DeleteObjectTagging", OBJECT, NONE),
     [S3_OP_GET_OBJECT_ACL] = READS("GetObjectAcl", OBJECT, READ_ACP),
     [S3_OP_PUT_OBJECT_ACL] = CHANGES("PutObjectAcl", OBJECT, WRITE_ACP),
+
+    /* The owner of an object may not lock it in another user's bucket. */
+    [S3_OP_GET_OBJECT_RETENTION] = READS("GetObjectRetention", OBJECT, NONE),
+    [S3_OP_PUT_OBJECT_RETENTION] = CHANGES("PutObjectRetention", KEY, NONE),
+    [S3_OP_GET_OBJECT_LEGAL_HOLD] = READS("GetObjectLegalHold", OBJECT, NONE),
+    [S3_OP_PUT_OBJECT_LEGAL_HOLD] = CHANGES("PutObjectLegalHold", KEY, NONE),
+    [S3_OP_BYPASS_GOVERNANCE_RETENTION] =
+        CHANGES("BypassGovernanceRetention", KEY, NONE),
 };
 
 static const struct action version_actions[S3_OP_COUNT] = {
@@ -94,25 +112,24 @@ static const struct action version_actions[S3_OP_COUNT] = {
         CHANGES("DeleteObjectVersionTagging", OBJECT, NONE),
     [S3_OP_GET_OBJECT_ACL] = READS("GetObjectVersionAcl", OBJECT, READ_ACP),
     [S3_OP_PUT_OBJECT_ACL] = CHANGES("PutObjectVersionAcl", OBJECT, WRITE_ACP),
+    [S3_OP_GET_OBJECT_RETENTION] = READS("GetObjectRetention", OBJECT, NONE),
+    [S3_OP_PUT_OBJECT_RETENTION] = CHANGES("PutObjectRetention", KEY, NONE),
+    [S3_OP_GET_OBJECT_LEGAL_HOLD] = READS("GetObjectLegalHold", OBJECT, NONE),
+    [S3_OP_PUT_OBJECT_LEGAL_HOLD] = CHANGES("PutObjectLegalHold", KEY, NONE),
 };
 
 /* Their operations are refused, whatever a policy allows. */
 static const char *const unimplemented[] = {
-    "s3:BypassGovernanceRetention",
     "s3:DeleteBucketWebsite",
     "s3:GetAccelerateConfiguration",
     "s3:GetAnalyticsConfiguration",
     "s3:GetBucketLogging",
     "s3:GetBucketNotification",
-    "s3:GetBucketObjectLockConfiguration",
     "s3:GetBucketRequestPayment",
     "s3:GetBucketWebsite",
     "s3:GetIntelligentTieringConfiguration",
     "s3:GetInventoryConfiguration",
-    "s3:GetLifecycleConfiguration",
     "s3:GetMetricsConfiguration",
-    "s3:GetObjectLegalHold",
-    "s3:GetObjectRetention",
     "s3:GetObjectTorrent",
     "s3:GetObjectVersionForReplication",
     "s3:GetObjectVersionTorrent",
@@ -122,15 +139,11 @@ static const char *const unimplemented[] = {
     "s3:PutAnalyticsConfiguration",
     "s3:PutBucketLogging",
     "s3:PutBucketNotification",
-    "s3:PutBucketObjectLockConfiguration",
     "s3:PutBucketRequestPayment",
     "s3:PutBucketWebsite",
     "s3:PutIntelligentTieringConfiguration",
     "s3:PutInventoryConfiguration",
-    "s3:PutLifecycleConfiguration",
     "s3:PutMetricsConfiguration",
-    "s3:PutObjectLegalHold",
-    "s3:PutObjectRetention",
     "s3:PutReplicationConfiguration",
     "s3:ReplicateDelete",
     "s3:ReplicateObject",

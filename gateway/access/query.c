@@ -11,6 +11,7 @@
 #include "gateway/auth/users.h"
 #include "gateway/protocol/address.h"
 #include "gateway/protocol/date.h"
+#include "gateway/store/retention_names.h"
 
 /* Where the value of a condition key comes from. */
 enum source {
@@ -37,6 +38,7 @@ enum source {
     FROM_TAG,
     FROM_NEW_TAG,
     FROM_NEW_TAG_KEYS,
+    FROM_LOCK,
 };
 
 /* A name that ends in a slash is followed by the key of a tag. The name of a
@@ -81,6 +83,10 @@ static const struct condition_key condition_keys[] = {
     { "s3:x-amz-grant-full-control", FROM_OBJECT_HEADER, NULL },
     { "s3:x-amz-server-side-encryption", FROM_OBJECT_HEADER, NULL },
     { "s3:x-amz-storage-class", FROM_OBJECT_HEADER, NULL },
+    { "s3:object-lock-mode", FROM_LOCK, "mode" },
+    { "s3:object-lock-legal-hold", FROM_LOCK, "hold" },
+    { "s3:object-lock-retain-until-date", FROM_LOCK, "date" },
+    { "s3:object-lock-remaining-retention-days", FROM_LOCK, "days" },
     { "s3:ExistingObjectTag/", FROM_TAG, NULL },
     { "s3:RequestObjectTag/", FROM_NEW_TAG, NULL },
     { "s3:RequestObjectTagKeys", FROM_NEW_TAG_KEYS, NULL },
@@ -241,6 +247,30 @@ static const char *tag_value(const Gabion__S3__Object *object, const char *key)
     return NULL;
 }
 
+/* A property of the lock that the request sets, or NULL. */
+static const char *lock_value(const struct s3_request *request,
+                              const char *field)
+{
+    const struct fs_retention *lock = request->lock;
+    int64_t number;
+
+    if (lock == NULL) {
+        return NULL;
+    }
+    if (strcmp(field, "hold") == 0) {
+        return retention_hold_name(lock->hold);
+    }
+    if (lock->mode == FS_RETENTION_NONE || strcmp(field, "mode") == 0) {
+        return retention_mode_name(lock->mode);
+    }
+    number = lock->until_ms / MS_PER_S;
+    if (strcmp(field, "days") == 0) {
+        number =
+            (number - request->time_ns / NS_PER_S + S_PER_DAY - 1) / S_PER_DAY;
+    }
+    return arena_printf(request->arena, "%" PRId64, number);
+}
+
 /* The value of a key that has at most one, or NULL. */
 static const char *single_value(struct arena *arena,
                                 const struct query *query,
@@ -291,6 +321,8 @@ static const char *single_value(struct arena *arena,
     case FROM_HEADER:
     case FROM_OBJECT_HEADER:
         return s3_header(request, field);
+    case FROM_LOCK:
+        return lock_value(request, field);
     case FROM_TAG:
         return tag_value(query->object, name + strlen(key->name));
     case FROM_NEW_TAG:
@@ -315,6 +347,7 @@ static bool is_deferred(const struct query *query, enum source source)
         return query->is_preliminary;
     case FROM_NEW_TAG:
     case FROM_NEW_TAG_KEYS:
+    case FROM_LOCK:
         return query->is_preliminary || continues_upload;
     case FROM_OBJECT_HEADER:
         return continues_upload;

@@ -6,6 +6,7 @@
 #include "gateway/bucket/bucket_name.h"
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/location.h"
+#include "gateway/lock/bucket_lock.h"
 #include "gateway/protocol/reply.h"
 
 /* Decide the response for a name that is taken. As in S3, an owner may repeat
@@ -31,6 +32,8 @@ static enum s3_error check_existing(struct s3_request *request,
     }
     if (wanted->location[0] != '\0' || wanted->n_tags > 0 ||
         wanted->ownership != bucket->settings->ownership ||
+        (wanted->object_lock != NULL &&
+         bucket->settings->object_lock == NULL) ||
         strcmp(location_region(request, bucket), LOCATION_DEFAULT) != 0) {
         return S3_BUCKET_ALREADY_OWNED_BY_YOU;
     }
@@ -50,6 +53,9 @@ enum s3_error handle_create_bucket(struct s3_request *request)
                        defect);
     }
     error = access_new_bucket(request, settings, &properties);
+    if (error == S3_OK) {
+        error = bucket_lock_parse_new(request, settings);
+    }
     if (error == S3_OK) {
         error = location_read(request, settings);
     }

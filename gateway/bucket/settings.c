@@ -98,7 +98,11 @@ static enum s3_error set_versioning(struct s3_request *request,
 {
     const Gabion__S3__Bucket__Versioning *state = context;
 
-    (void)request;
+    if (bucket->settings->object_lock != NULL &&
+        *state != GABION__S3__BUCKET__VERSIONING__ENABLED) {
+        return s3_fail(request, S3_INVALID_BUCKET_STATE,
+                       "A bucket with object lock cannot suspend versioning.");
+    }
     bucket->settings->versioning = *state;
     return S3_OK;
 }

@@ -16,6 +16,7 @@
 #include "gateway/multipart/handlers.h"
 #include "gateway/multipart/manifest.h"
 #include "gateway/multipart/totals.h"
+#include "gateway/object/expiration.h"
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/content.h"
@@ -154,6 +155,9 @@ static enum s3_error make_object(struct completion *completion,
             .mode = upload->record->mode,
             .uid = upload->info.uid,
             .gid = upload->info.gid,
+            .retention = { .mode = upload->record->lock_mode,
+                           .hold = upload->record->legal_hold,
+                           .until_ms = upload->record->lock_until_ms },
         };
 
         error = assemble(completion, upload, &put);
@@ -182,6 +186,7 @@ static enum s3_error complete(struct completion *completion)
         metadata_withdraw_version(request);
     }
     if (error == S3_OK) {
+        expiration_reply(request, &completion->object, upload.record->object);
         rc = upload_end(request->store->client, &upload);
     }
     fs_whole_unlock(mutex);

@@ -1,6 +1,7 @@
 /* CreateMultipartUpload and AbortMultipartUpload. */
 #include "gateway/multipart/handlers.h"
 #include "gateway/multipart/upload.h"
+#include "gateway/object/expiration.h"
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/key.h"
@@ -48,6 +49,7 @@ static enum s3_error reply_created(struct s3_request *request,
         http_set_header(request->http, "x-amz-checksum-type",
                         s3_checksum_type_name(content->checksum_type));
     }
+    expiration_reply_upload(request, request->time_ns);
     upload_id_format(id, text);
     xml_begin(&xml, request->arena, "InitiateMultipartUploadResult");
     xml_add(&xml, "Bucket", request->bucket->name);

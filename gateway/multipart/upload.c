@@ -116,6 +116,9 @@ static struct fs_annotation encode_record(const struct s3_request *request,
     record.initiator = request->user != NULL ? request->user->id : 0;
     record.initiated_ns = request->time_ns;
     record.mode = put->mode;
+    record.lock_mode = put->retention.mode;
+    record.lock_until_ms = put->retention.until_ms;
+    record.legal_hold = put->retention.hold;
     annotation.upload = &record;
     return annotation_encode(request->arena, &annotation);
 }

@@ -4,6 +4,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/object/copy_source.h"
+#include "gateway/object/expiration.h"
 #include "gateway/object/handlers.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/tags.h"
@@ -62,7 +63,8 @@ static bool is_pointless(const struct s3_request *request,
     return source->bucket->info.ino == request->bucket->info.ino &&
            strcmp(source->key, request->key) == 0 &&
            source->version_id == NULL && !copy->replaces_headers &&
-           !copy->replaces_tags && copy->algorithm == S3_CHECKSUM_NONE &&
+           !copy->replaces_tags && !fs_retention_is_set(&copy->put.retention) &&
+           copy->algorithm == S3_CHECKSUM_NONE &&
            s3_header(request, "x-amz-storage-class") == NULL &&
            !copy->put.encrypts;
 }
@@ -175,5 +177,9 @@ enum s3_error handle_copy_object(struct s3_request *request)
         error = put_commit(request, &copy.put, &object);
     }
     metadata_withdraw_version(request);
-    return error != S3_OK ? error : reply(request, &object);
+    if (error != S3_OK) {
+        return error;
+    }
+    expiration_reply(request, &object, copy.put.record);
+    return reply(request, &object);
 }

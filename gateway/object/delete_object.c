@@ -4,6 +4,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
+#include "gateway/lock/lock_fields.h"
 #include "gateway/object/handlers.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
@@ -41,6 +42,8 @@ enum s3_error handle_delete_object(struct s3_request *request)
     struct deletion deletion = {
         .name = object_name_of(request),
         .owner = access_new_owner(request, request->key),
+        .bypasses_governance =
+            lock_fields_bypasses(request, object_name_of(request)),
     };
     enum s3_error error =
         parse_condition(request, s3_header(request, "if-match"),
@@ -85,6 +88,7 @@ static enum s3_error parse_object(struct s3_request *request,
     *ret_deletion = (struct deletion){
         .name = name,
         .owner = access_new_owner(request, name.key),
+        .bypasses_governance = lock_fields_bypasses(request, name),
         .error = access_check_delete(request, name),
     };
     return parse_condition(

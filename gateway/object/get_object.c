@@ -6,6 +6,8 @@
 
 #include "gateway/access/access.h"
 #include "gateway/auth/users.h"
+#include "gateway/lock/lock_fields.h"
+#include "gateway/object/expiration.h"
 #include "gateway/object/handlers.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/precondition.h"
@@ -146,6 +148,8 @@ static void set_headers(const struct download *download)
 
     set_validators(request, object);
     metadata_reply_headers(request, object);
+    lock_fields_reply(request, object);
+    expiration_reply(request, object, object->record);
     metadata_reply_encryption(request, object->info.policy);
     apply_overrides(request);
     http_set_header(request->http, "Accept-Ranges", "bytes");

@@ -5,6 +5,7 @@ gateway_sources += files(
   'copy_object.c',
   'copy_source.c',
   'delete_object.c',
+  'expiration.c',
   'get_object.c',
   'metadata.c',
   'object_tagging.c',

@@ -7,6 +7,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/http/text.h"
+#include "gateway/lock/lock_fields.h"
 #include "gateway/object/content_type.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/date.h"
@@ -193,6 +194,9 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
                        "The only storage class is " METADATA_STORAGE_CLASS ".");
     }
     error = key_check(request, request->key);
+    if (error == S3_OK) {
+        error = lock_fields_parse_put(request, ret_put);
+    }
     return error != S3_OK ? error : parse_encryption(request, ret_put);
 }
 

@@ -4,6 +4,7 @@
 
 #include "gateway/auth/payload.h"
 #include "gateway/object/body.h"
+#include "gateway/object/expiration.h"
 #include "gateway/object/handlers.h"
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/encoding.h"
@@ -33,6 +34,7 @@ static enum s3_error upload(struct s3_request *request,
     }
     http_set_header(request->http, "ETag", ret_object->etag);
     metadata_reply_new_version(request, ret_object);
+    expiration_reply(request, ret_object, put.record);
     metadata_reply_checksum(request, &ret_object->checksum);
     metadata_reply_checksum_type(request, ret_object);
     return S3_OK;

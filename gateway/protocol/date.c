@@ -81,18 +81,58 @@ static bool has_shape(const char *text, const char *shape)
     return true;
 }
 
+/* Parse all but the zone, and return that, or NULL if `text` is invalid. */
+static const char *parse_iso_fields(const char *text,
+                                    struct tm *fields,
+                                    int *ret_ms)
+{
+    const char *end = NULL;
+
+    *ret_ms = 0;
+    if (has_shape(text, "00000000T000000Z")) {
+        end = strptime(text, "%Y%m%dT%H%M%S", fields);
+    } else if (has_shape(text, "0000-00-00T00:00:00")) {
+        end = strptime(text, "%Y-%m-%dT%H:%M:%S", fields);
+    }
+    if (end != NULL && has_shape(end, ".0")) {
+        for (int weight = 100; has_shape(++end, "0"); weight /= 10) {
+            *ret_ms += (*end - '0') * weight;
+        }
+    }
+    return end;
+}
+
 bool date_parse_iso(const char *text, int64_t *ret_time_s)
 {
     struct tm fields = { 0 };
-    const char *end = NULL;
+    int ms;
+    const char *zone = parse_iso_fields(text, &fields, &ms);
 
-    if (has_shape(text, "00000000T000000Z")) {
-        end = strptime(text, "%Y%m%dT%H%M%S", &fields);
-    } else if (has_shape(text, "0000-00-00T00:00:00")) {
-        end = strptime(text, "%Y-%m-%dT%H:%M:%S", &fields);
+    return zone != NULL && strcmp(zone, "Z") == 0 && join(fields, ret_time_s);
+}
+
+char *date_format_iso_ms(struct arena *arena, int64_t time_ms)
+{
+    time_t seconds = time_ms / MS_PER_S;
+    char text[DATE_SIZE] = "";
+    struct tm utc = { 0 };
+
+    (void)gmtime_r(&seconds, &utc);
+    (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &utc);
+    return arena_printf(arena, "%s.%03dZ", text, (int)(time_ms % MS_PER_S));
+}
+
+bool date_parse_iso_ms(const char *text, int64_t *ret_time_ms)
+{
+    struct tm fields = { 0 };
+    int64_t time_s;
+    int ms;
+    const char *zone = parse_iso_fields(text, &fields, &ms);
+    const char *end = zone != NULL ? strptime(zone, "%z", &fields) : NULL;
+
+    if (end == NULL || *end != '\0' || !join(fields, &time_s)) {
+        return false;
     }
-    if (end != NULL && has_shape(end, ".0")) {
-        end += 1 + strspn(end + 1, "0123456789");
-    }
-    return end != NULL && strcmp(end, "Z") == 0 && join(fields, ret_time_s);
+    *ret_time_ms = time_s * MS_PER_S + ms;
+    return true;
 }

@@ -6,7 +6,9 @@
 
 #include "gateway/http/arena.h"
 
-#define NS_PER_S INT64_C(1000000000)
+#define NS_PER_S  INT64_C(1000000000)
+#define MS_PER_S  INT64_C(1000)
+#define S_PER_DAY INT64_C(86400)
 
 /* Format for a header: "Sun, 06 Nov 1994 08:49:37 GMT". */
 char *date_format_http(struct arena *arena, int64_t time_ns);
@@ -22,3 +24,8 @@ bool date_parse_http(const char *text, int64_t *ret_time_s);
 /* Parse "19941106T084937Z", or "1994-11-06T08:49:37Z" with an optional fraction
  * of a second, which is ignored. Returns false if `text` is invalid. */
 bool date_parse_iso(const char *text, int64_t *ret_time_s);
+
+/* The ISO formats with milliseconds, for dates up to the year 9999. The parser
+ * also accepts an offset such as "+01:00". `time_ms` must not be negative. */
+char *date_format_iso_ms(struct arena *arena, int64_t time_ms);
+bool date_parse_iso_ms(const char *text, int64_t *ret_time_ms);

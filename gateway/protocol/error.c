@@ -90,6 +90,8 @@ static const struct s3_error_info errors[S3_ERROR_COUNT] = {
     [S3_INVALID_RANGE] = { "InvalidRange", 416,
                            "The requested range is not satisfiable." },
     [S3_INVALID_REQUEST] = { "InvalidRequest", 400, "The request is invalid." },
+    [S3_INVALID_RETENTION_PERIOD] = { "InvalidRetentionPeriod", 400,
+                                      "The retention period is not valid." },
     [S3_INVALID_STORAGE_CLASS] = { "InvalidStorageClass", 400,
                                    "The storage class is invalid." },
     [S3_INVALID_TAG] = { "InvalidTag", 400, "A tag is invalid." },
@@ -143,6 +145,14 @@ static const struct s3_error_info errors[S3_ERROR_COUNT] = {
                                         "configuration." },
     [S3_NO_SUCH_KEY] = { "NoSuchKey", 404,
                          "The specified key does not exist." },
+    [S3_NO_SUCH_LIFECYCLE_CONFIGURATION] = { "NoSuchLifecycleConfiguration",
+                                             404,
+                                             "The bucket has no lifecycle "
+                                             "rules." },
+    [S3_NO_SUCH_OBJECT_LOCK_CONFIGURATION] = { "NoSuchObjectLockConfiguration",
+                                               404,
+                                               "The version has no such "
+                                               "lock." },
     [S3_NO_SUCH_PUBLIC_ACCESS_BLOCK_CONFIGURATION] = { "NoSuchPublicAccessBlock"
                                                        "Configuration",
                                                        404,
@@ -156,6 +166,11 @@ static const struct s3_error_info errors[S3_ERROR_COUNT] = {
     [S3_NOT_IMPLEMENTED] = { "NotImplemented", 501,
                              "This operation is not implemented." },
     [S3_NOT_MODIFIED] = { "NotModified", 304, "Not Modified" },
+    [S3_OBJECT_LOCK_CONFIGURATION_NOT_FOUND] = { "ObjectLockConfigurationNotFou"
+                                                 "ndError",
+                                                 404,
+                                                 "The bucket does not have "
+                                                 "object lock." },
     [S3_OPERATION_ABORTED] = { "OperationAborted", 409,
                                "A conflicting operation is in progress. Try "
                                "again." },

@@ -36,8 +36,9 @@ struct s3_request {
 
     /* The same for all requests. */
     const char *region;
-    struct users *users; /* see gateway/auth/ */
-    struct store *store; /* see gateway/store/ */
+    struct users *users;         /* see gateway/auth/ */
+    struct store *store;         /* see gateway/store/ */
+    struct lifecycle *lifecycle; /* see gateway/lifecycle/ */
 
     /* Set by routing. */
     enum s3_operation operation;
@@ -63,6 +64,10 @@ struct s3_request {
 
     /* NULL for ListBuckets and CreateBucket. */
     struct bucket *bucket;
+
+    /* Set by a handler before its final authorization: the lock that the
+     * request gives to a version, or NULL. */
+    const struct fs_retention *lock;
 
     /* Called once, when more than S3_SMALL_BODY_SIZE_MAX bytes of the body have
      * arrived. An error fails that read. May be NULL. */

@@ -53,6 +53,11 @@ static const struct route bucket_routes[] = {
     { "GET", "uploads", S3_OP_LIST_MULTIPART_UPLOADS },
     { "GET", "versioning", S3_OP_GET_BUCKET_VERSIONING },
     { "PUT", "versioning", S3_OP_PUT_BUCKET_VERSIONING },
+    { "GET", "object-lock", S3_OP_GET_OBJECT_LOCK_CONFIGURATION },
+    { "PUT", "object-lock", S3_OP_PUT_OBJECT_LOCK_CONFIGURATION },
+    { "GET", "lifecycle", S3_OP_GET_BUCKET_LIFECYCLE },
+    { "PUT", "lifecycle", S3_OP_PUT_BUCKET_LIFECYCLE },
+    { "DELETE", "lifecycle", S3_OP_DELETE_BUCKET_LIFECYCLE },
     { "GET", "versions", S3_OP_LIST_OBJECT_VERSIONS },
 };
 
@@ -63,6 +68,10 @@ static const struct route object_routes[] = {
     { "DELETE", "", S3_OP_DELETE_OBJECT },
     { "GET", "acl", S3_OP_GET_OBJECT_ACL },
     { "PUT", "acl", S3_OP_PUT_OBJECT_ACL },
+    { "GET", "retention", S3_OP_GET_OBJECT_RETENTION },
+    { "PUT", "retention", S3_OP_PUT_OBJECT_RETENTION },
+    { "GET", "legal-hold", S3_OP_GET_OBJECT_LEGAL_HOLD },
+    { "PUT", "legal-hold", S3_OP_PUT_OBJECT_LEGAL_HOLD },
     { "GET", "attributes", S3_OP_GET_OBJECT_ATTRIBUTES },
     { "GET", "tagging", S3_OP_GET_OBJECT_TAGGING },
     { "PUT", "tagging", S3_OP_PUT_OBJECT_TAGGING },
@@ -107,8 +116,6 @@ static const struct {
     { SSE "-context", "KMS" },
     { SSE "-customer-", "SSE-C" },
     { "x-amz-copy-source-server-side-encryption", "SSE-C" },
-    { "x-amz-object-lock-", "Object lock" },
-    { "x-amz-bucket-object-lock-", "Object lock" },
     { "x-amz-mfa", "Multi-factor authentication" },
     { "x-amz-website-redirect-location", "Website hosting" },
     { "x-amz-write-offset-bytes", "Appending to an object" },
@@ -286,10 +293,6 @@ static enum s3_error refuse_unsupported(struct s3_request *request,
     for (size_t i = 0; i < n_headers; i++) {
         const struct http_header *header = &headers[i];
 
-        if (strcmp(header->name, "x-amz-bucket-object-lock-enabled") == 0 &&
-            strcasecmp(header->value, "false") == 0) {
-            continue;
-        }
         for (size_t j = 0; j < COUNT(unsupported_headers); j++) {
             if (has_prefix(header->name, unsupported_headers[j].prefix)) {
                 return s3_fail(request, S3_NOT_IMPLEMENTED,

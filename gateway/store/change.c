@@ -160,6 +160,10 @@ enum s3_error change_fail(struct s3_request *request, const char *key, int rc)
         return s3_fail(request, S3_KEY_CONFLICT,
                        "The key \"%s\" is the name of a directory.", key);
     }
+    if (rc == -EPERM) {
+        return s3_fail(request, S3_ACCESS_DENIED,
+                       "The version is protected by object lock.");
+    }
     if (rc == -ENOTDIR) {
         return s3_fail(request, S3_KEY_CONFLICT,
                        "The key \"%s\" needs a directory where there is "

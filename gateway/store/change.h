@@ -23,6 +23,7 @@ struct change {
     const char *key; /* has passed key_check() */
     const struct condition *condition;
     bool is_deletion;
+    bool bypasses_governance;
     bool has_siblings;  /* set by a deletion that leaves its directory in use */
     bool names_version; /* needs the history even without versioning */
 

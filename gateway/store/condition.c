@@ -9,7 +9,8 @@
 bool condition_is_set(const struct condition *condition)
 {
     return condition->if_match != NULL || condition->if_none_match != NULL ||
-           condition->has_size || condition->has_mtime;
+           condition->has_size || condition->has_mtime ||
+           condition->unchanged != NULL;
 }
 
 struct span {
@@ -56,6 +57,14 @@ bool condition_lists_etag(const char *list, const char *etag, bool accepts_weak)
     return false;
 }
 
+/* The ctime of a folder also changes with its entries. */
+static bool is_same(const struct object *a, const struct object *b)
+{
+    return a->info.ino == b->info.ino && a->mtime_ns == b->mtime_ns &&
+           a->info.content_version == b->info.content_version &&
+           (S_ISDIR(a->info.mode) || a->info.ctime_ns == b->info.ctime_ns);
+}
+
 static bool holds(const struct condition *condition,
                   const struct object *object)
 {
@@ -65,6 +74,10 @@ static bool holds(const struct condition *condition,
     }
     if (condition->if_none_match != NULL &&
         condition_lists_etag(condition->if_none_match, object->etag, true)) {
+        return false;
+    }
+    if (condition->unchanged != NULL &&
+        !is_same(condition->unchanged, object)) {
         return false;
     }
     if (condition->has_size && condition->size != object->size) {

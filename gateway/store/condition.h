@@ -14,6 +14,8 @@ struct condition {
     uint64_t size;
     bool has_mtime;
     int64_t mtime_s;
+    /* Borrowed, or NULL: it is this object, with the same bytes and tags. */
+    const struct object *unchanged;
 };
 
 bool condition_is_set(const struct condition *condition);

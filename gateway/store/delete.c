@@ -79,6 +79,7 @@ static enum s3_error delete_one(struct s3_request *request,
         .key = deletion->name.key,
         .condition = &deletion->condition,
         .is_deletion = true,
+        .bypasses_governance = deletion->bypasses_governance,
         .names_version = removal.version != 0,
     };
 

@@ -17,6 +17,7 @@ struct deletion {
     struct object_name name;    /* in `request->bucket` */
     struct condition condition; /* holds if there is nothing to delete */
     uint64_t owner;             /* of a new delete marker, as in an Acl */
+    bool bypasses_governance;
 
     enum s3_error error; /* unless this is S3_OK at first, nothing is done */
     struct deletion_result result; /* zeroed at first */
@@ -29,6 +30,7 @@ struct deletion {
  * keeps the client waiting with s3_keep_alive().
  *
  * Errors of each deletion: those of object_check_name();
+ *         S3_ACCESS_DENIED the version is locked;
  *         S3_PRECONDITION_FAILED; S3_NO_SUCH_BUCKET; S3_KEY_CONFLICT the
  * version that would become the latest cannot have its path */
 void delete_objects(struct s3_request *request,

@@ -11,6 +11,8 @@ gateway_sources += files(
   'object.c',
   'protection.c',
   'put.c',
+  'retention.c',
+  'retention_names.c',
   'store.c',
   'tree.c',
   'versioning.c',

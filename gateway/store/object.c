@@ -380,6 +380,30 @@ static int load_version(struct lookup *lookup, uint64_t version)
     return rc == 0 && lookup->object->version != version ? -ENOENT : rc;
 }
 
+/* As load_version(). Root can give any version id to a file on a mount, so a
+ * locked entry takes precedence over a file that is not locked. */
+static int load_version_or_locked(struct lookup *lookup, uint64_t version)
+{
+    struct history_cursor *history;
+    const struct history_entry *entry;
+    int found_rc = load_version(lookup, version);
+    int rc;
+
+    if (lookup->name.bucket->settings->object_lock == NULL ||
+        (found_rc == 0 && lookup->object->info.is_retained)) {
+        return found_rc;
+    }
+    history = open_history(lookup);
+    while ((rc = history_next(history, &entry)) == 0 && entry != NULL &&
+           entry->position >= history_lowest_position(version)) {
+        if (entry->object.version == version &&
+            entry->object.info.is_retained) {
+            return load_entry(lookup, entry);
+        }
+    }
+    return rc != 0 ? rc : found_rc;
+}
+
 static enum s3_error look_up(struct lookup *lookup)
 {
     bool is_latest = lookup->name.version_id == NULL;
@@ -392,7 +416,8 @@ static enum s3_error look_up(struct lookup *lookup)
     if (error != S3_OK) {
         return error;
     }
-    rc = is_latest ? load_latest(lookup) : load_version(lookup, version);
+    rc = is_latest ? load_latest(lookup)
+                   : load_version_or_locked(lookup, version);
     if (rc == 0 && lookup->object->is_delete_marker) {
         return is_latest ? S3_NO_SUCH_KEY : S3_METHOD_NOT_ALLOWED;
     }

@@ -7,6 +7,7 @@
 #include "gateway/store/change.h"
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
+#include "gateway/store/retention.h"
 #include "gateway/store/versioning.h"
 
 /* The context of the attempts to commit a put. */
@@ -181,6 +182,7 @@ static int publish(struct change *change,
         .mode = put->mode,
         .uid = put->uid,
         .gid = put->gid,
+        .retention = put->retention,
     };
     struct fs_info info;
     int rc = protection_inherit(&change->arena, change->store->client,
@@ -197,6 +199,29 @@ static int publish(struct change *change,
         object_describe_record(&info, put->record, commit->result);
     }
     return rc;
+}
+
+/* The version is locked from the moment at which it is visible. If it does not
+ * get its entry in the history now, the key's next change adds that. */
+static int publish_locked(struct change *change,
+                          const struct commit *commit,
+                          struct fs_name name,
+                          struct fs_condition condition)
+{
+    int rc =
+        versioning_pin(change, name.parent, &commit->put->retention.anchor);
+
+    if (rc == 0) {
+        rc = publish(change, commit, name, condition);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = FS_CONDITION_FAILED;
+    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX && store_is_conflict(rc); i++) {
+        rc = versioning_archive(change);
+    }
+    return store_is_conflict(rc) ? -EIO : rc; /* the draft is used up */
 }
 
 static int attempt_file(struct change *change, void *context)
@@ -223,7 +248,9 @@ static int attempt_file(struct change *change, void *context)
             versioning_begin_put(change, commit->promised_version, put->record);
     }
     if (rc == 0) {
-        rc = publish(change, commit, name, condition);
+        rc = fs_retention_is_set(&put->retention)
+                 ? publish_locked(change, commit, name, condition)
+                 : publish(change, commit, name, condition);
     }
     if (rc == 0 && has_history) {
         versioning_finish(change);
@@ -241,6 +268,9 @@ enum s3_error put_commit(struct s3_request *request,
                                                     : 0 };
     enum s3_error error = key_check(request, put->key);
 
+    if (error == S3_OK) {
+        error = retention_complete_put(request, put);
+    }
     if (error != S3_OK) {
         return error;
     }

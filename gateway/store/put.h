@@ -25,6 +25,7 @@ struct put {
     mode_t mode;   /* permissions of the file; see protection.h */
     uid_t uid;     /* of the file and of the directories created for it */
     gid_t gid;
+    struct fs_retention retention; /* requested; put_commit() completes it */
     /* Set by put_begin(), except for a folder, and freed with the request. A
      * caller that has its own draft sets this instead of calling that. */
     struct fs_draft *draft;

@@ -1,10 +1,13 @@
 #include "gateway/store/versioning.h"
 
+#include "proto/ino.h"
+
 #include "client/annotation/record.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
+#include "gateway/store/retention.h"
 
 #define MARKER_MODE 0600
 
@@ -56,6 +59,15 @@ static int make_place(const struct change *change,
                ? rc
                : tree_make_parent(ret_place->index, ret_place->path,
                                   bucket->uid, bucket->gid, &ret_place->name);
+}
+
+static int pin_place(struct change *change, const struct place *place)
+{
+    const char *path =
+        arena_printf(&change->arena, "%s/%s/%s", STORE_RESERVED_NAME,
+                     HISTORY_DIRECTORY, place->path);
+
+    return retention_pin(change, path, place->name.parent);
 }
 
 static int remove_entry(const struct change *change, uint64_t position)
@@ -174,6 +186,9 @@ static int copy_file(struct change *change,
     properties.mode = file.mode & ACCESSPERMS;
     properties.uid = file.uid;
     properties.gid = file.gid;
+    properties.retention = file.retention;
+    /* Of a file and its copy, only the one in the history has an anchor. */
+    properties.retention.anchor = file.retention.anchor == 0 ? name.parent : 0;
     properties.annotation = annotation_encode(&change->arena, annotation);
     return publish(client, &file, name, condition, &properties);
 }
@@ -218,6 +233,10 @@ static int restore(struct change *change, const struct history_entry *entry)
     const struct fs_info *file = &entry->object.info;
     struct fs_name name;
     int rc = change_make_name(change, file->uid, file->gid, &name);
+
+    if (rc == 0 && file->is_retained) {
+        rc = retention_pin(change, change->key, name.parent);
+    }
 
     return rc != 0 ? rc
                    : link_file(change, &entry->object, name,
@@ -368,6 +387,10 @@ static int archive(struct change *change,
         (newest != NULL && newest->object.info.ino == current->info.ino)) {
         return 0;
     }
+    if (newest != NULL && is_current(change, newest) &&
+        newest->object.info.is_retained) {
+        return 0; /* a copy that cannot be replaced */
+    }
     if (newest != NULL && position > highest && position != current->version) {
         rc = remove_former_entry(change);
         if (rc != 0) {
@@ -376,6 +399,9 @@ static int archive(struct change *change,
     }
     /* This replaces an earlier copy, which may be out of date. */
     rc = make_place(change, position, &place);
+    if (rc == 0 && current->info.is_retained) {
+        rc = pin_place(change, &place); /* it may have been created again */
+    }
     return rc != 0 ? rc
                    : link_file(change, current, place.name,
                                (struct fs_condition){ .kind = FS_IF_ANY });
@@ -482,12 +508,25 @@ int versioning_add_marker(struct change *change,
     return rc;
 }
 
+/* Errors: -EPERM it is locked */
+static int remove_version(const struct change *change,
+                          const struct history_entry *entry)
+{
+    int rc = retention_release(change, &entry->object.info);
+
+    return rc != 0 ? rc : remove_entry(change, entry->position);
+}
+
 /* Remove the current version, whose entry is `entry` or NULL. */
 static int remove_current(struct change *change,
                           const struct history_entry *entry)
 {
     const struct history_entry *next;
-    int rc = entry != NULL ? remove_entry(change, entry->position) : 0;
+    int rc = retention_release(change, &change->current->info);
+
+    if (rc == 0 && entry != NULL) {
+        rc = remove_version(change, entry);
+    }
 
     if (rc == 0) {
         rc = history_next(open_history(change), &next);
@@ -549,5 +588,89 @@ int versioning_remove(struct change *change,
         newest->position == entry->position) {
         return uncover(change, history, entry->position);
     }
-    return remove_entry(change, entry->position);
+    return remove_version(change, entry);
+}
+
+/* ------------------------------------------------------------------- locks */
+
+/* Pin the directory of the key's entries, which is the same for all of them. */
+static int pin_history(struct change *change, uint64_t *ret_directory)
+{
+    struct place place;
+    int rc = make_place(change, 1, &place);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_directory = place.name.parent;
+    return pin_place(change, &place);
+}
+
+int versioning_pin(struct change *change,
+                   uint64_t directory,
+                   uint64_t *ret_anchor)
+{
+    int rc = pin_history(change, ret_anchor);
+
+    if (rc == 0 && ino_realm(*ret_anchor) != ino_realm(directory)) {
+        *ret_anchor = 0;
+    }
+    return rc != 0 ? rc : retention_pin(change, change->key, directory);
+}
+
+int versioning_archive(struct change *change)
+{
+    const struct history_entry *newest = NULL;
+    uint64_t next;
+    int rc = change_look(change);
+
+    if (rc == 0) {
+        rc = clean_up(change, &newest);
+    }
+    return rc != 0 ? rc : archive(change, newest, &next);
+}
+
+/* The file is retained first, so that no mount removes its new entry. */
+static int retain_current(struct change *change, struct fs_retain retain)
+{
+    struct fs_name name;
+    int rc = tree_find_parent(change_tree(change), change->key, &name);
+
+    if (rc == 0) {
+        rc = versioning_pin(change, name.parent, &retain.retention.anchor);
+    }
+    if (rc == 0) {
+        rc = fs_whole_retain(change->store->client, &change->current->info,
+                             &retain);
+    }
+    return rc != 0 ? rc : versioning_archive(change);
+}
+
+int versioning_retain(struct change *change,
+                      uint64_t version,
+                      struct fs_retain retain)
+{
+    const struct history_entry *entry;
+    uint64_t done = 0; /* the inode that has the new retention */
+    int rc = 0;
+
+    if (change->current != NULL && change->current->version == version) {
+        done = change->current->info.ino;
+        rc = retain_current(change, retain);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = history_find(open_history(change), change->key, version, NULL, &entry);
+    if (rc == -ENOENT) {
+        change->refusal = S3_NO_SUCH_VERSION;
+        return CHANGE_REFUSED;
+    }
+    if (rc != 0 || entry->object.info.ino == done) {
+        return rc;
+    }
+    rc = pin_history(change, &retain.retention.anchor);
+    return rc != 0 ? rc
+                   : fs_whole_retain(change->store->client, &entry->object.info,
+                                     &retain);
 }

@@ -44,3 +44,19 @@ MUST_CHECK int versioning_add_marker(struct change *change,
 MUST_CHECK int versioning_remove(struct change *change,
                                  uint64_t version,
                                  struct deletion_result *ret_result);
+
+/* The remaining functions are for locked versions: see retention.h. */
+
+/* Pin the directories for a new version in `directory`, and get its anchor. */
+MUST_CHECK int versioning_pin(struct change *change,
+                              uint64_t directory,
+                              uint64_t *ret_anchor);
+
+/* Read the current file again, and link it into the history. */
+MUST_CHECK int versioning_archive(struct change *change);
+
+/* Change the retention of a version.
+ * Errors: CHANGE_REFUSED it does not exist; those of fs_whole_retain() */
+MUST_CHECK int versioning_retain(struct change *change,
+                                 uint64_t version,
+                                 struct fs_retain retain);

@@ -67,8 +67,9 @@ class Creation(s3test.TestCase):
         with self.assertFails(400, "InvalidLocationConstraint"):
             self.s3.create_bucket(Bucket=name,
                                   CreateBucketConfiguration={"LocationConstraint": "a b"})
-        with self.assertFails(501, "NotImplemented"):
-            self.s3.create_bucket(Bucket=name, ObjectLockEnabledForBucket=True)
+        self.assertError(s3test.request("PUT", f"/{name}", user=self.user,
+                                        headers={"x-amz-bucket-object-lock-enabled": "yes"}),
+                         400, "InvalidArgument")
         with self.assertFails(404):
             self.s3.head_bucket(Bucket=name)
 

@@ -74,13 +74,13 @@ class Protocol(ServerTestCase):
         self.put("key", b"old")
         key = f"/{self.bucket}/key"
         for method, target, headers in [
-                ("DELETE", f"/{self.bucket}?lifecycle", {}),
-                ("PUT", f"/{self.bucket}?object-lock", {}),
-                ("PUT", f"{key}?retention", {}),
+                ("DELETE", f"/{self.bucket}?replication", {}),
+                ("PUT", f"/{self.bucket}?website", {}),
+                ("POST", f"{key}?restore", {}),
                 ("PUT", key, {"x-amz-server-side-encryption": "aws:kms"}),
-                ("PUT", key, {"x-amz-object-lock-legal-hold": "ON"}),
+                ("PUT", key, {"x-amz-website-redirect-location": "/"}),
                 ("PUT", key, {"x-amz-write-offset-bytes": "3"}),
-                ("PUT", f"/{self.bucket}-new", {"x-amz-bucket-object-lock-enabled": "true"})]:
+                ("PUT", f"/{self.bucket}-new", {"x-amz-mfa": "1 2"})]:
             with self.subTest(target=target, headers=headers):
                 self.assertError(request(method, target, headers, user=self.user),
                                  501, "NotImplemented")

@@ -52,6 +52,8 @@ static const struct {
     { "PUT", "/b/k?uploadId=u&X-Amz-Copy-Source=b/a", S3_OP_UPLOAD_PART_COPY },
     { "DELETE", "/b/k?uploadId=", S3_OP_ABORT_MULTIPART_UPLOAD },
     { "DELETE", "/b?%70olicy", S3_OP_DELETE_BUCKET_POLICY },
+    { "DELETE", "/b?lifecycle", S3_OP_DELETE_BUCKET_LIFECYCLE },
+    { "PUT", "/b/k?retention&versionId=1", S3_OP_PUT_OBJECT_RETENTION },
     { "OPTIONS", "/b/k?lifecycle", S3_OP_PREFLIGHT },
 };
 
@@ -69,13 +71,13 @@ static const struct {
     const char *method, *target;
     enum s3_error error;
 } refusals[] = {
-    { "DELETE", "/b?lifecycle", S3_NOT_IMPLEMENTED },
+    { "DELETE", "/b?replication", S3_NOT_IMPLEMENTED },
     { "DELETE", "/b?acl", S3_NOT_IMPLEMENTED },
     { "DELETE", "/b?futureFeature", S3_NOT_IMPLEMENTED },
     { "DELETE", "/b?tagging&policy", S3_NOT_IMPLEMENTED },
     { "GET", "/b?metadataTable", S3_NOT_IMPLEMENTED },
     { "GET", "/b/k?torrent", S3_NOT_IMPLEMENTED },
-    { "PUT", "/b/k?retention&versionId=1", S3_NOT_IMPLEMENTED },
+    { "POST", "/b/k?restore&versionId=1", S3_NOT_IMPLEMENTED },
     { "PUT", "/b/k?policy", S3_NOT_IMPLEMENTED },
     { "POST", "/b/k", S3_NOT_IMPLEMENTED },
     { "PATCH", "/b/k", S3_NOT_IMPLEMENTED },
@@ -140,9 +142,7 @@ static const struct {
       S3_INVALID_ARGUMENT },
     { "/b/k", "x-amz-server-side-encryption-customer-algorithm", "AES256",
       S3_NOT_IMPLEMENTED },
-    { "/b/k?X-Amz-Object-Lock-Mode=COMPLIANCE", "a", "", S3_NOT_IMPLEMENTED },
-    { "/b", "x-amz-bucket-object-lock-enabled", "true", S3_NOT_IMPLEMENTED },
-    { "/b", "x-amz-bucket-object-lock-enabled", "False", S3_OK },
+    { "/b/k?X-Amz-Mfa=1", "a", "", S3_NOT_IMPLEMENTED },
     { "/b/k", "x-amz-meta-x-amz-mfa", "1", S3_OK },
 };
 

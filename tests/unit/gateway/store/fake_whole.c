@@ -9,6 +9,8 @@
 #include "common/array.h"
 #include "common/object/policy.h"
 
+#include "client/fs_agreed_time.h"
+
 #define ROOT      1u
 #define DATA_MAX  32u
 #define NAMES_MAX 4096u
@@ -85,6 +87,9 @@ static uint64_t new_inode(mode_t type, const struct fs_properties *properties)
                                 .ino = n_inodes + 1,
                                 .content_version = FS_CONTENT_PUBLISHED,
                                 .mode = type | properties->mode,
+                                .retention = properties->retention,
+                                .is_retained =
+                                    properties->retention.hold == FS_HOLD_ON,
                                 .annotation =
                                     copy_annotation(properties->annotation),
                             } };
@@ -156,6 +161,14 @@ static int begin_change(uint64_t ino)
     return info_of(ino)->n_links > 0 ? 0 : -ENOENT;
 }
 
+static bool is_protected(const struct name *name)
+{
+    const struct fs_info *info = info_of(name->ino);
+
+    return info->is_retained && info->retention.anchor != 0 &&
+           (info->retention.anchor == name->parent || info->n_links == 1);
+}
+
 /* Remove the file that has the name, if any, provided the condition holds. */
 static int vacate(struct fs_name name, struct fs_condition condition)
 {
@@ -169,6 +182,9 @@ static int vacate(struct fs_name name, struct fs_condition condition)
     }
     if (old != NULL && S_ISDIR(info_of(old->ino)->mode)) {
         return -EISDIR;
+    }
+    if (old != NULL && is_protected(old)) {
+        return -EPERM;
     }
     if (old != NULL) {
         drop(old);
@@ -567,4 +583,40 @@ int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
 {
     draft->policy = policy;
     return 0;
+}
+
+/* --------------------------------------------------------------- retention */
+
+/* The fake has legal holds, but no time and so no periods. */
+int fs_agreed_time_cached(struct client *client, int64_t *ret_ns)
+{
+    (void)client;
+    *ret_ns = 0;
+    return -EAGAIN;
+}
+
+int fs_whole_retain(struct client *client,
+                    const struct fs_info *file,
+                    const struct fs_retain *change)
+{
+    int rc = begin_change(file->ino);
+
+    (void)client;
+    assert(!change->sets_period);
+    if (rc == 0) {
+        info_of(file->ino)->retention = change->retention;
+        info_of(file->ino)->is_retained = change->retention.hold == FS_HOLD_ON;
+    }
+    return rc;
+}
+
+int fs_whole_pin(struct client *client, uint64_t directory)
+{
+    int rc = begin_change(directory);
+
+    (void)client;
+    if (rc == 0) {
+        info_of(directory)->is_retained = true;
+    }
+    return rc;
 }

@@ -592,6 +592,65 @@ START_TEST(a_listing_resumes_after_its_last_version_was_deleted)
 }
 END_TEST
 
+START_TEST(a_killed_put_leaves_a_locked_version_or_none)
+{
+    const uint64_t serial = 1;
+    struct put locked = { .key = "a/k",
+                          .record = annotation_new_object(&arena),
+                          .retention.hold = FS_HOLD_ON };
+    char id[OBJECT_VERSION_ID_SIZE];
+    struct object object;
+    enum s3_error error;
+
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put_begin(&request, &locked), S3_OK);
+    ck_assert_int_eq(put_write(&request, &locked, &serial, sizeof serial),
+                     S3_OK);
+    before_change((unsigned)_i, kill_gateway);
+    error = put_commit(&request, &locked, &object);
+    fake_whole = (struct fake_whole){ 0 };
+    if (get("a/k", NULL) == 0) {
+        ck_assert(error != S3_OK && _i < 9); /* the eighth change publishes */
+        return;
+    }
+    object_format_version(locked.record->version, id);
+    ck_assert_int_eq(delete_version("a/k", id, 0), S3_ACCESS_DENIED);
+    ck_assert_int_eq(put("a/k", 2), S3_OK);
+    ck_assert_int_eq(delete_version("a/k", id, 0), S3_ACCESS_DENIED);
+    ck_assert_uint_eq(get("a/k", id), serial);
+}
+END_TEST
+
+static void prune_history(void)
+{
+    bucket_prune_reserved(request.store, request.bucket->info.ino,
+                          HISTORY_DIRECTORY);
+}
+
+START_TEST(a_history_that_is_removed_during_a_locked_put_is_pinned_again)
+{
+    struct put locked = { .key = "k",
+                          .record = annotation_new_object(&arena),
+                          .retention.hold = FS_HOLD_ON };
+    struct object object;
+    struct fs_info info;
+    uint64_t history;
+
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put_begin(&request, &locked), S3_OK);
+    before_change((unsigned)_i, prune_history);
+    ck_assert_int_eq(put_commit(&request, &locked, &object), S3_OK);
+    ck_assert_uint_eq(fake_whole_count(S_IFREG), 2);
+    ck_assert_int_eq(bucket_find_reserved(request.store,
+                                          request.bucket->info.ino,
+                                          HISTORY_DIRECTORY, &history),
+                     0);
+    ck_assert_int_eq(fs_whole_stat(NULL, history, &info), 0);
+    ck_assert(info.is_retained);
+    fs_info_clear(&info);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("store");
@@ -620,6 +679,11 @@ int main(void)
     tcase_add_loop_test(tcase, a_restored_null_version_can_be_deleted, 0, 2);
     tcase_add_test(tcase, the_history_is_read_in_key_order_from_anywhere);
     tcase_add_test(tcase, a_listing_resumes_after_its_last_version_was_deleted);
+    tcase_add_loop_test(tcase, a_killed_put_leaves_a_locked_version_or_none, 1,
+                        11);
+    tcase_add_loop_test(
+        tcase, a_history_that_is_removed_during_a_locked_put_is_pinned_again, 3,
+        8);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,6 @@
+gateway_sources += files(
+  'configuration.c',
+  'lifecycle.c',
+  'pass.c',
+  'rules.c',
+)

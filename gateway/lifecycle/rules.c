@@ -1,0 +1,431 @@
+#include "gateway/lifecycle/rules.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "gateway/object/tags.h"
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+#define RULES_MAX          1000u
+#define ID_SIZE_MAX        255u
+#define NEWER_VERSIONS_MAX 100u
+
+/* Leaves room in the annotation for the bucket's other settings. */
+#define PACKED_SIZE_MAX (FS_ANNOTATION_MAX / 2)
+
+#define NAMES(...) ((const char *const[]){ __VA_ARGS__, NULL })
+
+#define GREATER    "ObjectSizeGreaterThan"
+#define LESS       "ObjectSizeLessThan"
+#define MARKER     "ExpiredObjectDeleteMarker"
+#define NONCURRENT "NoncurrentVersionExpiration"
+#define NEWER      "NewerNoncurrentVersions"
+#define ABORT      "AbortIncompleteMultipartUpload"
+
+/* ----------------------------------------------------------------- parsing */
+
+/* Parsing of a rule continues after an error, and reports the first one. */
+struct parser {
+    struct s3_request *request;      /* borrowed */
+    Gabion__S3__LifecycleRule *rule; /* in the request's arena */
+    enum s3_error error;
+};
+
+static void refuse(struct parser *parser,
+                   enum s3_error error,
+                   const char *element,
+                   const char *defect)
+{
+    if (parser->error == S3_OK) {
+        parser->error =
+            s3_fail(parser->request, error, "%s %s.", element, defect);
+    }
+}
+
+/* Check that the element contains only the listed ones, and only Tag twice. */
+static void check_children(struct parser *parser,
+                           const struct xml_node *parent,
+                           const char *const *names)
+{
+    if (parent->text[strspn(parent->text, " \t\r\n")] != '\0') {
+        refuse(parser, S3_MALFORMED_XML, parent->name, "cannot contain text");
+    }
+    for (const struct xml_node *child = parent->children;
+         child != NULL && parser->error == S3_OK; child = child->next) {
+        const char *const *name = names;
+
+        while (*name != NULL && strcmp(*name, child->name) != 0) {
+            name++;
+        }
+        if (*name == NULL ||
+            (strcmp(*name, "Tag") != 0 && xml_next(child) != NULL)) {
+            refuse(parser, S3_MALFORMED_XML, child->name,
+                   "is unknown, misplaced or repeated");
+        }
+    }
+}
+
+/* The text of a child, or NULL if there is no such child. */
+static const char *get_text(struct parser *parser,
+                            const struct xml_node *parent,
+                            const char *name)
+{
+    const struct xml_node *child = xml_child(parent, name);
+
+    if (child != NULL && child->children != NULL) {
+        refuse(parser, S3_MALFORMED_XML, name, "cannot contain elements");
+    }
+    return child != NULL ? child->text : NULL;
+}
+
+/* The number in a child that must exist. */
+static uint64_t get_number(struct parser *parser,
+                           const struct xml_node *parent,
+                           const char *name,
+                           uint64_t min,
+                           uint64_t max)
+{
+    const char *text = get_text(parser, parent, name);
+    uint64_t number = 0;
+
+    if (text == NULL) {
+        refuse(parser, S3_MALFORMED_XML, name, "is missing");
+    } else if (!decimal_parse(text, max, &number) || number < min) {
+        refuse(parser, S3_INVALID_ARGUMENT, name,
+               arena_printf(parser->request->arena,
+                            "must be from %" PRIu64 " to %" PRIu64, min, max));
+    }
+    return number;
+}
+
+static uint32_t get_days(struct parser *parser,
+                         const struct xml_node *parent,
+                         const char *name)
+{
+    return (uint32_t)get_number(parser, parent, name, 1, INT32_MAX);
+}
+
+static void parse_prefix(struct parser *parser, const struct xml_node *parent)
+{
+    const char *prefix = get_text(parser, parent, "Prefix");
+
+    if (prefix == NULL) {
+        return;
+    }
+    if (strlen(prefix) > S3_KEY_SIZE_MAX) {
+        refuse(parser, S3_INVALID_ARGUMENT, "Prefix", "is longer than any key");
+    }
+    parser->rule->has_prefix = true;
+    parser->rule->prefix = arena_strdup(parser->request->arena, prefix);
+}
+
+static void parse_tag(struct parser *parser, const struct xml_node *tag)
+{
+    Gabion__S3__LifecycleRule *rule = parser->rule;
+    const char *key = get_text(parser, tag, "Key");
+    const char *value = get_text(parser, tag, "Value");
+
+    check_children(parser, tag, NAMES("Key", "Value"));
+    if (key == NULL || key[0] == '\0') {
+        refuse(parser, S3_MALFORMED_XML, "Tag", "needs a Key");
+        return;
+    }
+    for (size_t i = 0; i < rule->n_tags; i++) {
+        if (strcmp(rule->tags[i]->name, key) == 0) {
+            refuse(parser, S3_INVALID_REQUEST, key, "is the key of two tags");
+        }
+    }
+    rule->tags[rule->n_tags++] = annotation_new_pair(
+        parser->request->arena, key, value != NULL ? value : "");
+}
+
+/* `parent` is a Filter or its And. */
+static void parse_conditions(struct parser *parser,
+                             const struct xml_node *parent)
+{
+    Gabion__S3__LifecycleRule *rule = parser->rule;
+    size_t n_tags = xml_count(parent, "Tag");
+
+    check_children(parser, parent, NAMES("Prefix", "Tag", GREATER, LESS));
+    parse_prefix(parser, parent);
+    if (xml_child(parent, GREATER) != NULL) {
+        rule->size_min = get_number(parser, parent, GREATER, 0, INT64_MAX) + 1;
+    }
+    if (xml_child(parent, LESS) != NULL) {
+        rule->size_below =
+            get_number(parser, parent, LESS,
+                       rule->size_min > 0 ? rule->size_min : 1, INT64_MAX);
+    }
+    if (n_tags > TAGS_PER_OBJECT_MAX) {
+        refuse(parser, S3_INVALID_REQUEST, "Filter",
+               "has more tags than any object");
+        return;
+    }
+    rule->tags = ARENA_NEW(parser->request->arena, Gabion__S3__Pair *, n_tags);
+    for (const struct xml_node *tag = xml_child(parent, "Tag"); tag != NULL;
+         tag = xml_next(tag)) {
+        parse_tag(parser, tag);
+    }
+}
+
+static void parse_filter(struct parser *parser, const struct xml_node *filter)
+{
+    const struct xml_node *all = xml_child(filter, "And");
+
+    if (parser->rule->has_prefix) {
+        refuse(parser, S3_MALFORMED_XML, "Rule",
+               "cannot have both Prefix and Filter");
+    }
+    if (filter->children != NULL && filter->children->next != NULL) {
+        refuse(parser, S3_MALFORMED_XML, "Filter",
+               "needs And around several conditions");
+    }
+    parser->rule->has_filter = true;
+    parser->rule->has_and = all != NULL;
+    parse_conditions(parser, all != NULL ? all : filter);
+}
+
+static void parse_date(struct parser *parser, const char *text)
+{
+    int64_t time_ms = 0;
+
+    if (!date_parse_iso_ms(text, &time_ms) || time_ms <= 0 ||
+        time_ms % (S_PER_DAY * MS_PER_S) != 0) {
+        refuse(parser, S3_INVALID_ARGUMENT, "Date",
+               "must be a midnight UTC in ISO 8601 format");
+    }
+    parser->rule->date_s = time_ms / MS_PER_S;
+}
+
+static void parse_expiration(struct parser *parser, const struct xml_node *node)
+{
+    Gabion__S3__LifecycleRule *rule = parser->rule;
+    const char *date = get_text(parser, node, "Date");
+    const char *marker = get_text(parser, node, MARKER);
+
+    check_children(parser, node, NAMES("Days", "Date", MARKER));
+    if (xml_child(node, "Days") != NULL) {
+        rule->days = get_days(parser, node, "Days");
+    }
+    if (date != NULL) {
+        parse_date(parser, date);
+    }
+    if (marker != NULL) {
+        rule->has_marker_setting = true;
+        rule->expires_markers = strcmp(marker, "true") == 0;
+        if (!rule->expires_markers && strcmp(marker, "false") != 0) {
+            refuse(parser, S3_MALFORMED_XML, MARKER, "must be true or false");
+        }
+    }
+    if (node->children == NULL ||
+        (rule->days != 0) + (date != NULL) + rule->expires_markers > 1) {
+        refuse(parser, S3_MALFORMED_XML, "Expiration",
+               "needs one of Days, Date and " MARKER);
+    }
+}
+
+static void parse_noncurrent(struct parser *parser, const struct xml_node *node)
+{
+    check_children(parser, node, NAMES("NoncurrentDays", NEWER));
+    parser->rule->noncurrent_days = get_days(parser, node, "NoncurrentDays");
+    if (xml_child(node, NEWER) != NULL) {
+        parser->rule->n_newer_versions =
+            (uint32_t)get_number(parser, node, NEWER, 0, NEWER_VERSIONS_MAX);
+    }
+}
+
+static void parse_abort(struct parser *parser, const struct xml_node *node)
+{
+    Gabion__S3__LifecycleRule *rule = parser->rule;
+
+    check_children(parser, node, NAMES("DaysAfterInitiation"));
+    rule->upload_days = get_days(parser, node, "DaysAfterInitiation");
+    if (rule->n_tags > 0 || rule->size_min > 0 || rule->size_below > 0) {
+        refuse(parser, S3_INVALID_REQUEST, ABORT,
+               "cannot be filtered by tags or size");
+    }
+}
+
+/* The filter has been parsed. */
+static void parse_actions(struct parser *parser, const struct xml_node *node)
+{
+    const struct xml_node *expiration = xml_child(node, "Expiration");
+    const struct xml_node *noncurrent = xml_child(node, NONCURRENT);
+    const struct xml_node *uploads = xml_child(node, ABORT);
+
+    if (expiration == NULL && noncurrent == NULL && uploads == NULL) {
+        refuse(parser, S3_INVALID_REQUEST, "Rule", "needs at least one action");
+    }
+    if (expiration != NULL) {
+        parse_expiration(parser, expiration);
+    }
+    if (noncurrent != NULL) {
+        parse_noncurrent(parser, noncurrent);
+    }
+    if (uploads != NULL) {
+        parse_abort(parser, uploads);
+    }
+    if (parser->rule->expires_markers && parser->rule->n_tags > 0) {
+        refuse(parser, S3_INVALID_REQUEST, MARKER,
+               "cannot be filtered by tags");
+    }
+}
+
+static void parse_rule(struct parser *parser, const struct xml_node *node)
+{
+    const struct xml_node *filter = xml_child(node, "Filter");
+    const char *status = get_text(parser, node, "Status");
+
+    if (xml_child(node, "Transition") != NULL ||
+        xml_child(node, "NoncurrentVersionTransition") != NULL) {
+        refuse(parser, S3_INVALID_STORAGE_CLASS, "Transition",
+               "is not possible: the only storage class is STANDARD");
+    }
+    check_children(parser, node,
+                   NAMES("ID", "Status", "Prefix", "Filter", "Expiration",
+                         NONCURRENT, ABORT));
+    if (status != NULL && strcmp(status, "Enabled") == 0) {
+        parser->rule->is_enabled = true;
+    } else if (status == NULL || strcmp(status, "Disabled") != 0) {
+        refuse(parser, S3_MALFORMED_XML, "Status",
+               "must be Enabled or Disabled");
+    }
+    parse_prefix(parser, node);
+    if (filter != NULL) {
+        parse_filter(parser, filter);
+    }
+    parse_actions(parser, node);
+}
+
+/* `lifecycle` has the earlier rules. */
+static void parse_id(struct parser *parser,
+                     const struct xml_node *node,
+                     const Gabion__S3__Lifecycle *lifecycle)
+{
+    struct arena *arena = parser->request->arena;
+    const char *id = get_text(parser, node, "ID");
+
+    if (id == NULL || id[0] == '\0') {
+        id = arena_printf(arena, "%016" PRIx64,
+                          lifecycle->generation + lifecycle->n_rules);
+    }
+    if (strlen(id) > ID_SIZE_MAX) {
+        refuse(parser, S3_INVALID_ARGUMENT, "ID", "has more than 255 bytes");
+    }
+    for (size_t i = 0; i < lifecycle->n_rules; i++) {
+        if (strcmp(lifecycle->rules[i]->id, id) == 0) {
+            refuse(parser, S3_INVALID_ARGUMENT, id, "is the ID of two rules");
+        }
+    }
+    parser->rule->id = arena_strdup(arena, id);
+}
+
+enum s3_error rules_parse(struct s3_request *request,
+                          const struct xml_node *root,
+                          Gabion__S3__Lifecycle *lifecycle)
+{
+    struct parser parser = { .request = request };
+    size_t n_rules = xml_count(root, "Rule");
+
+    if (n_rules == 0 || n_rules > RULES_MAX) {
+        return s3_fail(request, S3_MALFORMED_XML,
+                       "The configuration must have 1 to %u rules.", RULES_MAX);
+    }
+    lifecycle->rules =
+        ARENA_NEW(request->arena, Gabion__S3__LifecycleRule *, n_rules);
+    for (const struct xml_node *node = xml_child(root, "Rule");
+         node != NULL && parser.error == S3_OK; node = xml_next(node)) {
+        parser.rule = ARENA_NEW(request->arena, Gabion__S3__LifecycleRule, 1);
+        gabion__s3__lifecycle_rule__init(parser.rule);
+        parse_rule(&parser, node);
+        parse_id(&parser, node, lifecycle);
+        lifecycle->rules[lifecycle->n_rules++] = parser.rule;
+    }
+    if (gabion__s3__lifecycle__get_packed_size(lifecycle) > PACKED_SIZE_MAX) {
+        refuse(&parser, S3_INVALID_REQUEST, root->name,
+               "has more than 256 KiB of rules");
+    }
+    return parser.error;
+}
+
+/* ----------------------------------------------------------------- writing */
+
+static void add_unless_zero(struct xml_writer *xml,
+                            const char *name,
+                            uint64_t number)
+{
+    if (number != 0) {
+        xml_add_number(xml, name, number);
+    }
+}
+
+static void write_filter(struct xml_writer *xml,
+                         const Gabion__S3__LifecycleRule *rule)
+{
+    unsigned depth = xml->depth;
+
+    if (rule->has_filter) {
+        xml_open(xml, "Filter");
+    }
+    if (rule->has_and) {
+        xml_open(xml, "And");
+    }
+    xml_add(xml, "Prefix", rule->has_prefix ? rule->prefix : NULL);
+    for (size_t i = 0; i < rule->n_tags; i++) {
+        xml_open(xml, "Tag");
+        xml_add(xml, "Key", rule->tags[i]->name);
+        xml_add(xml, "Value", rule->tags[i]->value);
+        xml_close(xml);
+    }
+    if (rule->size_min != 0) {
+        xml_add_number(xml, GREATER, rule->size_min - 1);
+    }
+    add_unless_zero(xml, LESS, rule->size_below);
+    while (xml->depth > depth) {
+        xml_close(xml);
+    }
+}
+
+static void write_actions(struct xml_writer *xml,
+                          const Gabion__S3__LifecycleRule *rule)
+{
+    if (rule->days != 0 || rule->date_s != 0 || rule->has_marker_setting) {
+        xml_open(xml, "Expiration");
+        add_unless_zero(xml, "Days", rule->days);
+        if (rule->date_s != 0) {
+            xml_add(
+                xml, "Date",
+                date_format_iso_ms(xml->text.arena, rule->date_s * MS_PER_S));
+        }
+        if (rule->has_marker_setting) {
+            xml_add_bool(xml, MARKER, rule->expires_markers);
+        }
+        xml_close(xml);
+    }
+    if (rule->noncurrent_days != 0) {
+        xml_open(xml, NONCURRENT);
+        xml_add_number(xml, "NoncurrentDays", rule->noncurrent_days);
+        add_unless_zero(xml, NEWER, rule->n_newer_versions);
+        xml_close(xml);
+    }
+    if (rule->upload_days != 0) {
+        xml_open(xml, ABORT);
+        xml_add_number(xml, "DaysAfterInitiation", rule->upload_days);
+        xml_close(xml);
+    }
+}
+
+void rules_write(struct xml_writer *xml, const Gabion__S3__Lifecycle *lifecycle)
+{
+    for (size_t i = 0; i < lifecycle->n_rules; i++) {
+        const Gabion__S3__LifecycleRule *rule = lifecycle->rules[i];
+
+        xml_open(xml, "Rule");
+        xml_add(xml, "ID", rule->id);
+        write_filter(xml, rule);
+        xml_add(xml, "Status", rule->is_enabled ? "Enabled" : "Disabled");
+        write_actions(xml, rule);
+        xml_close(xml);
+    }
+}

@@ -1,0 +1,23 @@
+/* Lifecycle rules in XML.
+ *
+ * The parser refuses every element that it does not know, because a rule whose
+ * filter were ignored would delete too much. */
+#pragma once
+
+#include "gateway/protocol/request.h"
+#include "gateway/protocol/xml_reader.h"
+#include "gateway/protocol/xml_writer.h"
+#include "gateway/store/annotation.h"
+
+/* Set the rules of `lifecycle` from a LifecycleConfiguration, in the request's
+ * arena. A rule without an ID gets one from `lifecycle->generation`.
+ *
+ * Errors: S3_MALFORMED_XML, S3_INVALID_ARGUMENT, S3_INVALID_REQUEST;
+ *         S3_INVALID_STORAGE_CLASS a rule has a transition */
+MUST_CHECK enum s3_error rules_parse(struct s3_request *request,
+                                     const struct xml_node *root,
+                                     Gabion__S3__Lifecycle *lifecycle);
+
+/* Add the rules in the form in which they were sent. */
+void rules_write(struct xml_writer *xml,
+                 const Gabion__S3__Lifecycle *lifecycle);

@@ -1,0 +1,12 @@
+/* Object lock as a setting of a bucket. Once enabled, it stays enabled. */
+#pragma once
+
+#include "gateway/protocol/request.h"
+#include "gateway/store/annotation.h"
+
+/* Enable object lock and versioning in the settings of a new bucket, if the
+ * request asks for that.
+ * Errors: S3_INVALID_ARGUMENT; S3_NOT_IMPLEMENTED the feature level is too low
+ */
+MUST_CHECK enum s3_error bucket_lock_parse_new(struct s3_request *request,
+                                               Gabion__S3__Bucket *settings);

@@ -1,0 +1,152 @@
+#include "gateway/object/expiration.h"
+
+#include <string.h>
+
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+bool expiration_rule_covers(const Gabion__S3__LifecycleRule *rule,
+                            enum expiration_kind kind)
+{
+    bool has_age = rule->days != 0 || rule->date_s != 0;
+
+    if (!rule->is_enabled) {
+        return false;
+    }
+    switch (kind) {
+    case EXPIRATION_CURRENT:
+        return has_age;
+    case EXPIRATION_NONCURRENT:
+        return rule->noncurrent_days != 0;
+    case EXPIRATION_MARKER:
+        return has_age || rule->expires_markers;
+    default:
+        return rule->upload_days != 0;
+    }
+}
+
+static bool has_tag(const Gabion__S3__Object *record,
+                    const Gabion__S3__Pair *tag)
+{
+    for (size_t i = 0; i < record->n_tags; i++) {
+        if (strcmp(record->tags[i]->name, tag->name) == 0) {
+            return strcmp(record->tags[i]->value, tag->value) == 0;
+        }
+    }
+    return false;
+}
+
+static bool passes_filter(const Gabion__S3__LifecycleRule *rule,
+                          const struct expiration_subject *subject)
+{
+    for (size_t i = 0; subject->record != NULL && i < rule->n_tags; i++) {
+        if (!has_tag(subject->record, rule->tags[i])) {
+            return false;
+        }
+    }
+    return strncmp(subject->key, rule->prefix, strlen(rule->prefix)) == 0 &&
+           subject->size >= rule->size_min &&
+           (rule->size_below == 0 || subject->size < rule->size_below);
+}
+
+/* The rule must cover the subject's kind. */
+static int64_t time_of(const Gabion__S3__LifecycleRule *rule,
+                       int64_t day_s,
+                       const struct expiration_subject *subject)
+{
+    int64_t midnight_s = (subject->since_ns / NS_PER_S / day_s + 1) * day_s;
+
+    if (subject->kind == EXPIRATION_UPLOAD) {
+        return midnight_s + rule->upload_days * day_s;
+    }
+    if (subject->kind == EXPIRATION_NONCURRENT) {
+        return subject->n_newer >= rule->n_newer_versions
+                   ? midnight_s + rule->noncurrent_days * day_s
+                   : EXPIRATION_NEVER;
+    }
+    if (subject->kind == EXPIRATION_MARKER && rule->expires_markers) {
+        return 0;
+    }
+    return rule->days != 0 ? midnight_s + rule->days * day_s : rule->date_s;
+}
+
+struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
+                                  int64_t day_s,
+                                  const struct expiration_subject *subject)
+{
+    struct expiration first = { .time_s = EXPIRATION_NEVER };
+
+    for (size_t i = 0; lifecycle != NULL && i < lifecycle->n_rules; i++) {
+        const Gabion__S3__LifecycleRule *rule = lifecycle->rules[i];
+        int64_t time_s = expiration_rule_covers(rule, subject->kind) &&
+                                 passes_filter(rule, subject)
+                             ? time_of(rule, day_s, subject)
+                             : EXPIRATION_NEVER;
+
+        if (time_s < first.time_s) {
+            first = (struct expiration){ time_s, rule->id };
+        }
+    }
+    return first;
+}
+
+int64_t expiration_created_ns(const struct object *object)
+{
+    bool is_as_uploaded = object->content != NULL &&
+                          object->content->md5.len > 0 &&
+                          object->info.attr_version == 0;
+
+    return is_as_uploaded || S_ISDIR(object->info.mode) ? object->mtime_ns
+                                                        : object->info.ctime_ns;
+}
+
+/* Return the date for a header, or NULL if no rule applies before 2262. */
+static const char *find_date(const struct s3_request *request,
+                             const struct expiration_subject *subject,
+                             const char **ret_rule_id)
+{
+    struct expiration first = expiration_find(
+        request->bucket->settings->lifecycle, S_PER_DAY, subject);
+
+    if (first.time_s > INT64_MAX / NS_PER_S) {
+        return NULL;
+    }
+    *ret_rule_id = url_encode_path(request->arena, first.rule_id);
+    return date_format_http(request->arena, first.time_s * NS_PER_S);
+}
+
+void expiration_reply(struct s3_request *request,
+                      const struct object *object,
+                      const Gabion__S3__Object *record)
+{
+    const struct expiration_subject subject = {
+        .kind = EXPIRATION_CURRENT,
+        .key = request->key,
+        .since_ns = expiration_created_ns(object),
+        .size = object->size,
+        .record = record,
+    };
+    const char *rule_id = NULL;
+    const char *date = find_date(request, &subject, &rule_id);
+
+    if (date != NULL && s3_param(request, "versionId") == NULL) {
+        http_set_headerf(request->http, "x-amz-expiration",
+                         "expiry-date=\"%s\", rule-id=\"%s\"", date, rule_id);
+    }
+}
+
+void expiration_reply_upload(struct s3_request *request, int64_t initiated_ns)
+{
+    const struct expiration_subject subject = {
+        .kind = EXPIRATION_UPLOAD,
+        .key = request->key,
+        .since_ns = initiated_ns,
+    };
+    const char *rule_id = NULL;
+    const char *date = find_date(request, &subject, &rule_id);
+
+    if (date != NULL) {
+        http_set_header(request->http, "x-amz-abort-date", date);
+        http_set_header(request->http, "x-amz-abort-rule-id", rule_id);
+    }
+}

@@ -1,0 +1,55 @@
+/* When the lifecycle rules of a bucket expire a version or an upload.
+ * gateway/lifecycle/ carries that out. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/store/object.h"
+
+#define EXPIRATION_NEVER INT64_MAX
+
+enum expiration_kind {
+    EXPIRATION_CURRENT,
+    EXPIRATION_NONCURRENT, /* a version or a delete marker */
+    EXPIRATION_MARKER,     /* a delete marker that is the key's only version */
+    EXPIRATION_UPLOAD,
+};
+
+/* What the rules are applied to. Pointers are borrowed. */
+struct expiration_subject {
+    enum expiration_kind kind;
+    const char *key;
+    int64_t since_ns; /* when it was created or became noncurrent */
+    uint64_t size;
+    uint64_t n_newer;                 /* noncurrent versions */
+    const Gabion__S3__Object *record; /* NULL: assume that all tags match */
+};
+
+struct expiration {
+    int64_t time_s;      /* or EXPIRATION_NEVER */
+    const char *rule_id; /* borrowed; NULL with EXPIRATION_NEVER */
+};
+
+/* Whether the rule is enabled and has an action for this kind. */
+bool expiration_rule_covers(const Gabion__S3__LifecycleRule *rule,
+                            enum expiration_kind kind);
+
+/* Find the rule that expires the subject first. An age ends at the following
+ * midnight UTC, with days of `day_s` seconds. `lifecycle` may be NULL. */
+struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
+                                  int64_t day_s,
+                                  const struct expiration_subject *subject);
+
+/* The time from which an object of object_stat() ages. That is its ctime if a
+ * mount may have set its mtime, as `rsync -t` does. */
+int64_t expiration_created_ns(const struct object *object);
+
+/* Set x-amz-expiration for an object of object_stat() or put_commit(), unless
+ * the request names a version. */
+void expiration_reply(struct s3_request *request,
+                      const struct object *object,
+                      const Gabion__S3__Object *record);
+
+/* Set x-amz-abort-date and x-amz-abort-rule-id for the request's upload. */
+void expiration_reply_upload(struct s3_request *request, int64_t initiated_ns);

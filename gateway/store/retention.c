@@ -1,0 +1,137 @@
+#include "gateway/store/retention.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "client/fs_agreed_time.h"
+#include "gateway/protocol/date.h"
+#include "gateway/store/change.h"
+#include "gateway/store/key.h"
+#include "gateway/store/versioning.h"
+
+/* The context of the attempts to change a lock. */
+struct lock_change {
+    uint64_t version;
+    const struct fs_retain *retain;
+};
+
+static enum s3_error refuse_folder(struct s3_request *request)
+{
+    return s3_fail(
+        request, S3_INVALID_REQUEST,
+        "A key that ends in a slash is a directory, and cannot be locked.");
+}
+
+static int attempt(struct change *change, void *context)
+{
+    const struct lock_change *lock = context;
+    int rc = change_look(change);
+
+    return rc != 0 ? rc
+                   : versioning_retain(change, lock->version, *lock->retain);
+}
+
+enum s3_error retention_change(struct s3_request *request,
+                               const struct object *object,
+                               const struct fs_retain *change)
+{
+    struct lock_change lock = { object->version, change };
+    struct change run = {
+        .store = request->store,
+        .bucket = request->bucket,
+        .key = request->key,
+        .names_version = true,
+    };
+
+    return key_is_folder(run.key) ? refuse_folder(request)
+                                  : change_run(request, &run, attempt, &lock);
+}
+
+static int64_t end_of_default_ms(const Gabion__S3__ObjectLock *lock,
+                                 int64_t now_ns)
+{
+    time_t now_s = now_ns / NS_PER_S + 1;
+    struct tm end = { 0 };
+
+    (void)gmtime_r(&now_s, &end);
+    end.tm_year += (uint16_t)lock->years;
+    return (timegm(&end) + lock->days * S_PER_DAY) * MS_PER_S;
+}
+
+enum s3_error retention_complete_put(struct s3_request *request,
+                                     struct put *put)
+{
+    const Gabion__S3__ObjectLock *lock = request->bucket->settings->object_lock;
+    bool has_default = lock != NULL && lock->mode != FS_RETENTION_NONE;
+    bool has_period = put->retention.mode != FS_RETENTION_NONE;
+    int64_t now_ns;
+
+    if (key_is_folder(put->key)) {
+        bool needs_lock = has_period || put->retention.hold == FS_HOLD_ON ||
+                          (has_default && put->record->folder_body.len > 0);
+
+        return needs_lock ? refuse_folder(request) : S3_OK;
+    }
+    if (has_period || !has_default) {
+        return S3_OK;
+    }
+    if (fs_agreed_time_cached(request->store->client, &now_ns) != 0) {
+        return s3_fail(request, S3_SERVICE_UNAVAILABLE,
+                       "The default retention cannot begin, because the nodes "
+                       "do not agree on the time.");
+    }
+    put->retention.mode = lock->mode;
+    put->retention.until_ms = end_of_default_ms(lock, now_ns);
+    return S3_OK;
+}
+
+/* Pin the subdirectory `name` of `*ino`, and replace `*ino` with it. A mount
+ * may rename it until it is pinned, so the name is then looked up again. */
+static int pin_child(struct client *client, uint64_t *ino, const char *name)
+{
+    struct fs_name entry = { *ino, name };
+    struct fs_info info;
+    int rc = fs_whole_lookup(client, entry, &info);
+
+    if (rc == 0 && S_ISDIR(info.mode) && !info.is_retained) {
+        rc = fs_whole_pin(client, info.ino);
+        fs_info_clear(&info);
+        rc = rc != 0 ? rc : fs_whole_lookup(client, entry, &info);
+    }
+    if (rc == 0 && !(S_ISDIR(info.mode) && info.is_retained)) {
+        rc = -ENOENT;
+    }
+    *ino = info.ino;
+    fs_info_clear(&info);
+    return rc;
+}
+
+int retention_pin(struct change *change, const char *path, uint64_t directory)
+{
+    struct client *client = change->store->client;
+    char *rest = arena_printf(&change->arena, "%s/%s/%s", change->store->path,
+                              change->bucket->name, path);
+    uint64_t ino = fs_root(client);
+    int rc = 0;
+
+    for (const char *name = strsep(&rest, "/"); rc == 0 && rest != NULL;
+         name = strsep(&rest, "/")) {
+        rc = name[0] != '\0' ? pin_child(client, &ino, name) : 0;
+    }
+    return rc == 0 && ino != directory ? -ENOENT : rc;
+}
+
+int retention_release(const struct change *change, const struct fs_info *file)
+{
+    const struct fs_retain none = {
+        .sets_period = true,
+        .bypasses_governance = change->bypasses_governance,
+    };
+
+    if (!file->is_retained) {
+        return 0;
+    }
+    return file->retention.hold == FS_HOLD_ON
+               ? -EPERM
+               : fs_whole_retain(change->store->client, file, &none);
+}

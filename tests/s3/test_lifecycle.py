@@ -1,0 +1,156 @@
+"""Lifecycle rules: their validation, and the passes that apply them."""
+
+import datetime
+import email.utils
+import os
+import re
+
+import s3test
+from s3test import wait_until
+
+PAST = datetime.datetime(2020, 1, 1, tzinfo=datetime.timezone.utc)
+TAG = {"Key": "kind", "Value": "log"}
+
+
+def rule(conditions=None, **actions):
+    return {"ID": s3test.unique("rule"), "Status": "Enabled", "Filter": conditions or {}} | actions
+
+
+class LifecycleTestCase(s3test.TestCase):
+    def set_rules(self, *rules):
+        self.s3.put_bucket_lifecycle_configuration(Bucket=self.bucket,
+                                                   LifecycleConfiguration={"Rules": rules})
+
+    def get_rules(self):
+        return self.second.get_bucket_lifecycle_configuration(Bucket=self.bucket)["Rules"]
+
+
+class Rules(LifecycleTestCase):
+    def test_rules_are_returned_as_sent(self):
+        rules = [
+            rule({"And": {"Prefix": "a", "Tags": [TAG], "ObjectSizeGreaterThan": 0,
+                          "ObjectSizeLessThan": 9}}, Expiration={"Date": PAST}),
+            rule(Expiration={"ExpiredObjectDeleteMarker": True},
+                 NoncurrentVersionExpiration={"NoncurrentDays": 2, "NewerNoncurrentVersions": 3},
+                 AbortIncompleteMultipartUpload={"DaysAfterInitiation": 4}),
+            {"ID": "old", "Prefix": "", "Status": "Disabled", "Expiration": {"Days": 1}}]
+        self.set_rules(*rules)
+        self.assertEqual(self.get_rules(), rules)
+        self.s3.delete_bucket_lifecycle(Bucket=self.bucket)
+        with self.assertFails(404, "NoSuchLifecycleConfiguration"):
+            self.get_rules()
+
+    def test_a_rule_that_is_not_understood_is_refused(self):
+        expire = "<Expiration><Days>1</Days></Expiration>"
+        for content, code in [
+                (f"<Filter><Suffix>a</Suffix></Filter>{expire}", "MalformedXML"),
+                (f"<Filter>logs/</Filter>{expire}", "MalformedXML"),
+                (f"<Prefix><A>logs/</A></Prefix>{expire}", "MalformedXML"),
+                (f"<Filter/><Filter><Prefix>a</Prefix></Filter>{expire}", "MalformedXML"),
+                (f"<Filter><And/><Prefix>a</Prefix></Filter>{expire}", "MalformedXML"),
+                (f"<Filter><ObjectSizeLessThan>0</ObjectSizeLessThan></Filter>{expire}",
+                 "InvalidArgument"),
+                ("<Expiration><Days>0</Days></Expiration>", "InvalidArgument"),
+                ("<Expiration><Date>2030-01-01T01:00:00Z</Date></Expiration>", "InvalidArgument"),
+                (f"<Transition><Days>1</Days></Transition>{expire}", "InvalidStorageClass"),
+                ("", "InvalidRequest")]:
+            body = (f"<LifecycleConfiguration><Rule><Status>Enabled</Status>{content}</Rule>"
+                    "</LifecycleConfiguration>").encode()
+            with self.subTest(content):
+                self.assertError(s3test.request("PUT", f"/{self.bucket}?lifecycle", body=body,
+                                                user=self.user), 400, code)
+
+    def test_the_earliest_expiry_is_announced(self):
+        self.set_rules(rule(Expiration={"Days": 9}), rule(Expiration={"Days": 3}, ID="soon"))
+        announced = self.put("key")["Expiration"]
+        head = self.second.head_object(Bucket=self.bucket, Key="key")
+        midnight = (head["LastModified"].timestamp() // 86400 + 4) * 86400
+        date = email.utils.formatdate(midnight, usegmt=True)
+        self.assertEqual({announced, head["Expiration"]}, {f'expiry-date="{date}", rule-id="soon"'})
+
+    def test_only_what_matches_and_is_old_enough_expires(self):
+        for key, size, tags in [("a/1", 2, "kind=log"), ("a/2", 3, "kind=log&b=c"),
+                                ("a/3", 4, "kind=log"), ("a/4", 3, "kind=data"),
+                                ("b", 3, "kind=log"), ("c/touched", 0, ""), ("y/", 0, ""),
+                                ("y/z", 0, "")]:
+            self.put(key, bytes(size), Tagging=tags)
+        (self.directory / "c/synced").touch()
+        for name in "c/synced", "c/touched":
+            os.utime(self.directory / name, (1, 1))
+        self.set_rules(
+            rule({"And": {"Prefix": "a/", "Tags": [TAG], "ObjectSizeGreaterThan": 2,
+                          "ObjectSizeLessThan": 4}}, Expiration={"Date": PAST}),
+            rule(Expiration={"Date": PAST}, Status="Disabled"),
+            rule({"Prefix": "c/"}, Expiration={"Days": 1}),
+            rule({"Prefix": "y"}, Expiration={"Date": PAST}))
+        wait_until(lambda: "y/z" not in self.keys(), "the last key has expired")
+        self.assertEqual(self.keys(), ["a/1", "a/3", "a/4", "b", "c/synced", "c/touched"])
+
+
+class ShortDays(LifecycleTestCase):
+    """These gateways have their own buckets, because their days last a second."""
+
+    def setUp(self):
+        self.root = s3test.unique("/lifecycle")
+        self.gateway = self.enterContext(self.new_gateway())
+        self.s3 = self.second = s3test.client(self.user, self.gateway.endpoint)
+        self.addCleanup(self.s3.close)
+
+    def new_gateway(self):
+        return s3test.Gateway("--buckets", self.root, "--lifecycle-day", "1s")
+
+    def versions(self):
+        page = self.s3.list_object_versions(Bucket=self.bucket)
+        return [[(entry["Key"], entry.get("Size")) for entry in page.get(kind, [])]
+                for kind in ("Versions", "DeleteMarkers")]
+
+    def uploads(self):
+        page = self.s3.list_multipart_uploads(Bucket=self.bucket)
+        return [upload["Key"] for upload in page["Uploads"]]
+
+    def test_versions_markers_and_uploads_expire(self):
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        for size in range(4):
+            self.put("kept", bytes(size))
+        self.put("z/held", ObjectLockLegalHoldStatus="ON")
+        self.put("z/old")
+        for key in "deleted", "z/upload":
+            self.s3.create_multipart_upload(Bucket=self.bucket, Key=key)
+        self.s3.delete_object(Bucket=self.bucket, Key="deleted")
+        self.set_rules(
+            rule(Expiration={"ExpiredObjectDeleteMarker": True},
+                 NoncurrentVersionExpiration={"NoncurrentDays": 1, "NewerNoncurrentVersions": 1}),
+            rule({"Prefix": "z/"}, Expiration={"Days": 1},
+                 NoncurrentVersionExpiration={"NoncurrentDays": 1},
+                 AbortIncompleteMultipartUpload={"DaysAfterInitiation": 1}))
+        expected = [[("kept", 3), ("kept", 2), ("z/held", 0)], [("z/held", None)]]
+        wait_until(lambda: self.versions() == expected, "only the kept versions remain")
+        wait_until(lambda: self.uploads() == ["deleted"], "one upload remains")
+
+    def test_one_gateway_continues_where_a_killed_one_was(self):
+        def total(name, *gateways):
+            return sum(int(number) for gateway in gateways
+                       for number in re.findall(rf" {name}=(\d+)", gateway.log()))
+
+        self.root, self.bucket = s3test.unique("/lifecycle"), "bucket"
+        directory = f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}"
+        os.makedirs(directory)
+        for i in range(1050):
+            with open(f"{directory}/{i:04}", "wb") as file:
+                file.write(b"kept" if i < 50 else b"")
+        killed = self.new_gateway()
+        self.s3 = s3test.client(self.user, killed.endpoint)
+        self.set_rules(rule({"ObjectSizeLessThan": 1}, Expiration={"Date": PAST}))
+        wait_until(lambda: total("expired", killed), "the first step is stored")
+        killed.process.kill()
+        killed.process.wait()
+        n_left = len(os.listdir(directory)) - 50
+        with self.new_gateway() as first, self.new_gateway() as second:
+            wait_until(lambda: len(os.listdir(directory)) == 50, "the pass is complete")
+            # The killed gateway may have had one deletion in flight.
+            wait_until(lambda: total("expired", first, second) >= n_left - 1, "it is logged")
+            self.assertLessEqual(total("examined", first, second), n_left)
+
+
+if __name__ == "__main__":
+    s3test.main()
