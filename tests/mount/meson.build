@@ -46,3 +46,7 @@ foreach name, release : {'previous': 'f6ad5198', 'oldest': '92a8e1c'}
 endforeach
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', priority: 90, timeout: 3600)
+
+lift_retention = executable('lift_retention', 'lift_retention.c', dependencies: client)
+test('object_lock', files('object_lock.sh'), args: [meson.project_build_root()],
+  depends: [lift_retention, skew_clock], suite: 'mount', priority: 35, timeout: 600)

@@ -1,0 +1,42 @@
+/* A client that tries to end the retention of a file, bypassing governance.
+ *
+ *     lift_retention ADDRESS IDENTITY INODE
+ *
+ * Prints "lifted", or the name of the errno. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/fs.h"
+#include "client/fs_whole.h"
+
+int main(int argc, char **argv)
+{
+    const struct fs_retain none = { .sets_period = true,
+                                    .bypasses_governance = true };
+    struct client_config config = { .seeds = argv + 1,
+                                    .n_seeds = 1,
+                                    .subdir = "",
+                                    .timeout_ms = 120000,
+                                    .cache_size = 64u << 20,
+                                    .manages_retention = true };
+    struct fs_info file = { 0 };
+    struct errmsg msg = { "" };
+    struct client *client;
+    int rc;
+
+    if (argc != 4) {
+        (void)fputs("usage: lift_retention ADDRESS IDENTITY INODE\n", stderr);
+        return 2;
+    }
+    config.identity = argv[2];
+    file.ino = strtoull(argv[3], NULL, 10);
+    if (fs_connect(&config, NULL, &client, &msg) != 0) {
+        (void)fprintf(stderr, "lift_retention: %s\n", msg.text);
+        return 1;
+    }
+    rc = fs_whole_retain(client, &file, &none);
+    (void)puts(rc == 0 ? "lifted" : strerrorname_np(-rc));
+    (void)fs_disconnect(client);
+    return 0;
+}
