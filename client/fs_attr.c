@@ -18,6 +18,7 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
     return (struct file_attr){ .size = attr->size,
                                .allocated = attr->allocated,
                                .mtime_ns = attr->mtime_ns,
+                               .ctime_ns = attr->ctime_ns,
                                .data_version = attr->data_version,
                                .attr_version = attr->attr_version };
 }

@@ -25,6 +25,7 @@ struct file_attr {
     uint64_t size;
     uint64_t allocated; /* bytes covered by extents */
     int64_t mtime_ns;
+    int64_t ctime_ns;
     uint64_t data_version; /* changes whenever the data changes */
     uint64_t attr_version; /* as in metadata.proto's Attr */
     bool is_nameless;      /* only in the results of commits */

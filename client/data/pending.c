@@ -339,16 +339,29 @@ static void take_set(struct file_set *set,
         (valid & FILE_SET_ATIME) != 0 ? from->atime_ns : set->atime_ns;
 }
 
-void pending_touch(struct pending *pending)
+static void raise_ctime(struct pending *pending,
+                        int64_t now_ns,
+                        int64_t known_ns)
 {
-    pending->mtime_ns = clock_real_ns();
-    pending->set.ctime_ns = pending->mtime_ns;
+    int64_t last_ns = MAX(pending->set.ctime_ns, known_ns);
+
+    pending->set.ctime_ns =
+        now_ns > known_ns ? now_ns : last_ns + (last_ns < INT64_MAX);
 }
 
-void pending_set(struct pending *pending, const struct file_set *set)
+void pending_touch(struct pending *pending, int64_t known_ns)
+{
+    pending->mtime_ns = clock_real_ns();
+    raise_ctime(pending, pending->mtime_ns,
+                MAX(pending->set.ctime_ns, known_ns));
+}
+
+void pending_set(struct pending *pending,
+                 const struct file_set *set,
+                 int64_t known_ns)
 {
     take_set(&pending->set, set, set->valid);
-    pending->set.ctime_ns = set->ctime_ns;
+    raise_ctime(pending, set->ctime_ns, known_ns);
     if ((set->valid & FILE_SET_MTIME) != 0) {
         pending->mtime_ns = set->mtime_ns;
     }

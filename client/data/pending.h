@@ -108,11 +108,16 @@ uint64_t pending_file_size(const struct pending *pending, uint64_t older_size);
 /* The number of bytes below `size` that the holes hide. */
 uint64_t pending_hidden_bytes(const struct pending *pending, uint64_t size);
 
-/* Set the pending mtime and ctime to the current time, after a data change. */
-void pending_touch(struct pending *pending);
+/* Set the pending mtime and ctime to the current time, after a data change.
+ * Whatever the clock says, the ctime becomes later than it was, and later than
+ * `known_ns`, the file's ctime without these changes. */
+void pending_touch(struct pending *pending, int64_t known_ns);
 
-/* Record an attribute change that is newer than everything pending. */
-void pending_set(struct pending *pending, const struct file_set *set);
+/* Record an attribute change that is newer than everything pending. The ctime
+ * becomes later than `known_ns`, as in pending_touch(). */
+void pending_set(struct pending *pending,
+                 const struct file_set *set,
+                 int64_t known_ns);
 
 /* Copy into `set` the attributes of `older` that `set` does not specify. */
 void file_set_add_older(struct file_set *set, const struct file_set *older);

@@ -201,6 +201,11 @@ uint64_t file_size_locked(const struct file *file)
     return overlay_size_locked(file, file->attr_known ? file->attr.size : 0);
 }
 
+int64_t file_ctime_locked(const struct file *file)
+{
+    return MAX(file->attr.ctime_ns, file->flushing.set.ctime_ns);
+}
+
 int file_take_error_locked(struct file *file)
 {
     int rc = file->is_gone ? -EIO : file->lost_error;
@@ -317,6 +322,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     uint64_t hidden;
 
     (void)pthread_mutex_lock(&file->lock);
+    file->attr.ctime_ns = MAX(file->attr.ctime_ns, attr->ctime_ns);
     if (file->attr_known && file->attr.data_version > attr->data_version) {
         *attr = file->attr;
     }
@@ -351,7 +357,7 @@ bool file_defer_attr(struct file *file,
     is_held = file->is_new && !file->is_gone && !file->has_attr_ops &&
               (is_alone || !file->is_closed);
     if (is_held) {
-        pending_set(&file->active, set);
+        pending_set(&file->active, set, file_ctime_locked(file));
         file_set_dirty_locked(file);
     }
     if (is_held && file->is_closed) {
@@ -371,7 +377,7 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
     (void)pthread_mutex_lock(&file->lock);
     is_held = file->is_dirty;
     if (is_held) {
-        pending_set(&file->active, &set);
+        pending_set(&file->active, &set, file_ctime_locked(file));
         file_set_dirty_locked(file);
         file_mark_closed_dirty_locked(file);
     }

@@ -174,7 +174,7 @@ int file_allocate(struct file *file,
                             how == ALLOCATE_EXTEND ? offset : offset + length,
                             &attr);
         if (file->active.mtime_ns != 0) {
-            pending_touch(&file->active);
+            pending_touch(&file->active, file_ctime_locked(file));
         }
         (void)pthread_mutex_unlock(&file->lock);
     }
@@ -288,7 +288,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
         active->end = file_size_locked(file);
         active->sets_size = true;
     }
-    pending_touch(active);
+    pending_touch(active, file_ctime_locked(file));
     active->set.valid |= FILE_SET_MTIME;
     file_set_dirty_locked(file);
     file_note_change_locked(file, cut->from);

@@ -200,6 +200,9 @@ bool file_take_dirty_locked(struct file *file);
  * the result covers only the pending data. */
 uint64_t file_size_locked(const struct file *file);
 
+/* The latest ctime that is known, apart from that of `active`. */
+int64_t file_ctime_locked(const struct file *file);
+
 /* Return and clear the error that is waiting to be reported; 0 if none. */
 int file_take_error_locked(struct file *file);
 

@@ -258,7 +258,7 @@ static int try_write(struct file *file, struct request *request, bool append_to)
     }
     if (rc == 0) {
         active->end = active->end > end ? active->end : end;
-        pending_touch(active);
+        pending_touch(active, file_ctime_locked(file));
         file_note_change_locked(file, request->offset);
     }
     return rc;

@@ -30,6 +30,7 @@ void file_meta_convert_attr(const Gabion__Attr *attr,
         ret_attr->size = attr->size;
         ret_attr->allocated = attr->allocated;
         ret_attr->mtime_ns = attr->mtime_ns;
+        ret_attr->ctime_ns = attr->ctime_ns;
         ret_attr->data_version = attr->data_version;
         ret_attr->attr_version = attr->attr_version;
     }

@@ -495,10 +495,29 @@ static int set_with_data(struct apply *apply,
     return file->set != NULL ? apply_set_plain(apply, file->set, inode) : 0;
 }
 
+/* Backup programs skip a file whose ctime and size are the same. So new bytes
+ * raise the ctime even if the writer's clock is behind it, or another change
+ * has overtaken them. The first bytes of a file change its size. They are often
+ * overtaken by the writer's own rename, whose ctime programs have seen. */
+static void raise_ctime(const struct apply *apply,
+                        const Gabion__FileWrite *file,
+                        bool is_rewritten,
+                        struct meta_inode *inode)
+{
+    if (file->ctime_ns > inode->ctime_ns) {
+        inode->ctime_ns = file->ctime_ns;
+    } else if (is_rewritten && file->ctime_ns != 0 &&
+               inode->ctime_ns < INT64_MAX &&
+               meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS) {
+        inode->ctime_ns++;
+    }
+}
+
 static int commit_file(struct apply *apply,
                        const Gabion__CommitWrites *op,
                        const Gabion__FileWrite *file)
 {
+    bool is_rewritten = false;
     struct meta_inode inode;
     int rc = apply_get_inode(apply, file->ino, &inode);
 
@@ -507,6 +526,7 @@ static int commit_file(struct apply *apply,
     }
     if (rc == 0 && (file->n_extent > 0 || file->end > inode.size ||
                     file->n_hole > 0 || file->sets_size)) {
+        is_rewritten = inode.size > 0 && !is_move(file);
         rc = write_data(apply, op, file, &inode);
     }
     if (rc == 0) {
@@ -521,9 +541,7 @@ static int commit_file(struct apply *apply,
     if (file == op->file[0]) {
         apply_report_last_write(apply, &inode);
     }
-    if (file->ctime_ns > inode.ctime_ns) {
-        inode.ctime_ns = file->ctime_ns;
-    }
+    raise_ctime(apply, file, is_rewritten, &inode);
     return finish(apply, &inode);
 }
 

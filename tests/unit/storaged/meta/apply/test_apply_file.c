@@ -5,6 +5,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "tests/lib/apply_world.h"
 #include "tests/lib/meta_commit.h"
@@ -300,10 +301,34 @@ START_TEST(clone_of_very_many_extents_is_cut_short)
 }
 END_TEST
 
+/* Replicas of older releases leave it alone. */
+START_TEST(an_overwrite_raises_a_later_ctime_from_level_3)
+{
+    const struct commit_piece piece = { .length = 3 };
+    uint64_t ino = meta_fixture_file(&f, ROOT, "file");
+    int64_t ctime_ns = meta_fixture_attr(&f, ino).ctime_ns;
+    struct meta_commit commit;
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+
+    migrate.feature_level = (uint32_t)_i;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    for (int64_t i = 0; i < 3; i++) {
+        meta_commit_init(&commit, &f, 0);
+        meta_commit_add(&commit, ino, &piece, 1, 3);
+        commit.files[0].ctime_ns = ctime_ns - 1 + i;
+        ck_assert_int_eq(meta_commit_run(&commit), 0);
+        ck_assert_int_eq(meta_fixture_attr(&f, ino).ctime_ns,
+                         ctime_ns + (_i == FEATURE_LEVEL_GRANTS ? i : i / 2));
+    }
+}
+END_TEST
+
 static void add_tests(TCase *tcase)
 {
     tcase_add_test(tcase, a_policy_is_inherited_by_what_is_created_later);
     tcase_add_test(tcase, setattr_changes_what_it_names_and_ctime);
+    tcase_add_loop_test(tcase, an_overwrite_raises_a_later_ctime_from_level_3,
+                        FEATURE_LEVEL_WHOLE_FILES, FEATURE_LEVEL_GRANTS + 1);
     tcase_add_test(tcase, setattr_keeps_the_type);
     tcase_add_test(tcase, setattr_refuses);
     tcase_add_test(tcase, truncate_trims_and_growing_shows_a_hole);
