@@ -11,8 +11,8 @@
  * A busy group trims its log at snapshots. A quiet one is reported to its state
  * machine, which can then trim all that every member has. */
 #include <errno.h>
-#include <time.h>
 
+#include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
 
 /* A follower needs old entries only if it becomes the leader. */
@@ -59,17 +59,6 @@ void node_release_entries(struct raft_node *node)
     }
 }
 
-static bool lock_log_soon(struct raft_node *node)
-{
-    struct timespec end;
-
-    (void)clock_gettime(CLOCK_REALTIME, &end);
-    end.tv_nsec += LOAD_WAIT_MS * 1000000L;
-    end.tv_sec += end.tv_nsec / 1000000000L;
-    end.tv_nsec %= 1000000000L;
-    return pthread_mutex_timedlock(&node->log_lock, &end) == 0;
-}
-
 /* The messages of a turn stay in memory until it ends, and all groups wait for
  * the turn. So it reads a limited amount, and waits for the log at most once.
  */
@@ -80,7 +69,8 @@ struct buf *replica_load(void *context, const struct log_entry *entry)
     struct buf *data = NULL;
     int rc = 0;
 
-    if (node->loaded_bytes > node->config.memory / 2 || !lock_log_soon(node)) {
+    if (node->loaded_bytes > node->config.memory / 2 ||
+        !clock_mutex_lock(&node->log_lock, clock_mono_ms() + LOAD_WAIT_MS)) {
         node->loaded_bytes = UINT64_MAX;
         return NULL;
     }
