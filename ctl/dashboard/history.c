@@ -140,7 +140,7 @@ void history_add_sample(struct history *history,
     if (before != NULL) {
         add_activity(history->activity, before, now);
     }
-    if (now->total > 0 && now->n_up > 0) {
+    if (now->total > 0 && now->n_up > 0 && !now->status.lacks_time) {
         add_capacity(history->capacity, now);
     }
 }

@@ -11,6 +11,7 @@ ctl_sources += files(
   'slot_balance.c',
   'status.c',
   'status_certificates.c',
+  'status_clocks.c',
   'status_links.c',
   'status_print.c',
   'status_repair.c',

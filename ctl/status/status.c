@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
@@ -29,7 +30,7 @@ struct query {
     const struct cluster_node *place; /* borrowed: of the node */
     struct replica_status *replica;   /* borrowed, or NULL */
     uint32_t shard;                   /* of the replica */
-    int64_t sent_ns;                  /* clock_real_ns() */
+    int64_t sent_ns;                  /* clock_boot_ns() */
     size_t *n_open;                   /* borrowed: calls in flight */
 };
 
@@ -99,14 +100,15 @@ static void take_clock(struct node_status *node,
                        int64_t sent_ns,
                        const Gabion__NodeStatsReply *reply)
 {
-    int64_t half_ns = (clock_real_ns() - sent_ns) / 2;
+    int64_t half_ns = (clock_boot_ns() - sent_ns) / 2;
 
     if (!node->up) {
         return;
     }
-    node->has_clock = reply->now_ns > 0 && half_ns >= 0;
+    node->has_clock = reply->now_ns > 0;
     node->clock_offset_ms =
-        node->has_clock ? (reply->now_ns - sent_ns - half_ns) / 1000000 : 0;
+        node->has_clock ? (reply->now_ns - clock_local_ns() + half_ns) / 1000000
+                        : 0;
     node->clock_error_ms = half_ns / 1000000;
 }
 
@@ -221,7 +223,7 @@ static int start_query(struct query *query,
         call->reply_type = &gabion__shard_stats_reply__descriptor;
     }
     ++*query->n_open;
-    query->sent_ns = clock_real_ns();
+    query->sent_ns = clock_boot_ns();
     rpc_call_start(queue, peer, call);
     return 0;
 }
@@ -464,6 +466,7 @@ int status_collect(struct rpc_client *rpc,
         link_faults_get(rpc, LINK_FAULTS_MAX, status.own_faults);
     }
     assess(&status);
+    status_clocks_adopt(&status);
     *ret_status = status;
     return 0;
 

@@ -147,6 +147,7 @@ struct cluster_status {
     struct repair_status repair;
     enum status_health redundancy;   /* ignoring space and links */
     enum status_health health;       /* overall */
+    bool lacks_time;                 /* no majority of clocks agree */
     struct link_faults *own_faults;  /* owned: of this process; may be NULL */
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
 };

@@ -1,6 +1,5 @@
 /* The warnings of `gabion status`. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "ctl/status/bottleneck.h"
@@ -8,57 +7,8 @@
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
+#include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
-
-/* Clocks that NTP synchronizes differ by less than this. */
-#define SKEW_MS_MAX 2000
-
-static int compare(const void *a, const void *b)
-{
-    const int64_t *x = a;
-    const int64_t *y = b;
-
-    return (*x > *y) - (*x < *y);
-}
-
-/* The median offset of the nodes' clocks from the local one. `offsets` is
- * scratch space; if it is NULL, the result is 0. */
-static int64_t median_offset(const struct cluster_status *status,
-                             int64_t *offsets)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; offsets != NULL && i < status->map->n_nodes; i++) {
-        if (status->nodes[i].has_clock) {
-            offsets[n++] = status->nodes[i].clock_offset_ms;
-        }
-    }
-    if (n == 0) {
-        return 0;
-    }
-    qsort(offsets, n, sizeof *offsets, compare);
-    return offsets[n / 2];
-}
-
-static void check_clock(const struct node_status *node,
-                        int64_t median_ms,
-                        status_warning_cb *report,
-                        void *context)
-{
-    int64_t clock_offset_ms = node->clock_offset_ms - median_ms;
-    struct errmsg warning;
-
-    if (!node->has_clock ||
-        llabs(clock_offset_ms) <= SKEW_MS_MAX + node->clock_error_ms) {
-        return;
-    }
-    errmsg_set(&warning,
-               "node %" PRIu32 ": clock skew: %lld s %s the other nodes, so "
-               "file times will be wrong: check NTP",
-               node->id, (llabs(clock_offset_ms) + 500) / 1000,
-               clock_offset_ms > 0 ? "ahead of" : "behind");
-    report(warning.text, context);
-}
 
 static void check_alarm(const struct node_status *node,
                         status_warning_cb *report,
@@ -127,10 +77,6 @@ void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
 {
-    int64_t *offsets = calloc(status->map->n_nodes, sizeof *offsets);
-    int64_t median_ms = median_offset(status, offsets);
-
-    free(offsets);
     status_links_warn(status, report, context);
     if (host_tolerance_needs_spread(status->map)) {
         report(HOST_TOLERANCE_WARNING, context);
@@ -140,7 +86,7 @@ void status_find_warnings(const struct cluster_status *status,
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
         check_conf(status, i, report, context);
-        check_clock(&status->nodes[i], median_ms, report, context);
     }
+    status_clocks_warn(status, report, context);
     status_certificates_warn(status, report, context);
 }

@@ -169,6 +169,23 @@ groups:
           summary: "The S3 gateway {{ $labels.instance }} cannot reach the cluster"
           description: Read the gateway's log, and see "gabion status".
 
+  - name: gabion-clocks
+    rules:
+      - alert: GabionClockSkew
+        expr: abs(gabion_clock_offset_seconds) > 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: Check NTP on that machine.
+      - alert: GabionNoAgreedTime
+        expr: max by (cluster) (gabion_clock_agreed) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: No majority of the hosts agree on the time
+          description: Nothing expires and no certificate is renewed. See "gabion status".
+
   - name: gabion-certificates
     rules:
       - alert: GabionCertificateExpiring

@@ -35,6 +35,8 @@ tests:
       - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="a", certificate="authority"}', values: 20000000x120}
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="a", identity="admin/ann"}', values: 3000000x120}
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
+      - {series: 'gabion_clock_offset_seconds{instance="m"}', values: 1x120}
+      - {series: 'gabion_clock_agreed{instance="a"}', values: 1x120}
       - {series: 'gabion_certificate_renewal_failing{instance="a"}', values: 0x120}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 120m, exp_samples: []}
@@ -71,6 +73,8 @@ tests:
       - {series: 'gabion_certificate_expiry_timestamp_seconds{instance="d", certificate="authority"}', values: 9000000x120}
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="d", identity="admin/ann"}', values: 2000000x120}
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
+      - {series: 'gabion_clock_offset_seconds{instance="m"}', values: -600x120}
+      - {series: 'gabion_clock_agreed{instance="d"}', values: 0x120}
       - {series: 'gabion_certificate_renewal_failing{instance="d"}', values: 1x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOSPC"}', values: _x115 1x5}
     promql_expr_test:
@@ -100,5 +104,7 @@ tests:
           - {labels: '{alertname="GabionMountOutOfSpace", instance="m"}', value: 1}
           - {labels: '{alertname="GabionCertificateExpiring", instance="d"}', value: 1}
           - {labels: '{alertname="GabionCallerCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="GabionClockSkew", instance="m"}', value: 1}
+          - {labels: '{alertname="GabionNoAgreedTime"}', value: 1}
           - {labels: '{alertname="GabionAuthorityExpiring"}', value: 1}
           - {labels: '{alertname="GabionCertificateRenewalFailing", instance="d"}', value: 1}
