@@ -6,10 +6,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 
+#include "client/fs_agreed_time.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/multipart/upload.h"
@@ -20,9 +20,13 @@
 #define PERIOD_MS_MIN INT64_C(250)
 #define PERIOD_MS_MAX INT64_C(3600000)
 
+/* The longest pause while there is no agreed time. */
+#define RETRY_MS_MAX INT64_C(10000)
+
 struct upload_expiry {
     const struct store *store; /* borrowed */
     int64_t idle_ms_max;
+    int64_t now_ns; /* the agreed time at the start of the pass */
     struct worker worker;
 };
 
@@ -55,7 +59,7 @@ static int visit_subdirectories(struct upload_expiry *expiry,
 
 static bool is_recent(const struct upload_expiry *expiry, int64_t time_ns)
 {
-    return clock_real_ns() / NS_PER_MS - time_ns / NS_PER_MS <
+    return expiry->now_ns / NS_PER_MS - time_ns / NS_PER_MS <
            expiry->idle_ms_max;
 }
 
@@ -143,8 +147,13 @@ static int64_t run_pass(void *context)
 {
     struct upload_expiry *expiry = context;
     uint64_t root;
-    int rc = store_find_root(expiry->store, &root);
+    int64_t period_ms = MAX(expiry->idle_ms_max / 4, PERIOD_MS_MIN);
+    int rc = fs_agreed_time(expiry->store->client, &expiry->now_ns);
 
+    if (rc != 0) {
+        return MIN(period_ms, RETRY_MS_MAX);
+    }
+    rc = store_find_root(expiry->store, &root);
     if (rc == 0) {
         rc = visit_subdirectories(expiry, root, visit_bucket);
     }
@@ -152,7 +161,7 @@ static int64_t run_pass(void *context)
         log_warn("cannot check all uploads for expiry error=\"%s\"",
                  err_text(rc));
     }
-    return MIN(MAX(expiry->idle_ms_max / 4, PERIOD_MS_MIN), PERIOD_MS_MAX);
+    return MIN(period_ms, PERIOD_MS_MAX);
 }
 
 int upload_expiry_start(const struct store *store,

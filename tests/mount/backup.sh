@@ -4,6 +4,8 @@
 # nothing from a newer one, which can still be restored after it.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+# shellcheck source=tests/mount/clock_lib.sh
+. "$here/clock_lib.sh"
 short_form_cluster 3 2
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
@@ -73,7 +75,8 @@ echo "files by the backup, without a cluster"
 [ "$(fingerprint "$work/out/kept")" = "$kept" ] || fail "extracted files are not what they were"
 
 echo "the first backup, on node $(sized 3 4)"
-restore "$(sized 3 4)" "$work/first"
+set_clocks $((-year)) unset # which must not shorten --keep
+with_clock unset restore "$(sized 3 4)" "$work/first"
 cluster up >/dev/null
 cluster mount "$mnt" >/dev/null
 [ ! -e "$mnt/newer" ] || fail "a file is there that is newer than the backup"

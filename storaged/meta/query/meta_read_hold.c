@@ -20,6 +20,7 @@ int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
         ret_holds->left_ms_min = sqlite3_column_int64(row, 1);
         ret_holds->left_ms_max = sqlite3_column_int64(row, 2);
         ret_holds->kept_size = (uint64_t)sqlite3_column_int64(row, 3);
+        ret_holds->has_restore = sqlite3_column_int(row, 4) != 0;
         (void)sqlite3_reset(row);
     }
     return rc;

@@ -17,6 +17,7 @@ struct meta_holds {
     int64_t left_ms_min; /* 0: a hold has ended and must be swept */
     int64_t left_ms_max;
     uint64_t kept_size; /* as in ShardStatsReply */
+    bool has_restore;   /* the hold of a restore has not ended */
 };
 
 MUST_CHECK int meta_read_holds(struct meta_reader *reader,

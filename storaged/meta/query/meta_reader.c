@@ -195,8 +195,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_RETENTION] = META_RETENTION_QUERY,
     [READ_RETENTION_END] = "SELECT until_ms, ino FROM retention"
                            " WHERE is_running ORDER BY until_ms",
-    [READ_HOLDS] =
-        "SELECT max(stamp), min(left_ms), max(left_ms), total(size) FROM hold",
+    [READ_HOLDS] = "SELECT max(stamp), min(left_ms), max(left_ms), total(size),"
+                   " max(id = 0 AND left_ms > 0) FROM hold",
     [READ_IS_COVERED] = "SELECT 1 FROM hold CROSS JOIN object"
                         " WHERE left_ms > 0 AND session = ?1 AND serial = ?2"
                         " AND (?3 OR sealed IS NULL OR born <= sealed)",

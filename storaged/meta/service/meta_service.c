@@ -39,6 +39,7 @@
 struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
+    struct agreed_time *time;                                 /* borrowed */
     const struct cluster_view *view; /* borrowed; may be NULL */
     int64_t expiry_ms;
     struct shard *shard;                 /* owned */
@@ -269,7 +270,7 @@ static void serve_list(struct meta_service *service, struct rpc_request *rpc)
 
 static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
 {
-    meta_verdict_serve(service->shard, rpc);
+    meta_verdict_serve(service->shard, service->time, rpc);
 }
 
 static void serve_verdicts(struct meta_service *service,
@@ -544,6 +545,7 @@ int meta_service_new(const struct meta_service_config *config,
         return -ENOMEM;
     }
     service->view = config->view;
+    service->time = config->time;
     service->expiry_ms =
         config->expiry_ms != 0 ? config->expiry_ms : META_EXPIRY_MS;
     service->map_news = config->map_news;

@@ -8,6 +8,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/validate.h"
+#include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_verdict.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -22,7 +23,9 @@ struct judging {
     struct object_id ids[CLASSIFY_OBJECTS_MAX];
     uint32_t verdicts[CLASSIFY_OBJECTS_MAX];
     uint64_t layout;
-    int64_t kept_until_ns; /* meta_read_kept_until() */
+    int64_t kept_until_ns;    /* meta_read_kept_until() */
+    struct meta_holds holds;  /* read only after a restore */
+    struct agreed_time *time; /* borrowed */
 
     /* The ops to submit. */
     Gabion__Op refuse;
@@ -95,6 +98,9 @@ static int look(struct judging *judging)
         if (rc == 0) {
             rc = meta_read_kept_until(reader, &judging->kept_until_ns);
         }
+        if (rc == 0 && judging->kept_until_ns != 0) {
+            rc = meta_read_holds(reader, &judging->holds);
+        }
         shard_reader_release(judging->shard, reader);
     }
     return rc;
@@ -157,13 +163,25 @@ static void add_refusal(struct judging *judging,
     judging->refused_loans[body->n_loan++] = loan;
 }
 
+/* Whether a restore still keeps unknown blocks. It took the date from one
+ * machine's clock, so its hold, which counts down, must have ended too. */
+static bool keeps_unknown(const struct judging *judging)
+{
+    int64_t now_ns;
+
+    return judging->kept_until_ns != 0 &&
+           (judging->holds.has_restore ||
+            agreed_time_get(judging->time, &now_ns) != 0 ||
+            now_ns < judging->kept_until_ns);
+}
+
 /* Collect the objects to refuse or mark. An object that was unknown at the
  * first read may exist by now; the op skips it. A restore keeps unknown blocks,
  * but not the loans of deleted clones. */
 static void gather(struct judging *judging)
 {
     const Gabion__JudgeObjectsRequest *request = request_of(judging);
-    bool may_refuse = clock_real_ns() >= judging->kept_until_ns;
+    bool may_refuse = !keeps_unknown(judging);
 
     for (size_t i = 0; i < judging->n; i++) {
         const Gabion__HeldObject *object = request->object[i];
@@ -253,11 +271,14 @@ static struct judging *begin(struct shard *shard, struct rpc_request *rpc)
     return judging;
 }
 
-void meta_verdict_serve(struct shard *shard, struct rpc_request *rpc)
+void meta_verdict_serve(struct shard *shard,
+                        struct agreed_time *time,
+                        struct rpc_request *rpc)
 {
     struct judging *judging = begin(shard, rpc);
 
     if (judging != NULL) {
+        judging->time = time;
         submit(judging);
     }
 }

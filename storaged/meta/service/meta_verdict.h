@@ -5,11 +5,14 @@
 #pragma once
 
 #include "common/rpc/rpc_server.h"
+#include "proto/time/agreed_time.h"
 #include "storaged/meta/shard/shard.h"
 
 /* Serve and consume a JudgeObjects request for this cluster. All requests in
  * progress have completed when shard_stop() returns. */
-void meta_verdict_serve(struct shard *shard, struct rpc_request *rpc);
+void meta_verdict_serve(struct shard *shard,
+                        struct agreed_time *time,
+                        struct rpc_request *rpc);
 
 /* Serve and consume a ReadVerdicts request from this replica's database, on the
  * leader or a follower, without changing anything (verdict_quorum.h). */
