@@ -33,8 +33,8 @@ bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
 
 /* Nanoseconds since the epoch, for timestamps. This is the wall clock or, while
  * that is known to be wrong, the last agreed time, carried forward. It must not
- * decide a wait, a deletion or the dates of a certificate: see
- * docs/design/clocks.md, which lists all callers. */
+ * decide a wait or a deletion: see docs/design/clocks.md, which lists all
+ * callers. */
 int64_t clock_real_ns(void);
 
 /* This machine's wall clock (CLOCK_REALTIME), right or wrong. */

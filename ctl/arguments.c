@@ -671,6 +671,11 @@ int arguments_parse(int argc,
     }
     if (rc == 0 && !is_in(syntax->command, NEED_NO_CLUSTER)) {
         rc = read_environment(ret_arguments, msg);
+    } else if (rc == 0 &&
+               is_in(syntax->command, IN(IDENTITY) | IN(NODE_TOKEN))) {
+        struct errmsg ignored; /* a cluster only supplies the time */
+
+        (void)read_environment(ret_arguments, &ignored);
     }
     if (rc == -ENOMEM) {
         errmsg_set(msg, "%s", err_text(rc));

@@ -32,6 +32,7 @@
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
+#include "ctl/util/cluster_time.h"
 #include "proto/cluster_client.h"
 #include "proto/hold_client.h"
 
@@ -275,6 +276,13 @@ static int run_client(struct rpc_client *rpc,
     struct errmsg msg = { "" };
     int rc = 0;
 
+    if (arguments->command == COMMAND_CLIENT_ADD ||
+        arguments->command == COMMAND_CLIENT_RENEW) {
+        rc = cluster_time_adopt(rpc, map, &msg);
+    }
+    if (rc != 0) {
+        return finish(rc, &msg);
+    }
     if (arguments->command == COMMAND_CLIENT_ADD) {
         rc = client_add(rpc, map, &client, &msg);
     } else if (arguments->command == COMMAND_CLIENT_RENEW) {
@@ -479,6 +487,7 @@ static int run_creation(const struct arguments *arguments)
     char token[JOIN_TOKEN_SIZE];
     int rc;
 
+    cluster_time_try(arguments->identity, arguments->seeds, arguments->n_seeds);
     if (arguments->command == COMMAND_IDENTITY) {
         rc = create_identity(arguments->authority, &arguments->role,
                              arguments->path, &msg);

@@ -6,6 +6,7 @@
 
 #include "ctl/join.h"
 #include "ctl/local_cluster.h"
+#include "ctl/util/cluster_time.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
@@ -168,11 +169,14 @@ static int print_added(const struct invocation *invocation,
 {
     const struct arguments *arguments = invocation->arguments;
     char token[JOIN_TOKEN_SIZE] = "";
-    int rc = arguments->authority != NULL
-                 ? join_make_token(arguments->authority, first, n, JOIN_VALID_S,
-                                   token, msg)
-                 : 0;
+    int rc = 0;
 
+    if (arguments->authority != NULL) {
+        cluster_time_try(arguments->identity, arguments->seeds,
+                         arguments->n_seeds);
+        rc = join_make_token(arguments->authority, first, n, JOIN_VALID_S,
+                             token, msg);
+    }
     if (rc == 0 && arguments->json) {
         json_t *object = json_pack("{s:o, s:o}", "node", json_uint(first),
                                    "disks", json_uint(n));

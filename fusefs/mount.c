@@ -516,11 +516,12 @@ static int connect_once(struct mount *mount, struct errmsg *msg)
     return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
 }
 
-/* Whether the error may only mean that the nodes are not up, or have no quorum.
- */
+/* Whether the error may only mean that the nodes are not up or have no quorum,
+ * or that the clock is not set yet. */
 static bool is_transient(int rc)
 {
-    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN;
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
+           rc == -ETIME;
 }
 
 /* A respawned client keeps trying until the dead mount is unmounted. */

@@ -95,11 +95,11 @@ static void raise_descriptor_limit(void)
 }
 
 /* Whether the error may only mean that the nodes are not up or have no quorum,
- * or that a signal is pending. */
+ * that the clock is not set yet, or that a signal is pending. */
 static bool is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
-           is_stop_pending();
+           rc == -ETIME || is_stop_pending();
 }
 
 /* Returns 0 without a backend if a signal requests a stop first. */

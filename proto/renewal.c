@@ -15,13 +15,13 @@
 #define RETRY_MS_MIN 4000
 #define RETRY_MS_MAX 3600000
 
-/* OpenSSL also reads the date with time(). */
 static bool is_due(const struct identity *identity)
 {
     int64_t half_s =
         (identity_issued_s(identity) + identity_expires_s(identity)) / 2;
 
-    return identity_role(identity)->kind != ROLE_ADMIN && time(NULL) >= half_s;
+    return identity_role(identity)->kind != ROLE_ADMIN &&
+           (time(NULL) >= half_s || !identity_is_in_date(identity));
 }
 
 /* Verify the new certificate before it replaces a working one: the issuer's
@@ -110,25 +110,31 @@ int renewal_request(const struct renewal *renewal,
 }
 
 int renewal_step(struct renewal *renewal,
-                 const struct identity *identity,
+                 struct identity *identity,
                  const struct cluster_map *map)
 {
     int rc;
 
-    if (!is_due(identity)) {
+    if (!is_due(identity) && !renewal->has_reverted) {
         renewal->pause_ms = 0;
+        renewal->retry_ms = 0;
         return -EALREADY;
     }
     if (clock_mono_ms() < renewal->retry_ms) {
         return -EALREADY;
     }
+    identity = identity_ref(identity); /* `keep` may release it */
     rc = renewal_request(renewal, map);
     if (rc == 0) {
+        identity_unref(renewal->replaced);
+        renewal->replaced = identity;
+        renewal->has_reverted = false;
         renewal->pause_ms = 0;
         return 0;
     }
+    identity_unref(identity);
     log_warn("certificate renewal failed, retrying error=\"%s\"",
-             rc == -ENOSYS ? "no node with the authority has replied"
+             rc == -ENOSYS ? "no node with the authority has issued one"
                            : err_text(rc));
     renewal->pause_ms =
         renewal->pause_ms == 0 ? RETRY_MS_MIN : 2 * renewal->pause_ms;
@@ -142,4 +148,26 @@ int renewal_step(struct renewal *renewal,
 bool renewal_is_failing(const struct renewal *renewal)
 {
     return renewal->pause_ms != 0;
+}
+
+struct identity *renewal_revert(struct renewal *renewal,
+                                struct identity *current)
+{
+    struct identity *replaced = renewal->replaced;
+
+    if (replaced == NULL || identity_is_in_date(current) ||
+        !identity_is_in_date(replaced)) {
+        return NULL;
+    }
+    log_warn("the time has changed and the certificate is not valid, returning "
+             "to the previous one");
+    renewal->replaced = identity_ref(current);
+    renewal->has_reverted = true;
+    renewal->retry_ms = 0;
+    return replaced;
+}
+
+void renewal_close(struct renewal *renewal)
+{
+    identity_unref(renewal->replaced);
 }

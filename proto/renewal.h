@@ -35,6 +35,8 @@ struct renewal {
 
     int64_t retry_ms; /* private: time of the next attempt, clock_mono_ms() */
     int64_t pause_ms; /* private: backoff after the last failure */
+    struct identity *replaced; /* private, counted: by the last renewal */
+    bool has_reverted;         /* private: the stored certificate is unusable */
 };
 
 /* Request a certificate from each node in turn, until one is received and
@@ -48,8 +50,17 @@ MUST_CHECK int renewal_request(const struct renewal *renewal,
  * Errors: -EALREADY renewal is not due; those of the last node tried, or of
  * `keep` */
 MUST_CHECK int renewal_step(struct renewal *renewal,
-                            const struct identity *identity,
+                            struct identity *identity,
                             const struct cluster_map *map);
 
 /* Whether renewal was due at the last step, and its last attempt failed. */
 bool renewal_is_failing(const struct renewal *renewal);
+
+/* Undo a renewal that took place while most clocks were wrong. If `current` is
+ * out of date and the identity that it has replaced is not, return a reference
+ * to that one for the caller to use, and make a renewal due. Otherwise NULL. */
+struct identity *renewal_revert(struct renewal *renewal,
+                                struct identity *current);
+
+/* Release what renewal_step() has kept. */
+void renewal_close(struct renewal *renewal);

@@ -38,9 +38,10 @@ enum {
     EXIT_NODE = 2,
 };
 
-/* How often the main thread checks the monitor, and a failed disk. */
+/* How often the main thread checks the monitor, a failed disk and a clock. */
 #define MONITOR_POLL_MS 250
 #define DISK_RETRY_MS   1000
+#define CLOCK_RETRY_MS  1000
 
 /* This run of the daemon. */
 struct process {
@@ -316,6 +317,34 @@ static int load_identity(const struct daemon_options *options,
                                  options->data, options->id, ret_identity, msg);
 }
 
+/* Like load_identity(), but wait while the clock is earlier than the
+ * certificate. systemd is told that the start is complete, because the rest of
+ * the boot, which may be what sets the clock, would wait too.
+ *
+ * Errors: -EINTR a signal ends the daemon; those of load_identity() */
+static int await_identity(const struct process *process,
+                          const struct daemon_options *options,
+                          struct identity **ret_identity,
+                          struct errmsg *msg)
+{
+    int rc = load_identity(options, ret_identity, msg);
+
+    if (rc != -ETIME) {
+        return rc;
+    }
+    log_error("waiting for the clock to be set error=\"%s\"", msg->text);
+    notify_send("READY=1\nSTATUS=Waiting for the clock to be set");
+    while (rc == -ETIME) {
+        notify_send("WATCHDOG=1");
+        msg->text[0] = '\0';
+        rc = wait_for_signal(process, CLOCK_RETRY_MS) == 0
+                 ? load_identity(options, ret_identity, msg)
+                 : -EINTR;
+    }
+    notify_send("STATUS=");
+    return rc;
+}
+
 static int run_node(const struct process *process,
                     const struct daemon_options *options,
                     struct cluster_map *map)
@@ -344,8 +373,12 @@ static int run_node(const struct process *process,
     if (check_mounts(options, &msg) != 0) {
         return fail(EXIT_NODE, msg.text);
     }
-    if (load_identity(options, &config.identity, &msg) != 0) {
-        return fail(EXIT_CONFIG, msg.text);
+    rc = await_identity(process, options, &config.identity, &msg);
+    if (rc == -EINTR) {
+        return EXIT_STOPPED;
+    }
+    if (rc != 0) { /* a clock that is ahead looks like an expiry */
+        return fail(rc == -EKEYEXPIRED ? EXIT_NODE : EXIT_CONFIG, msg.text);
     }
     rc = node_new(&config, &node, &msg);
     if (rc == 0) {

@@ -372,6 +372,7 @@ static int make_identities(struct node *node, const struct node_config *config)
 {
     const struct identity_renewer_config identities = {
         .path = config->identity_path,
+        .authority = config->authority,
         .dir = config->data,
         .identity = node->identity,
         .maps = node->maps,
@@ -440,6 +441,7 @@ static int make_registrar(struct node *node,
                                                 .identity = node->identity,
                                                 .map = config->map,
                                                 .formation = node->formation,
+                                                .time = node->time,
                                                 .maps = node->maps,
                                                 .rpc = node->rpc };
 

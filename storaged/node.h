@@ -34,8 +34,8 @@ struct node_config {
     struct identity *identity;
     const char *identity_path; /* borrowed: the file of the identity, which may
                                   be replaced while the node runs; or NULL */
-    /* borrowed by node_new(): the PEM file of the cluster's certificate
-     * authority; NULL: this node admits no new nodes */
+    /* borrowed: the PEM file of the cluster's certificate authority; NULL:
+     * this node admits no new nodes */
     const char *authority;
     /* borrowed by node_new(): cluster.conf, for joining nodes and to warn about
      * edits; may be NULL */

@@ -87,6 +87,7 @@ void mount_identity_init(struct mount_identity *own,
 
 void mount_identity_close(struct mount_identity *own)
 {
+    renewal_close(&own->renewal);
     identity_unref(own->identity);
 }
 
@@ -97,8 +98,14 @@ void mount_identity_refresh(struct mount_identity *own,
         reload_file(own);
     }
     if (own->identity != NULL) {
-        int rc = renewal_step(&own->renewal, own->identity, map);
+        struct identity *previous =
+            renewal_revert(&own->renewal, own->identity);
+        int rc;
 
+        if (previous != NULL) {
+            use_identity(own, previous);
+        }
+        rc = renewal_step(&own->renewal, own->identity, map);
         own->expiry.renewal_fails =
             rc != 0 && renewal_is_failing(&own->renewal);
     }

@@ -173,7 +173,8 @@ static bool is_old(int file)
 {
     struct stat attr;
 
-    return fstat(file, &attr) == 0 && time(NULL) - attr.st_mtime > AGE_MAX_S;
+    return fstat(file, &attr) == 0 &&
+           clock_local_ns() / 1000000000 - attr.st_mtime > AGE_MAX_S;
 }
 
 static bool parse_name(const char *name,

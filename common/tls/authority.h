@@ -1,6 +1,9 @@
 /* The certificate authority of a cluster. The cluster trusts every identity
  * that it issues, so its PEM file (certificate and key) is the cluster's most
- * sensitive secret. */
+ * sensitive secret.
+ *
+ * Certificates are dated by clock_real_ns(). Callers first make sure that there
+ * is an agreed time, which that clock then follows. */
 #pragma once
 
 #include <stdbool.h>

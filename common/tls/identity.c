@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/clock.h"
 #include "common/tls/pem_file.h"
 
 struct identity {
@@ -31,6 +32,19 @@ struct identity {
 __attribute__((constructor)) static void keep_openssl(void)
 {
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
+/* Replaces time(2) for the whole process. OpenSSL reads it to date and to
+ * verify certificates, and gRPC offers no way to give a handshake another time.
+ * Otherwise a large step of the local clock would prevent new connections. */
+time_t time(time_t *timer)
+{
+    time_t now = (time_t)(clock_real_ns() / 1000000000);
+
+    if (timer != NULL) {
+        *timer = now;
+    }
+    return now;
 }
 
 /* ------------------------------------------------------------------ checks */
@@ -100,11 +114,11 @@ static int check_role(X509 *certificate,
     return 0;
 }
 
-static int64_t to_seconds(const ASN1_TIME *time)
+static int64_t to_seconds(const ASN1_TIME *date)
 {
     struct tm tm = { 0 };
 
-    return ASN1_TIME_to_tm(time, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
+    return ASN1_TIME_to_tm(date, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
 /* Describe a verification error in `msg`, and return its negative errno. */
@@ -125,16 +139,19 @@ static int describe_error(int error,
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
-        errmsg_set(
-            msg,
-            "%s: the certificate is not valid yet: check this machine's clock",
-            path);
-    } else {
+        time_t now = time(NULL);
+
+        (void)strftime(date, sizeof date, "%F", gmtime_r(&now, &tm));
         errmsg_set(msg,
-                   "%s: the certificate is not signed by a CA certificate in "
-                   "the same file: %s",
-                   path, X509_verify_cert_error_string(error));
+                   "%s: the certificate is not valid yet: check this machine's "
+                   "clock, which shows %s",
+                   path, date);
+        return -ETIME;
     }
+    errmsg_set(msg,
+               "%s: the certificate is not signed by a CA certificate in the "
+               "same file: %s",
+               path, X509_verify_cert_error_string(error));
     return -EINVAL;
 }
 
@@ -363,6 +380,13 @@ int64_t identity_issued_s(const struct identity *identity)
 int64_t identity_expires_s(const struct identity *identity)
 {
     return identity->expires_s;
+}
+
+bool identity_is_in_date(const struct identity *identity)
+{
+    int64_t now_s = time(NULL);
+
+    return identity->issued_s <= now_s && now_s < identity->expires_s;
 }
 
 int64_t identity_authority_expires_s(const struct identity *identity)

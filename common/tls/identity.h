@@ -21,8 +21,9 @@ struct identity; /* reference-counted, immutable */
 /* Read the file and make the checks that peers will make: the certificate is
  * currently valid, is signed by one of the authorities, and has a role.
  *
- * Errors, described in `msg`: -EKEYEXPIRED the certificate has expired; -EINVAL
- * it is otherwise invalid; those of pem_file_read() */
+ * Errors, described in `msg`: -EKEYEXPIRED the certificate has expired; -ETIME
+ * it is not valid yet; -EINVAL it is otherwise invalid; those of
+ * pem_file_read() */
 MUST_CHECK int identity_load(const char *path,
                              struct identity **ret_identity,
                              struct errmsg *msg);
@@ -74,6 +75,9 @@ const struct role *identity_role(const struct identity *identity);
  * epoch. */
 int64_t identity_issued_s(const struct identity *identity);
 int64_t identity_expires_s(const struct identity *identity);
+
+/* Whether the certificate has become valid and has not expired. */
+bool identity_is_in_date(const struct identity *identity);
 
 /* When the authority that has signed the certificate expires. */
 int64_t identity_authority_expires_s(const struct identity *identity);

@@ -1,4 +1,5 @@
 ctl_sources += files(
+  'cluster_time.c',
   'json.c',
   'map_change.c',
   'newest_map.c',

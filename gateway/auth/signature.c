@@ -28,8 +28,7 @@ static bool is_near(int64_t time_s, int64_t now_ns)
     return skew_s <= SIGNATURE_SKEW_S_MAX && skew_s >= -SIGNATURE_SKEW_S_MAX;
 }
 
-/* The local clock counts too. Clients on this machine use it, and others adjust
- * to it, because libmicrohttpd sends it as the Date header. */
+/* The local clock counts too, because clients on this machine sign with it. */
 enum s3_error signature_check_skew(struct s3_request *request, int64_t time_s)
 {
     if (!is_near(time_s, request->time_ns) &&

@@ -45,8 +45,8 @@ struct agreed_time {
     /* Used by the worker only. */
     struct clock_poll poll;
     int64_t pause_ms;
-    int last_rc;
-    bool is_wrong; /* the local clock was last logged as wrong */
+    int64_t corrects_until_ms; /* unless enough nodes reply */
+    bool is_wrong;             /* the local clock was last logged as wrong */
 
     pthread_mutex_t lock;    /* guards what follows */
     pthread_cond_t measured; /* `fresh_until_ms` has changed */
@@ -55,6 +55,7 @@ struct agreed_time {
     int64_t valid_until_ms;
     int64_t fresh_until_ms;
     int64_t due_ms; /* of the next measurement */
+    int last_rc;    /* of the last one; the worker reads it without the lock */
 };
 
 static int64_t read_local_boot_ns(void)
@@ -78,19 +79,19 @@ static int64_t find_period_ms(const struct agreed_time *time,
                      (int64_t)map->n_nodes * PERIOD_MS_PER_NODE);
 }
 
-static void log_result(struct agreed_time *time, int rc)
+static void log_result(struct agreed_time *time, int rc, bool was_disputed)
 {
     int64_t offset_ms = agreed_time_offset_ms(time);
     bool is_wrong = llabs(offset_ms) > CLOCK_WRONG_MS;
 
-    if (rc == -ERANGE && time->last_rc != rc) {
+    if (rc == -ERANGE && !was_disputed) {
         log_warn("no majority of the hosts' clocks agree: expiry and the "
                  "renewal of certificates wait");
     }
     if (rc != 0) {
         return;
     }
-    if (time->last_rc == -ERANGE) {
+    if (was_disputed) {
         log_info("a majority of the hosts' clocks agree again");
     }
     if (is_wrong && !time->is_wrong) {
@@ -110,6 +111,7 @@ static void measure(struct agreed_time *time, bool has_stepped)
     struct cluster_map *map = time->config.map(time->config.context);
     int64_t period_ms = find_period_ms(time, map);
     int64_t local_boot_ns = read_local_boot_ns();
+    bool was_disputed = time->last_rc == -ERANGE;
     int64_t boot_ns = 0;
     int rc = clock_poll_run(&time->poll, map, &boot_ns);
     int64_t now_ms = clock_boot_ms();
@@ -118,23 +120,28 @@ static void measure(struct agreed_time *time, bool has_stepped)
     time->pause_ms = has_stepped || (rc != 0 && time->last_rc == 0)
                          ? PAUSE_MS_MIN
                          : MIN(2 * time->pause_ms, period_ms);
+    if (rc == 0 || rc == -ERANGE) {
+        time->corrects_until_ms = now_ms + VALID_PERIODS * period_ms;
+    } else if (now_ms >= time->corrects_until_ms) {
+        clock_correct(0); /* it may be what makes TLS fail */
+    }
     (void)pthread_mutex_lock(&time->lock);
     if (rc == 0) {
         if (llabs(boot_ns - time->boot_ns) > NOISE_NS) {
             time->boot_ns = boot_ns;
         }
-        time->valid_until_ms = now_ms + VALID_PERIODS * period_ms;
+        time->valid_until_ms = time->corrects_until_ms;
         clock_correct(time->boot_ns);
     } else if (rc == -ERANGE) {
         time->valid_until_ms = 0;
     }
+    time->last_rc = rc;
     time->local_boot_ns = local_boot_ns;
     time->fresh_until_ms = now_ms + FRESH_MS;
     time->due_ms = now_ms + time->pause_ms;
     (void)pthread_cond_broadcast(&time->measured);
     (void)pthread_mutex_unlock(&time->lock);
-    log_result(time, rc);
-    time->last_rc = rc;
+    log_result(time, rc, was_disputed);
 }
 
 /* A worker_step. */
@@ -175,6 +182,18 @@ int agreed_time_get(struct agreed_time *time, int64_t *ret_ns)
     }
     (void)pthread_mutex_unlock(&time->lock);
     return rc;
+}
+
+bool agreed_time_is_disputed(struct agreed_time *time)
+{
+    bool is_disputed = false;
+
+    if (time != NULL) {
+        (void)pthread_mutex_lock(&time->lock);
+        is_disputed = time->last_rc == -ERANGE;
+        (void)pthread_mutex_unlock(&time->lock);
+    }
+    return is_disputed;
 }
 
 void agreed_time_refresh(struct agreed_time *time)

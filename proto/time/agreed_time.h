@@ -50,6 +50,10 @@ void agreed_time_free(struct agreed_time *time);
  *                  `*ret_ns` is left alone. */
 MUST_CHECK int agreed_time_get(struct agreed_time *time, int64_t *ret_ns);
 
+/* Whether there is no agreed time because clocks differ, and not merely because
+ * hosts are unreachable. */
+bool agreed_time_is_disputed(struct agreed_time *time);
+
 /* Measure now, unless that was done in the last second. Blocks for about two
  * seconds if nodes are unresponsive. */
 void agreed_time_refresh(struct agreed_time *time);

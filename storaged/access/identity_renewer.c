@@ -74,7 +74,7 @@ static struct identity *load_own(const char *dir, uint32_t id)
         return identity;
     }
     identity_unref(identity);
-    if (rc != -ENOENT) {
+    if (rc != -ENOENT && rc != -ETIME) {
         log_warn("ignoring the renewed identity error=\"%s\"",
                  rc == 0 ? "it belongs to another node" : msg.text);
     }
@@ -138,7 +138,8 @@ int identity_renewer_load(const char *path,
             const struct errmsg why = *msg;
 
             errmsg_set(msg,
-                       "%s: join this machine to the cluster again, with a "
+                       "%s: if its clock is right, join this machine to the "
+                       "cluster again, with a "
                        "token from 'gabion node token %" PRIu32
                        "', see 'gabion node --help'",
                        why.text, id);
@@ -192,6 +193,42 @@ static void reload_files(struct identity_renewer *renewer)
     }
 }
 
+/* NULL unless the file holds a valid identity of node `id`. */
+static struct identity *try_file(const char *path, uint32_t id)
+{
+    struct identity *identity = NULL;
+    struct errmsg ignored;
+
+    if (identity_load(path, &identity, &ignored) == 0 &&
+        belongs_to_node(identity, id)) {
+        return identity;
+    }
+    identity_unref(identity);
+    return NULL;
+}
+
+/* The identity was chosen or issued while the time was wrong, or it has
+ * expired. Switch to any that is valid now. */
+static void replace_outdated(struct identity_renewer *renewer)
+{
+    const struct identity_renewer_config *config = &renewer->config;
+    uint32_t id = (uint32_t)identity_role(config->identity)->id;
+    struct identity *found =
+        renewal_revert(&renewer->renewal, config->identity);
+    struct errmsg ignored;
+
+    if (found == NULL) {
+        found = choose_newer(try_file(config->path, id),
+                             try_file(renewer->own, id));
+    }
+    if (found == NULL && config->authority != NULL) {
+        (void)issue_own(config->authority, id, &found, &ignored);
+    }
+    if (found != NULL) {
+        switch_identity(renewer, found);
+    }
+}
+
 /* ------------------------------------------------------------------- renew */
 
 /* renewal.keep */
@@ -235,6 +272,9 @@ static int64_t step(void *context)
     struct identity_renewer *renewer = context;
 
     reload_files(renewer);
+    if (!identity_is_in_date(renewer->config.identity)) {
+        replace_outdated(renewer);
+    }
     renew(renewer);
     return POLL_MS;
 }
@@ -268,6 +308,7 @@ void identity_renewer_free(struct identity_renewer *renewer)
 {
     if (renewer != NULL) {
         identity_unref(renewer->config.identity);
+        renewal_close(&renewer->renewal);
         free(renewer->own);
         free(renewer);
     }

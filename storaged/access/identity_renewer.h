@@ -6,7 +6,7 @@
  *
  * The node cannot write to /etc, so it stores a renewed identity as
  * `identity.pem` in its data directory. Of that file and the configured one, it
- * uses the one that was issued later. */
+ * uses the one that was issued later, among those that are valid. */
 #pragma once
 
 #include <stdint.h>
@@ -20,9 +20,10 @@ struct identity_renewer;
 struct map_tracker;
 
 struct identity_renewer_config {
-    const char *path; /* borrowed: the configured file */
-    const char *dir;  /* borrowed by identity_renewer_new(): the data
-                         directory */
+    const char *path;      /* borrowed: the configured file */
+    const char *dir;       /* borrowed by identity_renewer_new(): the data
+                              directory */
+    const char *authority; /* borrowed: the CA's file; may be NULL */
     /* counted reference: the result of identity_renewer_load() */
     struct identity *identity;
     struct expiry *expiry;    /* borrowed: kept up to date */

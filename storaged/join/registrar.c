@@ -20,6 +20,7 @@
 #include "proto/join_address.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/time/agreed_time.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"
@@ -38,6 +39,7 @@ struct registrar {
     struct cluster_map *first;   /* counted: built from `conf` */
     struct identity *identity;   /* counted */
     struct formation *formation; /* borrowed, as what follows */
+    struct agreed_time *time;
     struct map_tracker *maps;
     struct rpc_client *rpc;
     struct rpc_server *server; /* owned: the join server; NULL: none */
@@ -105,6 +107,20 @@ static int record_in_cluster(struct registrar *registrar,
     return rc;
 }
 
+/* A founder whose clock was ahead must not make new tokens look old. */
+static bool precedes_bootstrap(struct registrar *registrar,
+                               const struct join_token *token)
+{
+    int64_t created_ns;
+
+    if (formation_state(registrar->formation) == FORMATION_WAITING) {
+        return false;
+    }
+    created_ns = formation_get_list(registrar->formation)->created_ns;
+    return token->made_ms <= created_ns / 1000000 &&
+           created_ns <= clock_real_ns();
+}
+
 /* Whether this node knows that the token has been used or superseded. */
 static bool is_used(struct registrar *registrar, const struct join_token *token)
 {
@@ -115,9 +131,7 @@ static bool is_used(struct registrar *registrar, const struct join_token *token)
 
     cluster_map_unref(map);
     return is_in_map || join_log_has(registrar->log, token->node, made_ms) ||
-           (formation_state(registrar->formation) != FORMATION_WAITING &&
-            token->made_ms <=
-                formation_get_list(registrar->formation)->created_ns / 1000000);
+           precedes_bootstrap(registrar, token);
 }
 
 /* Invalidate the token durably, or describe why it is rejected. */
@@ -212,6 +226,22 @@ static int read_text(const char *path, char **ret_text, struct errmsg *msg)
     return *ret_text != NULL ? 0 : -ENOMEM;
 }
 
+/* A join does not wait for a majority of the hosts, since they may be unable to
+ * start without it. The date of the token confirms this node's clock instead.
+ */
+static int check_token(struct registrar *registrar,
+                       const struct join_token *token,
+                       struct errmsg *msg)
+{
+    agreed_time_refresh(registrar->time);
+    if (agreed_time_is_disputed(registrar->time)) {
+        errmsg_set(msg, "the nodes' clocks differ: see gabion status");
+        return -EAGAIN;
+    }
+    return join_token_check(token, registrar->authority,
+                            clock_real_ns() / 1000000, msg);
+}
+
 /* The files that a joining node receives. */
 struct credentials {
     char *conf; /* to be freed, as what follows */
@@ -241,8 +271,7 @@ static int join(struct registrar *registrar,
     }
     rc = join_token_parse(request->token, ret_token, msg);
     if (rc == 0) {
-        rc = join_token_check(ret_token, registrar->authority,
-                              clock_real_ns() / 1000000, msg);
+        rc = check_token(registrar, ret_token, msg);
     }
     if (rc == 0 && request->offset >= ret_token->n_nodes) {
         errmsg_set(msg, "the join token is for only %" PRIu32 " nodes",
@@ -410,6 +439,17 @@ static int assume_node(const struct registrar *registrar,
     return rc;
 }
 
+/* A new disk is like a join: it may be needed to restore the majority.
+ * Errors: -EAGAIN */
+static int check_time(const struct registrar *registrar, bool is_new_disk)
+{
+    int64_t now_ns;
+
+    return is_new_disk && !agreed_time_is_disputed(registrar->time)
+               ? 0
+               : agreed_time_get(registrar->time, &now_ns);
+}
+
 static void serve_renew(struct rpc_request *rpc, void *context)
 {
     const Gabion__RenewRequest *request =
@@ -421,6 +461,9 @@ static void serve_renew(struct rpc_request *rpc, void *context)
     int rc = rpc_request_caller(rpc, &caller);
 
     gabion__renew_reply__init(&reply);
+    if (rc == 0) {
+        rc = check_time(context, request->node != 0);
+    }
     if (rc == 0 && request->node != 0) {
         rc = assume_node(context, request->node, &caller.role);
     }
@@ -452,6 +495,7 @@ int registrar_new(const struct registrar_config *config,
     registrar->identity = identity_ref(config->identity);
     registrar->first = cluster_map_ref(config->map);
     registrar->formation = config->formation;
+    registrar->time = config->time;
     registrar->maps = config->maps;
     registrar->rpc = config->rpc;
     registrar->keys = config->keys != NULL ? strdup(config->keys) : NULL;

@@ -18,6 +18,7 @@
 #include "common/rpc/rpc_server.h"
 #include "common/tls/identity.h"
 
+struct agreed_time;
 struct formation;
 struct map_tracker;
 struct registrar;
@@ -34,6 +35,7 @@ struct registrar_config {
     struct identity *identity;   /* counted reference: the node's */
     struct cluster_map *map;     /* counted reference: built from `conf` */
     struct formation *formation; /* borrowed */
+    struct agreed_time *time;    /* borrowed */
     struct map_tracker *maps;    /* borrowed */
     struct rpc_client *rpc;      /* borrowed */
 };

@@ -1,12 +1,14 @@
 # A disk that fails when told so, for disk.sh.
 fail_disk = shared_library('fail_disk', 'fail_disk.c', dependencies: cc.find_library('dl', required: false))
+# A wall clock that tests can set.
+skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_library('dl', required: false))
 
 # Real mounts of real clusters, in their short forms. Each has its approximate duration in seconds
 # as its priority, so that the longest start first. The timeout allows for an overloaded machine.
 mount_tests = {
   'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
   'node_memory': 45, 'compressed': 35, 'redundancy': 30, 'certificates': 30, 'full_status': 15,
-  'backup_holds': 60, 'links': 60, 'writeback': 40,
+  'backup_holds': 60, 'links': 60, 'writeback': 40, 'clocks': 40, 'clock_certificates': 40,
   'orphans': 40, 'dashboard': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35,
   'clones': 35, 'cross_shard': 30, 'loss': 30, 'controller': 30, 'rewrite': 30, 'applications': 30,
   'everyday_inodes': 30, 'everyday': 30, 'disks': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,
@@ -23,12 +25,11 @@ mount_tests = {
 }
 foreach name, seconds : mount_tests
   test(name, files(name + '.sh'), args: [meson.project_build_root()],
-    depends: [fail_disk, read_register, trespass, expire_identity], suite: 'mount',
+    depends: [fail_disk, skew_clock, read_register, trespass, expire_identity], suite: 'mount',
     priority: seconds, timeout: 600)
 endforeach
 
 # See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
-skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_library('dl', required: false))
 foreach name : ['combined_faults', 'damage_sweep']
   test(name, files(name + '.sh'), args: [meson.project_build_root()], env: {'SEED': '1'},
     depends: skew_clock, suite: 'mount', priority: 50, timeout: 600)
