@@ -19,6 +19,7 @@ python_files() {
 
 echo "lint: includes"
 scripts/check-includes.sh
+scripts/check-clocks.sh
 echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"

@@ -1,0 +1,29 @@
+#!/bin/bash
+# Check that docs/design/clocks.md lists every file that reads the wall clock, and that no
+# code waits for a time of that clock.
+set -eu -o pipefail
+cd "$(dirname "$0")/.."
+
+page=docs/design/clocks.md
+readers='\b(clock_(real|local)_ns|real_ns\(|time\((NULL|0|&)|gettimeofday|timespec_get|X509_(gmtime_adj|cmp_current_time))|CLOCK_REALTIME'
+waits='\b(pthread_[a-z_]*timed[a-z_]*|sem_timedwait|cnd_timedwait|mtx_timedlock)\('
+bad=0
+
+# users REGEX: the files of the programs that match
+users() {
+    grep -rlE --include='*.c' --include='*.cc' "$1" client common ctl fusefs gateway proto storaged
+}
+
+for file in $(users "$readers"); do
+    if ! grep -qF "\`$file\`" $page; then
+        echo "$file reads the wall clock: list it in $page" >&2
+        bad=1
+    fi
+done
+for file in $(users "$waits"); do
+    if [ "$file" != common/clock.c ]; then
+        echo "$file has a timed wait: use those of common/clock.h" >&2
+        bad=1
+    fi
+done
+exit $bad
