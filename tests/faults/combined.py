@@ -17,7 +17,7 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import ROUND, Nemesis, plan_round
+from .nemesis import M, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .tools import TOOLS
 from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
@@ -89,7 +89,8 @@ class CombinedTest:
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        plan = plan_round(kinds, n_faults, crashes_first, random)
+        lasting = plan_lasting(kinds, n_faults - min(n_faults, len(kinds)), random)
+        plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)
         nemesis = Nemesis(self._servers, self._clients, self._admin, random, self._log, histories)
@@ -97,6 +98,11 @@ class CombinedTest:
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
         await wait_clear(lambda: _idle_workloads(histories), RECOVERY_SECONDS)
+        for group in lasting:
+            if problem := await nemesis.run_lasting(group):
+                self._report(f"{name}: {problem}")
+            self.faults.update(group)
+            await self._admin.wait_healthy()
         await nemesis.run(plan, self._options.interval)
         self.faults.update(plan)
         self._log("recovery")
@@ -237,7 +243,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
-    parser.add_argument("faults", type=int, nargs="?", default=len(ROUND))
+    parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + M)
     return parser.parse_args()
 
 

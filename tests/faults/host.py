@@ -31,6 +31,16 @@ class Host:
         self._cuts.subtract(peers)
         await self._apply()
 
+    async def drop(self, name: str, senders: Iterable["Host"], match: str) -> None:
+        """Drop the packets from `senders` that match this expression of nftables."""
+        addresses = ", ".join(sender.address for sender in senders)
+        await run(*self._enter, "nft", f"add table ip {name}; "
+                  f"add chain ip {name} in {{ type filter hook input priority 0; }}; "
+                  f"add rule ip {name} in ip saddr {{ {addresses} }} {match} drop")
+
+    async def stop_dropping(self, name: str) -> None:
+        await run(*self._enter, "nft", f"delete table ip {name}")
+
     async def _apply(self) -> None:
         self._batch.write_text("".join(
             f"neigh replace {peer.address} nud permanent dev eth0 lladdr "

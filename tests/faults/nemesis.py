@@ -22,6 +22,8 @@ from .clock import choose_step
 from .history import Crash
 from .host import Host
 from .machines import Client, Server
+from .process import Failure
+from .progress import wait_for_progress
 from .workload import SYNCING_WORKLOADS, WORKLOADS
 
 # As combined_faults.sh configures the cluster.
@@ -40,7 +42,7 @@ IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 
 # The faults of a full round. Each name is a method of Nemesis.
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
-                 "bit_rot": 2, "clock_jump": 1}
+                 "bit_rot": 2, "clock_jump": 1, "packet_loss": 1, "large_packets_lost": 1}
 CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expire_session": 1,
                  "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1,
                  "pause_write_back": 1}
@@ -50,6 +52,9 @@ ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, **REFUSALS, "power_cut": 2, "signal_p
          "move_slots": 1, "packing": 1}
 CRASHES = ("power_cut", "dead_disk", "kill_mount")
 LONG_FAULTS = ("expire_session", "pause_write_back")
+# Any M of these are within the redundancy.
+TOLERATED = ("kill", "pause", "partition", "packet_loss", "large_packets_lost", "clock_jump",
+             "partition_mount")
 
 
 def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Random) -> list[str]:
@@ -73,6 +78,13 @@ def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Ran
     return plan
 
 
+def plan_lasting(kinds: list[str], n_faults: int, random: Random) -> list[list[str]]:
+    """Choose at most `n_faults` tolerated faults, in groups that last together."""
+    tolerated = [kind for kind in kinds if kind in TOLERATED]
+    plan = random.sample(tolerated, min(n_faults, len(tolerated)))
+    return [plan[first:first + M] for first in range(0, len(plan), M)]
+
+
 class Nemesis:
     """Each fault is a method that injects it, waits, and removes its cause."""
 
@@ -91,6 +103,25 @@ class Nemesis:
         self._intact_identity = IDENTITY_FILES  # of the damaged server
         # Held while processes, disks or links change state, so that such steps do not interleave.
         self._hardware = asyncio.Lock()
+        # Set in run_lasting(). The faults meet there when all are injected, and again to end.
+        self._lasting: asyncio.Barrier | None = None
+
+    async def run_lasting(self, kinds: list[str]) -> str | None:
+        """Keep these faults until all programs have made progress. Return the problem, if any."""
+        problem = None
+        self._lasting = asyncio.Barrier(len(kinds) + 1)
+        async with asyncio.TaskGroup() as faults:
+            for kind, server in zip(kinds, self._random.sample(self._servers, len(kinds))):
+                target = server if kind in SERVER_FAULTS else self._random.choice(self._clients)
+                faults.create_task(self._inject(kind, target))
+            await self._lasting.wait()
+            try:
+                await wait_for_progress(self._histories)
+            except Failure as failure:
+                problem = f"during {' and '.join(kinds)}, {failure}"
+            await self._lasting.wait()
+        self._lasting = None
+        return problem
 
     async def run(self, plan: list[str], interval: float) -> None:
         """Inject the faults in this order, as far as the limits allow, and wait for their end.
@@ -160,22 +191,30 @@ class Nemesis:
     async def kill(self, server: Server) -> None:
         async with self._hardware:
             await server.node.stop(self._random.choice((signal.SIGKILL,) * 3 + (signal.SIGTERM,)))
-        await self._sleep(0, 3)
+        await self._last(0, 3)
         async with self._hardware:
             await server.node.stop()  # a power cut may have started it
             await server.node.start()
 
     async def pause(self, server: Server) -> None:
         server.node.signal(signal.SIGSTOP)
-        await self._sleep(0.3, 4)
+        await self._last(0.3, 4)
         server.node.signal(signal.SIGCONT)
 
     async def partition(self, server: Server) -> None:
         servers = [other.host for other in self._servers if other is not server]
         everyone = servers + [client.host for client in self._clients]
-        peers = self._random.choice((everyone, servers, self._random.sample(everyone, 4)))
+        peers = self._random.choice((everyone, servers, self._random.sample(everyone, 4),
+                                     self._random.sample(servers, 1)))
         async with self._partitioned(server.host, peers):
-            await self._sleep(0.5, 4)
+            await self._last(0.5, 4)
+
+    async def packet_loss(self, server: Server) -> None:
+        percent = self._random.choice((5, 5, 20))
+        await self._drop_packets(server, f"numgen random mod 100 < {percent}")
+
+    async def large_packets_lost(self, server: Server) -> None:
+        await self._drop_packets(server, "meta length > 1500")
 
     async def dead_disk(self, server: Server) -> None:
         """The disk fails under the running node. It comes back or is replaced by an empty one."""
@@ -293,9 +332,10 @@ class Nemesis:
 
     async def partition_mount(self, client: Client, seconds: float = 0) -> None:
         servers = [server.host for server in self._servers]
-        n_peers = len(servers) if seconds else self._random.choice((1, M, len(servers)))
+        sizes = (1,) if self._lasting else (1, M, len(servers))
+        n_peers = len(servers) if seconds else self._random.choice(sizes)
         async with self._partitioned(client.host, self._random.sample(servers, n_peers)):
-            await self._sleep(seconds + 0.5, seconds + 5)
+            await self._last(seconds + 0.5, seconds + 5)
 
     async def expire_session(self, client: Client) -> None:
         """The mount is unresponsive until it has lost its locks and leases."""
@@ -335,6 +375,25 @@ class Nemesis:
     async def _sleep(self, shortest: float, longest: float) -> None:
         await asyncio.sleep(self._random.uniform(shortest, longest))
 
+    async def _last(self, shortest: float, longest: float) -> None:
+        """Wait while a tolerated fault lasts."""
+        if self._lasting:
+            await self._lasting.wait()
+            await self._lasting.wait()
+        else:
+            await self._sleep(shortest, longest)
+
+    async def _drop_packets(self, server: Server, match: str) -> None:
+        """The server's switch port drops such packets, in one direction or in both."""
+        peers = [other.host for other in (*self._servers, *self._clients) if other is not server]
+        inbound, outbound = {server.host: peers}, {peer: [server.host] for peer in peers}
+        direction, senders = self._random.choice(
+            (("to", inbound), ("from", outbound), ("to and from", inbound | outbound)))
+        self._log(f"dropped {direction} {server.name}: {match}")
+        await asyncio.gather(*(host.drop(server.name, senders[host], match) for host in senders))
+        await self._last(2, 8)
+        await asyncio.gather(*(host.stop_dropping(server.name) for host in senders))
+
     async def _keep_full(self, servers: list[Server], leave: int) -> None:
         """Also take the space that deletions, a new disk or a power cut set free."""
         await self._wait_for_tools()
@@ -353,7 +412,7 @@ class Nemesis:
         seconds = choose_step(self._random)
         self._log(f"the clock of {host.address} is off by {seconds} s")
         host.clock.skew(seconds)
-        await self._sleep(1, 3)
+        await self._last(1, 3)
         host.clock.skew(0)
 
     async def _start_if_down(self, server: Server) -> None:

@@ -5,7 +5,9 @@ import unittest
 from .checker import check
 from .content import GARBAGE, PAGE, UNREADABLE, ZEROS, Run, decode, encode
 from .history import Crash, Op
+from .progress import SYNCED_OPS, stalled
 from .tools import TOOLS
+from .workload import MOUNTS, SYNCING_WORKLOADS
 
 
 class HistoryTest(unittest.TestCase):
@@ -254,3 +256,13 @@ class Tools(HistoryTest):
         self.rejects("lost")
         sync.ok = False
         self.accepts()
+
+
+class Progress(unittest.TestCase):
+    def test_every_program_must_sync_changes_that_began_during_the_fault(self) -> None:
+        ops = [Op(0, "write", f"{workload}/file", mount, start=2, ok=True, synced=True)
+               for mount in MOUNTS for workload in SYNCING_WORKLOADS for _ in range(SYNCED_OPS)]
+        self.assertEqual(stalled(ops, since=1), [])
+        ops[0].start, ops[SYNCED_OPS].ok, ops[-1].synced = 0, False, False
+        self.assertEqual(stalled(ops, since=1),
+                         ["pages on mount1", "appends on mount1", "locks on mount3"])

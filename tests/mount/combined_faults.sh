@@ -4,7 +4,7 @@
 #
 #   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--debug]
 #
-# Without arguments: one fault of each kind, in quick succession.
+# Without arguments: two lasting faults, then one of each kind in quick succession.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -16,6 +16,8 @@ hosts="$(node_ids) 100 101 102 103"
 
 # shellcheck source=tests/mount/hosts.sh
 . "$here/hosts.sh"
+# shellcheck source=tests/mount/link_faults.sh
+. "$here/link_faults.sh"
 
 if ! losetup --find >/dev/null 2>"$work/why"; then
     echo "SKIP: needs loop devices: $(cat "$work/why")"
@@ -23,7 +25,7 @@ if ! losetup --find >/dev/null 2>"$work/why"; then
 fi
 [ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
 
-make_network
+make_faulty_network
 make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
     "scrub_period = 30" "rewrite_after = 3" "orphan_after = 5"
 for id in $(node_ids); do
