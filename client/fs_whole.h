@@ -222,10 +222,20 @@ void fs_listing_clear(struct fs_listing *listing);
  * removed, or if the cluster moves its data. */
 struct fs_reader;
 
+/* The bytes that a reader is expected to read. */
+struct fs_span {
+    uint64_t offset;
+    uint64_t length; /* 0: any */
+};
+
+#define FS_ANY_SPAN ((struct fs_span){ 0 })
+
 /* Open the inode that a name refers to. It may be of any type, but only a
- * regular file can be read. A small file costs one RPC, including its data. */
+ * regular file can be read. A small file costs one RPC, including its data.
+ * Reads outside `expected` may cost another. */
 MUST_CHECK int fs_reader_open(struct client *client,
                               struct fs_name name,
+                              struct fs_span expected,
                               struct fs_reader **ret_reader);
 void fs_reader_close(struct fs_reader *reader); /* NULL is allowed */
 

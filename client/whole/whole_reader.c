@@ -15,6 +15,9 @@
 /* Data may be moved repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
 
+/* The extents of an uploaded file are seldom shorter. */
+#define USUAL_EXTENT_SIZE (UINT64_C(4) << 20)
+
 struct fs_reader {
     struct client *client;       /* borrowed */
     Gabion__InspectReply *reply; /* owned: of the open, without its layout */
@@ -86,7 +89,7 @@ static bool needs_cluster(const struct fs_reader *reader)
     const struct layout *layout = &reader->cursor.layout;
 
     return S_ISREG(reader->info.mode) &&
-           (!layout->end || layout->n_objects > 0);
+           (reader->page_start > 0 || !layout->end || layout->n_objects > 0);
 }
 
 static int open_once(struct client *client,
@@ -106,7 +109,7 @@ static int open_once(struct client *client,
     reader->info = whole_info(client, reply->info[0]);
     reader->cursor.end = reader->info.size;
     if (S_ISREG(reader->info.mode)) {
-        rc = take_page(reader, reply->info[0], 0);
+        rc = take_page(reader, reply->info[0], query->offset);
     }
     if (rc == 0 && needs_cluster(reader)) {
         rc = whole_hold(client, reader->info.ino, &reader->inode);
@@ -119,11 +122,22 @@ static int open_once(struct client *client,
     return 0;
 }
 
-/* The file may have lost its name between the reply and the hold, and a
- * heartbeat may have released it. The query is then repeated under the hold. */
+/* Whether the query must be repeated. The file may have lost its name between
+ * the reply and the hold, and a heartbeat may have released it. Or it has more
+ * extents than usual, and may have changed by the time of a second page. */
+static bool must_reopen(const struct fs_reader *reader, struct fs_span expected)
+{
+    return reader->inode != NULL &&
+           (!inode_may_open_orphan(reader->inode) ||
+            (reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
+             layout_page_end(&reader->cursor.layout) - expected.offset <
+                 expected.length));
+}
+
 static int open_reader(struct client *client,
                        uint64_t ino,
                        const char *name,
+                       struct fs_span expected,
                        struct fs_reader **ret_reader)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
@@ -132,15 +146,21 @@ static int open_reader(struct client *client,
 
     query.ino = ino;
     query.name = wire_text(name);
-    query.n_extents = LAYOUT_PAGE_SHORT;
+    query.offset = expected.offset;
+    query.n_extents =
+        expected.length == 0
+            ? LAYOUT_PAGE_SHORT
+            : (uint32_t)MIN(expected.length / USUAL_EXTENT_SIZE + 4,
+                            LAYOUT_PAGE_SHORT);
     rc = open_once(client, &query, &reader);
     if (rc != 0) {
         return rc;
     }
-    if (reader->inode == NULL || inode_may_open_orphan(reader->inode)) {
+    if (!must_reopen(reader, expected)) {
         *ret_reader = reader;
         return 0;
     }
+    query.n_extents = LAYOUT_PAGE_SHORT;
     rc = open_once(client, &query, ret_reader);
     fs_reader_close(reader);
     return rc;
@@ -148,19 +168,21 @@ static int open_reader(struct client *client,
 
 int fs_reader_open(struct client *client,
                    struct fs_name name,
+                   struct fs_span expected,
                    struct fs_reader **ret_reader)
 {
     int rc = fs_check_name(name.name);
 
     return rc != 0 ? rc
-                   : open_reader(client, name.parent, name.name, ret_reader);
+                   : open_reader(client, name.parent, name.name, expected,
+                                 ret_reader);
 }
 
 int whole_reader_open(struct client *client,
                       uint64_t ino,
                       struct fs_reader **ret_reader)
 {
-    return open_reader(client, ino, "", ret_reader);
+    return open_reader(client, ino, "", FS_ANY_SPAN, ret_reader);
 }
 
 void fs_reader_close(struct fs_reader *reader)

@@ -255,6 +255,8 @@ static ssize_t produce_body(void *context,
         memcpy(buffer, piece.data, piece.size);
         size = piece.size;
     } else if (exchange->read != NULL) {
+        /* Aligned pieces do not straddle the chunks of the file. */
+        size = MIN(size, STREAM_BLOCK_SIZE - offset % STREAM_BLOCK_SIZE);
         connection_set_busy(exchange->connection);
         exchange->send_rc =
             exchange->read(exchange->read_context, offset, buffer, size);

@@ -203,6 +203,20 @@ static enum s3_error send_body(struct download *download)
     return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
 }
 
+/* The range that the request selects, if that does not depend on the object. */
+static struct fs_span expect_range(const struct s3_request *request)
+{
+    const char *header = s3_header(request, "range");
+    struct range range;
+
+    if (header == NULL || s3_header(request, "if-range") != NULL ||
+        strstr(header, "=-") != NULL ||
+        range_parse(header, INT64_MAX, &range) != RANGE_VALID) {
+        return FS_ANY_SPAN;
+    }
+    return (struct fs_span){ range.offset, range.length };
+}
+
 enum s3_error handle_get_object(struct s3_request *request)
 {
     struct download download = { .request = request };
@@ -213,6 +227,7 @@ enum s3_error handle_get_object(struct s3_request *request)
     if (error != S3_OK) {
         return error;
     }
+    name.expected = expect_range(request);
     error = request->operation == S3_OP_HEAD_OBJECT
                 ? access_stat_object(request, name, object)
                 : access_open_object(request, name, object);

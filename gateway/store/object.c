@@ -260,13 +260,14 @@ static void close_reader(void *reader)
 static int open_path(struct arena *arena,
                      struct tree tree,
                      const char *path,
+                     struct fs_span expected,
                      struct fs_reader **ret_reader)
 {
     struct fs_name name;
     int rc = tree_find_parent(tree, path, &name);
 
     if (rc == 0) {
-        rc = fs_reader_open(tree.client, name, ret_reader);
+        rc = fs_reader_open(tree.client, name, expected, ret_reader);
     }
     if (rc == 0) {
         arena_defer(arena, close_reader, *ret_reader);
@@ -286,7 +287,7 @@ static int load(struct lookup *lookup, uint64_t root, const char *path)
     int rc;
 
     if (lookup->wants_reader && kind == OBJECT_FILE) {
-        rc = open_path(arena, tree, path, &reader);
+        rc = open_path(arena, tree, path, lookup->name.expected, &reader);
         if (rc == 0) {
             info = *fs_reader_info(reader);
         }

@@ -105,7 +105,8 @@ bool object_parse_version(const char *version_id, uint64_t *ret_version);
 struct object_name {
     const struct bucket *bucket;
     const char *key;
-    const char *version_id; /* NULL: the latest version */
+    const char *version_id;  /* NULL: the latest version */
+    struct fs_span expected; /* for object_open() */
 };
 
 /* The bucket, key and parameter versionId of the request. */

@@ -217,7 +217,7 @@ struct fs_reader *open_reader(struct client *client, struct fs_name name)
 {
     struct fs_reader *reader = NULL;
 
-    OK(fs_reader_open(client, name, &reader));
+    OK(fs_reader_open(client, name, FS_ANY_SPAN, &reader));
     return reader;
 }
 

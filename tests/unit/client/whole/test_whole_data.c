@@ -466,7 +466,8 @@ static void *run_transfer(void *context)
         rc != 0 ? rc : publish(draft, at(transfer->name), ABSENT, NULL);
     fs_draft_free(draft);
     transfer->is_intact =
-        fs_reader_open(transfer->client, at(transfer->name), &reader) == 0 &&
+        fs_reader_open(transfer->client, at(transfer->name), FS_ANY_SPAN,
+                       &reader) == 0 &&
         has_pattern(reader, 0, transfer->size, transfer->index, 0);
     sample_memory(transfer);
     fs_reader_close(reader);

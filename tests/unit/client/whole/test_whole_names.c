@@ -124,7 +124,7 @@ START_TEST(invalid_names_and_annotations_are_refused)
     (void)make_dir("d", 0);
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         FAILS(walk(paths[i], &ino), EINVAL);
-        FAILS(fs_reader_open(one, at(paths[i]), &reader), EINVAL);
+        FAILS(fs_reader_open(one, at(paths[i]), FS_ANY_SPAN, &reader), EINVAL);
         FAILS(fs_whole_remove(one, at(paths[i]), ANY, NULL), EINVAL);
     }
     FAILS(fs_whole_walk(one, dir, "d\0e", 3, &ino), EINVAL);

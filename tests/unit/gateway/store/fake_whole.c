@@ -295,11 +295,13 @@ void fs_listing_clear(struct fs_listing *listing)
 
 int fs_reader_open(struct client *client,
                    struct fs_name name,
+                   struct fs_span expected,
                    struct fs_reader **ret_reader)
 {
     struct fs_info info;
     int rc = fs_whole_lookup(client, name, &info);
 
+    (void)expected;
     if (rc == 0) {
         *ret_reader = malloc(sizeof(**ret_reader));
         assert(*ret_reader != NULL);
