@@ -271,6 +271,37 @@ static uint64_t n_extents_fetched(const struct client *client)
     return stats.n_extents_fetched;
 }
 
+/* Each extent has 5 bytes. The mount's write makes a second page unusable. */
+START_TEST(a_reader_of_a_range_opens_with_its_extents_only)
+{
+    const size_t n_wanted = _i == 0 ? 2 : 50;
+    const struct fs_span span = { 1500, 5 * n_wanted };
+    struct fs_range source = all_of(put(at("source"), 1, SHORT_SIZE));
+    uint64_t n_before = n_extents_fetched(two);
+    struct fs_range ranges[400];
+    struct fs_reader *reader;
+    struct fs_draft *draft;
+    struct fs_info info;
+
+    for (size_t i = 0; i < 400; i++) {
+        ranges[i] = source;
+        ranges[i].offset = 7 * i;
+        ranges[i].length = 5;
+    }
+    OK(fs_draft_new(one, dir, &draft));
+    OK(fs_draft_append(draft, ranges, 400));
+    OK(publish(draft, at("f"), ABSENT, &info));
+    fs_draft_free(draft);
+    OK(fs_reader_open(two, at("f"), span, &reader));
+    mount_write(info.ino, 2, 2000, 10);
+    for (size_t i = 300; i < 300 + n_wanted; i++) {
+        ck_assert(has_pattern(reader, 5 * i, 5, 1, 7 * i));
+    }
+    ck_assert_uint_le(n_extents_fetched(two) - n_before, 3 * n_wanted);
+    fs_reader_close(reader);
+}
+END_TEST
+
 /* The ranges fill several messages, and their extents several pages. */
 START_TEST(thousands_of_ranges_make_one_file)
 {
