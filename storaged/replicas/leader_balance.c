@@ -38,9 +38,9 @@ struct move {
     const struct cluster_map *map; /* borrowed */
     uint32_t shard;
     bool is_resignation; /* for lack of space on this node */
-    unsigned handicap;   /* of this node's links */
     uint64_t room;       /* bytes that the new leader must have */
     size_t n_with_room;  /* so many of the nodes must have it */
+    unsigned handicap;   /* of this node's links */
     uint32_t nodes[RAFT_MEMBERS_MAX];
     size_t n_nodes;
 };
@@ -201,6 +201,7 @@ static void query_rooms(struct leader_balance *balance,
 
             if (find_room(rooms, node) == rooms->n &&
                 config->is_up(config->context, node)) {
+                rooms->replies[rooms->n] = NULL;
                 rooms->nodes[rooms->n++] = node;
             }
         }

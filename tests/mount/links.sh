@@ -28,6 +28,11 @@ works() {
 
 leader='s["shards"][0].get("leader")'
 
+exports_loss() {
+    inside 2 curl -s http://127.0.0.1:17700/metrics >"$work/metrics"
+    grep -qxF 'gabion_link_fault{peer="1",fault="packet_loss"} 1' "$work/metrics"
+}
+
 recovers() {
     mend_all
     await_status "code == 0 and not s['link_faults'] and $leader == 1"
@@ -66,14 +71,17 @@ recovers
 drop 1 $client "$LARGE"
 works replies
 
+echo "so are its large replies to all possible relays"
+for host in $(node_ids); do drop 1 "$host" "tcp sport 7700 $LARGE"; done
+works relays
+await_status "'large packets from node 1 are lost' in warnings and $leader not in (None, 1)"
+
 echo "the leader's port loses packets"
-mend_all
+recovers
 afflict 1 "$FIVE_PERCENT"
 await_status "'switch port of node 1' in warnings and code != 0 and $leader not in (None, 1)"
 works loss
-inside 2 curl -s http://127.0.0.1:17700/metrics >"$work/metrics"
-grep -qxF 'gabion_link_fault{peer="1",fault="packet_loss"} 1' "$work/metrics" ||
-    fail "metrics: $(grep ^gabion_link "$work/metrics")"
+wait_until 60 exports_loss || fail "metrics: $(grep ^gabion_link "$work/metrics")"
 
 echo "large packets to the leader are lost, which it does not notice by itself"
 mend_all

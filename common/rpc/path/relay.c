@@ -95,7 +95,8 @@ static void describe_caller(const struct rpc_request *request,
 }
 
 /* Forwarded calls have a connection of their own, so that they cannot delay
- * Raft. A probe prompts this node to examine its own path. */
+ * Raft. A probe prompts this node to examine its own path, in both directions,
+ * because it may have the caller's fault too. */
 static void start_forward(struct forward *forward, struct rpc_peer *target)
 {
     struct relay *relay = forward->relay;
@@ -104,7 +105,7 @@ static void start_forward(struct forward *forward, struct rpc_peer *target)
     int rc;
 
     if (forward->is_probe) {
-        rpc_peer_suspect(target, RPC_SYMPTOM_SLOW);
+        rpc_peer_suspect(target, RPC_SYMPTOM_SLOW | RPC_SYMPTOM_UNANSWERED);
     } else {
         forward->call.sent = rpc_request_take_raw(forward->request);
     }

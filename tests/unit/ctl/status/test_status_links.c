@@ -1,4 +1,6 @@
 /* How status explains the faults that are reported to it. */
+#include <stdlib.h>
+
 #include <check.h>
 
 #include "common/rpc/path/path_fault.h"
@@ -58,7 +60,7 @@ static void append(const char *warning, void *context)
 
 START_TEST(faults_are_grouped_by_their_likely_cause)
 {
-    struct cluster_node places[N_NODES] = { 0 };
+    struct cluster_node *places = calloc(N_NODES, sizeof *places);
     struct node_status nodes[N_NODES] = { 0 };
     struct link_faults faults[N_NODES + 1] = { 0 };
     Gabion__NodeStatsReply replies[N_NODES];
@@ -68,6 +70,7 @@ START_TEST(faults_are_grouped_by_their_likely_cause)
                                            .own_faults = &faults[HERE] };
     struct errmsg warnings = { "" };
 
+    ck_assert_ptr_nonnull(places);
     for (size_t i = 0; cases[_i].faults[i].to != 0; i++) {
         struct link_faults *own = &faults[cases[_i].faults[i].from];
 
@@ -89,6 +92,7 @@ START_TEST(faults_are_grouped_by_their_likely_cause)
     status_links_warn(&status, append, &warnings);
     ck_assert_str_eq(warnings.text, cases[_i].warnings);
     ck_assert_uint_eq(status_links_count(&status), cases[_i].n_links);
+    free(places);
 }
 END_TEST
 
