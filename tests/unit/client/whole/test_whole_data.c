@@ -575,6 +575,8 @@ int main(void)
     tcase_add_test(calls, a_file_of_another_shard_is_shared_and_outlived);
     tcase_add_test(calls, data_that_a_mount_has_written_is_not_shared);
     tcase_add_test(calls, thousands_of_ranges_make_one_file);
+    tcase_add_loop_test(calls, a_reader_of_a_range_opens_with_its_extents_only,
+                        0, 2);
     tcase_add_loop_test(calls, a_range_must_exist_in_its_version, 0, 3);
     tcase_add_test(calls, a_reader_sees_what_a_mount_has_closed);
     tcase_add_test(calls, a_reader_keeps_a_replaced_file_alive);

@@ -102,7 +102,8 @@ static enum s3_error delete_version(const char *key,
                                     const char *version_id,
                                     uint64_t serial)
 {
-    struct deletion deletion = { .name = { request.bucket, key, version_id },
+    struct deletion deletion = { .name = { request.bucket, key, version_id,
+                                           FS_ANY_SPAN },
                                  .owner = serial };
 
     delete_objects(&request, &deletion, 1);
@@ -117,7 +118,7 @@ static enum s3_error delete_key(const char *key)
 /* The serial number in the body, or 0 if there is no such object. */
 static uint64_t get(const char *key, const char *version_id)
 {
-    struct object_name name = { request.bucket, key, version_id };
+    struct object_name name = { request.bucket, key, version_id, FS_ANY_SPAN };
     struct object object;
     uint64_t serial = 0;
 
@@ -268,7 +269,7 @@ START_TEST(keys_in_one_directory_are_deleted_together)
     for (size_t i = 0; i < COUNT(keys); i++) {
         ck_assert_int_eq(put(keys[i], 1), S3_OK);
         deletions[i].name =
-            (struct object_name){ request.bucket, keys[i], NULL };
+            (struct object_name){ request.bucket, keys[i], NULL, FS_ANY_SPAN };
     }
     deletions[4].error = S3_ACCESS_DENIED;
     fake_whole.n_changes = 0;
@@ -292,7 +293,7 @@ static void list_versions(const char *key, struct versions *ret_versions)
 {
     struct history_cursor *history =
         history_open_key(&arena, request.store, request.bucket, key);
-    struct object_name name = { request.bucket, key, NULL };
+    struct object_name name = { request.bucket, key, NULL, FS_ANY_SPAN };
     const struct history_entry *entry;
     struct object *current = ret_versions->objects;
 
