@@ -54,12 +54,13 @@ static const struct {
 
 START_TEST(a_majority_of_hosts_decides)
 {
-    struct cluster_node nodes[6];
+    struct cluster_node *nodes = calloc(6, sizeof *nodes);
     struct cluster_map voters = { .nodes = nodes };
     struct clock_reading readings[6];
     struct clock_vote vote;
     char names[6][32];
 
+    ck_assert_ptr_nonnull(nodes);
     for (size_t i = 0; votes[_i].hosts[i] != '\0'; i++) {
         int offset_s = votes[_i].offsets_s[i];
 
@@ -76,6 +77,7 @@ START_TEST(a_majority_of_hosts_decides)
     if (votes[_i].rc == 0) {
         ck_assert_int_eq(vote.median.offset_ns, votes[_i].agreed_s * NS_PER_S);
     }
+    free(nodes);
 }
 END_TEST
 
