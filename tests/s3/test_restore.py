@@ -35,14 +35,22 @@ class Restore(s3test.TestCase):
                                   VersionId=entry["VersionId"])
         self.s3.delete_bucket(Bucket=self.bucket)
 
-    def test_the_default_encryption_comes_back(self):
+    def test_encryption_lock_and_lifecycle_settings_come_back(self):
+        self.enable_versioning()
         self.s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={
             "Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}]})
         self.put("k", b"1")
+        self.s3.put_object_lock_configuration(Bucket=self.bucket, ObjectLockConfiguration={
+            "ObjectLockEnabled": "Enabled",
+            "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}})
+        self.s3.put_bucket_lifecycle_configuration(Bucket=self.bucket, LifecycleConfiguration={
+            "Rules": [{"Status": "Enabled", "Prefix": "tmp/", "Expiration": {"Days": 9}}]})
         before = sample_bucket.describe(self)
         self.copy_out_and_back("cp", "-a")
         self.assertEqual(sample_bucket.describe(self), before)
         self.assertIn(b"encrypted", os.getxattr(self.directory, "gabion.policy"))
+        self.put("locked", b"1")
+        self.assertRaises(PermissionError, (self.directory / "locked").unlink)
 
     def test_an_upload_continues(self):
         def parts():
