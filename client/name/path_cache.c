@@ -242,7 +242,7 @@ int path_cache_get_acl(struct path_cache *cache,
         rc = data != NULL ? 0 : -ENOMEM;
         if (data != NULL) {
             memcpy(data, entry->name + sizeof ACL_NAME, entry->annotation_size);
-            *ret_acl = wire_bytes(data, entry->annotation_size);
+            *ret_acl = (ProtobufCBinaryData){ entry->annotation_size, data };
         }
     }
     (void)pthread_mutex_unlock(&cache->lock);
