@@ -17,10 +17,11 @@ struct deletion {
     struct object_name name;    /* in `request->bucket` */
     struct condition condition; /* holds if there is nothing to delete */
     uint64_t owner;             /* of a new delete marker, as in an Acl */
-    bool bypasses_governance;
 
     enum s3_error error; /* unless this is S3_OK at first, nothing is done */
     struct deletion_result result; /* zeroed at first */
+
+    bool bypasses_governance; /* set by the caller */
 };
 
 /* Delete objects or single versions, each atomically with its condition. In a
