@@ -114,6 +114,15 @@ static void subject_close(struct subject *subject)
     inode_put(subject->inode);
 }
 
+/* A portable_read_cb. */
+static int read_file(void *file, uint64_t offset, void *data, size_t size)
+{
+    size_t length;
+    int rc = file_read(file, offset, size, data, &length);
+
+    return rc == 0 && length < size ? -EAGAIN : rc;
+}
+
 int fs_get_annotation(const struct fs_caller *caller,
                       uint64_t ino,
                       ProtobufCBinaryData *ret_value)
@@ -124,19 +133,11 @@ int fs_get_annotation(const struct fs_caller *caller,
                  : -ENODATA;
 
     if (rc == 0) {
-        rc = portable_export(&subject.state, ret_value);
+        rc =
+            portable_export(&subject.state, read_file, subject.file, ret_value);
     }
     subject_close(&subject);
     return rc;
-}
-
-/* A portable_read_cb. */
-static int read_file(void *file, uint64_t offset, void *data, size_t size)
-{
-    size_t length;
-    int rc = file_read(file, offset, size, data, &length);
-
-    return rc == 0 && length < size ? -EAGAIN : rc;
 }
 
 static int submit(struct client *client,

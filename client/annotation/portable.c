@@ -11,7 +11,9 @@
 
 #define MAGIC             0x314e4147u /* "GAN1" */
 #define LENGTH_MAX        (1u << 20)
-#define READ_SIZE         (1u << 20)
+#define N_SAMPLES         16u
+#define SAMPLE_SIZE       (1u << 20)
+#define READ_SIZE         SAMPLE_SIZE
 #define PARTS_MAX         10000u
 #define ANNOTATION_FORMAT 1u
 
@@ -76,85 +78,6 @@ static bool is_known(const Gabion__S3__Annotation *annotation)
     return annotation != NULL && annotation->format == ANNOTATION_FORMAT;
 }
 
-/* --------------------------------------------------------------- exporting */
-
-/* The caller frees `ret_value->data`. */
-static int encode(struct pool *pool,
-                  const Gabion__S3__Portable *portable,
-                  ProtobufCBinaryData *ret_value)
-{
-    uint32_t length = (uint32_t)gabion__s3__portable__get_packed_size(portable);
-    const struct header header = { htole32(MAGIC), htole32(length) };
-    uint8_t *message = pool_allocate(pool, length);
-    uint8_t *value = malloc(sizeof header + length);
-    uint32_t stored_length = 0;
-    int rc = message != NULL && value != NULL ? 0 : -ENOMEM;
-
-    if (rc == 0) {
-        (void)gabion__s3__portable__pack(portable, message);
-    }
-    if (rc == 0 && sizeof header + length > PORTABLE_SIZE_WANTED) {
-        rc = compression_encode(message, length, 1, value + sizeof header,
-                                &stored_length);
-    }
-    if (rc != 0) {
-        free(value);
-        return rc;
-    }
-    memcpy(value, &header, sizeof header);
-    if (stored_length == 0) {
-        memcpy(value + sizeof header, message, length);
-        stored_length = length;
-    }
-    *ret_value = (ProtobufCBinaryData){ sizeof header + stored_length, value };
-    return 0;
-}
-
-static int export_inode(struct pool *pool,
-                        const struct portable_inode *inode,
-                        ProtobufCBinaryData *ret_value)
-{
-    Gabion__S3__Portable portable = GABION__S3__PORTABLE__INIT;
-    Gabion__S3__Object *record;
-    int rc;
-
-    portable.annotation =
-        unpack(pool, &gabion__s3__annotation__descriptor, inode->annotation);
-    if (!is_known(portable.annotation)) {
-        return pool->has_failed ? -ENOMEM : -ENODATA;
-    }
-    portable.is_directory = inode->is_directory;
-    portable.is_encrypted = inode->is_encrypted;
-    record = inode->is_directory ? NULL : portable.annotation->object;
-    if (record != NULL) {
-        record_renew(record, inode->bytes);
-        record->content_version = 0; /* so that a copy has the same value */
-        portable.size = inode->size;
-    }
-    rc = encode(pool, &portable, ret_value);
-    if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED || record == NULL ||
-        record->content == NULL) {
-        return rc;
-    }
-    free(ret_value->data);
-    *ret_value = (ProtobufCBinaryData){ 0 };
-    record->content->part_checksums.len = 0;
-    if (record->content->extended_checksum != NULL) {
-        record->content->extended_checksum->part_checksums.len = 0;
-    }
-    return encode(pool, &portable, ret_value);
-}
-
-int portable_export(const struct portable_inode *inode,
-                    ProtobufCBinaryData *ret_value)
-{
-    struct pool pool = { 0 };
-    int rc = export_inode(&pool, inode, ret_value);
-
-    pool_close(&pool);
-    return rc;
-}
-
 /* --------------------------------------------------------------- verifying */
 
 /* One pass over the bytes of a file. */
@@ -208,34 +131,166 @@ static int digest_parts(struct pass *pass,
     return digest_finish(pass->parts, ret_md5);
 }
 
+/* See Portable.sample_md5. rsync reads the attribute even of the files that it
+ * skips, so the work must be bounded. */
+static int digest_sample(struct pass *pass, uint8_t *ret_md5)
+{
+    if (pass->size <= (uint64_t)N_SAMPLES * SAMPLE_SIZE) {
+        return digest_part(pass, pass->size, ret_md5);
+    }
+    for (unsigned i = 0; i < N_SAMPLES; i++) {
+        uint64_t last = pass->size - SAMPLE_SIZE;
+        uint64_t offset = i < N_SAMPLES - 1 ? last / (N_SAMPLES - 1) * i : last;
+        int rc = pass->read(pass->context, offset, pass->buffer, SAMPLE_SIZE);
+
+        if (rc != 0) {
+            return rc;
+        }
+        digest_update(pass->part, pass->buffer, SAMPLE_SIZE);
+    }
+    return digest_finish(pass->part, ret_md5);
+}
+
+static bool has_md5(const Gabion__S3__Content *content)
+{
+    return content != NULL && content->md5.len == DIGEST_MD5_SIZE;
+}
+
+/* Compute the kind of MD5 that `content` has, or else that of a sample. */
+static int digest_file(struct pass *pass,
+                       const Gabion__S3__Content *content,
+                       uint8_t *ret_md5)
+{
+    int rc;
+
+    pass->buffer = malloc(READ_SIZE);
+    rc = pass->buffer != NULL ? digest_new(DIGEST_MD5, &pass->part) : -ENOMEM;
+    if (rc == 0) {
+        rc = digest_new(DIGEST_MD5, &pass->parts);
+    }
+    if (rc == 0 && !has_md5(content)) {
+        rc = digest_sample(pass, ret_md5);
+    } else if (rc == 0) {
+        rc = content->n_runs > 0 ? digest_parts(pass, content, ret_md5)
+                                 : digest_part(pass, pass->size, ret_md5);
+    }
+    digest_free(pass->parts);
+    digest_free(pass->part);
+    free(pass->buffer);
+    return rc;
+}
+
 /* Editors and other programs also copy xattrs to files with other bytes.
  * Errors: -EBADMSG the bytes are not those that the record describes */
 static int verify(struct pass *pass, const Gabion__S3__Portable *portable)
 {
     const Gabion__S3__Content *content = portable->annotation->object->content;
+    ProtobufCBinaryData wanted =
+        has_md5(content) ? content->md5 : portable->sample_md5;
     uint8_t md5[DIGEST_MD5_SIZE];
     int rc;
 
     if (portable->size != pass->size) {
         return -EBADMSG;
     }
-    if (content == NULL || content->md5.len != DIGEST_MD5_SIZE) {
-        return 0;
+    if (wanted.len != sizeof md5) {
+        return pass->size == 0 ? 0 : -EBADMSG;
     }
-    pass->buffer = malloc(READ_SIZE);
-    rc = pass->buffer != NULL ? digest_new(DIGEST_MD5, &pass->part) : -ENOMEM;
+    rc = digest_file(pass, content, md5);
+    return rc == 0 && memcmp(md5, wanted.data, sizeof md5) != 0 ? -EBADMSG : rc;
+}
+
+/* --------------------------------------------------------------- exporting */
+
+/* The caller frees `ret_value->data`. */
+static int encode(struct pool *pool,
+                  const Gabion__S3__Portable *portable,
+                  ProtobufCBinaryData *ret_value)
+{
+    uint32_t length = (uint32_t)gabion__s3__portable__get_packed_size(portable);
+    const struct header header = { htole32(MAGIC), htole32(length) };
+    uint8_t *message = pool_allocate(pool, length);
+    uint8_t *value = malloc(sizeof header + length);
+    uint32_t stored_length = 0;
+    int rc = message != NULL && value != NULL ? 0 : -ENOMEM;
+
     if (rc == 0) {
-        rc = digest_new(DIGEST_MD5, &pass->parts);
+        (void)gabion__s3__portable__pack(portable, message);
     }
-    if (rc == 0) {
-        rc = content->n_runs > 0 ? digest_parts(pass, content, md5)
-                                 : digest_part(pass, pass->size, md5);
+    if (rc == 0 && sizeof header + length > PORTABLE_SIZE_WANTED) {
+        rc = compression_encode(message, length, 1, value + sizeof header,
+                                &stored_length);
     }
-    digest_free(pass->parts);
-    digest_free(pass->part);
-    free(pass->buffer);
-    return rc == 0 && memcmp(md5, content->md5.data, sizeof md5) != 0 ? -EBADMSG
-                                                                      : rc;
+    if (rc != 0) {
+        free(value);
+        return rc;
+    }
+    memcpy(value, &header, sizeof header);
+    if (stored_length == 0) {
+        memcpy(value + sizeof header, message, length);
+        stored_length = length;
+    }
+    *ret_value = (ProtobufCBinaryData){ sizeof header + stored_length, value };
+    return 0;
+}
+
+static int export_inode(struct pool *pool,
+                        const struct portable_inode *inode,
+                        struct pass *pass,
+                        ProtobufCBinaryData *ret_value)
+{
+    Gabion__S3__Portable portable = GABION__S3__PORTABLE__INIT;
+    uint8_t md5[DIGEST_MD5_SIZE];
+    Gabion__S3__Object *record;
+    int rc;
+
+    portable.annotation =
+        unpack(pool, &gabion__s3__annotation__descriptor, inode->annotation);
+    if (!is_known(portable.annotation)) {
+        return pool->has_failed ? -ENOMEM : -ENODATA;
+    }
+    portable.is_directory = inode->is_directory;
+    portable.is_encrypted = inode->is_encrypted;
+    record = inode->is_directory ? NULL : portable.annotation->object;
+    if (record != NULL) {
+        record_renew(record, inode->bytes);
+        record->content_version = 0; /* so that a copy has the same value */
+        portable.size = inode->size;
+    }
+    if (record != NULL && inode->size > 0 && !has_md5(record->content)) {
+        rc = digest_file(pass, NULL, md5);
+        if (rc != 0) {
+            return rc;
+        }
+        portable.sample_md5 = (ProtobufCBinaryData){ sizeof md5, md5 };
+    }
+    rc = encode(pool, &portable, ret_value);
+    if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED || record == NULL ||
+        record->content == NULL) {
+        return rc;
+    }
+    free(ret_value->data);
+    *ret_value = (ProtobufCBinaryData){ 0 };
+    record->content->part_checksums.len = 0;
+    if (record->content->extended_checksum != NULL) {
+        record->content->extended_checksum->part_checksums.len = 0;
+    }
+    return encode(pool, &portable, ret_value);
+}
+
+int portable_export(const struct portable_inode *inode,
+                    portable_read_cb *read,
+                    void *context,
+                    ProtobufCBinaryData *ret_value)
+{
+    struct pass pass = { .read = read,
+                         .context = context,
+                         .size = inode->size };
+    struct pool pool = { 0 };
+    int rc = export_inode(&pool, inode, &pass, ret_value);
+
+    pool_close(&pool);
+    return rc;
 }
 
 /* --------------------------------------------------------------- importing */

@@ -29,17 +29,20 @@ struct portable_inode {
     ProtobufCBinaryData annotation; /* borrowed */
 };
 
-/* Encode the inode's annotation, without what describes other bytes than its
- * present ones. The caller frees `ret_value->data`.
- * Errors: -ENODATA it has no annotation that this release can read */
-MUST_CHECK int portable_export(const struct portable_inode *inode,
-                               ProtobufCBinaryData *ret_value);
-
-/* Read exactly `size` bytes of the file that receives an annotation. */
+/* Read exactly `size` bytes of the inode's file. */
 typedef int portable_read_cb(void *context,
                              uint64_t offset,
                              void *data,
                              size_t size);
+
+/* Encode the inode's annotation, without what describes other bytes than its
+ * present ones. The caller frees `ret_value->data`.
+ * Errors: -ENODATA it has no annotation that this release can read; those of
+ * `read` */
+MUST_CHECK int portable_export(const struct portable_inode *inode,
+                               portable_read_cb *read,
+                               void *context,
+                               ProtobufCBinaryData *ret_value);
 
 struct portable_import {
     ProtobufCBinaryData annotation; /* owned */
@@ -47,8 +50,8 @@ struct portable_import {
 };
 
 /* Compute the annotation that `value` gives to `inode`. A file's record is
- * intact only if the file has the exported size and, if there is one, MD5. A
- * bucket keeps its settings unless the value has some.
+ * intact only if the file has the exported size and digest. A bucket keeps its
+ * settings unless the value has some.
  * Errors: -EINVAL the value is malformed, or is for another type of inode;
  * those of `read` */
 MUST_CHECK int portable_import(const struct portable_inode *inode,

@@ -72,6 +72,21 @@ class Restore(s3test.TestCase):
             for name in "ETag", "VersionId":
                 self.assertNotEqual(new[name], old[name])
 
+    def test_a_version_without_an_md5_is_verified_too(self):
+        self.enable_versioning()
+        path, saved = self.directory / "k", self.temporary_directory() / "k"
+        for size in 3, 17 * s3test.MIB:
+            self.put("k")
+            os.truncate(path, size)
+            version = self.second.head_object(Bucket=self.bucket, Key="k")["VersionId"]
+            run("cp", "-a", path, saved)
+            run("cp", "-a", saved, path)
+            self.second.head_object(Bucket=self.bucket, Key="k", VersionId=version)
+            saved.write_bytes(bytes(size - 1) + b"x")
+            run("cp", "-a", saved, path)
+            with self.assertFails(404, "NoSuchVersion"):
+                self.get("k", VersionId=version)
+
     def test_files_from_elsewhere_leave_the_settings_alone(self):
         self.enable_versioning()
         self.put("sub/k")

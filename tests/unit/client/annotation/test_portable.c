@@ -44,7 +44,7 @@ static ProtobufCBinaryData export_sample(size_t n)
     annotation.format = 1;
     annotation.object = &record;
     inode.annotation.len = gabion__s3__annotation__pack(&annotation, packed);
-    ck_assert_int_eq(portable_export(&inode, &value), 0);
+    ck_assert_int_eq(portable_export(&inode, read_nothing, NULL, &value), 0);
     return value;
 }
 
