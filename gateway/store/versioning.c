@@ -193,6 +193,29 @@ static int copy_file(struct change *change,
     return publish(client, &file, name, condition, &properties);
 }
 
+/* Give the current version's tags and grants to its copy in the history, which
+ * is locked and so cannot be replaced. */
+static int update_copy(struct change *change, uint64_t ino)
+{
+    struct client *client = change->store->client;
+    Gabion__S3__Annotation *annotation;
+    struct fs_info file, copy;
+    int rc;
+
+    if (!change->current->info.is_retained) {
+        return 0; /* a mount may have made it, with any record */
+    }
+    rc = renew_annotation(change, change->current, &file, &annotation);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_whole_stat(client, ino, &copy);
+    annotation_adopt(&change->arena, &copy);
+    annotation->object->content_version = copy.content_version;
+    return rc != 0 ? rc
+                   : annotation_replace(client, &copy, annotation, file.mode);
+}
+
 /* Encrypt a version that is older than the encryption of its key's directory.
  * The policy of a locked version cannot change. */
 static int follow_directory(const struct change *change,
@@ -389,7 +412,7 @@ static int archive(struct change *change,
     }
     if (newest != NULL && is_current(change, newest) &&
         newest->object.info.is_retained) {
-        return 0; /* a copy that cannot be replaced */
+        return update_copy(change, newest->object.info.ino);
     }
     if (newest != NULL && position > highest && position != current->version) {
         rc = remove_former_entry(change);

@@ -225,6 +225,19 @@ class Mount(LockTestCase):
         self.delete("home/key", version, BypassGovernanceRetention=True)
         self.assertEqual(self.versions(), [])
 
+    def test_a_replaced_version_in_another_realm_keeps_its_tags_and_grants(self):
+        s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
+        name, tags = dict(Bucket=self.bucket, Key="home/key"), [{"Key": "a", "Value": "b"}]
+        old = self.put("home/key", b"old", ACL="public-read", **locked())
+        self.s3.put_object_tagging(**name, Tagging={"TagSet": tags})
+        self.s3.put_object_acl(**name, ACL="private")
+        self.put("home/key", b"new")
+        name["VersionId"] = old["VersionId"]
+        with self.assertDenied():
+            s3test.client(None).get_object(**name)
+        self.assertEqual(self.second.get_object_tagging(**name)["TagSet"], tags)
+        self.assertEqual(self.second.head_object(**name)["ETag"], old["ETag"])
+
     def test_a_period_ends_without_a_request(self):
         def is_removed():
             shutil.rmtree(self.directory, ignore_errors=True)
