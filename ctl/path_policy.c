@@ -34,9 +34,9 @@ static void explain(const char *path, int error, struct errmsg *msg)
         errmsg_set(msg, "%s is not on a gabion mount", path);
     } else {
         errmsg_set(msg, "%s: %s", path,
-                   error == EPERM
-                       ? "only the owner or root can change the policy"
-                       : err_text(error));
+                   error == EPERM ? "only the owner or root can change the "
+                                    "policy, and not under S3 object lock"
+                                  : err_text(error));
     }
 }
 
