@@ -6,6 +6,8 @@
 #include "gateway/auth/payload.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/key.h"
+#include "gateway/store/protection.h"
+#include "gateway/store/tree.h"
 
 #define ACL_XML_SIZE_MAX (64u << 10)
 
@@ -141,11 +143,13 @@ static enum s3_error set_bucket_acl(struct s3_request *request,
 {
     Gabion__S3__Acl *acl = bucket->settings->acl;
     mode_t old_mode = s3_acl_bucket_mode(acl);
+    mode_t kept = (bucket->info.mode & S_ISGID) != 0 ? S_IRWXG : 0;
     enum s3_error error = has_acls(bucket)
                               ? s3_acl_set(request, bucket, grants, acl)
                               : S3_ACCESS_CONTROL_LIST_NOT_SUPPORTED;
 
-    change_mode(&bucket->info.mode, old_mode, s3_acl_bucket_mode(acl));
+    change_mode(&bucket->info.mode, old_mode & ~kept,
+                s3_acl_bucket_mode(acl) & ~kept);
     return error;
 }
 
@@ -158,6 +162,29 @@ enum s3_error handle_put_bucket_acl(struct s3_request *request)
         error = access_update_bucket(request, set_bucket_acl, &grants);
     }
     return error != S3_OK ? error : s3_reply_empty(request, 200);
+}
+
+/* The group that shares the key's directory keeps its permissions. */
+static enum s3_error change_file_mode(struct s3_request *request,
+                                      struct object *object,
+                                      mode_t of_old_acl)
+{
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    struct fs_info directory;
+    mode_t shared = 0;
+    int rc = tree_stat_nearest(tree, request->key, &directory);
+
+    if (rc == 0) {
+        rc = protection_get_shared(tree.client, &directory, &shared);
+    }
+    if (rc != 0) {
+        return s3_fail_errno(request, rc);
+    }
+    shared &= object->info.mode;
+    change_mode(&object->info.mode, of_old_acl,
+                s3_acl_file_mode(object->record->acl));
+    object->info.mode |= shared;
+    return S3_OK;
 }
 
 static enum s3_error set_object_acl(struct s3_request *request,
@@ -174,8 +201,8 @@ static enum s3_error set_object_acl(struct s3_request *request,
     acl->owner = owner_of_object(request, request->bucket, acl->owner);
     error = s3_acl_set(request, request->bucket, grants, acl);
     /* The mode of a folder governs the keys below it, but its ACL does not. */
-    if (!key_is_folder(request->key)) {
-        change_mode(&object->info.mode, old_mode, s3_acl_file_mode(acl));
+    if (error == S3_OK && !key_is_folder(request->key)) {
+        error = change_file_mode(request, object, old_mode);
     }
     return error;
 }

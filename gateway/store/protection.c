@@ -94,6 +94,22 @@ int protection_inherit(struct arena *arena,
     return rc;
 }
 
+int protection_get_shared(struct client *client,
+                          const struct fs_info *directory,
+                          mode_t *ret_mode)
+{
+    mode_t mode = (directory->mode & S_ISGID) != 0 ? directory->mode : 0;
+    struct fs_acl acl;
+    int rc = fs_whole_get_acl(client, directory, FS_ACL_DEFAULT, &acl);
+
+    if (acl.size > 0) {
+        mode = acl_mode(acl.data, acl.size);
+    }
+    *ret_mode = mode & (S_IRGRP | S_IWGRP);
+    free(acl.data);
+    return rc;
+}
+
 static mode_t directory_mode(const struct fs_info *parent, struct fs_acl acl)
 {
     mode_t setgid = parent->mode & S_ISGID;

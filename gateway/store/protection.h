@@ -42,6 +42,12 @@ MUST_CHECK int protection_inherit(struct arena *arena,
                                   struct fs_draft *draft,
                                   struct fs_properties *properties);
 
+/* Get the permissions that a directory gives to the group class of new files.
+ */
+MUST_CHECK int protection_get_shared(struct client *client,
+                                     const struct fs_info *directory,
+                                     mode_t *ret_mode);
+
 /* Set the mode and group that a new implicit directory gets in `parent`. */
 MUST_CHECK int protection_of_directory(struct client *client,
                                        const struct fs_info *parent,

@@ -116,6 +116,20 @@ class Directories(s3test.TestCase):
             self.assertEqual(self.permissions(key)[:2], ("0o100660", 2000), key)
         self.assertEqual(self.permissions("a/b")[:2], ("0o42775", 2000))
 
+    def test_the_group_keeps_what_was_public_for_a_while(self):
+        (self.directory / "acl").mkdir()
+        run("setfacl", "-dm", "g:2000:r,o::-", self.directory / "acl")
+        self.directory.chmod(0o2750)
+        keys = ["k", "acl/k"]
+        for key in keys:
+            self.put(key)
+        before = [self.permissions(name) for name in keys + ["."]]
+        for acl in "public-read-write", "private":
+            self.s3.put_bucket_acl(Bucket=self.bucket, ACL=acl)
+            for key in keys:
+                self.s3.put_object_acl(Bucket=self.bucket, Key=key, ACL=acl)
+        self.assertEqual([self.permissions(name) for name in keys + ["."]], before)
+
     def test_uploads_inherit_a_default_acl_as_files_of_a_mount_do(self):
         for acl in "g::rx", "g:2000:rwx", "u:2001:r,g:2000:-":
             run("setfacl", "-dm", acl, self.directory)
