@@ -653,12 +653,33 @@ int versioning_archive(struct change *change)
     return rc != 0 ? rc : archive(change, newest, &next);
 }
 
+/* If a mount has copied a locked version to its key, put the original there and
+ * ask for another attempt. The copy cannot get the version's entry, so a lock
+ * would keep it from ever leaving the key's path. */
+static int replace_unlocked_copy(struct change *change)
+{
+    const struct history_entry *entry;
+    int rc = history_find(open_history(change), change->key,
+                          change->current->version, NULL, &entry);
+
+    if (rc != 0 || !is_current(change, entry) ||
+        !entry->object.info.is_retained ||
+        entry->object.info.ino == change->current->info.ino) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = restore(change, entry);
+    return rc != 0 ? rc : FS_CONDITION_FAILED;
+}
+
 /* The file is retained first, so that no mount removes its new entry. */
 static int retain_current(struct change *change, struct fs_retain retain)
 {
     struct fs_name name;
     int rc = tree_find_parent(change_tree(change), change->key, &name);
 
+    if (rc == 0 && !change->current->info.is_retained) {
+        rc = replace_unlocked_copy(change);
+    }
     if (rc == 0) {
         rc = versioning_pin(change, name.parent, &retain.retention.anchor);
     }

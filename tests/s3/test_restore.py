@@ -87,6 +87,20 @@ class Restore(s3test.TestCase):
             with self.assertFails(404, "NoSuchVersion"):
                 self.get("k", VersionId=version)
 
+    def test_a_restored_copy_of_a_locked_version_can_be_locked_and_replaced(self):
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        path, saved = s3test.MOUNTED_BUCKETS / self.bucket / "k", self.temporary_directory() / "k"
+        name = dict(Bucket=self.bucket, Key="k")
+        version = self.put("k", b"old", ObjectLockLegalHoldStatus="ON")["VersionId"]
+        run("cp", "-a", path, saved)
+        for _ in range(2):  # the second time, its entry is not the newest
+            self.s3.delete_object(**name)
+            run("cp", "-a", saved, path)
+            self.s3.put_object_legal_hold(**name, LegalHold={"Status": "ON"})
+            self.assertRaises(PermissionError, path.unlink)
+            self.put("k", b"new")
+            self.assertEqual(self.get("k", VersionId=version), b"old")
+
     def test_files_from_elsewhere_leave_the_settings_alone(self):
         self.enable_versioning()
         self.put("sub/k")
