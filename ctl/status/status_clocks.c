@@ -66,7 +66,8 @@ static void check_offset(const struct check *check,
 
 static void check_node(const struct check *check,
                        const struct node_status *node,
-                       const struct clock_reading *median)
+                       const struct clock_reading *median,
+                       const char *reference)
 {
     struct errmsg holder;
 
@@ -75,7 +76,7 @@ static void check_node(const struct check *check,
         check_offset(check, holder.text,
                      node->clock_offset_ms - median->offset_ns / NS_PER_MS,
                      node->clock_error_ms + median->error_ns / NS_PER_MS,
-                     "the other nodes");
+                     reference);
     }
 }
 
@@ -114,8 +115,12 @@ void status_clocks_warn(const struct cluster_status *status,
                                  : "start the nodes that are down");
         report(warning.text, context);
     }
+    if (rc == -ERANGE) { /* the largest group may be the wrong one */
+        vote.median = (struct clock_reading){ .is_known = true };
+    }
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        check_node(&check, &status->nodes[i], &vote.median);
+        check_node(&check, &status->nodes[i], &vote.median,
+                   rc == -ERANGE ? "this machine" : "the other nodes");
     }
     for (size_t i = 0; status->mounts != NULL && i < status->mounts->n_mount;
          i++) {

@@ -592,6 +592,20 @@ START_TEST(wrong_clocks_and_old_certificates_are_told)
 }
 END_TEST
 
+START_TEST(clocks_without_a_majority_are_compared_with_this_machine)
+{
+    struct cluster_status status;
+
+    for (size_t i = 0; 2 * i < sizeof fakes / sizeof *fakes; i++) {
+        fakes[i].ahead_s = i == 0 ? -7200 : -3600;
+    }
+    collect(&status);
+    check_prints(&status, print_text, "no agreed time");
+    check_prints(&status, print_text, "s behind this machine");
+    status_clear(&status);
+}
+END_TEST
+
 START_TEST(another_node_in_its_place_is_not_up)
 {
     struct cluster_status status;
@@ -758,6 +772,8 @@ int main(void)
     tcase_add_test(tcase, a_replica_far_behind_is_told);
     tcase_add_test(tcase, replica_not_at_work_is_told);
     tcase_add_test(tcase, wrong_clocks_and_old_certificates_are_told);
+    tcase_add_test(tcase,
+                   clocks_without_a_majority_are_compared_with_this_machine);
     tcase_add_test(tcase, another_node_in_its_place_is_not_up);
     tcase_add_test(tcase, foreign_words_cannot_forge_lines_or_json);
     tcase_add_test(tcase, sizes_have_three_digits);
