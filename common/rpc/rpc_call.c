@@ -380,6 +380,9 @@ static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
             RPC_SYMPTOM_UNANSWERED | (is_stuck ? RPC_SYMPTOM_FAILED : 0);
     }
     rpc_peer_suspect(impl->peer, symptoms);
+    if (impl->relay != NULL) { /* its path may carry no other calls */
+        rpc_peer_suspect(impl->relay, symptoms);
+    }
 }
 
 /* A call also counts as failed if its reply contains an error. */

@@ -494,6 +494,22 @@ static bool has_election(const struct cluster_status *status)
     return false;
 }
 
+/* A faulty link of this machine must not make a node look down. */
+static int collect_with_relays(struct rpc_client *rpc,
+                               struct cluster_map *map,
+                               int64_t timeout_ms,
+                               struct cluster_status *ret_status)
+{
+    int rc = status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
+
+    if (rc != 0 || !status_links_await_relays(ret_status, rpc,
+                                              clock_mono_ms() + timeout_ms)) {
+        return rc;
+    }
+    status_clear(ret_status);
+    return status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
+}
+
 int status_collect_stable(struct rpc_client *rpc,
                           struct cluster_map *map,
                           int64_t timeout_ms,
@@ -503,8 +519,7 @@ int status_collect_stable(struct rpc_client *rpc,
     int64_t until_ms = clock_mono_ms() + patience_ms;
 
     for (;;) {
-        int rc =
-            status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
+        int rc = collect_with_relays(rpc, map, timeout_ms, ret_status);
 
         if (rc != 0 ||
             (!has_election(ret_status) &&

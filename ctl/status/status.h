@@ -166,8 +166,9 @@ MUST_CHECK int status_collect(struct rpc_client *rpc,
  * trigger an alert. A shard with a quorum soon has a leader again, as after a
  * leadership transfer, and a small shard verifies a restarted node equally
  * quickly. All nodes are queried repeatedly until then, for at most
- * `patience_ms`. Each round has `timeout_ms` to complete. Errors: those of
- * status_collect() */
+ * `patience_ms`. A round is also repeated if it has missed a node that a relay
+ * reaches. Each round, and each search for relays, has `timeout_ms` to
+ * complete. Errors: those of status_collect() */
 MUST_CHECK int status_collect_stable(struct rpc_client *rpc,
                                      struct cluster_map *map,
                                      int64_t timeout_ms,

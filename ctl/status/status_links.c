@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "common/rpc/path/path_fault.h"
+#include "common/rpc/path/path_watch.h"
 #include "ctl/util/json.h"
 #include "ctl/util/node_set.h"
 #include "proto/link_faults.h"
@@ -148,6 +148,42 @@ size_t status_links_count(const struct cluster_status *status)
     }
     free(links.list);
     return n;
+}
+
+static bool is_down_for_a_node(const struct cluster_status *status, uint32_t id)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+
+        for (size_t j = 0; reply != NULL && j < reply->n_link_fault; j++) {
+            const Gabion__LinkFault *fault = reply->link_fault[j];
+
+            if (fault->node == id && fault->relay == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool status_links_await_relays(struct cluster_status *status,
+                               struct rpc_client *rpc,
+                               int64_t until_ms)
+{
+    bool has_relay = false;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct node_status *node = &status->nodes[i];
+
+        if (!is_down_for_a_node(status, node->id) &&
+            path_watch_await_relay(rpc, node->id, until_ms)) {
+            has_relay |= !node->up;
+        }
+    }
+    if (status->own_faults != NULL) {
+        link_faults_get(rpc, LINK_FAULTS_MAX, status->own_faults);
+    }
+    return has_relay;
 }
 
 /* ------------------------------------------------------------------- causes */

@@ -10,6 +10,13 @@
  * count, because no client decides on the health of the cluster. */
 size_t status_links_count(const struct cluster_status *status);
 
+/* Wait up to `until_ms` for the verdicts on this machine's failed calls, except
+ * to nodes that others find down too, and update `own_faults`. Returns whether
+ * a node that has not replied can now be queried through a relay. */
+bool status_links_await_relays(struct cluster_status *status,
+                               struct rpc_client *rpc,
+                               int64_t until_ms);
+
 /* Call `report` once for each likely cause: a machine that several faults have
  * in common, or else a single link. */
 void status_links_warn(const struct cluster_status *status,

@@ -55,6 +55,11 @@ admin_host=$client gabion config set dead_after ${DEAD_AFTER}s >/dev/null
 must_log 'audit act=.*Administer who=admin/.* from=ipv4:10.77.0.101:[0-9]*,via='
 ! is_logged 'better links' || fail "a client has moved the leader"
 
+echo "status runs on a machine that does not reach a follower"
+mend_all
+drop $client 2
+admin_host=$client await_status "'this machine' in [f['from'] for f in s['link_faults']] and code == 0"
+
 echo "the leader and a follower do not reach each other"
 mend_all
 drop 2 1

@@ -184,6 +184,12 @@ int64_t path_exam_step(struct path_exam *exam, int64_t now_ms)
     return next_ms;
 }
 
+bool path_exam_seems_hung(const struct path_exam *exam, int64_t now_ms)
+{
+    return exam->state == EXAM_ECHO && exam->witness == NULL &&
+           now_ms - exam->state_ms >= INT64_C(2) * DOUBT_MS;
+}
+
 void path_exam_abort(struct path_exam *exam)
 {
     wire_probe_close(&exam->wire);

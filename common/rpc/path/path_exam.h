@@ -57,5 +57,9 @@ void path_exam_start(struct path_exam *exam, int64_t now_ms);
 /* Continue. Returns when to call again, unless the state is then EXAM_DONE. */
 int64_t path_exam_step(struct path_exam *exam, int64_t now_ms);
 
+/* Whether the node seems to hang: its kernel replies, but its process replies
+ * neither to the echo nor to a witness. */
+bool path_exam_seems_hung(const struct path_exam *exam, int64_t now_ms);
+
 /* End an examination after rpc_timers_stop(), and wait for its calls. */
 void path_exam_abort(struct path_exam *exam);

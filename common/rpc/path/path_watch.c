@@ -62,8 +62,9 @@ struct path_watch {
     struct rpc_extension extension;
     struct rpc_client *client; /* borrowed */
     struct rpc_timer timer;
-    pthread_mutex_t lock; /* guards what follows; taken before the client's */
-    struct path *paths;   /* owned; only ever grows */
+    pthread_mutex_t lock;   /* guards what follows; taken before the client's */
+    pthread_cond_t checked; /* the timer has run */
+    struct path *paths;     /* owned; only ever grows */
     size_t n_paths;
     uint64_t version;
     uint64_t n_exams;
@@ -361,6 +362,7 @@ static int64_t check(void *context, int64_t now_ms)
         }
     }
     due_ms = start_due_locked(watch, now_ms);
+    (void)pthread_cond_broadcast(&watch->checked);
     (void)pthread_mutex_unlock(&watch->lock);
     return MIN(next_ms, due_ms);
 }
@@ -378,6 +380,7 @@ static void free_watch(struct rpc_extension *extension)
             free(watch->paths[i].exam);
         }
     }
+    (void)pthread_cond_destroy(&watch->checked);
     (void)pthread_mutex_destroy(&watch->lock);
     free(watch->paths);
     free(watch);
@@ -398,6 +401,7 @@ static struct rpc_extension *new_watch(struct rpc_client *client)
     watch->patrol_turn = watch->witness_turn;
     watch->patrol_ms = INT64_MAX;
     (void)pthread_mutex_init(&watch->lock, NULL);
+    clock_cond_init(&watch->checked);
     rpc_timers_add(rpc_client_timers(client), &watch->timer);
     return &watch->extension;
 }
@@ -538,6 +542,35 @@ bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node)
 
     unlock_watch(watch);
     return is_reached;
+}
+
+static bool is_in_doubt(const struct path *path)
+{
+    if (path == NULL || path->fault != PATH_SOUND) {
+        return false;
+    }
+    if (path->exam != NULL &&
+        path_exam_seems_hung(path->exam, clock_mono_ms())) {
+        return false;
+    }
+    return is_urgent(path) || (path->exam != NULL && path->exam->has_failed);
+}
+
+bool path_watch_await_relay(struct rpc_client *client,
+                            uint32_t node,
+                            int64_t until_ms)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path;
+    bool has_relay;
+
+    while (watch != NULL && is_in_doubt(find_locked(watch, node)) &&
+           clock_cond_wait(&watch->checked, &watch->lock, until_ms)) {
+    }
+    path = find_locked(watch, node);
+    has_relay = path != NULL && path->can_relay;
+    unlock_watch(watch);
+    return has_relay;
 }
 
 struct rpc_peer *path_watch_find(struct rpc_client *client,

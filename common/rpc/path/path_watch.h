@@ -45,6 +45,12 @@ size_t path_watch_list(struct rpc_client *client,
 /* Whether the path to `node` is faulty, but another node gets its replies. */
 bool path_watch_is_reached_by_others(struct rpc_client *client, uint32_t node);
 
+/* Whether calls to `node` go through a relay. If calls have begun to fail, this
+ * waits for the verdict, but not beyond `until_ms`. */
+bool path_watch_await_relay(struct rpc_client *client,
+                            uint32_t node,
+                            int64_t until_ms);
+
 /* Return the peer of a watched node, borrowed, or NULL. */
 struct rpc_peer *path_watch_find(struct rpc_client *client,
                                  uint32_t node,

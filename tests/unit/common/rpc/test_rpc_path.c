@@ -15,6 +15,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/path/relay.h"
 #include "common/rpc/path/wire_probe.h"
+#include "common/rpc/rpc_peer.h"
 #include "proto/block.pb-c.h"
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
@@ -180,6 +181,7 @@ END_TEST
 START_TEST(a_relay_forwards_only_to_nodes_of_its_map)
 {
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    ck_assert(!path_watch_await_relay(client, TARGET, INT64_MAX));
     ck_assert_uint_eq(await_cut(false).relay, 0);
     ck_assert(!path_watch_is_reached_by_others(client, TARGET));
 }
@@ -201,6 +203,20 @@ START_TEST(a_relay_that_stops_fails_its_calls)
     ck_assert_int_eq(call.rc, -EHOSTUNREACH);
     rpc_call_clear(&call);
     rpc_reject(held, -EAGAIN, "late");
+}
+END_TEST
+
+/* The peers are not watched, so their symptoms remain. */
+START_TEST(a_failed_call_also_makes_its_relay_suspect)
+{
+    struct rpc_peer *via;
+
+    ck_assert_int_eq(rpc_client_node(client, 8, rpc_peer_address(peer), &via),
+                     0);
+    ck_assert_int_eq(rpc_client_node(client, 9, target.address, &peer), 0);
+    rpc_peer_route(peer, true, via);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, PATIENCE_MS), -EHOSTUNREACH);
+    ck_assert_uint_ne(rpc_peer_symptoms(via) & RPC_SYMPTOM_FAILED, 0);
 }
 END_TEST
 
@@ -254,6 +270,7 @@ int main(void)
                    a_target_of_an_earlier_release_is_alive_but_gets_no_calls);
     tcase_add_test(tc, a_relay_forwards_only_to_nodes_of_its_map);
     tcase_add_test(tc, a_relay_that_stops_fails_its_calls);
+    tcase_add_test(tc, a_failed_call_also_makes_its_relay_suspect);
     tcase_add_test(tc, a_probe_tries_each_address_and_the_server_tolerates_it);
     tcase_add_test(tc, a_server_that_gets_no_processor_has_a_sound_path);
     suite_add_tcase(suite, tc);
