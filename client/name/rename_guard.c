@@ -50,6 +50,7 @@ struct thread {
     enum rename_guard_verdict repeat; /* if `last` is requested again at once */
     uint64_t refused_hash;            /* until the repeated call gets there */
     int64_t refused_ms;               /* of the last refusal; 0: none */
+    bool has_missed;                  /* its last lookup has failed */
     struct walk_watch watch;          /* needed until its next lookup */
 };
 
@@ -187,6 +188,13 @@ static void record(struct rename_guard *guard,
 
     (void)pthread_mutex_lock(&guard->lock);
     thread = use_locked(guard, lookup->thread);
+    /* A missing name ends the call, unless that lookup has only checked an
+     * expired entry and the next one finds the name. */
+    if (thread->has_missed &&
+        (lookup->inode == NULL || thread->last.hash != hash)) {
+        thread->refused_hash = 0;
+    }
+    thread->has_missed = lookup->inode == NULL;
     ret_history->repeat =
         thread->last.hash == hash ? thread->repeat : RENAME_GUARD_PASS;
     ret_history->was_refused = thread->refused_ms != 0 &&
@@ -201,7 +209,7 @@ static void record(struct rename_guard *guard,
         ret_history->source = thread->before;
     }
     thread->repeat = RENAME_GUARD_PASS;
-    if (lookup->inode == NULL || thread->refused_hash == hash) {
+    if (lookup->inode != NULL && thread->refused_hash == hash) {
         thread->refused_hash = 0;
     }
     (void)pthread_mutex_unlock(&guard->lock);

@@ -45,6 +45,7 @@ unit_tests = {
   'client/meta/test_session.c': ['lib/meta_fake.c'],
   'client/meta/test_session_defer.c': ['lib/meta_fake.c'],
   'client/meta/test_shard_routes.c': [],
+  'client/name/test_rename_guard.c': [],
   'common/test_acl.c': [],
   'common/test_array.c': [],
   'common/test_buf.c': [],
