@@ -268,6 +268,10 @@ MUST_CHECK int fs_draft_new(struct client *client,
                             struct fs_draft **ret_draft);
 void fs_draft_free(struct fs_draft *draft); /* NULL is allowed */
 
+/* Announce how many bytes will be written, before the first one. This only
+ * affects the block size. */
+void fs_draft_expect(struct fs_draft *draft, uint64_t size);
+
 /* Append bytes. Blocks while the client's memory for file data is in use.
  * Errors: -EFBIG */
 MUST_CHECK int fs_draft_write(struct fs_draft *draft,

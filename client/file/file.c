@@ -291,6 +291,13 @@ void file_set_policy(struct file *file, uint32_t policy)
     (void)pthread_mutex_unlock(&file->lock);
 }
 
+void file_expect_stream(struct file *file, uint64_t size)
+{
+    (void)pthread_mutex_lock(&file->lock);
+    file->is_stream = size >= LARGE_STRIPE_MAX;
+    (void)pthread_mutex_unlock(&file->lock);
+}
+
 uint32_t file_policy(struct file *file)
 {
     uint32_t policy;

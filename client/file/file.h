@@ -141,6 +141,10 @@ void file_created(struct file *file, const struct file_attr *attr);
  * write. */
 void file_set_policy(struct file *file, uint32_t policy);
 
+/* Announce about `size` bytes of sequential writes. If they fill a stripe of
+ * larger blocks, and memory allows, their objects get those blocks. */
+void file_expect_stream(struct file *file, uint64_t size);
+
 /* Whether the flush error `rc` would also affect other files of the shard:
  * -ETIMEDOUT, -EHOSTUNREACH or -EINTR. */
 bool file_error_is_transient(int rc);

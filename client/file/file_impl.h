@@ -91,6 +91,7 @@ struct file {
     struct stripe_log log;    /* where bytes of `active` are appended */
     uint32_t policy;          /* see file_set_policy() */
     uint32_t log_policy;      /* the policy of log.env */
+    bool is_stream;           /* see file_expect_stream() */
     struct layout_map layout; /* committed extents; empty unless layout_valid */
     struct range_set inlined; /* may hold committed inline data */
     struct file_attr attr;    /* latest from the shard, if attr_known */
@@ -134,6 +135,12 @@ struct file {
                       none */
     struct readahead readahead;
 };
+
+/* A bit for the policy of file_store_env(), which is never stored. Blocks are
+ * up to LARGE_BLOCK_FACTOR times the cluster's unit, which saves RPCs. */
+#define ENV_LARGE_BLOCKS   (1u << 31)
+#define LARGE_BLOCK_FACTOR 4u
+#define LARGE_STRIPE_MAX   (4u << 20) /* data bytes */
 
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {

@@ -3,10 +3,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/object/stripe.h"
 
 #include "client/file/file_impl.h"
 
@@ -333,14 +335,32 @@ static void set_policy(struct log_env *env, const struct objio_policy *policy)
         OBJECT_SIZE_MAX / env->stripe_length * env->stripe_length;
 }
 
+/* Compressed stripes keep their size, which is the cost of a random read. */
+static void enlarge_blocks(const struct file_store *store,
+                           struct objio_policy *policy)
+{
+    uint32_t unit_max =
+        MIN(MIN(policy->unit * LARGE_BLOCK_FACTOR, STRIPE_UNIT_MAX),
+            LARGE_STRIPE_MAX / policy->k);
+
+    while (!policy->is_compressed && policy->unit * 2 <= unit_max &&
+           objio_stripe_buf_size(policy) * 2 <= store->config.cache_size / 16) {
+        policy->unit *= 2;
+    }
+}
+
 /* The store's lock is held. NULL when out of memory. */
 static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
 {
     struct policy_env *added = calloc(1, sizeof *added);
-    struct objio_policy how = policy_to_objio(policy, &store->config.policy);
+    struct objio_policy how =
+        policy_to_objio(policy & ~ENV_LARGE_BLOCKS, &store->config.policy);
 
     if (added == NULL) {
         return NULL;
+    }
+    if ((policy & ENV_LARGE_BLOCKS) != 0) {
+        enlarge_blocks(store, &how);
     }
     added->policy = policy;
     added->env = store->env;

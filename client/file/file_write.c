@@ -175,16 +175,21 @@ static int move_small(struct file *file)
     return rc;
 }
 
-/* Start a new object if the file's policy has changed. */
+/* Start a new object if the file's policy has changed. A stream chooses its
+ * block size after each flush. */
 static int follow_policy(struct file *file)
 {
     uint32_t policy = default_policy_resolve(file->store, file->policy);
     const struct log_env *env;
+    bool is_large;
 
-    if (file->log_policy == policy) {
+    if (file->log_policy == policy &&
+        (!file->is_stream || file->log.current != NULL)) {
         return 0;
     }
-    env = file_store_env(file->store, policy);
+    is_large = file->is_stream && !write_memory_is_scarce(file->store->memory);
+    env = file_store_env(file->store,
+                         is_large ? policy | ENV_LARGE_BLOCKS : policy);
     if (env == NULL) {
         return -ENOMEM;
     }

@@ -88,6 +88,7 @@ static int create_inode(const struct fs_draft *draft)
     op.create_draft = &body;
     file_created(draft->file, &empty);
     file_set_policy(draft->file, body.policy);
+    file_expect_stream(draft->file, draft->expected_size);
     return whole_submit(draft->client, body.ino, &op, WHOLE_REPEAT_RECOGNIZED);
 }
 
@@ -122,6 +123,11 @@ static int append_bytes(struct fs_draft *draft, const void *data, size_t size)
     rc = whole_draft_stage(draft);
     return rc != 0 ? rc
                    : file_write(draft->file, draft->size, size, data, false);
+}
+
+void fs_draft_expect(struct fs_draft *draft, uint64_t size)
+{
+    draft->expected_size = size;
 }
 
 int fs_draft_write(struct fs_draft *draft, const void *data, size_t size)

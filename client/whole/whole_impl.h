@@ -16,6 +16,7 @@ struct fs_draft {
     struct client *client; /* borrowed */
     uint64_t directory;    /* determines the shard and the realm */
     uint64_t size;
+    uint64_t expected_size;     /* 0: unknown */
     struct short_object memory; /* all data, until the draft is staged */
     struct object_info stored;  /* a copy of `memory`; size 0: there is none */
     struct inode *inode;        /* held, once the draft is staged */

@@ -10,6 +10,9 @@ enum s3_error body_receive(struct s3_request *request, struct put *put)
 {
     const struct payload_summary *summary;
 
+    if (put->draft != NULL && payload_size(request) != HTTP_SIZE_UNKNOWN) {
+        fs_draft_expect(put->draft, payload_size(request));
+    }
     for (;;) {
         const void *data;
         size_t size;

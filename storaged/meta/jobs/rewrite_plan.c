@@ -31,14 +31,15 @@ static struct objio_policy policy_of(const struct object_info *object,
                                      const struct objio_policy *policy)
 {
     uint32_t n = object->k + object->m;
+    bool has_coding = object->k == policy->k && object->m == policy->m;
 
     return (struct objio_policy){
         .k = object->k,
         .m = object->m,
         .unit = object_unit(object),
-        .min_write = has_code(object, policy) ? policy->min_write
-                     : object->k < n          ? object->k + 1
-                                              : n,
+        .min_write = has_coding      ? policy->min_write
+                     : object->k < n ? object->k + 1
+                                     : n,
         .is_encrypted = is_encrypted(object),
         .is_compressed = object_is_compressed(object),
     };

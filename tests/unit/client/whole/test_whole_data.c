@@ -48,6 +48,7 @@ int __wrap_objio_read(struct objio *objio,
 
 /* How the start of a file is stored. */
 struct storage {
+    uint32_t unit;
     struct object_id object; /* zeroed if the data is inline */
     uint32_t m;
     bool is_encrypted;
@@ -68,6 +69,7 @@ static struct storage storage_of(uint64_t ino)
     if (layout->n_object > 0) {
         object_id_decode(layout->object[0]->id.data, &storage.object);
         storage.m = layout->object[0]->m;
+        storage.unit = layout->object[0]->unit;
     }
     storage.is_encrypted =
         layout->extent[0]->stream != 0 || object_id_key(&storage.object) != 0;
@@ -270,6 +272,27 @@ static uint64_t n_extents_fetched(const struct client *client)
     file_store_get_stats(client->files, &stats);
     return stats.n_extents_fetched;
 }
+
+/* The small cache of these clients allows twice the unit. */
+START_TEST(a_long_stream_has_larger_blocks_unless_compressed)
+{
+    static const char *const policies[] = { "default", "default,encrypted",
+                                            "default,zstd" };
+    struct fs_draft *draft;
+    struct fs_info info;
+    uint32_t unit;
+
+    set_policy(dir, policies[_i]);
+    unit = storage_of(put(at("short"), 1, SHORT_SIZE).ino).unit;
+    OK(fs_draft_new(one, dir, &draft));
+    fs_draft_expect(draft, 5 * MIB + 17);
+    OK(write_pattern(draft, 2, 5 * MIB + 17));
+    OK(publish(draft, at("long"), ABSENT, &info));
+    fs_draft_free(draft);
+    ck_assert_uint_eq(storage_of(info.ino).unit / unit, _i < 2 ? 2 : 1);
+    expect_file(at("long"), 2, 5 * MIB + 17);
+}
+END_TEST
 
 /* Each extent has 5 bytes. The mount's write makes a second page unusable. */
 START_TEST(a_reader_of_a_range_opens_with_its_extents_only)
@@ -574,6 +597,8 @@ int main(void)
     tcase_add_test(calls, ranges_are_shared_where_possible_and_else_copied);
     tcase_add_test(calls, a_file_of_another_shard_is_shared_and_outlived);
     tcase_add_test(calls, data_that_a_mount_has_written_is_not_shared);
+    tcase_add_loop_test(
+        calls, a_long_stream_has_larger_blocks_unless_compressed, 0, 3);
     tcase_add_test(calls, thousands_of_ranges_make_one_file);
     tcase_add_loop_test(calls, a_reader_of_a_range_opens_with_its_extents_only,
                         0, 2);
