@@ -3,17 +3,24 @@
  * SYNC is sent to every node that stored blocks. If the node has not restarted
  * since the puts, that makes the blocks durable. If it has, each block is
  * requested: those that still exist are durable, because SYNC covers everything
- * that the node has. */
+ * that the node has.
+ *
+ * If too many of those nodes have failed since, but k remain and there are
+ * spares, the stripes are read back and stored again. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
 
 #define CHECKS_IN_FLIGHT 16u
+
+/* How long failed nodes get to restart before spares replace them. */
+#define REPLACE_AFTER_MS 1000
 
 /* One call of object_writer_sync(). Masks have bit i set for node i of the
  * object's list. */
@@ -348,11 +355,57 @@ static void give_up_retired_nodes(struct object_writer *writer)
     }
 }
 
+/* Whether storing the stripes again would make up for the failed nodes. */
+static bool can_use_spares(const struct sync *sync)
+{
+    const struct object_writer *writer = sync->writer;
+    struct block_io *io = writer->objio->config.io;
+    uint32_t n_up = 0;
+
+    for (uint32_t node = 0; node < writer->n_nodes; node++) {
+        n_up += ((sync->failed | sync->running) & 1u << node) == 0 &&
+                io->is_up(io, writer->nodes[node]);
+    }
+    return sync->failed != 0 && n_up >= writer->policy.min_write &&
+           !is_enough(writer) &&
+           fewest_blocks(writer, 1u << PLACED_DURABLE) >= writer->policy.k;
+}
+
+/* Nodes that have a block already only confirm it. After a failure, the
+ * remaining stripes keep waiting for their nodes. */
+static void store_again(struct object_writer *writer)
+{
+    const struct objio_policy *policy = &writer->policy;
+    const struct object_info info = { .id = writer->id,
+                                      .size = writer->size,
+                                      .k = policy->k,
+                                      .m = policy->m,
+                                      .unit = objio_policy_object_unit(policy),
+                                      .may_be_deleted = true };
+    uint64_t capacity = (uint64_t)policy->k * policy->unit;
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i * capacity < info.size; i++) {
+        size_t length = (size_t)MIN(capacity, info.size - i * capacity);
+        struct buf *buf = buf_new(objio_stripe_buf_size(policy));
+
+        rc = buf != NULL ? objio_read(writer->objio, &info, i * capacity,
+                                      length, buf->data)
+                         : -ENOMEM;
+        if (rc == 0) {
+            rc = object_writer_put(writer, i, buf, length);
+        }
+        buf_unref(buf);
+    }
+}
+
 static int run(struct sync *sync, bool is_patient)
 {
     struct object_writer *writer = sync->writer;
     struct block_io *io = writer->objio->config.io;
     int64_t pause_ms = RETRY_MS_MIN;
+    int64_t replace_ms =
+        is_patient ? clock_mono_ms() + REPLACE_AFTER_MS : INT64_MAX;
 
     for (;;) {
         sync_nodes(sync, pause_ms);
@@ -361,6 +414,14 @@ static int run(struct sync *sync, bool is_patient)
         }
         if (is_hopeless(writer)) {
             return -EIO;
+        }
+        if (clock_mono_ms() >= replace_ms && can_use_spares(sync)) {
+            replace_ms = INT64_MAX;
+            end_syncs(sync);
+            store_again(writer);
+            sync->deadline_ms =
+                MAX(sync->deadline_ms, clock_mono_ms() + SYNC_GRACE_MS);
+            continue;
         }
         if (sync->running == 0) {
             if (is_enough(writer)) {

@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/checksum.h"
@@ -606,6 +607,9 @@ int object_writer_put(struct object_writer *writer,
         buf->size < buf_size) {
         return -EINVAL;
     }
+    (void)pthread_mutex_lock(&writer->lock);
+    writer->size = MAX(writer->size, stripe * (uint64_t)capacity + length);
+    (void)pthread_mutex_unlock(&writer->lock);
     if (!writer->policy.is_encrypted && !writer->policy.is_compressed) {
         return put_stripe(writer, stripe, buf, length);
     }

@@ -57,6 +57,25 @@ START_TEST(a_write_uses_a_spare_for_a_bad_home)
 }
 END_TEST
 
+START_TEST(sync_uses_spares_for_two_nodes_that_fail_after_the_puts)
+{
+    struct cluster *c = new_cluster(7 + (uint32_t)_i, &ec42);
+
+    begin_object(c, 2 * STRIPE + 1000);
+    put_all(c);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_UNSEEN);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_layout(c->writer), 0);
+    for (int i = 0; i < 7 + _i; i++) {
+        block_fake_restart(c->fake, c->nodes[i], true);
+    }
+    block_fake_lose(c->fake, c->nodes[1]);
+    expect_readable(c);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(a_write_chooses_a_spare_in_the_domain_with_the_fewest_blocks)
 {
     static const uint32_t zones[] = { 1, 2, 3, 1, 2, 3, 1, 3, 2 };
@@ -438,6 +457,8 @@ int main(void)
     tcase_add_test(writes, sync_finds_the_blocks_that_outlived_a_restart);
     tcase_add_test(writes, sync_refuses_when_too_many_blocks_are_lost);
     tcase_add_test(writes, sync_does_without_one_node_but_not_two);
+    tcase_add_loop_test(
+        writes, sync_uses_spares_for_two_nodes_that_fail_after_the_puts, 0, 2);
     tcase_add_test(writes, sync_stops_waiting_for_nodes_that_are_declared_dead);
     tcase_add_loop_test(
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
