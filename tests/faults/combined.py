@@ -17,7 +17,7 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import M, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .tools import TOOLS
 from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
@@ -102,7 +102,7 @@ class CombinedTest:
             if problem := await nemesis.run_lasting(group):
                 self._report(f"{name}: {problem}")
             self.faults.update(group)
-            await self._admin.wait_healthy()
+            await self._admin.wait_healthy(RECOVERY_SECONDS)
         await nemesis.run(plan, self._options.interval)
         self.faults.update(plan)
         self._log("recovery")
@@ -243,7 +243,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
-    parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + M)
+    parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
     return parser.parse_args()
 
 

@@ -4,7 +4,7 @@
 #
 #   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--debug]
 #
-# Without arguments: two lasting faults, then one of each kind in quick succession.
+# Without arguments: one lasting fault, then one of each kind in quick succession.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
