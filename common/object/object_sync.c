@@ -399,6 +399,16 @@ static void store_again(struct object_writer *writer)
     }
 }
 
+/* The result once the deadline has passed. */
+static int conclude(const struct sync *sync)
+{
+    if (is_enough(sync->writer)) {
+        return 0;
+    }
+    give_up_retired_nodes(sync->writer);
+    return is_hopeless(sync->writer) ? -EIO : object_writer_error(sync->rc);
+}
+
 static int run(struct sync *sync, bool is_patient)
 {
     struct object_writer *writer = sync->writer;
@@ -438,14 +448,9 @@ static int run(struct sync *sync, bool is_patient)
                                                               : RETRY_MS_MIN));
         }
         pause_ms = objio_next_backoff(pause_ms);
-        if (clock_mono_ms() < sync->deadline_ms) {
-            continue;
+        if (clock_mono_ms() >= sync->deadline_ms) {
+            return conclude(sync);
         }
-        if (is_enough(writer)) {
-            return 0;
-        }
-        give_up_retired_nodes(writer);
-        return is_hopeless(writer) ? -EIO : object_writer_error(sync->rc);
     }
 }
 

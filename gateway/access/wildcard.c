@@ -97,7 +97,7 @@ static const char *find_candidate(const char *pattern,
     size_t size = syntax->ignores_case ? 0 : strcspn(pattern, "*?$");
     const char *found;
 
-    if (pattern[size] == '\0' && size <= (size_t)(end - text)) {
+    if (size <= (size_t)(end - text) && pattern[size] == '\0') {
         text = end - size;
     }
     found = memmem(text, (size_t)(end - text), pattern, size);

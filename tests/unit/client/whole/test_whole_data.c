@@ -289,7 +289,8 @@ START_TEST(a_long_stream_has_larger_blocks_unless_compressed)
     OK(write_pattern(draft, 2, 5 * MIB + 17));
     OK(publish(draft, at("long"), ABSENT, &info));
     fs_draft_free(draft);
-    ck_assert_uint_eq(storage_of(info.ino).unit / unit, _i < 2 ? 2 : 1);
+    ck_assert_uint_eq(storage_of(info.ino).unit,
+                      _i < 2 ? UINT64_C(2) * unit : unit);
     expect_file(at("long"), 2, 5 * MIB + 17);
 }
 END_TEST
