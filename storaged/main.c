@@ -318,7 +318,7 @@ static int load_identity(const struct daemon_options *options,
 }
 
 /* Like load_identity(), but wait while the clock is earlier than the
- * certificate. systemd is told that the start is complete, because the rest of
+ * certificate. Readiness is reported to systemd first, because the rest of
  * the boot, which may be what sets the clock, would wait too.
  *
  * Errors: -EINTR a signal ends the daemon; those of load_identity() */

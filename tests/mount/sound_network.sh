@@ -49,7 +49,7 @@ done
 while [ $SECONDS -lt $end ]; do
     status_shows "not s['link_faults'] and 'clock' not in warnings" || fail "$(cat "$work/status")"
     n_checks=$((n_checks + 1))
-    sleep 2
+    sleep 2 # the sampling interval
 done
 end_loads
 ! grep -E "faulty network link|better links|clock is wrong|clocks agree:" \
