@@ -3,6 +3,7 @@ storaged_sources += files(
   'meta_admission.c',
   'meta_heartbeat.c',
   'hold_service.c',
+  'meta_methods.c',
   'meta_mounts.c',
   'meta_verdict.c',
   'meta_moves.c',

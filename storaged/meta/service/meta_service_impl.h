@@ -1,0 +1,59 @@
+/* The parts of a shard's metadata service. Shared by meta_service.c, which
+ * creates and runs them, and meta_methods.c, which passes requests to them. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "storaged/meta/jobs/garbage.h"
+#include "storaged/meta/jobs/healer.h"
+#include "storaged/meta/jobs/reaper.h"
+#include "storaged/meta/jobs/replica_compare.h"
+#include "storaged/meta/jobs/rewriter.h"
+#include "storaged/meta/planner/planner.h"
+#include "storaged/meta/service/checker.h"
+#include "storaged/meta/service/lease_service.h"
+#include "storaged/meta/service/meta_pause.h"
+#include "storaged/meta/service/meta_reads.h"
+#include "storaged/meta/service/meta_service.h"
+#include "storaged/meta/service/meta_submit.h"
+#include "storaged/meta/service/recall.h"
+#include "storaged/meta/session/sessions.h"
+
+struct meta_service {
+    void (*map_news)(void *context, struct cluster_map *map); /* see config */
+    void *news_context;                                       /* borrowed */
+    struct agreed_time *time;                                 /* borrowed */
+    const struct cluster_view *view; /* borrowed; may be NULL */
+    int64_t expiry_ms;
+    struct shard *shard;                 /* owned */
+    struct sessions *sessions;           /* owned */
+    struct recall *recall;               /* owned */
+    struct shared_leases *shared_leases; /* owned */
+    struct lease_service *lease_service; /* owned */
+    struct meta_submit *submit;          /* owned */
+    struct meta_admission *admission;    /* owned */
+    struct meta_reads *reads;            /* owned */
+    struct meta_pause *pause;            /* owned */
+    struct reaper *reaper;               /* owned */
+    struct garbage *garbage;             /* owned */
+    struct healer *healer;               /* owned */
+    struct rewriter *rewriter;           /* owned */
+    struct checker *checker;             /* owned */
+    struct replica_compare *compare;     /* owned */
+    struct planner *planner;             /* owned; NULL except on shard 0 */
+    uint64_t leads;              /* atomic: term as leader; 0: not the leader */
+    uint64_t serves;             /* atomic: term served; 0: not serving */
+    struct shard_read begin;     /* confirms leadership before serving */
+    struct pool_task begin_task; /* apply thread: loads the sessions */
+    int begin_rc;                /* result of `begin` */
+    bool is_beginning;           /* apply thread: `begin` is in flight */
+    uint64_t begin_term;         /* apply thread: the term of `begin` */
+};
+
+/* Whether the service `context` leads its shard and has loaded the sessions. */
+static inline bool serves(void *context)
+{
+    struct meta_service *service = context;
+
+    return __atomic_load_n(&service->serves, __ATOMIC_ACQUIRE) != 0;
+}
