@@ -26,5 +26,8 @@
 /* Attributes indicate annotations; files are published with ACL and policy. */
 #define FEATURE_LEVEL_SHARED_OBJECTS FEATURE_LEVEL_GRANTS
 
+/* Shards keep the rows that snapshots see. */
+#define FEATURE_LEVEL_HISTORY FEATURE_LEVEL_GRANTS
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS
