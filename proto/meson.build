@@ -1,7 +1,7 @@
 protoc_c = find_program('protoc-c')
 
 generated = []
-foreach p : ['annotation', 'block', 'cluster', 'metadata', 'raft']
+foreach p : ['annotation', 'block', 'changes', 'cluster', 'metadata', 'raft']
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',
     output: [p + '.pb-c.c', p + '.pb-c.h'],
