@@ -63,6 +63,7 @@ unit_tests = {
   'common/test_metrics.c': [],
   'common/terminal/test_progress.c': [],
   'common/test_rpc_address.c': [],
+  'common/test_state_machine.c': [],
   'common/test_token_bucket.c': [],
   'common/crypto/test_cipher.c': [],
   'common/crypto/test_digest.c': [],
