@@ -12,6 +12,7 @@
 #include "ctl/argument_values.h"
 #include "ctl/join.h"
 #include "ctl/local_cluster.h"
+#include "ctl/tree/tree_arguments.h"
 #include "proto/cluster_settings.h"
 #include "proto/hold_client.h"
 
@@ -181,6 +182,9 @@ static struct suggestion suggest_command(const char *group, const char *word)
             suggestion_offer(&near, commands[i].group);
         }
     }
+    for (size_t i = 0; tree_groups[i] != NULL && *group == '\0'; i++) {
+        suggestion_offer(&near, tree_groups[i]->name);
+    }
     for (size_t i = 0; i < n && *group == '\0'; i++) {
         char name[64];
 
@@ -247,7 +251,8 @@ static int parse_help(int argc,
     const struct syntax *syntax = find_command("", topic);
 
     arguments->command = COMMAND_HELP;
-    if (topic[0] == '-' || topic[0] == '\0') {
+    arguments->tree.group = tree_group_find(topic);
+    if (topic[0] == '-' || topic[0] == '\0' || arguments->tree.group != NULL) {
         return 0;
     }
     if (syntax == NULL) {
@@ -632,6 +637,29 @@ static int read_environment(struct arguments *arguments, struct errmsg *msg)
     return rc != 0 ? rc : local_cluster_complete(arguments, msg);
 }
 
+static int parse_tree_command(int argc,
+                              char *const *argv,
+                              struct arguments *arguments,
+                              struct errmsg *msg)
+{
+    int rc = tree_arguments_parse(argc - 1, argv + 1, &arguments->tree,
+                                  &arguments->seeds, &arguments->n_seeds, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    arguments->command = COMMAND_TREE;
+    arguments->identity = arguments->tree.identity;
+    arguments->json = arguments->tree.json;
+    rc = read_environment(arguments, msg);
+    if (rc == -EINVAL && arguments->n_seeds == 0 &&
+        tree_arguments_find_seeds(&arguments->tree, &arguments->seeds,
+                                  &arguments->n_seeds)) {
+        rc = 0;
+    }
+    return rc;
+}
+
 int arguments_parse(int argc,
                     char *const *argv,
                     struct arguments *ret_arguments,
@@ -648,6 +676,10 @@ int arguments_parse(int argc,
     }
     if (strcmp(argv[1], "help") == 0 || command_line_has_help(argc, argv)) {
         return parse_help(argc, argv, ret_arguments, msg);
+    }
+    ret_arguments->tree.group = tree_group_find(argv[1]);
+    if (ret_arguments->tree.group != NULL) {
+        return parse_tree_command(argc, argv, ret_arguments, msg);
     }
     syntax = parse_command(argc, argv, msg);
     if (syntax == NULL) {

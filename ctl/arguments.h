@@ -9,6 +9,7 @@
 #include "common/tls/role.h"
 #include "ctl/create.h"
 #include "ctl/host/host_disks.h"
+#include "ctl/tree/tree_command.h"
 #include "proto/weight.h"
 #include "proto/zone.h"
 
@@ -62,6 +63,7 @@ enum command {
     COMMAND_S3_USER_SHOW,
     COMMAND_S3_USER_ROTATE,
     COMMAND_S3_USER_REMOVE,
+    COMMAND_TREE, /* any command of ctl/tree/tree_command.h */
 };
 
 /* Strings are borrowed from argv or the environment unless marked as owned, and
@@ -69,6 +71,7 @@ enum command {
 struct arguments {
     enum command command;
     enum command help_topic; /* help: the topic; COMMAND_HELP: all commands */
+    struct tree_call tree;   /* COMMAND_TREE, also as the topic */
 
     /* Node addresses; the array and its strings are owned. For cluster create:
      * the new cluster's nodes. For node join: the nodes to contact. */

@@ -2,17 +2,9 @@
  * shell completions take the commands and options from them. */
 #include "ctl/help.h"
 
+#include "ctl/util/help_options.h"
+
 /* clang-format off */
-#define CLUSTER_OPTIONS \
-    "  --cluster HOST[:PORT],...\n" \
-    "                   nodes to contact, by default on port 7700 (default:\n" \
-    "                   $GABION_CLUSTER, or the nodes in /etc/gabion/cluster.conf)\n" \
-    "  --identity FILE  key and certificate to authenticate with, usually admin.pem\n" \
-    "                   (default: $GABION_IDENTITY, or an identity in /etc/gabion)\n"
-
-#define JSON_OPTION \
-    "  --json           print the result as JSON\n"
-
 #define METADATA_OPTION \
     "  --metadata DIR   keep the metadata of these nodes in DIR, such as on an SSD\n"
 

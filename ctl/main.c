@@ -327,6 +327,23 @@ static int run_with_operands(struct rpc_client *rpc,
     return rc == -EINVAL ? fail(EXIT_USAGE, msg.text) : finish(rc, &msg);
 }
 
+static int run_tree_command(struct rpc_client *rpc,
+                            struct cluster_map *map,
+                            const struct arguments *arguments)
+{
+    struct tree_call call = arguments->tree;
+    struct errmsg msg = { "out of memory" };
+    int rc;
+
+    call.rpc = rpc;
+    call.map = map;
+    call.identity = arguments->identity;
+    call.file = stdout;
+    call.progress = progress_file(arguments);
+    rc = call.command->run(&call, &msg);
+    return rc == -EINVAL ? fail(EXIT_USAGE, msg.text) : finish(rc, &msg);
+}
+
 static int run_top(struct rpc_client *rpc, struct cluster_map *map, bool once)
 {
     int rc = top_show(rpc, map, once || isatty(STDOUT_FILENO) != 1, stdout);
@@ -398,6 +415,8 @@ static int run_command(struct rpc_client *rpc,
     struct errmsg msg = { "" };
 
     switch (arguments->command) {
+    case COMMAND_TREE:
+        return run_tree_command(rpc, map, arguments);
     case COMMAND_FSCK:
         return run_fsck(rpc, map, arguments);
     case COMMAND_REPAIR:
@@ -588,7 +607,7 @@ static int run_backup(const struct arguments *arguments)
     return status;
 }
 
-static int show_help(enum command help_topic)
+static int show_help(enum command help_topic, const struct tree_group *group)
 {
     char help[] = "--help";
 
@@ -596,7 +615,7 @@ static int show_help(enum command help_topic)
         help_topic == COMMAND_RESTORE) {
         return exec_storaged(help_topic, 3, (char *[]){ NULL, NULL, help });
     }
-    (void)fputs(help_text(help_topic), stdout);
+    (void)fputs(group != NULL ? group->help : help_text(help_topic), stdout);
     return EXIT_HEALTHY;
 }
 
@@ -628,7 +647,7 @@ int main(int argc, char **argv)
                arguments.command == COMMAND_DISK_REPLACE) {
         status = run_host_setup(&arguments);
     } else if (arguments.command == COMMAND_HELP) {
-        status = show_help(arguments.help_topic);
+        status = show_help(arguments.help_topic, arguments.tree.group);
     } else if (arguments.command == COMMAND_VERSION) {
         (void)puts("gabion " GABION_VERSION);
         status = EXIT_HEALTHY;

@@ -21,6 +21,7 @@ ctl_sources = files(
 )
 subdir('util')
 subdir('host')
+subdir('tree')
 subdir('status')
 subdir('fsck')
 subdir('dashboard')

@@ -16,64 +16,12 @@
 #include "common/log.h"
 
 #define FUSE_DEVICE "/dev/fuse"
-#define FUSE_TYPE   "fuse.gabion"
 
 /* A dead mount fails a request at once. One that takes this long has a client.
  */
 #define PROBE_S 2u
 
 /* ---------------------------------------------------------------- mountinfo */
-
-/* Spaces and the like are written in octal: \040. In place. */
-static void unescape(char *text)
-{
-    char *to = text;
-
-    while (*text != '\0') {
-        if (text[0] == '\\' && text[1] >= '0' && text[1] <= '3' &&
-            text[2] >= '0' && text[2] <= '7' && text[3] >= '0' &&
-            text[3] <= '7') {
-            *to++ = (char)((text[1] - '0') * 64 + (text[2] - '0') * 8 +
-                           (text[3] - '0'));
-            text += 4;
-        } else {
-            *to++ = *text++;
-        }
-    }
-    *to = '\0';
-}
-
-/* Parse "MAJOR:MINOR". */
-static bool parse_device(const char *text, struct mountpoint_line *ret_line)
-{
-    char *end;
-
-    ret_line->device_major = (unsigned)strtoul(text, &end, 10);
-    if (end == text || *end != ':') {
-        return false;
-    }
-    text = end + 1;
-    ret_line->device_minor = (unsigned)strtoul(text, &end, 10);
-    return end > text && *end == '\0';
-}
-
-int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
-{
-    const char *type = strstr(line, " - ");
-    char device[32];
-    char *rest;
-
-    if (type == NULL ||
-        sscanf(line, "%*s %*s %31s %*s %4095s", device, ret_line->path) != 2 ||
-        !parse_device(device, ret_line) ||
-        sscanf(type, " - %63s", ret_line->type) != 1) {
-        return -EINVAL;
-    }
-    ret_line->id = (unsigned)strtoul(line, &rest, 10);
-    ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
-    unescape(ret_line->path);
-    return 0;
-}
 
 int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
 {
@@ -154,7 +102,7 @@ static bool is_mounted(const char *path)
     struct mountpoint_line mount;
 
     return mountpoint_find(path, &mount) == 0 &&
-           strcmp(mount.type, FUSE_TYPE) == 0;
+           strcmp(mount.type, MOUNTPOINT_TYPE) == 0;
 }
 
 /* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
+#include "common/config/mountpoint_line.h"
 #include "common/err.h"
 
 /* Check that `path` is a directory that can be mounted on, and that FUSE is
@@ -26,20 +27,6 @@ MUST_CHECK int mountpoint_check(const char *path,
 /* Whether the topmost mount at the absolute `path` is a Gabion filesystem whose
  * client has died. Takes a few seconds if its client does not respond. */
 bool mountpoint_is_dead(const char *path);
-
-/* One line of /proc/self/mountinfo. */
-struct mountpoint_line {
-    unsigned id;        /* of the mount */
-    unsigned parent_id; /* of the mount that it is attached to */
-    unsigned device_major;
-    unsigned device_minor;
-    char path[4096]; /* where it is mounted, unescaped */
-    char type[64];   /* "fuse.gabion" */
-};
-
-/* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */
-MUST_CHECK int mountpoint_parse_line(const char *line,
-                                     struct mountpoint_line *ret_line);
 
 /* The topmost mount at `path`. Errors: -ENOENT there is none; those of fopen(3)
  */

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <string.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -9,15 +10,34 @@
 #define ATTEMPT_MS 1000
 #define PAUSE_MS   50
 
-/* The field `name` of a message. The field must exist. */
-static const void *field(const ProtobufCMessage *message, const char *name)
+/* The offset of the field `name` in a message. The field must exist. */
+static size_t offset_of(const ProtobufCMessage *message, const char *name)
 {
     const ProtobufCFieldDescriptor *found =
         protobuf_c_message_descriptor_get_field_by_name(message->descriptor,
                                                         name);
 
     assert(found != NULL);
-    return (const char *)message + found->offset;
+    return found->offset;
+}
+
+static const void *field(const ProtobufCMessage *message, const char *name)
+{
+    return (const char *)message + offset_of(message, name);
+}
+
+void leader_call_address(ProtobufCMessage *request,
+                         const struct cluster_map *map,
+                         uint32_t shard)
+{
+    memcpy((char *)request + offset_of(request, "cluster"), &map->id,
+           sizeof map->id);
+    memcpy((char *)request + offset_of(request, "shard"), &shard, sizeof shard);
+}
+
+uint32_t leader_call_hint(const ProtobufCMessage *reply)
+{
+    return *(const uint32_t *)field(reply, "leader");
 }
 
 int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail)
@@ -55,7 +75,7 @@ static int ask(const struct leader_call *call,
         }
         rc = rpc_call_sync(call->rpc, peer, &rpc);
         if (rc == 0 && leader_call_error(rpc.reply, NULL) == EREMCHG) {
-            *ret_leader = *(const uint32_t *)field(rpc.reply, "leader");
+            *ret_leader = leader_call_hint(rpc.reply);
             rc = -EREMCHG;
         }
         if (rc == 0) {

@@ -39,3 +39,11 @@ MUST_CHECK int leader_call_run(const struct leader_call *call,
 /* Return the error in `reply`: a positive errno or 0. `*ret_detail` is the
  * error message, or "" if there is none, and is borrowed from the reply. */
 int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail);
+
+/* Set the fields `cluster` and `shard`, which the request must have. */
+void leader_call_address(ProtobufCMessage *request,
+                         const struct cluster_map *map,
+                         uint32_t shard);
+
+/* The field `leader` of a reply. */
+uint32_t leader_call_hint(const ProtobufCMessage *reply);

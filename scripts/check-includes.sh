@@ -15,7 +15,7 @@ node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/{db,copy,slots,apply,query,check,shard,session,txn,heal,jobs,planner,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(ctl/{util,host,status,fsck,dashboard} ctl)
+tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'

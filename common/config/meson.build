@@ -2,4 +2,5 @@ common_sources += files(
   'config_address.c',
   'config_file.c',
   'config_value.c',
+  'mountpoint_line.c',
 )

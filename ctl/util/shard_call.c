@@ -2,12 +2,17 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <time.h>
 
 #include "common/clock.h"
+#include "proto/cluster_client.h"
+#include "proto/ino.h"
 #include "proto/leader_call.h"
 
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000
+
+#define MAP_POLL_NS 50000000
 
 int shard_call(struct rpc_client *rpc,
                const struct cluster_map *map,
@@ -42,6 +47,41 @@ int shard_call(struct rpc_client *rpc,
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
     }
     return rc;
+}
+
+int inode_call(struct rpc_client *rpc,
+               const struct cluster_map *map,
+               const struct inode_spec *spec,
+               ProtobufCMessage **ret_reply,
+               struct errmsg *msg)
+{
+    const struct cluster_query query = { .nodes = map->nodes,
+                                         .n_seeds = map->n_nodes,
+                                         .cluster = map->id,
+                                         .deadline_ms = clock_mono_ms() +
+                                                        CALL_TIMEOUT_MS };
+    const struct timespec rest = { .tv_nsec = MAP_POLL_NS };
+    struct cluster_map *newer = NULL;
+
+    for (;;) {
+        const struct call_spec call = { map->slot_shard[ino_slot(spec->ino)],
+                                        spec->method, spec->request,
+                                        spec->reply_type };
+        int rc;
+
+        leader_call_address(spec->request, map, call.shard);
+        rc = shard_call(rpc, map, &call, ret_reply, msg);
+        cluster_map_unref(newer);
+        if (rc != -EBADSLT || clock_mono_ms() >= query.deadline_ms) {
+            return rc;
+        }
+        (void)nanosleep(&rest, NULL);
+        rc = cluster_client_get_map(rpc, &query, &newer, msg);
+        if (rc != 0) {
+            return rc;
+        }
+        map = newer;
+    }
 }
 
 int node_call(struct rpc_client *rpc,

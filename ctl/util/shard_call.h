@@ -25,6 +25,21 @@ MUST_CHECK int shard_call(struct rpc_client *rpc,
                           ProtobufCMessage **ret_reply,
                           struct errmsg *msg);
 
+struct inode_spec {
+    uint64_t ino;
+    const char *method;
+    ProtobufCMessage *request; /* borrowed; gets its cluster and shard */
+    const ProtobufCMessageDescriptor *reply_type;
+};
+
+/* Like shard_call(), to the shard of an inode, also if its slot has moved since
+ * `map`. */
+MUST_CHECK int inode_call(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          const struct inode_spec *spec,
+                          ProtobufCMessage **ret_reply,
+                          struct errmsg *msg);
+
 /* Call one node. On success `*ret_reply` may itself report an error, and the
  * caller frees it with protobuf_c_message_free_unpacked(). Errors: those of
  * rpc_client_node() and rpc_call_sync() */

@@ -1,0 +1,62 @@
+#include "common/config/mountpoint_line.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Spaces and the like are written in octal: \040. In place. */
+static void unescape(char *text)
+{
+    char *to = text;
+
+    while (*text != '\0') {
+        if (text[0] == '\\' && text[1] >= '0' && text[1] <= '3' &&
+            text[2] >= '0' && text[2] <= '7' && text[3] >= '0' &&
+            text[3] <= '7') {
+            *to++ = (char)((text[1] - '0') * 64 + (text[2] - '0') * 8 +
+                           (text[3] - '0'));
+            text += 4;
+        } else {
+            *to++ = *text++;
+        }
+    }
+    *to = '\0';
+}
+
+/* Parse "MAJOR:MINOR". */
+static bool parse_device(const char *text, struct mountpoint_line *ret_line)
+{
+    char *end;
+
+    ret_line->device_major = (unsigned)strtoul(text, &end, 10);
+    if (end == text || *end != ':') {
+        return false;
+    }
+    text = end + 1;
+    ret_line->device_minor = (unsigned)strtoul(text, &end, 10);
+    return end > text && *end == '\0';
+}
+
+int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
+{
+    const char *type = strstr(line, " - ");
+    char device[32];
+    char *rest;
+
+    ret_line->source[0] = '\0';
+    if (type == NULL ||
+        sscanf(line, "%*s %*s %31s %4095s %4095s", device, ret_line->root,
+               ret_line->path) != 3 ||
+        !parse_device(device, ret_line) ||
+        sscanf(type, " - %63s %4095s", ret_line->type, ret_line->source) < 1) {
+        return -EINVAL;
+    }
+    ret_line->id = (unsigned)strtoul(line, &rest, 10);
+    ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
+    unescape(ret_line->root);
+    unescape(ret_line->path);
+    unescape(ret_line->source);
+    return 0;
+}

@@ -1,0 +1,20 @@
+/* Translates a path on a mount of this machine into one in the cluster. */
+#pragma once
+
+#include <limits.h>
+
+#include "common/err.h"
+
+struct local_path {
+    char path[PATH_MAX];  /* from the filesystem's root: "/" or "/home/ann" */
+    char hosts[PATH_MAX]; /* of the mount's source; "": it is not on a mount */
+};
+
+/* Translate `operand`, whose last components need not exist. An absolute path
+ * outside all Gabion mounts is only normalized.
+ *
+ * Errors, described in `msg`: -EINVAL it is relative and not on a mount;
+ * -ENAMETOOLONG */
+MUST_CHECK int local_path_translate(const char *operand,
+                                    struct local_path *ret_local,
+                                    struct errmsg *msg);

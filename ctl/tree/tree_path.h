@@ -1,0 +1,52 @@
+/* The paths that commands take as operands.
+ *
+ * A path that leads into a Gabion mount of this machine means the file there.
+ * Any other path must be absolute, and starts at the root of the Gabion
+ * filesystem. */
+#pragma once
+
+#include <limits.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+#include "proto/cluster_map.h"
+
+struct tree_path {
+    char path[PATH_MAX]; /* from the filesystem's root: "/" or "/home/ann" */
+    uint64_t ino;        /* 0: it does not exist */
+    uint32_t type;       /* its type bits */
+    /* The last directory of the path that exists, which may be `ino`. */
+    uint64_t directory;
+    size_t directory_length; /* of its part of `path`; 0 for the root */
+};
+
+/* Look up `operand` as far as it exists.
+ *
+ * Errors, described in `msg`: -EINVAL it is relative and not on a mount; -EXDEV
+ * its mount shows another cluster or directory; -ENAMETOOLONG; -ENOTDIR; those
+ * of shard_call() */
+MUST_CHECK int tree_path_find(struct rpc_client *rpc,
+                              const struct cluster_map *map,
+                              const char *operand,
+                              struct tree_path *ret_path,
+                              struct errmsg *msg);
+
+/* Like tree_path_find(), for an existing directory. Errors: also -ENOENT */
+MUST_CHECK int tree_path_resolve(struct rpc_client *rpc,
+                                 const struct cluster_map *map,
+                                 const char *operand,
+                                 struct tree_path *ret_path,
+                                 struct errmsg *msg);
+
+/* Find the current path of a directory. `hint` is a path that it has had, or
+ * NULL. Unless that is still right, each of its ancestors is listed.
+ *
+ * Errors, described in `msg`: -ENOENT it has been removed; -ENAMETOOLONG; those
+ * of shard_call() */
+MUST_CHECK int tree_path_of(struct rpc_client *rpc,
+                            const struct cluster_map *map,
+                            uint64_t directory,
+                            const char *hint,
+                            char ret_path[PATH_MAX],
+                            struct errmsg *msg);
