@@ -58,11 +58,14 @@ static int ask(const struct leader_call *call,
                ProtobufCMessage **ret_reply)
 {
     const struct cluster_node *found = cluster_map_node(call->map, node);
-    struct rpc_call rpc = { .method = call->method,
-                            .lane = RPC_CONTROL,
-                            .request = call->request,
-                            .reply_type = call->reply_type,
-                            .deadline_ms = clock_mono_ms() + ATTEMPT_MS };
+    struct rpc_call rpc = {
+        .method = call->method,
+        .lane = RPC_CONTROL,
+        .request = call->request,
+        .reply_type = call->reply_type,
+        .deadline_ms = clock_mono_ms() +
+                       (call->attempt_ms != 0 ? call->attempt_ms : ATTEMPT_MS)
+    };
     struct rpc_peer *peer;
     int rc = found != NULL
                  ? rpc_client_node(call->rpc, found->id, found->address, &peer)
@@ -91,7 +94,7 @@ int leader_call_run(const struct leader_call *call,
 {
     const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
     const struct cluster_shard *shard = &call->map->shards[call->shard];
-    uint32_t leader = 0;
+    uint32_t leader = call->first_node;
 
     for (size_t turn = 0; clock_mono_ms() < call->deadline_ms; turn++) {
         uint32_t node =

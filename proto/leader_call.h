@@ -19,9 +19,11 @@ struct leader_call {
     /* Must have the fields `error`, `detail` and `leader`. */
     const ProtobufCMessageDescriptor *reply_type;
     int64_t deadline_ms; /* clock_mono_ms() */
+    int64_t attempt_ms;  /* the timeout at each node; 0: a second */
+    uint32_t first_node; /* the presumed leader, or 0 */
 
-    /* Called before each attempt; returns true to cancel the call. An attempt
-     * takes at most a second. May be NULL. */
+    /* Called before each attempt; returns true to cancel the call. May be NULL.
+     */
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 };

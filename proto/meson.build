@@ -1,7 +1,7 @@
 protoc_c = find_program('protoc-c')
 
 generated = []
-foreach p : ['annotation', 'block', 'changes', 'cluster', 'metadata', 'raft']
+foreach p : ['annotation', 'block', 'changes', 'cluster', 'metadata', 'raft', 'snapshot']
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',
     output: [p + '.pb-c.c', p + '.pb-c.h'],
@@ -37,6 +37,7 @@ proto_sources = files(
   'map_follow.c',
   'renewal.c',
   'shard_plan.c',
+  'snapshot/snapshot_client.c',
   'time/agreed_time.c',
   'time/clock_poll.c',
   'time/clock_vote.c',

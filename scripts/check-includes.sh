@@ -7,7 +7,7 @@ bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program.
-shared=(common common/{config,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time})
+shared=(common common/{config,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time,snapshot})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock} client client/whole)
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)

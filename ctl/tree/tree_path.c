@@ -1,6 +1,7 @@
 #include "ctl/tree/tree_path.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
