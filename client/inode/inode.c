@@ -39,7 +39,9 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
     /* The inode may have changed while it was last in the table. */
     inode->touched = inode_history_locked(table, ino)->touched;
     inode->recalled = inode_history_locked(table, ino)->recalled;
-    inode->is_released = inode_history_locked(table, ino)->released_ino == ino;
+    if (inode_history_locked(table, ino)->released_ino == ino) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
+    }
     hash_table_insert(&table->inodes, &inode->link, hash_u64(ino));
     return inode;
 }
@@ -154,7 +156,9 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
     bool is_free =
         inode->refs == 0 && inode->lookups == 0 && inode->n_open == 0;
 
+    inode_check_locked(inode);
     if (is_free) {
+        assert(inode->n_owned_uses == 0);
         last = inode_take_file_locked(inode);
         hash_table_remove(&table->inodes, &inode->link);
         leave_trace_locked(inode);
@@ -215,7 +219,8 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
         return;
     }
     inode_lookups_drop_locked(inode, n);
-    must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
+    must_discard = inode->link_state == LINK_DISCARDABLE &&
+                   !inode_is_referenced_locked(inode);
     inode_release_and_unlock(inode, NULL);
     if (must_discard) {
         file_store_discard(table->store, ino);
@@ -229,7 +234,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
  * already visible here. */
 bool inode_is_fresh_locked(const struct inode *inode)
 {
-    return inode->is_current &&
+    return inode->attr_state == ATTR_CURRENT &&
            (inode_is_owned_locked(inode) ||
             (inode->attr.is_shared &&
              inode->n_changing == inode->n_committing &&
@@ -252,7 +257,8 @@ bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
-    if (inode->has_attr && inode->attr.data_version > attr->data_version) {
+    if (inode->attr_state != ATTR_UNKNOWN &&
+        inode->attr.data_version > attr->data_version) {
         const Gabion__Attr given = *attr;
 
         *attr = inode->attr;
@@ -273,7 +279,7 @@ uint32_t inode_mode(struct inode *inode)
     uint32_t mode;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    mode = inode->has_attr ? inode->attr.mode : 0;
+    mode = inode->attr_state != ATTR_UNKNOWN ? inode->attr.mode : 0;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return mode;
 }
@@ -295,7 +301,9 @@ uint64_t inode_parent(struct inode_table *table, uint64_t ino)
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    parent = inode != NULL && inode->has_attr ? inode->attr.parent : 0;
+    parent = inode != NULL && inode->attr_state != ATTR_UNKNOWN
+                 ? inode->attr.parent
+                 : 0;
     (void)pthread_mutex_unlock(&table->lock);
     return parent;
 }
@@ -305,7 +313,7 @@ bool inode_has_xattrs(struct inode *inode)
     bool has_xattrs;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    has_xattrs = inode->has_attr && inode->attr.has_xattrs;
+    has_xattrs = inode->attr_state != ATTR_UNKNOWN && inode->attr.has_xattrs;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return has_xattrs;
 }
@@ -313,14 +321,21 @@ bool inode_has_xattrs(struct inode *inode)
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
 {
     if (!inode_is_owned_locked(inode) &&
-        (!inode->has_attr || inode->attr.ctime_ns != attr->ctime_ns)) {
+        (inode->attr_state == ATTR_UNKNOWN ||
+         inode->attr.ctime_ns != attr->ctime_ns)) {
         inode_drop_xattrs_locked(inode);
     }
     inode->attr = *attr;
     inode->attr.base.n_unknown_fields = 0;
     inode->attr.base.unknown_fields = NULL;
-    inode->has_attr = true;
-    inode->is_current = true;
+    state_move(&inode_attr_machine, &inode->attr_state, ATTR_CURRENT);
+}
+
+void inode_outdate_attr_locked(struct inode *inode)
+{
+    if (inode->attr_state == ATTR_CURRENT) {
+        state_move(&inode_attr_machine, &inode->attr_state, ATTR_OUTDATED);
+    }
 }
 
 bool inode_is_untouched_locked(const struct inode *inode,
@@ -342,6 +357,9 @@ bool inode_cache_attr(struct inode *inode,
     if (is_kept) {
         inode_set_attr_locked(inode, attr);
         inode->attr_stamp = request_stamp;
+    }
+    if (is_kept && attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_kept;
@@ -437,7 +455,11 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode->n_committing -= change->is_commit;
     if (change->is_removal) {
         inode->n_removing--;
-        inode->is_unlinked_here |= attr != NULL && attr->nlink == 0;
+        if (attr != NULL && attr->nlink == 0 &&
+            inode->link_state == LINK_NAMED) {
+            state_move(&inode_link_machine, &inode->link_state,
+                       LINK_UNLINKED_HERE);
+        }
         (void)pthread_cond_broadcast(&inode->table->removed);
     }
     is_alone = inode->n_changing == 0 && inode->touched == change->began &&
@@ -456,7 +478,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
     }
     if (attr == NULL || !is_alone) {
-        inode->is_current = false;
+        inode_outdate_attr_locked(inode);
     }
     inode->refs--;
     inode_release_and_unlock(inode, file);

@@ -16,7 +16,8 @@ static bool is_due_locked(const struct inode *inode, int64_t now_ns)
 {
     int64_t atime_ns = atime_locked(inode);
 
-    return !inode->has_attr || atime_ns <= inode->attr.mtime_ns ||
+    return inode->attr_state == ATTR_UNKNOWN ||
+           atime_ns <= inode->attr.mtime_ns ||
            atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= DAY_NS;
 }
 

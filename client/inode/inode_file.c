@@ -12,19 +12,19 @@ static void idle_add_locked(struct inode *inode)
 
     TAILQ_INSERT_TAIL(&table->idle, inode, idle_link);
     table->n_idle++;
-    inode->is_idle = true;
+    state_move(&inode_file_machine, &inode->file_state, INODE_FILE_IDLE);
 }
 
 static void idle_remove_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
-    if (!inode->is_idle) {
+    if (inode->file_state != INODE_FILE_IDLE) {
         return;
     }
     TAILQ_REMOVE(&table->idle, inode, idle_link);
     table->n_idle--;
-    inode->is_idle = false;
+    state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
 }
 
 struct file *inode_take_file_locked(struct inode *inode)
@@ -32,6 +32,9 @@ struct file *inode_take_file_locked(struct inode *inode)
     struct file *file = inode->file;
 
     idle_remove_locked(inode);
+    if (file != NULL) {
+        state_move(&inode_file_machine, &inode->file_state, INODE_FILE_NONE);
+    }
     inode->file = NULL;
     return file;
 }
@@ -50,10 +53,10 @@ struct file *inode_retire_file_locked(struct inode *inode)
     if (inode->file == NULL || inode->n_open > 0 || inode->n_pins > 0) {
         return NULL;
     }
-    if (inode->has_attr && inode->attr.nlink == 0) {
+    if (inode->attr_state != ATTR_UNKNOWN && inode->attr.nlink == 0) {
         return inode_take_file_locked(inode);
     }
-    if (!inode->is_idle) {
+    if (inode->file_state != INODE_FILE_IDLE) {
         idle_add_locked(inode);
     }
     return table->n_idle > table->idle_max
@@ -89,6 +92,7 @@ int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
     }
     (void)pthread_mutex_lock(&table->lock);
     if (inode->file == NULL) {
+        state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
         inode->file = file;
     } else {
         surplus = file;
@@ -130,6 +134,7 @@ static void find_file(struct inode *inode)
     }
     (void)pthread_mutex_lock(&table->lock);
     if (inode->file == NULL) {
+        state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
         inode->file = file;
         file = NULL;
     }

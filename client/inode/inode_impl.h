@@ -9,6 +9,7 @@
 #include "proto/validate.h"
 
 #include "client/inode/inode.h"
+#include "client/inode/inode_state.h"
 
 #define INODE_HISTORY_SLOTS 16384u
 
@@ -72,7 +73,7 @@ struct inode_history {
 struct inode_term {
     inode_stamp recalled;  /* when all of them were last recalled */
     int64_t until_ms;      /* clock_boot_ms() */
-    size_t n_draining;     /* the shard's inodes with is_draining */
+    size_t n_draining;     /* the shard's inodes in OWN_DRAINING */
     int64_t used_ms;       /* see inode_table_use_term(); clock_boot_ms() */
     struct worker *waiter; /* borrowed: see inode_table_suspend_term() */
 };
@@ -82,8 +83,8 @@ struct inode {
     struct inode_table *table; /* borrowed */
     uint64_t ino;
     struct hash_link link;            /* in the table */
-    TAILQ_ENTRY(inode) idle_link;     /* if is_idle */
-    TAILQ_ENTRY(inode) recent_link;   /* if is_recent */
+    TAILQ_ENTRY(inode) idle_link;     /* if INODE_FILE_IDLE */
+    TAILQ_ENTRY(inode) recent_link;   /* if KERNEL_RECENT */
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
     uint64_t lookups;                 /* the kernel's lookup count */
@@ -109,23 +110,19 @@ struct inode {
     inode_stamp arrived;          /* when a deferred change last arrived */
     inode_stamp attr_stamp; /* stamp of the request or change behind attr */
     uint64_t last_deferred; /* see inode_deferred() */
-    bool is_current;        /* attr includes all changes by this mount */
-    bool has_attr;          /* attr has ever been set */
     uint64_t own_epoch;     /* equals the table's if owned: see inode_own() */
     uint64_t listed_epoch;  /* own_epoch when the kernel cached the listing */
-    bool is_leased;         /* if owned: see inode_own_leased() */
-    bool is_draining;       /* disowned while n_owned_uses > 0 */
+    state_id attr_state;    /* enum inode_attr_state */
+    state_id own_state;     /* enum inode_own_state */
+    state_id link_state;    /* enum inode_link_state */
+    state_id file_state;    /* enum inode_file_state */
+    state_id kernel_state;  /* enum inode_kernel_state */
     uint8_t draining_shard; /* whose n_draining counts it */
     bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
-    bool is_idle;           /* in the list of idle files */
-    bool is_recent;         /* in the list of inode_lookups.c */
     bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */
     int64_t read_ns;      /* see inode_touch_atime() */
     uint64_t
         unconfirmed_number; /* among unconfirmed orphans, from 1; 0: none */
-    bool is_unlinked_here;  /* this mount has removed its last name */
-    bool is_released;       /* see inode_orphaned() */
-    bool is_discardable;    /* see inode_discard_on_forget() */
     Gabion__Attr attr;      /* last known */
     struct inode_pages pages;
     struct inode_name name;
@@ -178,6 +175,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file);
 /* Whether the cached attributes are valid under a lease. */
 bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
+void inode_outdate_attr_locked(struct inode *inode);
 bool inode_is_untouched_locked(const struct inode *inode,
                                inode_stamp request_stamp);
 
@@ -207,6 +205,10 @@ void inode_name_use_locked(struct inode *inode,
 
 /* See inode_is_referenced(). NULL is allowed. */
 bool inode_is_referenced_locked(const struct inode *inode);
+
+/* Whether this mount has removed the last name, and has not released the inode.
+ */
+bool inode_is_unlinked_here_locked(const struct inode *inode);
 
 /* inode_own.c ---------------------------------------------------------------
  */

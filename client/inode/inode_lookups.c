@@ -52,10 +52,10 @@ void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes)
 
 static void unlist_locked(struct inode *inode)
 {
-    if (inode->is_recent) {
+    if (inode->kernel_state == KERNEL_RECENT) {
         TAILQ_REMOVE(&inode->table->recent, inode, recent_link);
         inode->table->n_recent--;
-        inode->is_recent = false;
+        state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_AGED);
     }
 }
 
@@ -91,7 +91,7 @@ void inode_lookup_add(struct inode *inode)
     unlist_locked(inode);
     TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
     table->n_recent++;
-    inode->is_recent = true;
+    state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_RECENT);
     n_surplus = take_surplus_locked(table, surplus);
     (void)pthread_mutex_unlock(&table->lock);
     if (n_surplus > 0) {
@@ -102,7 +102,9 @@ void inode_lookup_add(struct inode *inode)
 void inode_lookups_drop_locked(struct inode *inode, uint64_t n)
 {
     inode->lookups -= MIN(n, inode->lookups);
-    if (inode->lookups == 0) {
+    if (inode->lookups == 0 && inode->kernel_state != KERNEL_FORGOTTEN) {
         unlist_locked(inode);
+        state_move(&inode_kernel_machine, &inode->kernel_state,
+                   KERNEL_FORGOTTEN);
     }
 }

@@ -23,6 +23,12 @@ bool inode_is_referenced_locked(const struct inode *inode)
     return inode != NULL && (inode->n_open > 0 || inode->lookups > 0);
 }
 
+bool inode_is_unlinked_here_locked(const struct inode *inode)
+{
+    return inode->link_state == LINK_UNLINKED_HERE ||
+           inode->link_state == LINK_DISCARDABLE;
+}
+
 bool inode_is_referenced(struct inode_table *table, uint64_t ino)
 {
     bool is_referenced;
@@ -71,10 +77,10 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
     if (inode->n_open > 0) {
         return true;
     }
-    if (inode->is_released) {
+    if (inode->link_state == LINK_RELEASED) {
         return false;
     }
-    return inode->is_unlinked_here ||
+    return inode_is_unlinked_here_locked(inode) ||
            (is_pruned && !S_ISDIR(inode->attr.mode)) ||
            hold_unconfirmed_locked(inode);
 }
@@ -93,8 +99,8 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
         inode_history_locked(table, ino)->released_ino = ino;
     }
     if (!is_held && inode != NULL) {
-        inode->is_released = true;
-        inode->is_current = false;
+        state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
+        inode_outdate_attr_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_held;
@@ -105,7 +111,7 @@ bool inode_may_open_orphan(struct inode *inode)
     bool may_open;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    may_open = !inode->is_released;
+    may_open = inode->link_state != LINK_RELEASED;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return may_open;
 }
@@ -118,10 +124,12 @@ bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     is_referenced = inode_is_referenced_locked(inode);
-    if (inode != NULL && inode->is_leased) {
+    if (inode != NULL && inode->own_state == OWN_BY_FILE_LEASE) {
         is_referenced = true; /* another mount may have it open */
-    } else if (is_referenced) {
-        inode->is_discardable = true;
+    } else if (is_referenced &&
+               state_can_move(&inode_link_machine, inode->link_state,
+                              LINK_DISCARDABLE)) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_DISCARDABLE);
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_referenced;

@@ -14,13 +14,26 @@ bool inode_is_owned_locked(const struct inode *inode)
            clock_boot_ms() < inode->table->owned_until_ms;
 }
 
-static void own(struct inode *inode, const Gabion__Attr *attr, bool is_leased)
+static void end_draining_locked(struct inode *inode)
+{
+    struct inode_term *term = &inode->table->terms[inode->draining_shard];
+
+    if (inode->own_state == OWN_DRAINING) {
+        assert(term->n_draining > 0);
+        state_move(&inode_own_machine, &inode->own_state, OWN_NONE);
+        term->n_draining--;
+        (void)pthread_cond_broadcast(&inode->table->removed);
+    }
+}
+
+static void own(struct inode *inode, const Gabion__Attr *attr, state_id how)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
     inode->owned = inode->touched;
-    inode->is_leased = is_leased;
+    end_draining_locked(inode); /* the new lease covers those changes */
+    state_move(&inode_own_machine, &inode->own_state, how);
     inode_drop_xattrs_locked(inode);
     inode_set_attr_locked(inode, attr);
     inode->attr.is_shared = false;
@@ -29,12 +42,12 @@ static void own(struct inode *inode, const Gabion__Attr *attr, bool is_leased)
 
 void inode_own(struct inode *inode, const Gabion__Attr *attr)
 {
-    own(inode, attr, false);
+    own(inode, attr, OWN_BY_DIRECTORY);
 }
 
 void inode_own_leased(struct inode *inode, const Gabion__Attr *attr)
 {
-    own(inode, attr, true);
+    own(inode, attr, OWN_BY_FILE_LEASE);
 }
 
 bool inode_has_file_lease(struct inode_table *table, uint64_t ino)
@@ -44,15 +57,10 @@ bool inode_has_file_lease(struct inode_table *table, uint64_t ino)
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    has = inode != NULL && inode->is_leased &&
+    has = inode != NULL && inode->own_state == OWN_BY_FILE_LEASE &&
           inode->own_epoch == table->own_epoch;
     (void)pthread_mutex_unlock(&table->lock);
     return has;
-}
-
-static size_t *n_draining_of(const struct inode *inode)
-{
-    return &inode->table->terms[inode->draining_shard].n_draining;
 }
 
 bool inode_begin_owned(struct inode *inode)
@@ -70,10 +78,8 @@ void inode_end_owned(struct inode *inode)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->n_owned_uses > 0);
-    if (--inode->n_owned_uses == 0 && inode->is_draining) {
-        inode->is_draining = false;
-        --*n_draining_of(inode);
-        (void)pthread_cond_broadcast(&inode->table->removed);
+    if (--inode->n_owned_uses == 0) {
+        end_draining_locked(inode);
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
@@ -102,15 +108,16 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     inode = inode_find_locked(table, ino);
     was_own = inode != NULL && inode->own_epoch != 0;
     if (was_own) {
+        state_move(&inode_own_machine, &inode->own_state,
+                   inode->n_owned_uses > 0 ? OWN_DRAINING : OWN_NONE);
         inode->own_epoch = 0;
         inode->listed_epoch = 0;
-        inode->is_current = false;
+        inode_outdate_attr_locked(inode);
         inode_drop_xattrs_locked(inode);
     }
-    if (was_own && inode->n_owned_uses > 0 && !inode->is_draining) {
-        inode->is_draining = true;
+    if (was_own && inode->own_state == OWN_DRAINING) {
         inode->draining_shard = table->shards[ino_slot(ino)];
-        ++*n_draining_of(inode);
+        table->terms[inode->draining_shard].n_draining++;
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (was_own) {

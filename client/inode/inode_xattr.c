@@ -346,7 +346,7 @@ void inode_edit_xattr(struct inode *inode,
         inode->attr.has_xattrs = inode->xattrs != NULL;
     } else {
         inode_drop_xattrs_locked(inode);
-        inode->is_current = false;
+        inode_outdate_attr_locked(inode);
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
 }

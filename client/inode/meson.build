@@ -14,6 +14,7 @@ client_sources += files(
   'inode_pages.c',
   'inode_atime.c',
   'inode_lease.c',
+  'inode_state.c',
   'inode_xattr.c',
   'layout_cache.c',
   'atime_writer.c',

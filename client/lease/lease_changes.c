@@ -181,8 +181,8 @@ int leases_remove(struct leases *leases,
     leased_dirs_lock(leases->dirs);
     rc = remove_locked(leases, parent, name, is_directory, &file);
     leased_dirs_unlock(leases->dirs);
-    if (file != 0 && lease_own_attr(leases, file, &attr) == 0 &&
-        attr.nlink == 0 &&
+    if (file != 0 && !inode_has_file_lease(leases->config.inodes, file) &&
+        lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
         !inode_discard_on_forget(leases->config.inodes, file)) {
         file_store_discard(leases->config.files, file);
     }
