@@ -111,3 +111,6 @@ MUST_CHECK int validate_coding(uint32_t k,
                                uint32_t m,
                                uint32_t unit,
                                struct errmsg *msg);
+
+MUST_CHECK int validate_change_history(const Gabion__ChangeHistory *op,
+                                       struct errmsg *msg);

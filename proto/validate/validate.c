@@ -625,6 +625,8 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_clone(op->clone, msg);
     case GABION__OP__BODY_LEND_OBJECTS:
         return validate_lend(op->lend_objects, msg);
+    case GABION__OP__BODY_CHANGE_HISTORY:
+        return validate_change_history(op->change_history, msg);
     case GABION__OP__BODY_OPEN_SESSION:
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:

@@ -120,6 +120,10 @@ int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
         const Gabion__MovedPiece *piece = op->piece[i];
 
         rc = validate_piece(piece, op->n_old, msg);
+        size += piece->length;
+        if (piece->died != 0) {
+            continue; /* old extents may come in any order */
+        }
         if (rc == 0) {
             rc = REQUIRE(piece->ino > ino ||
                              (piece->ino == ino && piece->offset >= end),
@@ -127,7 +131,6 @@ int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
         }
         ino = piece->ino;
         end = piece->offset + piece->length;
-        size += piece->length;
     }
     return rc != 0 ? rc
                    : REQUIRE(size == op->object->size, msg,

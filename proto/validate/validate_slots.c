@@ -1,9 +1,38 @@
-/* The op that moves slots between shards. */
+/* The ops that move slots between shards, and that change their history. */
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/object_id.h"
 #include "proto/slot_set.h"
 #include "proto/validate_internal.h"
+
+#define EPOCH_MAX (UINT64_C(1) << 48)
+
+/* The number must be between `low` and `high`, which are excluded. */
+static int validate_snapshot(const Gabion__ShardSnapshot *snapshot,
+                             uint64_t low,
+                             uint64_t high,
+                             struct errmsg *msg)
+{
+    int rc = REQUIRE(snapshot->number > low && snapshot->number < high, msg,
+                     "snapshot number %" PRIu64 " is out of range",
+                     snapshot->number);
+
+    for (size_t i = 0; rc == 0 && i < snapshot->n_realm; i++) {
+        rc = REQUIRE(snapshot->realm[i] < OBJECT_REALMS_MAX, msg,
+                     "realm %" PRIu32 " is out of range", snapshot->realm[i]);
+    }
+    return rc;
+}
+
+int validate_change_history(const Gabion__ChangeHistory *op, struct errmsg *msg)
+{
+    if (op->snapshot != NULL) {
+        return validate_snapshot(op->snapshot, 0, EPOCH_MAX, msg);
+    }
+    return REQUIRE(op->action == GABION__HISTORY_ACTION__HISTORY_PRUNE, msg,
+                   "the snapshot is missing");
+}
 
 static int validate_transfer(const Gabion__SlotTransfer *move,
                              struct errmsg *msg)
@@ -49,7 +78,8 @@ static int validate_chunk(const Gabion__SlotChunk *chunk, struct errmsg *msg)
 {
     int rc = REQUIRE(chunk->next != NULL && chunk->n_loan == chunk->n_object &&
                          chunk->n_object <= LOAN_OBJECTS_MAX &&
-                         chunk->next_sequence <= INT64_MAX,
+                         chunk->next_sequence <= INT64_MAX &&
+                         chunk->epoch <= EPOCH_MAX,
                      msg, "a chunk needs a cursor, and one loan per object");
 
     if (rc == 0 && chunk->next->after != NULL) {
@@ -57,6 +87,11 @@ static int validate_chunk(const Gabion__SlotChunk *chunk, struct errmsg *msg)
     }
     for (size_t i = 0; rc == 0 && i < chunk->n_row; i++) {
         rc = validate_row(chunk->row[i], msg);
+    }
+    for (size_t i = 0; rc == 0 && i < chunk->n_snapshot; i++) {
+        rc = validate_snapshot(chunk->snapshot[i],
+                               i > 0 ? chunk->snapshot[i - 1]->number : 0,
+                               chunk->epoch, msg);
     }
     for (size_t i = 0; rc == 0 && i < chunk->n_object; i++) {
         rc = validate_object_ids(&chunk->object[i]->id, 1, msg);

@@ -59,6 +59,7 @@ static const struct rule {
     { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },
     { "/gabion.Meta/FindExtents", LEVEL_ADMINS },
     { "/gabion.Meta/FindNames", LEVEL_ADMINS },
+    { "/gabion.Meta/ReadHistory", LEVEL_ADMINS },
     { "/gabion.Meta/JudgeObjects", LEVEL_ADMINS },
     { "/gabion.Meta/ListCrossings", LEVEL_ADMINS },
     { "/gabion.Meta/ListMounts", LEVEL_ADMINS },

@@ -98,7 +98,6 @@ static int store_piece(struct backup_packs *packs,
                                   .data = bytes };
     struct inline_position place = { 0 };
     uint8_t encrypted[META_INLINE_MAX];
-    uint64_t n_trimmed;
     int rc = 0;
 
     if (object_id_key(&piece->object.id) != 0) {
@@ -109,11 +108,7 @@ static int store_piece(struct backup_packs *packs,
         extent.object_offset = place.position;
         extent.data = encrypted;
     }
-    if (rc == 0) {
-        rc = meta_extent_trim(packs->db, piece->ino, piece->offset,
-                              piece->offset + piece->length, &n_trimmed);
-    }
-    return rc != 0 ? rc : meta_extent_insert(packs->db, piece->ino, &extent);
+    return rc != 0 ? rc : meta_extent_replace(packs->db, piece->ino, &extent);
 }
 
 /* Copy `n` pieces that end at or before `end`. Recurses one level deep. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/sql/page_vfs.h"
 
@@ -125,8 +126,84 @@ int meta_sql_prepare(struct meta_sql *sql, const char *const texts[], size_t n)
     return 0;
 }
 
+struct meta_sql_cached {
+    const char *text;        /* static; its address is the key */
+    sqlite3_stmt *statement; /* owned */
+};
+
+static int add_cached(struct meta_sql *sql, const char *text)
+{
+    sqlite3_stmt *statement = NULL;
+    int code;
+
+    if (ARRAY_GROW(&sql->cached, sql->n_cached) != 0) {
+        return -ENOMEM;
+    }
+    code = sqlite3_prepare_v3(sql->handle, text, -1, SQLITE_PREPARE_PERSISTENT,
+                              &statement, NULL);
+    if (code != SQLITE_OK) {
+        return meta_sql_fail(sql->handle, code);
+    }
+    sql->cached[sql->n_cached++] = (struct meta_sql_cached){ text, statement };
+    return 0;
+}
+
+int meta_sql_query(struct meta_sql *sql,
+                   const char *text,
+                   const int64_t values[],
+                   size_t n,
+                   sqlite3_stmt **ret_statement)
+{
+    size_t i = 0;
+    int rc;
+
+    while (i < sql->n_cached && sql->cached[i].text != text) {
+        i++;
+    }
+    rc = i < sql->n_cached ? 0 : add_cached(sql, text);
+    if (rc == 0) {
+        *ret_statement = sql->cached[i].statement;
+        meta_sql_bind(*ret_statement, values, n);
+    }
+    return rc;
+}
+
+int meta_sql_change(struct meta_sql *sql,
+                    const char *text,
+                    const int64_t values[],
+                    size_t n)
+{
+    sqlite3_stmt *statement = NULL;
+    int rc = meta_sql_query(sql, text, values, n, &statement);
+
+    return rc != 0 ? rc : meta_sql_run(statement);
+}
+
+int meta_sql_fetch(struct meta_sql *sql,
+                   const char *text,
+                   const int64_t values[],
+                   size_t n,
+                   int64_t ret_columns[])
+{
+    sqlite3_stmt *row = NULL;
+    int rc = meta_sql_query(sql, text, values, n, &row);
+
+    if (rc == 0) {
+        rc = meta_sql_row(row);
+    }
+    for (int i = 0; rc == 0 && i < sqlite3_column_count(row); i++) {
+        ret_columns[i] = sqlite3_column_int64(row, i);
+    }
+    (void)sqlite3_reset(row);
+    return rc;
+}
+
 void meta_sql_close(struct meta_sql *sql)
 {
+    for (size_t i = 0; i < sql->n_cached; i++) {
+        (void)sqlite3_finalize(sql->cached[i].statement);
+    }
+    free(sql->cached);
     for (size_t i = 0; i < sql->n_statements; i++) {
         (void)sqlite3_finalize(sql->statements[i]);
     }

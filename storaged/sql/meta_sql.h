@@ -20,6 +20,8 @@ struct meta_sql {
     sqlite3 *handle;           /* owned */
     sqlite3_stmt **statements; /* owned: n_statements entries */
     size_t n_statements;
+    struct meta_sql_cached *cached; /* owned: see meta_sql_query() */
+    size_t n_cached;
 };
 
 /* Open the existing database `path` in WAL mode, through the VFS named `vfs`
@@ -79,3 +81,25 @@ MUST_CHECK int meta_sql_row(sqlite3_stmt *statement);
 /* Run a statement that returns no rows, and reset it. A constraint violation
  * means that the database is inconsistent, and returns -EBADMSG. */
 MUST_CHECK int meta_sql_run(sqlite3_stmt *statement);
+
+/* Get the statement for a string constant, with `values` bound to its first
+ * parameters. It is prepared on first use, and the connection owns it. */
+MUST_CHECK int meta_sql_query(struct meta_sql *sql,
+                              const char *text,
+                              const int64_t values[],
+                              size_t n,
+                              sqlite3_stmt **ret_statement);
+
+/* meta_sql_query(), followed by meta_sql_run(). */
+MUST_CHECK int meta_sql_change(struct meta_sql *sql,
+                               const char *text,
+                               const int64_t values[],
+                               size_t n);
+
+/* Run meta_sql_query(), and return all columns of the first row as integers.
+ * Errors: -ENOENT there is no row; those of SQLite */
+MUST_CHECK int meta_sql_fetch(struct meta_sql *sql,
+                              const char *text,
+                              const int64_t values[],
+                              size_t n,
+                              int64_t ret_columns[]);

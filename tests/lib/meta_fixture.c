@@ -187,6 +187,36 @@ void meta_fixture_freeze(struct meta_fixture *f, unsigned slot)
     }
 }
 
+void meta_fixture_migrate(struct meta_fixture *f, uint32_t level)
+{
+    Gabion__Migrate op = GABION__MIGRATE__INIT;
+
+    op.feature_level = level;
+    ck_assert_int_eq(
+        meta_fixture_apply_own(f, GABION__OP__BODY_MIGRATE, &op)->error, 0);
+}
+
+int meta_fixture_history(struct meta_fixture *f,
+                         Gabion__HistoryAction action,
+                         uint64_t number)
+{
+    Gabion__ShardSnapshot snapshot = GABION__SHARD_SNAPSHOT__INIT;
+    Gabion__ChangeHistory op = GABION__CHANGE_HISTORY__INIT;
+
+    snapshot.number = number;
+    op.action = action;
+    op.snapshot = number != 0 ? &snapshot : NULL;
+    return meta_fixture_apply_own(f, GABION__OP__BODY_CHANGE_HISTORY, &op)
+        ->error;
+}
+
+void meta_fixture_prune(struct meta_fixture *f)
+{
+    while (meta_fixture_query(f, "SELECT count(*) FROM prune") > 0) {
+        ck_assert_int_eq(meta_fixture_history(f, HISTORY_OP(PRUNE), 0), 0);
+    }
+}
+
 ProtobufCBinaryData meta_fixture_bytes(const char *text)
 {
     return (ProtobufCBinaryData){ strlen(text), (uint8_t *)(uintptr_t)text };

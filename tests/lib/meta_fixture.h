@@ -71,6 +71,18 @@ const Gabion__OpResult *meta_fixture_run(struct meta_fixture *f,
  */
 void meta_fixture_freeze(struct meta_fixture *f, unsigned slot);
 
+void meta_fixture_migrate(struct meta_fixture *f, uint32_t level);
+
+#define HISTORY_OP(name) GABION__HISTORY_ACTION__HISTORY_##name
+
+/* Apply a ChangeHistory for a snapshot of all realms, and return its error. */
+int meta_fixture_history(struct meta_fixture *f,
+                         Gabion__HistoryAction action,
+                         uint64_t number);
+
+/* Prune until nothing is pending. */
+void meta_fixture_prune(struct meta_fixture *f);
+
 /* Bytes of a string, borrowed. */
 ProtobufCBinaryData meta_fixture_bytes(const char *text);
 

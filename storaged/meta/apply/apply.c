@@ -265,6 +265,9 @@ uint32_t apply_feature_level(const Gabion__Op *op)
     if (publishes_acl_or_policy(op)) {
         return FEATURE_LEVEL_SHARED_OBJECTS;
     }
+    if (op->body_case == GABION__OP__BODY_CHANGE_HISTORY) {
+        return FEATURE_LEVEL_HISTORY;
+    }
     if (op->body_case == GABION__OP__BODY_CHANGE_HOLD) {
         return FEATURE_LEVEL_HOLDS;
     }
@@ -372,6 +375,8 @@ static int dispatch_own(struct apply *apply)
         return apply_reap_orphans(apply, op->reap_orphans);
     case GABION__OP__BODY_FORGET_OBJECTS:
         return apply_forget_objects(apply, op->forget_objects);
+    case GABION__OP__BODY_CHANGE_HISTORY:
+        return apply_change_history(apply, op->change_history);
     case GABION__OP__BODY_CHANGE_HOLD:
         return meta_hold_change(apply->db, op->change_hold);
     case GABION__OP__BODY_END_RETENTION:

@@ -206,7 +206,7 @@ int apply_note_reads(struct apply *apply, const Gabion__NoteReads *op)
         if (rc == 0 && inode.atime_ns < op->atime_ns[i] &&
             inode.ctime_ns < op->atime_ns[i]) {
             inode.atime_ns = op->atime_ns[i];
-            rc = meta_inode_put(apply->db, &inode);
+            rc = meta_inode_put_atime(apply->db, &inode);
         }
         rc = rc == -ENOENT ? 0 : rc;
     }

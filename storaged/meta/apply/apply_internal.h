@@ -351,3 +351,7 @@ MUST_CHECK int apply_reap_orphans(struct apply *apply,
                                   const Gabion__ReapOrphans *op);
 MUST_CHECK int apply_forget_objects(struct apply *apply,
                                     const Gabion__ForgetObjects *op);
+
+/* Snapshots and their pruning (apply_session.c). */
+MUST_CHECK int apply_change_history(struct apply *apply,
+                                    const Gabion__ChangeHistory *op);

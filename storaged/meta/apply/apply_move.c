@@ -60,18 +60,12 @@ int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
 static int put_run(struct move *move)
 {
     const struct meta_extent *run = &move->run;
-    uint64_t bytes = 0;
     int rc;
 
     if (run->length == 0) {
         return 0;
     }
-    rc = meta_extent_trim(move->db, move->ino, run->offset,
-                          run->offset + run->length, &bytes);
-    if (rc == 0) {
-        rc = bytes == run->length ? meta_extent_insert(move->db, move->ino, run)
-                                  : -EBADMSG;
-    }
+    rc = meta_extent_replace(move->db, move->ino, run);
     move->is_changed = true;
     move->run.length = 0;
     return rc;
@@ -100,6 +94,27 @@ static int add_unchanged(struct move *move,
     return rc;
 }
 
+/* Point bytes that only snapshots have at their copy, unless they have been
+ * pruned or moved meanwhile. */
+static int move_old(struct move *move,
+                    const struct history_range *range,
+                    uint64_t died,
+                    uint64_t object_offset)
+{
+    struct meta_object_tally *tally = &move->db->tally;
+    int64_t length = (int64_t)range->length;
+    int rc = history_move_extent(&move->db->history, range, died, &move->object,
+                                 object_offset);
+
+    if (rc == 0 && range->object.session != 0) {
+        rc = meta_object_tally_add(tally, &range->object, -length);
+    }
+    if (rc == 0) {
+        rc = meta_object_tally_add(tally, &move->object, length);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
 /* Whether the bytes of an extent are those that the piece has copied. */
 static bool is_copied(const struct meta_extent *extent,
                       const Gabion__MovedPiece *piece,
@@ -119,9 +134,17 @@ static int move_piece(struct move *move,
 {
     struct meta_extent_list list = { 0 };
     uint64_t to;
-    int rc = meta_extent_collect(move->db, piece->ino, piece->offset,
-                                 piece->offset + piece->length, &list, &to);
+    int rc;
 
+    if (piece->died != 0) {
+        const struct history_range range = { piece->ino, piece->offset,
+                                             piece->length, *old,
+                                             piece->old_offset };
+
+        return move_old(move, &range, piece->died, object_offset);
+    }
+    rc = meta_extent_collect(move->db, piece->ino, piece->offset,
+                             piece->offset + piece->length, &list, &to);
     for (size_t i = 0; i < list.n && rc == 0; i++) {
         const struct meta_extent *extent = &list.extents[i];
 
@@ -192,6 +215,13 @@ static int pack_extent(struct move *move,
 
     if (meta_lock_on_inode(move->db, packed->ino, NULL)) {
         return 0;
+    }
+    if (packed->died != 0) {
+        const struct history_range range = { .ino = packed->ino,
+                                             .offset = packed->offset,
+                                             .length = packed->length };
+
+        return move_old(move, &range, packed->died, object_offset);
     }
     rc = meta_inode_get(move->db, packed->ino, &inode);
     if (rc != 0 || inode.data_version != packed->data_version ||

@@ -29,6 +29,7 @@
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
+#include "storaged/meta/history/history_list.h"
 
 #define RESERVE_MAX 1048576u
 
@@ -291,6 +292,14 @@ int apply_leap(struct apply *apply, const Gabion__Leap *op)
     return meta_leap(apply->db, op->by, op->seed);
 }
 
+static int delete_symlink(struct meta_db *db, uint64_t ino)
+{
+    int rc = history_keep(&db->history, HISTORY_SYMLINK,
+                          &(struct history_key){ .ino = ino });
+
+    return rc != 0 ? rc : run_with_number(db, META_SYMLINK_DELETE, ino);
+}
+
 /* Free an inode with nlink 0 and all its data, deleting at most `*budget`
  * extents. If more remain, `*ret_done` is false and the inode still exists. */
 static int apply_free_inode(struct apply *apply,
@@ -319,7 +328,7 @@ static int apply_free_inode(struct apply *apply,
         rc = meta_xattr_delete_all(db, inode->ino);
     }
     if (rc == 0 && S_ISLNK(inode->mode)) {
-        rc = run_with_number(db, META_SYMLINK_DELETE, inode->ino);
+        rc = delete_symlink(db, inode->ino);
     }
     if (rc == 0 && inode->orphan != 0) {
         rc = run_with_number(db, META_ORPHAN_DELETE, inode->orphan);
@@ -443,4 +452,30 @@ int apply_forget_objects(struct apply *apply, const Gabion__ForgetObjects *op)
     return rc != 0 ? rc
                    : meta_object_refuse_forgotten(apply->db, op->long_ago,
                                                   2 * op->n_id);
+}
+
+/* history_pruner.serves */
+static bool serves(void *db, uint64_t ino)
+{
+    return meta_db_owns(db, ino);
+}
+
+/* history_pruner.release */
+static int release(void *context, const struct object_id *id, int64_t length)
+{
+    struct meta_db *db = context;
+
+    return meta_object_tally_add(&db->tally, id, -length);
+}
+
+int apply_change_history(struct apply *apply, const Gabion__ChangeHistory *op)
+{
+    struct meta_db *db = apply->db;
+    const struct history_pruner pruner = { serves, release, db };
+    int rc = validate_op(apply->op, NULL) == 0
+                 ? history_list_change(&db->history, op, &pruner)
+                 : -EINVAL;
+
+    apply->result->length = meta_db_epoch(db);
+    return rc != 0 ? rc : meta_schema_date(db);
 }

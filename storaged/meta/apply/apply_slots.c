@@ -37,8 +37,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "proto/ino.h"
+#include "storaged/meta/history/history_list.h"
+#include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
 
@@ -248,12 +251,28 @@ static void raise_counters(struct meta_counters *counters,
     }
 }
 
+static int adopt_history(struct meta_db *db, const Gabion__SlotChunk *last)
+{
+    bool is_empty =
+        memchr(db->slots.states, META_SLOT_SERVED, METADATA_SLOTS) == NULL;
+    int rc = history_list_merge(&db->history, last, is_empty);
+
+    return rc != 0 ? rc : meta_schema_date(db);
+}
+
 static int import_chunk(const struct step *step)
 {
     const Gabion__SlotChunk *chunk = step->op->chunk;
     struct meta_counters *counters = &step->apply->db->counters;
-    int rc = slot_rows_import(step->apply->db, &step->slots, chunk);
+    bool has_history = chunk->is_last && chunk->epoch > 0;
+    int rc = has_history && meta_db_feature_level(step->apply->db) <
+                                FEATURE_LEVEL_HISTORY
+                 ? -EAGAIN
+                 : slot_rows_import(step->apply->db, &step->slots, chunk);
 
+    if (rc == 0 && has_history) {
+        rc = adopt_history(step->apply->db, chunk);
+    }
     if (rc == 0 && chunk->is_last) {
         raise_counters(counters, chunk->next_sequence);
         rc = adopt_sessions(step->apply, chunk);
@@ -316,6 +335,9 @@ static int activate(const struct step *step)
         return has_taken_over(step) ? -EALREADY : -EAGAIN;
     }
     rc = slot_rows_announce_staged(db);
+    if (rc == 0 && meta_db_epoch(db) > 0) { /* pruning has skipped the slots */
+        rc = history_prune_enqueue(&db->history, 0, meta_db_epoch(db));
+    }
     if (rc == 0) { /* of sessions that have ended in this shard */
         rc = meta_sql_exec(&db->writer, "DELETE FROM file_lock WHERE session"
                                         " NOT IN (SELECT id FROM session)");

@@ -26,11 +26,11 @@
 
 /* The rule that an object's live bytes are those of its extents, and its size
  * for each of its `n_loans`. */
-#define LIVE_RULE(n_loans)                                                     \
+#define LIVE_RULE(extents, n_loans)                                            \
     "SELECT printf('object %x/%x: live %d, extents of %d bytes, %d loans',"    \
     " o.session, o.serial, o.live, coalesce(e.bytes, 0), " n_loans ")"         \
     " FROM object o"                                                           \
-    " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM extent"     \
+    " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM " extents   \
     " WHERE session <> 0 GROUP BY session, serial) e ON e.session = o.session" \
     " AND e.serial = o.serial"                                                 \
     " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
@@ -249,7 +249,7 @@ static const char *const rules[] = {
 
 /* The additional rules below FEATURE_LEVEL_WHOLE_FILES. */
 static const char *const older_rules[] = {
-    LIVE_RULE("0"),
+    LIVE_RULE("extent", "0"),
     SIZE_RULE("0"),
     "SELECT printf('inode %d: the extent at %d has no inline bytes', ino, offset)"
     " FROM extent"
@@ -308,11 +308,13 @@ static const char *const whole_rules[] = {
 };
 
 /* The additional rule at FEATURE_LEVEL_WHOLE_FILES only. */
-static const char loan_rule[] = LIVE_RULE(N_ROWS("loan"));
+static const char loan_rule[] = LIVE_RULE("extent", N_ROWS("loan"));
 
 /* The additional rules from FEATURE_LEVEL_HOLDS on. */
 static const char *const hold_rules[] = {
-    LIVE_RULE("(" N_ROWS("loan") " + " N_ROWS("kept") ")"),
+    LIVE_RULE("(SELECT session, serial, length FROM extent UNION ALL"
+    " SELECT session, serial, length FROM old_extent)",
+    "(" N_ROWS("loan") " + " N_ROWS("kept") ")"),
     "SELECT printf('object %x/%x: is kept for a backup, but is in use or"
     " borrowed, or it or its hold does not exist', session, serial)"
     " FROM kept LEFT JOIN object USING (session, serial)"
@@ -332,6 +334,46 @@ static const char *const hold_rules[] = {
     "SELECT printf('inode %d: has a retention, but does not exist', ino)"
     " FROM retention"
     " WHERE ino NOT IN (SELECT ino FROM inode)",
+};
+
+/* The additional rules from FEATURE_LEVEL_HISTORY on, besides those of each
+ * table. */
+static const char *const history_rules[] = {
+    "SELECT printf('inode %d: the old extent at %d has lost its bytes or its"
+    " object %x/%x', ino, offset, session, serial)"
+    " FROM old_extent LEFT JOIN object USING (session, serial)"
+    " WHERE iif(session = 0, length(data) IS NOT length,"
+    " size IS NULL OR object_offset + length > size)",
+    /* A running sum over the epochs, of the bytes of the extents minus those
+     * that the inode records, and of the number of its versions. */
+    "WITH span AS (SELECT ino, born, died, length AS bytes, 0 AS n"
+    " FROM old_extent UNION ALL"
+    " SELECT ino, born, died, -allocated, 1 FROM old_inode UNION ALL"
+    " SELECT ino, born, 1 << 62, length, 0 FROM extent"
+    " WHERE ino IN (SELECT ino FROM old_inode)),"
+    " step AS (SELECT ino, born AS since, bytes, n FROM span UNION ALL"
+    " SELECT ino, died, -bytes, -n FROM span)"
+    " SELECT printf('inode %d: in snapshot %d its extents are off by %d bytes',"
+    " ino, " HISTORY_FIRST_SEER("ino", "since", "until") ", excess) FROM"
+    " (SELECT ino, since, lead(since) OVER file AS until, sum(sum(bytes)) OVER"
+    " file AS excess, sum(sum(n)) OVER file AS n_versions FROM step"
+    " GROUP BY ino, since WINDOW file AS (PARTITION BY ino ORDER BY since))"
+    " WHERE n_versions > 0 AND excess <> 0"
+    " AND " HISTORY_FIRST_SEER("ino", "since", "until"),
+    "SELECT printf('directory %d: an entry in snapshot %d refers to missing"
+    " inode %d', parent, seer, ino) FROM (SELECT parent, ino, "
+    HISTORY_LAST_SEER("parent", "born", "died") " AS seer FROM old_dentry) d"
+    " WHERE " IS_OWN("ino") " AND " HISTORY_LAST_SEER("ino", "seer", "seer + 1")
+    " AND NOT EXISTS (SELECT 1 FROM inode WHERE ino = d.ino AND born <= seer)"
+    " AND NOT EXISTS (SELECT 1 FROM old_inode WHERE ino = d.ino"
+    " AND born <= seer AND died > seer)",
+    "SELECT printf('history: size %d, counted %d', size, counted)"
+    " FROM history, (SELECT coalesce(sum(length), 0) AS counted FROM old_extent)"
+    " WHERE size <> counted",
+    "SELECT printf('snapshot %d: is not before epoch %d, or covers no realm',"
+    " number, history.epoch) FROM epoch, history"
+    " WHERE number >= history.epoch"
+    " OR number NOT IN (SELECT number FROM epoch_realm)",
 };
 /* clang-format on */
 
@@ -404,6 +446,18 @@ static int run_list(struct check *check, const char *const list[], size_t n)
     return rc;
 }
 
+static int run_history_rules(struct check *check)
+{
+    int rc = run_list(check, history_rules,
+                      sizeof history_rules / sizeof history_rules[0]);
+
+    for (size_t i = 0; i < HISTORY_TABLES && rc == 0; i++) {
+        rc = meta_check_rule(check->sql.handle, history_tables[i].check,
+                             check->findings);
+    }
+    return rc;
+}
+
 /* All rules see the same state. Sorting may take more than memory. */
 static int run_rules(struct check *check)
 {
@@ -440,6 +494,9 @@ static int run_rules(struct check *check)
                       sizeof hold_rules / sizeof hold_rules[0]);
     } else if (rc == 0 && level == FEATURE_LEVEL_WHOLE_FILES) {
         rc = meta_check_rule(check->sql.handle, loan_rule, check->findings);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_HISTORY) {
+        rc = run_history_rules(check);
     }
     return rc;
 }

@@ -6,6 +6,7 @@
 #include "common/mix64.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/history/history_list.h"
 
 /* The range of one counter. */
 struct range {
@@ -70,6 +71,23 @@ static void advance(struct meta_counters *counters, const struct meta_ids *ids)
     counters->pass = 0;
 }
 
+/* Keep new snapshots from taking the numbers of lost ones, under which mounts
+ * may have cached data. Call this after advance(), whose result is random. */
+static int skip_epochs(struct meta_db *db)
+{
+    const uint64_t gap = UINT64_C(1) << 21;
+    int rc;
+
+    if (db->id.shard != 0 ||
+        meta_db_feature_level(db) < FEATURE_LEVEL_HISTORY) {
+        return 0;
+    }
+    rc = history_list_advance(&db->history,
+                              meta_db_epoch(db) + gap +
+                                  db->counters.next_sequence % (64 * gap));
+    return rc != 0 ? rc : meta_schema_date(db);
+}
+
 int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed)
 {
     static const struct meta_ids none = { 0 };
@@ -93,7 +111,7 @@ int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed)
     if (db->id.shard == 0) {
         counters->next_session = ids.session;
     }
-    return 0;
+    return skip_epochs(db);
 }
 
 static uint64_t larger(uint64_t a, uint64_t b)
@@ -183,6 +201,9 @@ int meta_restore(struct meta_db *db,
         return rc;
     }
     rc = restart_counters(&db->counters, restore, highest);
+    if (rc == 0) {
+        rc = skip_epochs(db);
+    }
     if (rc == 0) {
         rc = put_kept_until(db, restore->kept_until_ns);
     }

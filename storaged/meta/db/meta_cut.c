@@ -57,8 +57,13 @@ static int subtract(struct meta_db *db,
     *ret_end = 0;
     while ((rc = find(db, ino, from, to, &cut)) == 0) {
         *ret_end = MIN(cut.end, to);
-        rc = meta_db_run(db, META_CUT_DELETE,
-                         (int64_t[]){ (int64_t)ino, (int64_t)cut.end }, 2);
+        rc = history_keep(
+            &db->history, HISTORY_CUT,
+            &(struct history_key){ .ino = ino, .number = cut.end });
+        if (rc == 0) {
+            rc = meta_db_run(db, META_CUT_DELETE,
+                             (int64_t[]){ (int64_t)ino, (int64_t)cut.end }, 2);
+        }
         if (rc == 0) {
             rc = add(db, ino, cut.start, from);
         }

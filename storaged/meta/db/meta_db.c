@@ -37,7 +37,7 @@ int meta_db_run(struct meta_db *db,
                 const int64_t values[],
                 size_t n)
 {
-    sqlite3_stmt *prepared = db->writer.statements[which];
+    sqlite3_stmt *prepared = meta_db_statement(db, which);
 
     meta_sql_bind(prepared, values, n);
     return meta_sql_run(prepared);
@@ -49,7 +49,7 @@ int meta_db_integer(struct meta_db *db,
                     size_t n,
                     uint64_t *ret_value)
 {
-    sqlite3_stmt *row = db->writer.statements[which];
+    sqlite3_stmt *row = meta_db_statement(db, which);
     int rc;
 
     meta_sql_bind(row, values, n);
@@ -225,6 +225,13 @@ int meta_db_load(struct meta_db *db)
     if (rc == 0) {
         rc = meta_slots_load(db);
     }
+    if (rc == 0) {
+        rc = history_load(&db->history,
+                          meta_db_feature_level(db) >= FEATURE_LEVEL_HISTORY);
+    }
+    if (rc == 0) {
+        rc = meta_schema_date(db);
+    }
     meta_inode_cache_clear(db);
     meta_object_tally_reset(&db->tally);
     return rc;
@@ -384,6 +391,7 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     (void)pthread_mutex_init(&db->sync_lock, NULL);
     recent_objects_init(&db->recent);
     db->id = *id;
+    db->history.sql = &db->writer;
     db->path = strdup(path);
     db->inodes = calloc(META_INODE_CACHE_SIZE, sizeof *db->inodes);
     if (db->path == NULL || db->inodes == NULL) {
@@ -470,6 +478,16 @@ void meta_db_notify_change(const struct meta_db *db, uint64_t ino)
 uint64_t meta_db_applied(const struct meta_db *db)
 {
     return db->counters.applied;
+}
+
+uint64_t meta_db_epoch(const struct meta_db *db)
+{
+    return atomic_load(&db->history.epoch);
+}
+
+bool meta_db_has_snapshots(const struct meta_db *db)
+{
+    return atomic_load(&db->history.has_snapshots);
 }
 
 int meta_db_check(struct meta_db *db)

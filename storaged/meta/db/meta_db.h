@@ -97,6 +97,11 @@ void meta_db_observe(struct meta_db *db, const struct meta_observer *observer);
 /* Index of the last applied entry; 0 for a new database. */
 uint64_t meta_db_applied(const struct meta_db *db);
 
+/* The shard's epoch (history.h), and whether it lists a snapshot. Any thread.
+ */
+uint64_t meta_db_epoch(const struct meta_db *db);
+bool meta_db_has_snapshots(const struct meta_db *db);
+
 /* Check the whole file for damage. Writer's thread only. Errors: -EBADMSG it is
  * damaged; -EIO, -ENOMEM */
 MUST_CHECK int meta_db_check(struct meta_db *db);

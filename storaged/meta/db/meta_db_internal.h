@@ -53,6 +53,7 @@
  *                          inode; ino 0: directory moves (in shard 0)
  *   tombstone(coordinator, number, part)   intents that have been finished
  *   mark(coordinator)      its transactions below this number ended long ago
+ *   history, epoch, old_*  snapshots: see history_tables.h
  *
  * Invariants, which test_apply_model checks; the first two hold over all shards
  * together (meta_crossings.h):
@@ -61,8 +62,8 @@
  *   I2 a directory's parent contains its dentry; parents form a tree
  *   I3 extents of a file do not overlap and end at or before its size, except
  *      within cuts; allocated is the sum of their lengths
- *   I4 an object's live is the sum of the lengths of the extents on it, plus
- *      its size for each loan; or its size if it is kept
+ *   I4 an object's live is the sum of the lengths of the extents on it, old
+ *      ones included, plus its size for each loan; or its size if it is kept
  *   I5 an inode has nlink 0 if and only if it has an orphan row
  *   I6 a lock belongs to an intent and an intent has locks; an intent of this
  *      shard's own transactions has its record
@@ -88,6 +89,7 @@
 #include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/db/recent_objects.h"
+#include "storaged/meta/history/history.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
@@ -344,6 +346,8 @@ struct meta_db {
     struct meta_slots slots; /* like the next two: see meta_slots.h */
     Gabion__SlotPhase move_phase;
     uint64_t moved; /* SlotState.moved */
+    struct history history;
+    sqlite3_stmt *dated[META_STATEMENTS]; /* borrowed: see meta_schema_date() */
     struct meta_locks locks;
     struct meta_txn *txns; /* owned: all transactions, ascending by number */
     size_t n_txns;
@@ -376,7 +380,8 @@ struct meta_db {
 static inline sqlite3_stmt *meta_db_statement(struct meta_db *db,
                                               enum meta_statement statement)
 {
-    return db->writer.statements[statement];
+    return db->dated[statement] != NULL ? db->dated[statement]
+                                        : db->writer.statements[statement];
 }
 
 /* Run a statement that returns no rows, with `values` as its parameters. */
@@ -419,6 +424,13 @@ static inline bool meta_db_owns(const struct meta_db *db, uint64_t ino)
 
 /* The SQL text of each enum meta_statement (meta_schema.c). */
 extern const char *const meta_statement_texts[META_STATEMENTS];
+
+/* The parameter of the dated statements that has the epoch. */
+#define META_EPOCH_PARAMETER 30
+
+/* Call this when the epoch has changed. After epoch 0, the statements that
+ * write rows of files are replaced by *dated* ones, which also set `born`. */
+MUST_CHECK int meta_schema_date(struct meta_db *db);
 
 /* Create a database file at `path`, which must not exist. See
  * meta_db_create_first(). Defined in meta_schema.c. */

@@ -47,16 +47,26 @@ int meta_dentry_insert(struct meta_db *db, const struct meta_dentry *dentry)
     return run_with_dentry(db, META_DENTRY_INSERT, dentry);
 }
 
+static int keep(struct meta_db *db, const struct meta_dentry *dentry)
+{
+    return history_keep(
+        &db->history, HISTORY_DENTRY,
+        &(struct history_key){ .ino = dentry->parent, .name = &dentry->name });
+}
+
 int meta_dentry_put(struct meta_db *db, const struct meta_dentry *dentry)
 {
-    return run_with_dentry(db, META_DENTRY_PUT, dentry);
+    int rc = keep(db, dentry);
+
+    return rc != 0 ? rc : run_with_dentry(db, META_DENTRY_PUT, dentry);
 }
 
 int meta_dentry_delete(struct meta_db *db, const struct meta_dentry *dentry)
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_DENTRY_DELETE);
+    int rc = keep(db, dentry);
 
     meta_sql_bind(statement, (int64_t[]){ (int64_t)dentry->parent }, 1);
     meta_sql_bind_bytes(statement, 2, dentry->name.data, dentry->name.len);
-    return meta_sql_run(statement);
+    return rc != 0 ? rc : meta_sql_run(statement);
 }

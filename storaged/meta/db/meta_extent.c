@@ -45,6 +45,32 @@ static int tally_bytes(struct meta_db *db,
     return meta_object_tally_add(&db->tally, &extent->object, live);
 }
 
+/* The epoch of the current row of META_EXTENT_BELOW. */
+static uint64_t row_born(struct meta_db *db)
+{
+    return (uint64_t)sqlite3_column_int64(
+        meta_db_statement(db, META_EXTENT_BELOW), 5);
+}
+
+/* The file loses `part` of the current row of META_EXTENT_BELOW, which is
+ * `extent`. Keep the bytes if a snapshot sees them, or else release them. */
+static int retire(struct meta_db *db,
+                  const struct meta_extent *extent,
+                  const struct history_range *part,
+                  uint64_t died)
+{
+    bool is_seen = false;
+    int rc =
+        history_is_seen(&db->history, part->ino, row_born(db), died, &is_seen);
+
+    if (rc != 0) {
+        return rc;
+    }
+    return is_seen
+               ? history_keep_extent(&db->history, extent->offset, part, died)
+               : tally_bytes(db, extent, -(int64_t)part->length);
+}
+
 /* What a scan of a range for trimming has found. */
 struct trim_scan {
     uint64_t bytes;  /* covered within the range */
@@ -57,11 +83,13 @@ struct trim_scan {
 };
 
 /* Walk down from the range's end: extents do not overlap, so the first one that
- * ends before the range also ends the walk. */
+ * ends before the range also ends the walk. With `died` 0, nothing is kept
+ * for snapshots. */
 static int scan_range(struct meta_db *db,
                       uint64_t ino,
                       uint64_t from,
                       uint64_t to,
+                      uint64_t died,
                       struct trim_scan *ret_scan)
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_BELOW);
@@ -82,7 +110,12 @@ static int scan_range(struct meta_db *db,
         bytes = min_u64(end, to) - max_u64(extent.offset, from);
         ret_scan->bytes += bytes;
         ret_scan->has_inline |= extent.object.session == 0;
-        rc = tally_bytes(db, &extent, -(int64_t)bytes);
+        rc = retire(
+            db, &extent,
+            &(struct history_range){ .ino = ino,
+                                     .offset = max_u64(extent.offset, from),
+                                     .length = bytes },
+            died);
         if (rc != 0) {
             break;
         }
@@ -166,9 +199,13 @@ int meta_extent_trim(struct meta_db *db,
                      uint64_t to,
                      uint64_t *ret_bytes)
 {
-    struct trim_scan scan;
-    int rc = scan_range(db, ino, from, to, &scan);
+    struct trim_scan scan = { 0 };
+    uint64_t died;
+    int rc = history_extent_death(&db->history, ino, &died);
 
+    if (rc == 0) {
+        rc = scan_range(db, ino, from, to, died, &scan);
+    }
     *ret_bytes = scan.bytes;
     return rc != 0 ? rc : trim_tables(db, &scan, ino, from, to);
 }
@@ -181,18 +218,20 @@ int meta_extent_drop_tail(struct meta_db *db,
     sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_BELOW);
     struct meta_extent extent = { .offset = INT64_MAX };
     struct trim_scan scan = { .inside = true };
-    int rc = 0;
+    uint64_t died;
+    int rc = history_extent_death(&db->history, ino, &died);
 
     *ret_bytes = 0;
     meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, INT64_MAX }, 2);
-    while (*budget > 0 && (rc = meta_sql_row(rows)) == 0) {
+    while (rc == 0 && *budget > 0 && (rc = meta_sql_row(rows)) == 0) {
         read_row(rows, &extent);
         *ret_bytes += extent.length;
         scan.has_inline |= extent.object.session == 0;
-        rc = tally_bytes(db, &extent, -(int64_t)extent.length);
-        if (rc != 0) {
-            break;
-        }
+        rc = retire(db, &extent,
+                    &(struct history_range){ .ino = ino,
+                                             .offset = extent.offset,
+                                             .length = extent.length },
+                    died);
         --*budget;
     }
     (void)sqlite3_reset(rows);
@@ -204,7 +243,8 @@ int meta_extent_drop_tail(struct meta_db *db,
 
 static int insert_rows(struct meta_db *db,
                        uint64_t ino,
-                       const struct meta_extent *extent)
+                       const struct meta_extent *extent,
+                       uint64_t born)
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
     bool is_apart =
@@ -218,6 +258,10 @@ static int insert_rows(struct meta_db *db,
                                (int64_t)extent->object.serial,
                                (int64_t)extent->object_offset },
                   6);
+    if (meta_db_epoch(db) > 0) {
+        (void)sqlite3_bind_int64(statement, META_EPOCH_PARAMETER,
+                                 (int64_t)born);
+    }
     if (extent->data != NULL && !is_apart) {
         meta_sql_bind_bytes(statement, 7, extent->data, extent->length);
     }
@@ -243,7 +287,7 @@ static int join_inline(struct meta_db *db,
     assert(joined.length <= sizeof bytes);
     memcpy(bytes, before->data, before->length);
     memcpy(bytes + before->length, next->data, next->length);
-    return rc != 0 ? rc : insert_rows(db, ino, &joined);
+    return rc != 0 ? rc : insert_rows(db, ino, &joined, meta_db_epoch(db));
 }
 
 /* Append inline bytes to the inline extent that ends where they begin, so that
@@ -288,7 +332,79 @@ int meta_extent_insert(struct meta_db *db,
         }
     }
     rc = tally_bytes(db, extent, (int64_t)extent->length);
-    return rc != 0 ? rc : insert_rows(db, ino, extent);
+    return rc != 0 ? rc : insert_rows(db, ino, extent, meta_db_epoch(db));
+}
+
+/* Find the longest end of [*from, to) whose extents all snapshots see alike,
+ * and raise `*from` to its start. `*ret_born` is the latest of their epochs. */
+static int find_joinable(struct meta_db *db,
+                         uint64_t ino,
+                         uint64_t *from,
+                         uint64_t to,
+                         uint64_t *ret_born)
+{
+    sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_BELOW);
+    bool is_divided = false;
+    uint64_t start = to;
+    int rc = 0;
+
+    meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, (int64_t)to }, 2);
+    while (rc == 0 && !is_divided && start > *from &&
+           (rc = meta_sql_row(rows)) == 0) {
+        uint64_t born = row_born(db);
+        uint64_t other = start < to ? *ret_born : born;
+
+        rc = history_is_seen(&db->history, ino, min_u64(born, other),
+                             max_u64(born, other), &is_divided);
+        if (!is_divided) {
+            start = (uint64_t)sqlite3_column_int64(rows, 0);
+            *ret_born = max_u64(born, other);
+        }
+    }
+    (void)sqlite3_reset(rows);
+    *from = max_u64(*from, start);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+/* Replace as much of the end of `rest` as one row can, and shorten it. */
+static int replace_end(struct meta_db *db,
+                       uint64_t ino,
+                       struct meta_extent *rest)
+{
+    struct meta_extent part = *rest;
+    uint64_t to = rest->offset + rest->length;
+    struct trim_scan scan;
+    uint64_t born = 0;
+    int rc = find_joinable(db, ino, &part.offset, to, &born);
+
+    rest->length = part.offset - rest->offset;
+    part.length -= rest->length;
+    part.object_offset += rest->length;
+    if (part.data != NULL) {
+        part.data += rest->length;
+    }
+    if (rc == 0) {
+        rc = scan_range(db, ino, part.offset, to, 0, &scan);
+    }
+    if (rc == 0) {
+        rc = scan.bytes == part.length
+                 ? trim_tables(db, &scan, ino, part.offset, to)
+                 : -EBADMSG;
+    }
+    return rc != 0 ? rc : insert_rows(db, ino, &part, born);
+}
+
+int meta_extent_replace(struct meta_db *db,
+                        uint64_t ino,
+                        const struct meta_extent *copy)
+{
+    struct meta_extent rest = *copy;
+    int rc = tally_bytes(db, copy, (int64_t)copy->length);
+
+    while (rc == 0 && rest.length > 0) {
+        rc = replace_end(db, ino, &rest);
+    }
+    return rc;
 }
 
 int meta_extent_pack(struct meta_db *db,

@@ -1,6 +1,6 @@
 /* Extents of files. Every change is recorded in db's object tally. The caller
  * flushes the tally with meta_object_flush() and updates `allocated` in the
- * inode. */
+ * inode. Removed bytes that a snapshot sees become old extents (history.h). */
 #pragma once
 
 #include <stddef.h>
@@ -45,6 +45,12 @@ MUST_CHECK int meta_extent_drop_tail(struct meta_db *db,
 MUST_CHECK int meta_extent_insert(struct meta_db *db,
                                   uint64_t ino,
                                   const struct meta_extent *extent);
+
+/* Point a range at a copy of its bytes, also in the snapshots that see it.
+ * Errors: -EBADMSG the range has a hole */
+MUST_CHECK int meta_extent_replace(struct meta_db *db,
+                                   uint64_t ino,
+                                   const struct meta_extent *copy);
 
 /* Replace the inline extent with the offset and length of `extent` by `extent`,
  * which is in an object. Does nothing if the file has no such inline extent.

@@ -23,6 +23,18 @@ static sqlite3_stmt *statement_on(struct meta_db *db,
     return statement;
 }
 
+/* Run a statement that changes the row of the inode `values[0]`. */
+static int change(struct meta_db *db,
+                  enum meta_statement which,
+                  const int64_t values[],
+                  size_t n)
+{
+    int rc = history_keep(&db->history, HISTORY_EXTRA,
+                          &(struct history_key){ .ino = (uint64_t)values[0] });
+
+    return rc != 0 ? rc : meta_db_run(db, which, values, n);
+}
+
 int meta_extra_get(struct meta_db *db,
                    const struct meta_inode *inode,
                    struct meta_extra *ret_extra)
@@ -47,7 +59,7 @@ int meta_extra_put(struct meta_db *db,
     uint64_t offset = inode->data_version - extra->content_version;
 
     assert(has_table(db) && extra->content_version <= inode->data_version);
-    return meta_db_run(
+    return change(
         db, META_EXTRA_PUT,
         (int64_t[]){ (int64_t)inode->ino, (int64_t)offset, extra->draft }, 3);
 }
@@ -73,7 +85,8 @@ int meta_extra_annotate(struct meta_db *db,
 
     meta_sql_bind_bytes(upsert, 2, annotation->data, annotation->len);
     meta_inode_note_annotation(db, inode, annotation->len > 0);
-    return meta_sql_run(upsert);
+    return change(db, META_EXTRA_ANNOTATE, (int64_t[]){ (int64_t)inode->ino },
+                  1);
 }
 
 int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
@@ -81,8 +94,8 @@ int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
     if (!has_table(db) || n == 0) {
         return 0;
     }
-    return meta_db_run(db, META_EXTRA_KEEP_VERSION,
-                       (int64_t[]){ (int64_t)ino, (int64_t)n }, 2);
+    return change(db, META_EXTRA_KEEP_VERSION,
+                  (int64_t[]){ (int64_t)ino, (int64_t)n }, 2);
 }
 
 int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
@@ -98,6 +111,6 @@ int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
 int meta_extra_delete(struct meta_db *db, uint64_t ino)
 {
     return has_table(db)
-               ? meta_sql_run(statement_on(db, META_EXTRA_DELETE, ino))
+               ? change(db, META_EXTRA_DELETE, (int64_t[]){ (int64_t)ino }, 1)
                : 0;
 }

@@ -153,15 +153,39 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
     return 0;
 }
 
+static int keep(struct meta_db *db, uint64_t ino)
+{
+    return history_keep(&db->history, HISTORY_INODE,
+                        &(struct history_key){ .ino = ino });
+}
+
 int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 {
-    int rc = inode->last_write.writer != 0 || inode->last_set.writer != 0
-                 ? run_with_inode(db, META_INODE_PUT_MARKED, inode, ALL_COLUMNS)
-                 : run_with_inode(db, META_INODE_PUT, inode,
-                                  META_INODE_N_COLUMNS - 1);
+    int rc = keep(db, inode->ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = inode->last_write.writer != 0 || inode->last_set.writer != 0
+             ? run_with_inode(db, META_INODE_PUT_MARKED, inode, ALL_COLUMNS)
+             : run_with_inode(db, META_INODE_PUT, inode,
+                              META_INODE_N_COLUMNS - 1);
 
     if (rc == 0) {
         assert(sqlite3_changes(db->writer.handle) == 1);
+        meta_db_notify_change(db, inode->ino);
+        *cache_slot(db, inode->ino) = *inode;
+    }
+    return rc;
+}
+
+int meta_inode_put_atime(struct meta_db *db, const struct meta_inode *inode)
+{
+    int rc = meta_sql_change(
+        &db->writer, "UPDATE inode SET atime = ?2 WHERE ino = ?1",
+        (int64_t[]){ (int64_t)inode->ino, inode->atime_ns }, 2);
+
+    if (rc == 0) {
         meta_db_notify_change(db, inode->ino);
         *cache_slot(db, inode->ino) = *inode;
     }
@@ -193,7 +217,10 @@ int meta_inode_delete(struct meta_db *db, uint64_t ino)
     if (cache_slot(db, ino)->ino == ino) {
         cache_slot(db, ino)->ino = 0;
     }
-    rc = meta_db_run(db, META_INODE_DELETE, (int64_t[]){ (int64_t)ino }, 1);
+    rc = keep(db, ino);
+    if (rc == 0) {
+        rc = meta_db_run(db, META_INODE_DELETE, (int64_t[]){ (int64_t)ino }, 1);
+    }
     if (rc == 0) {
         meta_db_notify_change(db, ino);
         db->counters.n_inodes--;

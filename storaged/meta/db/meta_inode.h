@@ -88,6 +88,10 @@ MUST_CHECK int meta_inode_lease(struct meta_db *db,
                                 uint64_t session);
 MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
 
+/* Write an inode of which only the atime has changed. Snapshots ignore that. */
+MUST_CHECK int meta_inode_put_atime(struct meta_db *db,
+                                    const struct meta_inode *inode);
+
 /* Set `has_annotation` in the inode and in its cached copy. */
 void meta_inode_note_annotation(struct meta_db *db,
                                 struct meta_inode *inode,

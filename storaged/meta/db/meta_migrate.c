@@ -75,6 +75,16 @@ static int widen_cookie_index(struct meta_db *db)
                                " ON dentry(parent, cookie, ino, type)");
 }
 
+static int add_history(struct meta_db *db)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < HISTORY_TABLES; i++) {
+        rc = meta_sql_exec(&db->writer, history_tables[i].create);
+    }
+    return rc != 0 ? rc : meta_sql_exec(&db->writer, history_schema);
+}
+
 int meta_migrate_read_level(struct meta_sql *sql, uint32_t *ret_level)
 {
     int64_t format = 0;
@@ -126,6 +136,9 @@ int meta_migrate(struct meta_db *db, uint32_t feature_level)
         rc = meta_sql_exec(&db->writer, migrations[next]);
         if (rc == 0 && next == FEATURE_LEVEL_WHOLE_FILES) {
             rc = widen_cookie_index(db);
+        }
+        if (rc == 0 && next == FEATURE_LEVEL_HISTORY) {
+            rc = add_history(db);
         }
     }
     if (rc == 0) {

@@ -88,6 +88,26 @@ static const char schema[] =
     " ctime = ?11, data_version = ?12, n_xattrs = ?13, parent = ?14," \
     " next_cookie = ?15, orphan = ?16, policy = ?17"
 
+#define SET_MARKS                                                    \
+    ", write_version = ?19, write_writer = ?20, write_before = ?21," \
+    " attr_version = ?22, attr_writer = ?23, attr_before = ?24"
+
+#define INSERT_EXTRA \
+    "INSERT INTO inode_extra(ino, version_offset, draft, annotation"
+
+#define FIND_GROWABLE                                                  \
+    "SELECT offset FROM extent WHERE ino = ?1 AND offset ="            \
+    " (SELECT max(offset) FROM extent WHERE ino = ?1 AND offset < ?2)" \
+    " AND offset + length = ?2 AND session = 0 AND serial = 0"         \
+    " AND length + ?3 <= 16384" /* META_INLINE_MAX */
+
+#define SPLIT_EXTENT(more)                                                  \
+    "INSERT INTO extent(ino, offset, length, session, serial,"              \
+    " object_offset, data" more ") SELECT ino, ?3, length - (?3 - offset)," \
+    " session, serial, object_offset + (?3 - offset),"                      \
+    " substr(data, ?3 - offset + 1)" more " FROM extent"                    \
+    " WHERE ino = ?1 AND offset = ?2"
+
 const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_BEGIN] = "BEGIN IMMEDIATE",
     [META_COMMIT] = "COMMIT",
@@ -107,9 +127,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         " (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17,"
         "?18)",
     [META_INODE_PUT] = UPDATE_INODE " WHERE ino = ?1",
-    [META_INODE_PUT_MARKED] = UPDATE_INODE
-    ", write_version = ?19, write_writer = ?20, write_before = ?21,"
-    " attr_version = ?22, attr_writer = ?23, attr_before = ?24 WHERE ino = ?1",
+    [META_INODE_PUT_MARKED] = UPDATE_INODE SET_MARKS " WHERE ino = ?1",
     [META_INODE_LEASE] = "UPDATE inode SET lease = ?2 WHERE ino = ?1",
     [META_INODE_END_LEASES] =
         "UPDATE inode SET lease = 0 WHERE lease = ?1 AND lease <> 0",
@@ -130,7 +148,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_XATTR_DELETE] = "DELETE FROM xattr WHERE ino = ?1 AND name = ?2",
     [META_XATTR_DELETE_ALL] = "DELETE FROM xattr WHERE ino = ?1",
     [META_EXTENT_BELOW] =
-        "SELECT offset, length, session, serial, object_offset FROM extent"
+        "SELECT offset, length, session, serial, object_offset, 0 FROM extent"
         " WHERE ino = ?1 AND offset < ?2 ORDER BY offset DESC",
     [META_EXTENT_FROM] =
         "SELECT offset, length, session, serial, object_offset, data"
@@ -141,21 +159,12 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXTENT_INSERT] =
         "INSERT INTO extent(ino, offset, length, session, serial,"
         " object_offset, data) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
-    [META_EXTENT_GROWABLE] =
-        "SELECT offset FROM extent WHERE ino = ?1 AND offset ="
-        " (SELECT max(offset) FROM extent WHERE ino = ?1 AND offset < ?2)"
-        " AND offset + length = ?2 AND session = 0 AND serial = 0"
-        " AND length + ?3 <= 16384", /* META_INLINE_MAX */
+    [META_EXTENT_GROWABLE] = FIND_GROWABLE,
     /* substr() of NULL is NULL: both kinds of extents go the same way. */
     [META_EXTENT_CUT] = "UPDATE extent SET length = ?3 - offset,"
                         " data = substr(data, 1, ?3 - offset)"
                         " WHERE ino = ?1 AND offset = ?2",
-    [META_EXTENT_SPLIT] =
-        "INSERT INTO extent(ino, offset, length, session, serial,"
-        " object_offset, data) SELECT ino, ?3, length - (?3 - offset),"
-        " session, serial, object_offset + (?3 - offset),"
-        " substr(data, ?3 - offset + 1) FROM extent"
-        " WHERE ino = ?1 AND offset = ?2",
+    [META_EXTENT_SPLIT] = SPLIT_EXTENT(""),
     [META_EXTENT_DELETE] =
         "DELETE FROM extent WHERE ino = ?1 AND offset >= ?2 AND offset < ?3",
     [META_OBJECT_GET] = "SELECT size, k, m, unit, live FROM object"
@@ -298,20 +307,21 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
                       " SET low = excluded.low",
     [META_EXTRA_GET] =
         "SELECT version_offset, draft FROM inode_extra WHERE ino = ?1",
-    [META_EXTRA_PUT] =
-        "INSERT INTO inode_extra VALUES (?1, ?2, ?3, x'')"
-        " ON CONFLICT (ino) DO UPDATE SET version_offset = ?2, draft = ?3",
+    [META_EXTRA_PUT] = INSERT_EXTRA
+    ") VALUES (?1, ?2, ?3, x'')"
+    " ON CONFLICT (ino) DO UPDATE SET version_offset = ?2, draft = ?3",
     [META_INODE_GET_ANNOTATED] =
         "SELECT length(annotation), inode.*"
         " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
     [META_EXTRA_IS_ANNOTATED] =
         "SELECT 1 WHERE ?2 ="
         " coalesce((SELECT annotation FROM inode_extra WHERE ino = ?1), x'')",
-    [META_EXTRA_ANNOTATE] = "INSERT INTO inode_extra VALUES (?1, 0, 0, ?2)"
-                            " ON CONFLICT (ino) DO UPDATE SET annotation = ?2",
-    [META_EXTRA_KEEP_VERSION] =
-        "INSERT INTO inode_extra VALUES (?1, ?2, 0, x'')"
-        " ON CONFLICT (ino) DO UPDATE SET version_offset = version_offset + ?2",
+    [META_EXTRA_ANNOTATE] =
+        INSERT_EXTRA ") VALUES (?1, 0, 0, ?2)"
+                     " ON CONFLICT (ino) DO UPDATE SET annotation = ?2",
+    [META_EXTRA_KEEP_VERSION] = INSERT_EXTRA
+    ") VALUES (?1, ?2, 0, x'')"
+    " ON CONFLICT (ino) DO UPDATE SET version_offset = version_offset + ?2",
     [META_EXTRA_CHANGE_DRAFT] =
         "UPDATE inode_extra SET draft = ?3 WHERE ino = ?1 AND draft = ?2",
     [META_EXTRA_DELETE] = "DELETE FROM inode_extra WHERE ino = ?1",
@@ -412,6 +422,61 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_RETENTION_DUE] = "SELECT ino FROM retention WHERE is_running"
                            " AND until_ms <= ?1 ORDER BY until_ms, ino",
 };
+
+/* An inode without a name keeps the epoch in which it lost the last one. */
+#define DATE_INODE \
+    ", born = iif(nlink = 0 AND ?3 = 0, born, ?30) WHERE ino = ?1"
+
+/* ?30 is META_EPOCH_PARAMETER. */
+static const char *const dated_texts[META_STATEMENTS] = {
+    [META_INODE_INSERT] =
+        "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS ", born) VALUES"
+        " (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17,?18,?30)",
+    [META_INODE_PUT] = UPDATE_INODE DATE_INODE,
+    [META_INODE_PUT_MARKED] = UPDATE_INODE SET_MARKS DATE_INODE,
+    [META_DENTRY_INSERT] =
+        "INSERT INTO dentry VALUES (?1, ?5, ?2, ?3, ?4, ?30)",
+    [META_DENTRY_PUT] = "UPDATE dentry SET ino = ?2, type = ?3, born = ?30"
+                        " WHERE parent = ?1 AND name = ?5 AND cookie = ?4",
+    [META_SYMLINK_INSERT] = "INSERT INTO symlink VALUES (?1, ?2, ?30)",
+    [META_XATTR_PUT] = "INSERT OR REPLACE INTO xattr VALUES (?1, ?2, ?3, ?30)",
+    [META_EXTENT_BELOW] =
+        "SELECT offset, length, session, serial, object_offset, born"
+        " FROM extent WHERE ino = ?1 AND offset < ?2 ORDER BY offset DESC",
+    [META_EXTENT_INSERT] =
+        "INSERT INTO extent VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?30)",
+    [META_EXTENT_GROWABLE] = FIND_GROWABLE " AND born = ?30",
+    [META_EXTENT_SPLIT] = SPLIT_EXTENT(", born"),
+    [META_EXTRA_PUT] =
+        "INSERT INTO inode_extra VALUES (?1, ?2, ?3, x'', ?30) ON CONFLICT"
+        " DO UPDATE SET version_offset = ?2, draft = ?3, born = ?30",
+    [META_EXTRA_ANNOTATE] =
+        "INSERT INTO inode_extra VALUES (?1, 0, 0, ?2, ?30) ON CONFLICT"
+        " DO UPDATE SET annotation = ?2, born = ?30",
+    [META_EXTRA_KEEP_VERSION] =
+        "INSERT INTO inode_extra VALUES (?1, ?2, 0, x'', ?30) ON CONFLICT"
+        " DO UPDATE SET version_offset = version_offset + ?2, born = ?30",
+    [META_CUT_INSERT] = "INSERT INTO cut VALUES (?1, ?2, ?3, ?30)",
+};
+
+int meta_schema_date(struct meta_db *db)
+{
+    int64_t epoch = (int64_t)meta_db_epoch(db);
+    int rc = 0;
+
+    memset(db->dated, 0, sizeof db->dated);
+    for (size_t i = 0; rc == 0 && epoch > 0 && i < META_STATEMENTS; i++) {
+        if (dated_texts[i] != NULL) {
+            rc = meta_sql_query(&db->writer, dated_texts[i], NULL, 0,
+                                &db->dated[i]);
+        }
+        if (sqlite3_bind_parameter_count(db->dated[i]) ==
+            META_EPOCH_PARAMETER) {
+            (void)sqlite3_bind_int64(db->dated[i], META_EPOCH_PARAMETER, epoch);
+        }
+    }
+    return rc;
+}
 
 /* The statement that makes the root directory, where it belongs. NULL when out
  * of memory. */

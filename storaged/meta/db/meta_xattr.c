@@ -44,13 +44,25 @@ int meta_xattr_find(struct meta_db *db,
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 
-static int delete_long_value(struct meta_db *db,
-                             uint64_t ino,
-                             const ProtobufCBinaryData *name)
+/* `name` NULL: all of the inode's. */
+static int keep(struct meta_db *db,
+                uint64_t ino,
+                const ProtobufCBinaryData *name)
 {
-    return has_long_values(db)
+    return history_keep(&db->history, HISTORY_XATTR,
+                        &(struct history_key){ .ino = ino, .name = name });
+}
+
+/* Prepare for replacing or deleting the row. */
+static int retire_value(struct meta_db *db,
+                        uint64_t ino,
+                        const ProtobufCBinaryData *name)
+{
+    int rc = keep(db, ino, name);
+
+    return rc == 0 && has_long_values(db)
                ? meta_sql_run(bind_key(db, META_XATTR_VALUE_DELETE, ino, name))
-               : 0;
+               : rc;
 }
 
 int meta_xattr_put(struct meta_db *db,
@@ -60,7 +72,7 @@ int meta_xattr_put(struct meta_db *db,
                    size_t size)
 {
     sqlite3_stmt *put = bind_key(db, META_XATTR_PUT, ino, name);
-    int rc = delete_long_value(db, ino, name);
+    int rc = retire_value(db, ino, name);
 
     if (rc == 0 && size > META_XATTR_IN_ROW_MAX && has_long_values(db)) {
         (void)sqlite3_bind_null(put, 3);
@@ -75,7 +87,7 @@ int meta_xattr_delete(struct meta_db *db,
                       uint64_t ino,
                       const ProtobufCBinaryData *name)
 {
-    int rc = delete_long_value(db, ino, name);
+    int rc = retire_value(db, ino, name);
 
     return rc != 0 ? rc
                    : meta_sql_run(bind_key(db, META_XATTR_DELETE, ino, name));
@@ -84,8 +96,11 @@ int meta_xattr_delete(struct meta_db *db,
 int meta_xattr_delete_all(struct meta_db *db, uint64_t ino)
 {
     const int64_t key[] = { (int64_t)ino };
-    int rc = meta_db_run(db, META_XATTR_DELETE_ALL, key, 1);
+    int rc = keep(db, ino, NULL);
 
+    if (rc == 0) {
+        rc = meta_db_run(db, META_XATTR_DELETE_ALL, key, 1);
+    }
     return rc != 0 || !has_long_values(db)
                ? rc
                : meta_db_run(db, META_XATTR_VALUE_DELETE_ALL, key, 1);

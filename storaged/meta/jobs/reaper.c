@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_cut.h"
 
@@ -23,12 +24,15 @@
 /* Time limit for the cuts in one step. */
 #define CUTS_MS 500
 
+/* Time limit for pruning the history in one step. */
+#define PRUNE_MS 500
+
 /* Time limit for expiring sessions in one step. */
 #define EXPIRE_MS 500
 
 /* A longer gap between steps means that the process or machine was stopped, or
  * that nothing could be committed, which also blocks heartbeats. */
-#define LATE_MS (REAPER_PERIOD_MS + REAP_MS + 2000)
+#define LATE_MS (REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000)
 
 struct reaper {
     struct reaper_config config;
@@ -265,6 +269,37 @@ static int reap_cuts(struct reaper *reaper)
     return rc == -ENOENT ? 0 : rc;
 }
 
+static int read_history(struct reaper *reaper,
+                        struct history_summary *ret_summary)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reaper->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_history_summary(reader, ret_summary);
+        shard_reader_release(reaper->config.shard, reader);
+    }
+    return rc;
+}
+
+/* Delete the rows that only deleted snapshots have seen. */
+static int prune(struct reaper *reaper)
+{
+    Gabion__ChangeHistory body = GABION__CHANGE_HISTORY__INIT;
+    int64_t end_ms = clock_mono_ms() + PRUNE_MS;
+    struct history_summary summary = { 0 };
+    int rc = 0;
+
+    body.action = GABION__HISTORY_ACTION__HISTORY_PRUNE;
+    while (rc == 0 && clock_mono_ms() < end_ms &&
+           !worker_is_stopping(&reaper->worker) &&
+           (rc = read_history(reaper, &summary)) == 0 && summary.is_pruning) {
+        rc = shard_run_op(reaper->config.shard, reaper->config.real_ns(),
+                          GABION__OP__BODY_CHANGE_HISTORY, &body);
+    }
+    return rc;
+}
+
 static int64_t reaper_step(void *context)
 {
     static struct log_limit limit;
@@ -287,6 +322,9 @@ static int64_t reaper_step(void *context)
     }
     if (rc == 0) {
         rc = reap_cuts(reaper);
+    }
+    if (rc == 0) {
+        rc = prune(reaper);
     }
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_allow(&limit, 60000, &dropped)) {

@@ -1,5 +1,6 @@
 /* The reaper expires sessions whose heartbeats have stopped, and frees unlinked
- * inodes (orphans) that no session needs any more.
+ * inodes (orphans) that no session needs any more. It also prunes the history
+ * of deleted snapshots.
  *
  * One thread, which works only while this replica is the leader. It scans the
  * orphans when woken, at most once per REAPER_PERIOD_MS, and checks the

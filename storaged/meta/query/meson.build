@@ -14,6 +14,7 @@ storaged_sources += files(
   'meta_read_shard.c',
   'meta_read_slots.c',
   'meta_read_txn.c',
+  'meta_read_view.c',
   'meta_read_whole.c',
   'meta_read_xattr.c',
   'meta_reader.c',

@@ -185,12 +185,14 @@ int meta_read_lookup(struct meta_reader *reader,
     }
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
-    rc = lookup_name(reader, request, &inode);
+    rc =
+        request->snapshot == 0 ? lookup_name(reader, request, &inode) : -ENOENT;
     if (rc == 0 && meta_reader_saw_no_locks(reader, epoch)) {
         rc = set_found(reader, &reply->attr, &inode, request->session);
     } else if (rc == 0 || rc == -ENOENT) {
-        rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
-                             request, reply);
+        rc =
+            meta_reader_run_in(reader, request->snapshot, lookup_in_transaction,
+                               check_lookup, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
@@ -285,10 +287,13 @@ int meta_read_attr(struct meta_reader *reader,
     }
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
-    rc = meta_reader_inode(reader, request->ino, &inode);
+    rc = request->snapshot == 0
+             ? meta_reader_inode(reader, request->ino, &inode)
+             : -ENOENT;
     if (rc == -ENOENT ||
         (rc == 0 && !meta_reader_saw_no_locks(reader, epoch))) {
-        rc = meta_reader_run(reader, fill_attr, check_attr, request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_attr,
+                                check_attr, request, reply);
     } else if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);
         if (rc == 0) {
@@ -296,7 +301,8 @@ int meta_read_attr(struct meta_reader *reader,
         }
     }
     if (rc == 0 && request->n_also > 0) {
-        rc = meta_reader_run(reader, fill_also, check_also, request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_also,
+                                check_also, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
@@ -414,7 +420,8 @@ int meta_read_dir(struct meta_reader *reader,
     }
     gabion__read_dir_reply__init(reply);
     if (request->limit > 0 && request->limit <= READ_DIR_MAX) {
-        rc = meta_reader_run(reader, fill_dir, check_dir, request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_dir, check_dir,
+                                request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
@@ -463,7 +470,8 @@ int meta_read_link(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__read_link_reply__init(reply);
-    rc = meta_reader_run(reader, fill_link, check_link, request, reply);
+    rc = meta_reader_run_in(reader, request->snapshot, fill_link, check_link,
+                            request, reply);
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
@@ -723,7 +731,8 @@ static int read_layout(struct meta_reader *reader,
     }
     gabion__get_layout_reply__init(reply);
     if (request->limit > 0 && request->limit <= LAYOUT_MAX) {
-        rc = meta_reader_run(reader, fill_layout, check_layout, request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_layout,
+                                check_layout, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
@@ -731,7 +740,7 @@ static int read_layout(struct meta_reader *reader,
 /* Add the layout of another file, if it is short and readable. Returns its size
  * in bytes. */
 static size_t add_also(struct meta_reader *reader,
-                       uint64_t session,
+                       const Gabion__GetLayoutRequest *first,
                        uint64_t ino,
                        Gabion__GetLayoutReply *reply)
 {
@@ -741,7 +750,8 @@ static size_t add_also(struct meta_reader *reader,
 
     request.ino = ino;
     request.limit = ALSO_EXTENTS_MAX;
-    request.session = session;
+    request.session = first->session;
+    request.snapshot = first->snapshot;
     if (read_layout(reader, &request, &other) != 0) {
         return 0;
     }
@@ -774,7 +784,7 @@ int meta_read_layout(struct meta_reader *reader,
     for (size_t i = 0;
          reply->also != NULL && i < request->n_also && size < LAYOUT_INLINE_MAX;
          i++) {
-        size += add_also(reader, request->session, request->also[i], reply);
+        size += add_also(reader, request, request->also[i], reply);
     }
     *ret_reply = reply;
     return 0;

@@ -97,3 +97,14 @@ MUST_CHECK int meta_read_sessions(struct meta_reader *reader,
 MUST_CHECK int meta_read_lock_count(struct meta_reader *reader,
                                     uint64_t session,
                                     uint64_t *ret_n);
+
+struct history_summary;
+
+/* Serve a ReadHistory. */
+MUST_CHECK int meta_read_history(struct meta_reader *reader,
+                                 const Gabion__ReadHistoryRequest *request,
+                                 Gabion__ReadHistoryReply **ret_reply);
+
+/* The summary (history_report.h) is all 0 below FEATURE_LEVEL_HISTORY. */
+MUST_CHECK int meta_read_history_summary(struct meta_reader *reader,
+                                         struct history_summary *ret_summary);

@@ -240,30 +240,37 @@ static int look_through_names(sqlite3_stmt *rows,
     return rc;
 }
 
+static int fill_names(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__FindNamesRequest *request = request_ptr;
+    Gabion__FindNamesReply *reply = reply_ptr;
+    sqlite3_stmt *rows = meta_reader_statement(
+        reader, READ_ALL_NAMES, (int64_t[]){ (int64_t)request->parent }, 1);
+    int rc;
+
+    meta_sql_bind_bytes(rows, 2, request->name.data, request->name.len);
+    rc = look_through_names(rows, request, reply);
+    (void)sqlite3_reset(rows);
+    reply->end = rc == -ENOENT;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int meta_read_find_names(struct meta_reader *reader,
                          const Gabion__FindNamesRequest *request,
                          Gabion__FindNamesReply **ret_reply)
 {
     Gabion__FindNamesReply *reply = malloc(sizeof *reply);
-    sqlite3_stmt *rows;
     int rc;
 
     if (reply == NULL) {
         return -ENOMEM;
     }
     gabion__find_names_reply__init(reply);
-    rows = meta_reader_statement(reader, READ_ALL_NAMES,
-                                 (int64_t[]){ (int64_t)request->parent }, 1);
-    meta_sql_bind_bytes(rows, 2, request->name.data, request->name.len);
-    rc = look_through_names(rows, request, reply);
-    (void)sqlite3_reset(rows);
-    reply->end = rc == -ENOENT;
-    if (rc != 0 && rc != -ENOENT) {
-        gabion__find_names_reply__free_unpacked(reply, NULL);
-        return rc;
-    }
-    *ret_reply = reply;
-    return 0;
+    rc = meta_reader_run_in(reader, request->snapshot, fill_names, NULL,
+                            request, reply);
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* ------------------------------------------------------------- directories */

@@ -6,6 +6,7 @@
  * the read cannot have conflicted with one. */
 #pragma once
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -98,13 +99,47 @@ struct meta_reader {
     /* In that snapshot, inode_extra has no rows in this range of inodes. */
     int64_t plain_first;
     int64_t plain_end;
+    /* Set by meta_reader_view(). */
+    uint64_t snapshot;                       /* 0: the live rows are read */
+    uint64_t realms[OBJECT_REALMS_MAX / 64]; /* a bit for each that it covers */
+    sqlite3_stmt *views[READ_STATEMENTS];    /* borrowed from `sql`, or NULL */
 };
 
-/* Whether the shard serves the inode's slot. Only in meta_reader_run(). */
+/* The parameter of the `views` that has the snapshot. */
+#define READ_SNAPSHOT_PARAMETER 9
+
+/* Read files and directories as of a snapshot, or with 0 as they are now, until
+ * meta_reader_run() ends. Errors: -ESTALE the shard does not list the snapshot;
+ * those of SQLite */
+MUST_CHECK int meta_reader_view(struct meta_reader *reader, uint64_t snapshot);
+
+/* Whether the inode's realm is in the view. */
+static inline bool meta_reader_covers(const struct meta_reader *reader,
+                                      uint64_t ino)
+{
+    uint32_t realm = ino_realm(ino);
+
+    return reader->snapshot == 0 ||
+           (reader->realms[realm / 64] >> realm % 64 & 1) != 0;
+}
+
+/* Check that the inode can be read here. Only in meta_reader_run(). Errors:
+ * -EXDEV it is not in the view; those of meta_slots_check() */
+static inline int meta_reader_check_home(const struct meta_reader *reader,
+                                         uint64_t ino)
+{
+    return meta_reader_covers(reader, ino)
+               ? meta_slots_check(&reader->slots, ino)
+               : -EXDEV;
+}
+
+/* Whether the shard serves the inode in this view. Only in meta_reader_run().
+ */
 static inline bool meta_reader_owns(const struct meta_reader *reader,
                                     uint64_t ino)
 {
-    return meta_slots_serve(&reader->slots, ino);
+    return meta_slots_serve(&reader->slots, ino) &&
+           meta_reader_covers(reader, ino);
 }
 
 /* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
@@ -180,6 +215,15 @@ MUST_CHECK int meta_reader_run(struct meta_reader *reader,
                                reader_body check,
                                const void *request,
                                void *reply);
+
+/* Like meta_reader_run(), in the view of `snapshot`. No lock affects a
+ * snapshot, so `check` runs only if that is 0. */
+MUST_CHECK int meta_reader_run_in(struct meta_reader *reader,
+                                  uint64_t snapshot,
+                                  reader_body body,
+                                  reader_body check,
+                                  const void *request,
+                                  void *reply);
 
 /* Check for a lock with one of the READ_LOCK_* statements; `name` is for
  * READ_LOCK_NAME. Errors: -EINPROGRESS a lock exists; those of SQLite */

@@ -6,6 +6,7 @@
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -68,6 +69,12 @@ int meta_read_stats(struct meta_reader *reader,
     }
     if (rc == 0) {
         rc = meta_read_hold_stats(reader, reply);
+    }
+    if (rc == 0) {
+        struct history_summary history;
+
+        rc = meta_read_history_summary(reader, &history);
+        reply->snapshot_size = history.size;
     }
     if (rc != 0) {
         gabion__shard_stats_reply__free_unpacked(reply, NULL);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
@@ -32,6 +33,18 @@ static int add_expired(void *chunk_ptr, uint64_t id, uint64_t next_orphan)
     return 0;
 }
 
+static int add_history(struct meta_reader *reader, Gabion__SlotChunk *chunk)
+{
+    struct history_summary summary;
+    int rc = meta_read_history_summary(reader, &summary);
+
+    chunk->epoch = summary.epoch;
+    return rc != 0 || summary.epoch == 0
+               ? rc
+               : history_report_list(&reader->sql, &chunk->snapshot,
+                                     &chunk->n_snapshot);
+}
+
 /* Make the chunk the last one, unless a transaction may still change the
  * frozen slots. */
 static int end_chunks(struct meta_reader *reader,
@@ -52,6 +65,9 @@ static int end_chunks(struct meta_reader *reader,
     chunk->next_sequence = (uint64_t)next_sequence;
     if (rc == 0) {
         rc = meta_read_sessions(reader, &chunk->session, &chunk->n_session);
+    }
+    if (rc == 0) {
+        rc = add_history(reader, chunk);
     }
     return rc != 0 ? rc : meta_read_expired(reader, add_expired, chunk);
 }

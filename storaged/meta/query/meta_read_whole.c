@@ -135,7 +135,7 @@ static int inspect_inode(struct meta_reader *reader,
     sqlite3_stmt *row = meta_reader_statement(reader, READ_INFO,
                                               (int64_t[]){ (int64_t)ino }, 1);
     struct meta_inode inode;
-    int rc = meta_slots_check(&reader->slots, ino);
+    int rc = meta_reader_check_home(reader, ino);
 
     if (rc == 0) {
         rc = meta_sql_row(row);
@@ -289,8 +289,8 @@ int meta_read_inspect(struct meta_reader *reader,
     gabion__inspect_reply__init(reply);
     rc = meta_reader_prepare_whole(reader);
     if (rc == 0) {
-        rc = meta_reader_run(reader, fill_inspect, check_inspect, request,
-                             reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_inspect,
+                                check_inspect, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
@@ -421,7 +421,8 @@ int meta_read_list_by_name(struct meta_reader *reader,
     gabion__list_by_name_reply__init(reply);
     rc = meta_reader_prepare_whole(reader);
     if (rc == 0) {
-        rc = meta_reader_run(reader, fill_list, check_list, request, reply);
+        rc = meta_reader_run_in(reader, request->snapshot, fill_list,
+                                check_list, request, reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

@@ -141,7 +141,7 @@ static int fill_all(struct meta_reader *reader,
 
 /* Add all xattrs of an inode, if they are small and readable. */
 static void add_also(struct meta_reader *reader,
-                     uint64_t session,
+                     const Gabion__GetXattrRequest *first,
                      uint64_t ino,
                      Gabion__GetXattrReply *reply)
 {
@@ -154,8 +154,10 @@ static void add_also(struct meta_reader *reader,
     gabion__inode_xattrs__init(all);
     all->ino = ino;
     request.ino = ino;
-    request.session = session;
-    if (meta_reader_run(reader, fill_all, check_xattr, &request, all) == 0) {
+    request.session = first->session;
+    request.snapshot = first->snapshot;
+    if (meta_reader_run_in(reader, request.snapshot, fill_all, check_xattr,
+                           &request, all) == 0) {
         reply->also[reply->n_also++] = all;
     } else {
         gabion__inode_xattrs__free_unpacked(all, NULL);
@@ -174,12 +176,13 @@ int meta_read_xattr(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__get_xattr_reply__init(reply);
-    rc = meta_reader_run(reader, fill_xattr, check_xattr, request, reply);
+    rc = meta_reader_run_in(reader, request->snapshot, fill_xattr, check_xattr,
+                            request, reply);
     if (rc == 0 && request->n_also > 0) {
         reply->also = calloc(request->n_also, sizeof(Gabion__InodeXattrs *));
     }
     for (size_t i = 0; reply->also != NULL && i < request->n_also; i++) {
-        add_also(reader, request->session, request->also[i], reply);
+        add_also(reader, request, request->also[i], reply);
     }
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

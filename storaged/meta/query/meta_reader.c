@@ -268,6 +268,11 @@ sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
 {
     sqlite3_stmt *found = reader->sql.statements[which];
 
+    if (reader->snapshot != 0 && reader->views[which] != NULL) {
+        found = reader->views[which];
+        (void)sqlite3_bind_int64(found, READ_SNAPSHOT_PARAMETER,
+                                 (int64_t)reader->snapshot);
+    }
     meta_sql_bind(found, values, n);
     return found;
 }
@@ -294,7 +299,7 @@ int meta_reader_inode(struct meta_reader *reader,
 {
     sqlite3_stmt *row = meta_reader_statement(reader, READ_INODE,
                                               (int64_t[]){ (int64_t)ino }, 1);
-    int rc = reader->is_running ? meta_slots_check(&reader->slots, ino) : 0;
+    int rc = reader->is_running ? meta_reader_check_home(reader, ino) : 0;
 
     if (rc == 0) {
         rc = meta_sql_row(row);
@@ -317,6 +322,7 @@ static int has_annotation(struct meta_reader *reader,
 
     *ret_has = false;
     if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_SHARED_OBJECTS ||
+        !meta_reader_covers(reader, ino) ||
         (reader->is_running && key >= reader->plain_first &&
          key < reader->plain_end)) {
         return 0;
@@ -414,6 +420,16 @@ int meta_reader_run(struct meta_reader *reader,
                     const void *request,
                     void *reply)
 {
+    return meta_reader_run_in(reader, 0, body, check, request, reply);
+}
+
+int meta_reader_run_in(struct meta_reader *reader,
+                       uint64_t snapshot,
+                       reader_body body,
+                       reader_body check,
+                       const void *request,
+                       void *reply)
+{
     uint64_t epoch = meta_reader_epoch(reader);
     int rc = meta_sql_run(reader->sql.statements[READ_BEGIN]);
     int end_rc;
@@ -425,11 +441,15 @@ int meta_reader_run(struct meta_reader *reader,
                          &reader->slots);
     if (rc == 0) {
         reader->is_running = true;
-        reader->plain_end = reader->plain_first;
-        rc = body(reader, request, reply);
+        rc = meta_reader_view(reader, snapshot);
+        if (rc == 0) {
+            rc = body(reader, request, reply);
+        }
+        reader->snapshot = 0;
         reader->is_running = false;
     }
-    if (check != NULL && !meta_reader_saw_no_locks(reader, epoch)) {
+    if (check != NULL && snapshot == 0 &&
+        !meta_reader_saw_no_locks(reader, epoch)) {
         int check_rc = check(reader, request, reply);
 
         rc = check_rc != 0 ? check_rc : rc;

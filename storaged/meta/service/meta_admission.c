@@ -17,6 +17,9 @@
 #define OP_BYTES     8192u
 #define EXTENT_BYTES 128u
 
+/* Estimated disk space for the rows that snapshots keep of one change. */
+#define HISTORY_BYTES 1024u
+
 struct meta_admission {
     struct meta_admission_config config; /* without its path */
     struct space space;                  /* owns its descriptor */
@@ -88,6 +91,45 @@ static uint64_t room_for(const Gabion__Op *op)
     }
 }
 
+/* Whether the op changes rows, although room_for() may count nothing for it. */
+static bool adds_history(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_UNLINK:
+    case GABION__OP__BODY_REMOVE:
+    case GABION__OP__BODY_RENAME:
+    case GABION__OP__BODY_SET_ATTR:
+    case GABION__OP__BODY_REMOVE_XATTR:
+    case GABION__OP__BODY_COMMIT_WRITES:
+    case GABION__OP__BODY_ALLOCATE:
+    case GABION__OP__BODY_ANNOTATE:
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* While snapshots exist, even removals grow the database. They may use a part
+ * of the reserve. The rest remains for deleting a snapshot, which needs no
+ * admission. */
+static int take_history(struct meta_admission *admission,
+                        const Gabion__SubmitRequest *request)
+{
+    const struct meta_db *db = shard_hold(admission->config.shard);
+    bool has_snapshots = db != NULL && meta_db_has_snapshots(db);
+    uint64_t bytes = 0;
+
+    if (db != NULL) {
+        shard_release(admission->config.shard);
+    }
+    for (size_t i = 0; has_snapshots && i < request->n_op; i++) {
+        if (!request->op[i]->is_granted && adds_history(request->op[i])) {
+            bytes += HISTORY_BYTES;
+        }
+    }
+    return bytes > 0 ? space_take(&admission->space, bytes, true) : 0;
+}
+
 /* Granted ops may use the reserve. A confined client is not trusted to stay
  * within its grant, so it may use only a part. */
 static int take_granted(struct space *space, uint64_t session, uint64_t bytes)
@@ -116,6 +158,9 @@ int meta_admission_take(struct meta_admission *admission,
             room_for(request->op[i]);
     }
     rc = bytes > 0 ? space_take(&admission->space, bytes, false) : 0;
+    if (rc == 0) {
+        rc = take_history(admission, request);
+    }
     if (rc == 0 && granted > 0) {
         rc = take_granted(&admission->space, request->op[0]->session, granted);
     }

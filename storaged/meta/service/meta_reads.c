@@ -38,6 +38,7 @@ union reply {
     Gabion__ListObjectsReply *objects;
     Gabion__FindExtentsReply *extents;
     Gabion__FindNamesReply *names;
+    Gabion__ReadHistoryReply *history;
 };
 
 /* Validate a request and read its reply, which is allocated on the heap.
@@ -248,6 +249,13 @@ static int find_names(struct meta_reader *reader,
                    : meta_read_find_names(reader, request, &ret_reply->names);
 }
 
+static int read_history(struct meta_reader *reader,
+                        const void *message,
+                        union reply *ret_reply)
+{
+    return meta_read_history(reader, message, &ret_reply->history);
+}
+
 /* When out of memory the list stays empty, as for an unknown membership. */
 static void add_members(const struct raft_members *members,
                         Gabion__ShardStatsReply *reply)
@@ -325,6 +333,9 @@ static const struct call calls[META_READS_METHODS] = {
     { { "/gabion.Meta/FindNames", &gabion__find_names_request__descriptor,
         &gabion__find_names_reply__descriptor },
       find_names },
+    { { "/gabion.Meta/ReadHistory", &gabion__read_history_request__descriptor,
+        &gabion__read_history_reply__descriptor },
+      read_history },
     { { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
         &gabion__shard_stats_reply__descriptor },
       NULL },

@@ -4,6 +4,7 @@
  * the reply to the client. */
 #include "storaged/meta/session/lease_rules.h"
 
+#include <string.h>
 #include <sys/stat.h>
 
 #include "common/object_id.h"
@@ -228,6 +229,21 @@ static uint64_t after_list(struct shared_leases *shared_leases,
     return request->session;
 }
 
+/* A snapshot never changes, so reading one involves no lease. */
+static bool reads_snapshot(const ProtobufCMessage *request)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
+                                                        "snapshot");
+    uint64_t snapshot = 0;
+
+    if (field != NULL && field->type == PROTOBUF_C_TYPE_UINT64) {
+        memcpy(&snapshot, (const char *)request + field->offset,
+               sizeof snapshot);
+    }
+    return snapshot != 0;
+}
+
 uint64_t lease_rules_read(struct shared_leases *shared_leases,
                           uint64_t commit_seq,
                           const ProtobufCMessage *request,
@@ -236,6 +252,9 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
     const ProtobufCMessageDescriptor *type = request->descriptor;
     const Gabion__GetLayoutRequest *layout = (const void *)request;
 
+    if (reads_snapshot(request)) {
+        return 0;
+    }
     if (type == &gabion__lookup_request__descriptor) {
         return after_lookup(shared_leases, commit_seq, (const void *)request,
                             (void *)reply);

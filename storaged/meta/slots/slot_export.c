@@ -13,6 +13,12 @@
  * times among them is sent once. */
 #define CHANGES_PER_ROW 8
 
+/* The keys of the ?2 changes after ?1, each with the last of its numbers. */
+#define CHANGES(key)                                         \
+    "SELECT max(number), tbl, ino, " key " FROM slot_change" \
+    " WHERE number > ?1 AND number <= ?1 + ?2"               \
+    " GROUP BY tbl, ino, " key " ORDER BY 1"
+
 /* A chunk being read. */
 struct reading {
     struct slot_tables tables;
@@ -72,15 +78,18 @@ static int add_row(struct reading *reading,
                    enum slot_table table,
                    sqlite3_stmt *result)
 {
+    int shift = slot_table_extent_shift(table);
     struct object_id id;
     int rc = add_columns(reading, table, result, 0,
                          (size_t)sqlite3_column_count(result));
 
-    if (rc != 0 || table != SLOT_TABLE_EXTENT) {
+    if (rc != 0 || shift < 0) {
         return rc;
     }
-    id.session = (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SESSION);
-    id.serial = (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SERIAL);
+    id.session =
+        (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SESSION + shift);
+    id.serial =
+        (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SERIAL + shift);
     return id.session != 0 ? meta_object_tally_add(&reading->objects, &id, 0)
                            : 0;
 }
@@ -120,7 +129,8 @@ static int scan_slot(struct reading *reading,
         return rc == -EAGAIN ? 0 : rc;
     }
     meta_sql_bind(
-        rows, (int64_t[]){ (int64_t)ino_make(slot, 0), -1, (int64_t)last }, 3);
+        rows, (int64_t[]){ (int64_t)ino_make(slot, 0), -1, -1, (int64_t)last },
+        4);
     if (after != NULL) {
         slot_row_bind(rows, after, slot_table_key_size(reading->table));
     }
@@ -194,12 +204,14 @@ static int add_changes(struct reading *reading)
     Gabion__SlotCursor *next = reading->chunk->next;
     sqlite3_stmt *changes = NULL;
     int64_t last = 0;
-    int rc = prepare(reading,
-                     "SELECT max(number), tbl, ino, key FROM slot_change"
-                     " WHERE number > ?1 AND number <= ?1 + ?2"
-                     " GROUP BY tbl, ino, key ORDER BY 1",
-                     &changes);
+    bool has_third = false;
+    int rc = slot_tables_log_has_third(reading->tables.sql, &has_third);
 
+    if (rc == 0) {
+        rc =
+            prepare(reading, has_third ? CHANGES("key, third") : CHANGES("key"),
+                    &changes);
+    }
     if (rc == 0) {
         meta_sql_bind(
             changes,

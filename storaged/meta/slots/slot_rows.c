@@ -15,7 +15,7 @@
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
 
-#define COLUMNS_MAX (SLOT_COLUMN_SERIAL + 1)
+#define COLUMNS_MAX (SLOT_COLUMN_SERIAL + 2) /* with `died` */
 
 static struct object_id object_of(const int64_t columns[])
 {
@@ -29,11 +29,13 @@ static int count_row(struct meta_db *db,
                      const int64_t columns[],
                      int sign)
 {
-    if (table == SLOT_TABLE_EXTENT && columns[SLOT_COLUMN_SESSION] != 0) {
-        const struct object_id id = object_of(columns);
+    int shift = slot_table_extent_shift(table);
 
-        return meta_object_tally_add(&db->tally, &id,
-                                     sign * columns[SLOT_COLUMN_LENGTH]);
+    if (shift >= 0 && columns[SLOT_COLUMN_SESSION + shift] != 0) {
+        const struct object_id id = object_of(columns + shift);
+
+        return meta_object_tally_add(
+            &db->tally, &id, sign * columns[SLOT_COLUMN_LENGTH + shift]);
     }
     if (table == SLOT_TABLE_REWRITE &&
         (uint64_t)columns[SLOT_COLUMN_MARK] >= db->counters.next_mark) {
@@ -80,11 +82,12 @@ static int check_live(struct meta_db *db, const Gabion__SlotRow *row)
 {
     struct object_id id;
     uint64_t size;
+    int shift = slot_table_extent_shift(row->table);
 
-    if (row->table != SLOT_TABLE_EXTENT) {
+    if (shift < 0) {
         return 0;
     }
-    id = object_of(row->integer);
+    id = object_of(row->integer + shift);
     return id.session != 0 && object_id_shard(&id) == db->id.shard
                ? meta_object_live_size(db, &id, &size)
                : 0;
@@ -116,6 +119,8 @@ static size_t n_counted(const Gabion__SlotRow *row)
     }
     switch (row->table) {
     case SLOT_TABLE_EXTENT:
+        return COLUMNS_MAX - 1;
+    case SLOT_TABLE_OLD_EXTENT:
         return COLUMNS_MAX;
     case SLOT_TABLE_INODE:
     case SLOT_TABLE_REWRITE:
@@ -123,6 +128,23 @@ static size_t n_counted(const Gabion__SlotRow *row)
     default:
         return 1;
     }
+}
+
+/* Whether the row has the columns of feature level 2, without `born` and change
+ * marks. Its source has not migrated yet. */
+static bool is_of_level_2(const Gabion__SlotRow *row)
+{
+    static const size_t n_columns[SLOT_TABLES] = {
+        [SLOT_TABLE_INODE] = META_INODE_N_COLUMNS,
+        [SLOT_TABLE_DENTRY] = 5,
+        [SLOT_TABLE_EXTENT] = 7,
+        [SLOT_TABLE_CUT] = 3,
+        [SLOT_TABLE_SYMLINK] = 2,
+        [SLOT_TABLE_XATTR] = 3,
+        [SLOT_TABLE_INODE_EXTRA] = 4,
+    };
+
+    return !row->is_removal && strlen(row->types) == n_columns[row->table];
 }
 
 /* Check that the row fits its table and belongs to the slots. Errors:
@@ -142,12 +164,9 @@ static int check_row(struct slot_tables *tables,
     rc = slot_tables_get(tables, row->table,
                          row->is_removal ? SLOT_DELETE : SLOT_INSERT,
                          &statement);
-    if (row->table == SLOT_TABLE_INODE && !row->is_removal &&
-        strlen(row->types) == META_INODE_N_COLUMNS) {
-        return rc; /* the source has no change marks yet */
-    }
-    return rc == 0 && strlen(row->types) !=
-                          (size_t)sqlite3_bind_parameter_count(statement)
+    return rc == 0 && !is_of_level_2(row) &&
+                   strlen(row->types) !=
+                       (size_t)sqlite3_bind_parameter_count(statement)
                ? -EINVAL
                : rc;
 }

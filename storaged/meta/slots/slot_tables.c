@@ -12,23 +12,47 @@ static const struct table {
     const char *ino;     /* the column with the inode number */
     const char *key;     /* the second column of the key, or NULL */
     const char *leading; /* the key, and what enum slot_column refers to */
+    const char *third;   /* of the key, or NULL; never updated */
 } all_tables[SLOT_TABLES] = {
-    [SLOT_TABLE_INODE] = { "inode", "ino", NULL, "ino,orphan" },
-    [SLOT_TABLE_DENTRY] = { "dentry", "parent", "name", "parent,name" },
+    [SLOT_TABLE_INODE] = { "inode", "ino", NULL, "ino,orphan", NULL },
+    [SLOT_TABLE_DENTRY] = { "dentry", "parent", "name", "parent,name", NULL },
     [SLOT_TABLE_EXTENT] = { "extent", "ino", "offset",
-                            "ino,offset,length,session,serial" },
-    [SLOT_TABLE_INLINE_DATA] = { "inline_data", "ino", "offset", "ino,offset" },
-    [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end" },
-    [SLOT_TABLE_SYMLINK] = { "symlink", "ino", NULL, "ino" },
-    [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name" },
-    [SLOT_TABLE_XATTR_VALUE] = { "xattr_value", "ino", "name", "ino,name" },
-    [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", NULL, "ino" },
-    [SLOT_TABLE_REWRITE] = { "rewrite", "ino", NULL, "ino,mark" },
+                            "ino,offset,length,session,serial", NULL },
+    [SLOT_TABLE_INLINE_DATA] = { "inline_data", "ino", "offset", "ino,offset",
+                                 NULL },
+    [SLOT_TABLE_CUT] = { "cut", "ino", "end", "ino,end", NULL },
+    [SLOT_TABLE_SYMLINK] = { "symlink", "ino", NULL, "ino", NULL },
+    [SLOT_TABLE_XATTR] = { "xattr", "ino", "name", "ino,name", NULL },
+    [SLOT_TABLE_XATTR_VALUE] = { "xattr_value", "ino", "name", "ino,name",
+                                 NULL },
+    [SLOT_TABLE_INODE_EXTRA] = { "inode_extra", "ino", NULL, "ino", NULL },
+    [SLOT_TABLE_REWRITE] = { "rewrite", "ino", NULL, "ino,mark", NULL },
     [SLOT_TABLE_REWRITE_REGION] = { "rewrite_region", "ino", "number",
-                                    "ino,number" },
-    [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", NULL, "ino" },
-    [SLOT_TABLE_RETENTION] = { "retention", "ino", NULL, "ino" },
+                                    "ino,number", NULL },
+    [SLOT_TABLE_FILE_LOCK] = { "file_lock", "ino", NULL, "ino", NULL },
+    [SLOT_TABLE_RETENTION] = { "retention", "ino", NULL, "ino", NULL },
+    [SLOT_TABLE_OLD_INODE] = { "old_inode", "ino", "died", "ino,died", NULL },
+    [SLOT_TABLE_OLD_DENTRY] = { "old_dentry", "parent", "name",
+                                "parent,name,died", "died" },
+    [SLOT_TABLE_OLD_EXTENT] = { "old_extent", "ino", "offset",
+                                "ino,offset,died,length,session,serial",
+                                "died" },
+    [SLOT_TABLE_OLD_CUT] = { "old_cut", "ino", "end", "ino,end,died", "died" },
+    [SLOT_TABLE_OLD_SYMLINK] = { "old_symlink", "ino", "died", "ino,died",
+                                 NULL },
+    [SLOT_TABLE_OLD_XATTR] = { "old_xattr", "ino", "name", "ino,name,died",
+                               "died" },
+    [SLOT_TABLE_OLD_INODE_EXTRA] = { "old_inode_extra", "ino", "died",
+                                     "ino,died", NULL },
 };
+
+int slot_table_extent_shift(enum slot_table table)
+{
+    if (table == SLOT_TABLE_OLD_EXTENT) {
+        return 1;
+    }
+    return table == SLOT_TABLE_EXTENT ? 0 : -1;
+}
 
 const char *slot_table_name(enum slot_table table)
 {
@@ -37,6 +61,9 @@ const char *slot_table_name(enum slot_table table)
 
 size_t slot_table_key_size(enum slot_table table)
 {
+    if (all_tables[table].third != NULL) {
+        return 3;
+    }
     return all_tables[table].key != NULL ? 2 : 1;
 }
 
@@ -117,13 +144,20 @@ static void append_match(const struct table *table, sqlite3_str *text)
     if (table->key != NULL) {
         sqlite3_str_appendf(text, " AND %s = ?2", table->key);
     }
+    if (table->third != NULL) {
+        sqlite3_str_appendf(text, " AND %s = ?3", table->third);
+    }
 }
 
 static void append_range(const struct table *table, sqlite3_str *text)
 {
-    sqlite3_str_appendf(text, " FROM %s WHERE %s <= ?3 AND ", table->name,
+    sqlite3_str_appendf(text, " FROM %s WHERE %s <= ?4 AND ", table->name,
                         table->ino);
-    if (table->key != NULL) {
+    if (table->third != NULL) {
+        sqlite3_str_appendf(text,
+                            "(%s, %s, %s) > (?1, ?2, ?3) ORDER BY 1, 2, 3",
+                            table->ino, table->key, table->third);
+    } else if (table->key != NULL) {
         sqlite3_str_appendf(text, "(%s, %s) > (?1, ?2) ORDER BY 1, 2",
                             table->ino, table->key);
     } else {
@@ -340,23 +374,47 @@ static void append_trigger(sqlite3_str *text,
                             table->ino, key, table->ino, key);
     }
     sqlite3_str_appendf(text,
-                        " BEGIN INSERT INTO slot_change(tbl, ino, key)"
-                        " VALUES (%u, %s.%s, %s.%s); END;",
-                        table_index, row, table->ino, row, key);
+                        " BEGIN INSERT INTO slot_change(tbl, ino, key%s)"
+                        " VALUES (%u, %s.%s, %s.%s",
+                        table->third != NULL ? ", third" : "", table_index, row,
+                        table->ino, row, key);
+    if (table->third != NULL) {
+        sqlite3_str_appendf(text, ", %s.%s", row, table->third);
+    }
+    sqlite3_str_appendall(text, "); END;");
+}
+
+int slot_tables_log_has_third(struct meta_sql *sql, bool *ret_has)
+{
+    int64_t n = 0;
+    int rc = meta_sql_integer(
+        sql,
+        "SELECT count(*) FROM pragma_table_info('slot_change') WHERE name = "
+        "'third'",
+        &n);
+
+    *ret_has = n != 0;
+    return rc;
 }
 
 int slot_tables_log_changes(struct meta_sql *sql, const struct slot_set *slots)
 {
     sqlite3_str *text = sqlite3_str_new(NULL);
+    bool has_third = false;
+    int log_rc = slot_tables_log_has_third(sql, &has_third);
 
     sqlite3_str_appendall(text, "CREATE TABLE IF NOT EXISTS slot_change("
                                 "number INTEGER PRIMARY KEY, tbl, ino, key);");
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
-        int rc = check_exists(sql, i);
+        int rc = log_rc != 0 ? log_rc : check_exists(sql, i);
 
         if (rc != 0 && rc != -EAGAIN) {
             sqlite3_free(sqlite3_str_finish(text));
             return rc;
+        }
+        if (rc == 0 && all_tables[i].third != NULL && !has_third) {
+            sqlite3_str_appendall(text, "ALTER TABLE slot_change ADD third;");
+            has_third = true;
         }
         for (unsigned j = 0; rc == 0 && j < N_TRIGGERS; j++) {
             append_trigger(text, i, j, slots);

@@ -35,6 +35,13 @@ enum slot_table {
     SLOT_TABLE_REWRITE_REGION,
     SLOT_TABLE_FILE_LOCK,
     SLOT_TABLE_RETENTION,
+    SLOT_TABLE_OLD_INODE,
+    SLOT_TABLE_OLD_DENTRY,
+    SLOT_TABLE_OLD_EXTENT,
+    SLOT_TABLE_OLD_CUT,
+    SLOT_TABLE_OLD_SYMLINK,
+    SLOT_TABLE_OLD_XATTR,
+    SLOT_TABLE_OLD_INODE_EXTRA,
     SLOT_TABLES
 };
 
@@ -47,21 +54,26 @@ enum slot_table {
 uint32_t slot_table_to_cursor(uint32_t table);
 uint32_t slot_table_from_cursor(uint32_t cursor);
 
-/* A row begins with its *key*: the inode number, and in some tables one more
- * column. Several rows have the same key only in SLOT_TABLE_FILE_LOCK. These
- * are the positions of the first integers of a row. */
+/* A row begins with its *key*: the inode number, and in some tables one or two
+ * more columns. Several rows have the same key
+ * only in SLOT_TABLE_FILE_LOCK. These are the positions of the first integers
+ * of a row. */
 enum slot_column {
     SLOT_COLUMN_INO = 0,
     SLOT_COLUMN_ORPHAN = 1, /* of an inode */
     SLOT_COLUMN_MARK = 1,   /* of a file to rewrite */
-    SLOT_COLUMN_LENGTH = 2, /* of an extent, like the next two */
+    SLOT_COLUMN_LENGTH = 2, /* of an extent, like the next two; see below */
     SLOT_COLUMN_SESSION = 3,
     SLOT_COLUMN_SERIAL = 4
 };
 
-/* In all statements, ?1 is an inode number and ?2 the rest of a key. */
+/* For a table of extents, the distance by which `died` shifts their columns.
+ * -1 for any other table. */
+int slot_table_extent_shift(enum slot_table table);
+
+/* In all statements, ?1 is an inode number and the rest of a key follows. */
 enum slot_statement {
-    SLOT_SCAN,   /* the rows after the key, up to the inode ?3, in order */
+    SLOT_SCAN,   /* the rows after the key, up to the inode ?4, in order */
     SLOT_GET,    /* the rows with the key */
     SLOT_DELETE, /* deletes them, and returns their enum slot_column */
     SLOT_INSERT, /* has one parameter per column */
@@ -78,7 +90,7 @@ void slot_tables_close(struct slot_tables *tables);
 
 const char *slot_table_name(enum slot_table table);
 
-/* The number of columns in the table's key: 1 or 2. */
+/* The number of columns in the table's key: 1 to 3. */
 size_t slot_table_key_size(enum slot_table table);
 
 /* Get a statement, which `tables` owns. Errors: -EAGAIN the database does not
@@ -106,6 +118,11 @@ MUST_CHECK int slot_row_read(sqlite3_stmt *statement,
 MUST_CHECK int slot_tables_log_changes(struct meta_sql *sql,
                                        const struct slot_set *slots);
 MUST_CHECK int slot_tables_drop_log(struct meta_sql *sql);
+
+/* Whether the change log has its column `third`. It gets that with the first
+ * table that needs it, so at feature level 2 all releases create the same log.
+ */
+MUST_CHECK int slot_tables_log_has_third(struct meta_sql *sql, bool *ret_has);
 
 /* Run the SQL `before` `after`, with a condition between them that the inode
  * number `ino` is in one of the slots. `ret_value` receives the one integer of

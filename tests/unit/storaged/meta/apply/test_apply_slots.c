@@ -300,10 +300,10 @@ static void change(uint64_t n)
 
 /* Give the tables rows that change() does not reach. The cut has no extents,
  * because an op leaves one only for thousands of them. */
-static void add_large_file(void)
+static uint64_t add_large_file(const char *name)
 {
     static const char value[2000];
-    uint64_t ino = meta_fixture_file(first, directory, "large");
+    uint64_t ino = meta_fixture_file(first, directory, name);
     char sql[96];
 
     ck_assert_int_eq(
@@ -313,8 +313,25 @@ static void add_large_file(void)
     ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 32, 100), 0);
     ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 33, 100), 0);
     (void)snprintf(sql, sizeof sql,
-                   "INSERT INTO cut VALUES (%" PRIu64 ", 9000, 8000)", ino);
+                   "INSERT INTO cut VALUES (%" PRIu64 ", 9000, 8000, 0)", ino);
     ck_assert_int_eq(meta_sql_exec(&first->db->writer, sql), 0);
+    ck_assert_int_eq(annotate(first, ino), 0);
+    return ino;
+}
+
+/* Take snapshot 1, and give each of the history tables a row. */
+static void add_history(void)
+{
+    uint64_t ino = add_large_file("old");
+
+    (void)meta_fixture_symlink(first, directory, "link");
+    ck_assert_int_eq(meta_fixture_history(first, HISTORY_OP(BEGIN_EPOCH), 1),
+                     0);
+    ck_assert_int_eq(meta_fixture_write(first, ino, 8000, 1000), 0);
+    first->held_open = false;
+    ck_assert_int_eq(meta_fixture_unlink(first, directory, "old", false), 0);
+    ck_assert_int_eq(meta_fixture_unlink(first, directory, "link", false), 0);
+    first->held_open = true;
 }
 
 static void setup(void)
@@ -341,7 +358,8 @@ static void setup(void)
     for (unsigned i = 0; i < 90; i++) {
         change(i);
     }
-    add_large_file();
+    (void)add_large_file("large");
+    add_history();
     add_retained_file();
 }
 
@@ -364,8 +382,12 @@ static char *dump_slot(struct meta_fixture *f)
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
         char *query = sqlite3_mprintf(
             "SELECT * FROM %s WHERE %s >> 53 = %u ORDER BY %s",
-            slot_table_name(i), i == SLOT_TABLE_DENTRY ? "parent" : "ino", SLOT,
-            i == SLOT_TABLE_INLINE_DATA ? "2, 3" : "1, 2");
+            slot_table_name(i),
+            strstr(slot_table_name(i), "dentry") != NULL ? "parent" : "ino",
+            SLOT,
+            strstr(slot_table_name(i), "old_") != NULL ? "2, 4, 5"
+            : i == SLOT_TABLE_INLINE_DATA              ? "2, 3"
+                                                       : "1, 2");
         sqlite3_stmt *rows = NULL;
 
         (void)sqlite3_prepare_v2(f->sqlite, query, -1, &rows, NULL);
@@ -399,7 +421,8 @@ START_TEST(every_table_moves_or_is_known_to_stay)
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
         " session gone_session result orphan cluster_map txn intent lock"
-        " tombstone mark inline_upgrade hold kept ";
+        " tombstone mark inline_upgrade hold kept history epoch epoch_realm "
+        "prune ";
     sqlite3_stmt *names = NULL;
 
     (void)sqlite3_prepare_v2(
@@ -488,7 +511,7 @@ static void add_table(struct meta_fixture *f)
     ck_assert_int_eq(meta_sql_exec(&f->db->writer,
                                    "CREATE TABLE inode_extra(ino INTEGER"
                                    " PRIMARY KEY, version_offset, draft,"
-                                   " annotation BLOB)"),
+                                   " annotation BLOB, born)"),
                      0);
     migrate.feature_level = FEATURE_LEVEL_MAX;
     (void)meta_fixture_apply_own(f, GABION__OP__BODY_MIGRATE, &migrate);

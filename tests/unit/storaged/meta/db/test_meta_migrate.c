@@ -90,10 +90,10 @@ START_TEST(the_index_of_cookies_gets_all_columns_of_an_entry)
 {
     (void)meta_fixture_file(&f, META_ROOT_INO, "file");
     ck_assert_int_eq(migrate(FEATURE_LEVEL_MAX), 0);
-    ck_assert_int_eq(
-        n_indexed_columns(),
-        meta_fixture_query(&f,
-                           "SELECT count(*) FROM pragma_table_info('dentry')"));
+    ck_assert_int_eq(n_indexed_columns(),
+                     meta_fixture_query(
+                         &f, "SELECT count(*) FROM pragma_table_info('dentry')"
+                             " WHERE name <> 'born'"));
 }
 END_TEST
 

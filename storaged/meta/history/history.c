@@ -1,0 +1,201 @@
+#include "storaged/meta/history/history.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "proto/ino.h"
+
+int history_load(struct history *history, bool has_tables)
+{
+    int64_t state[2] = { 0, 0 };
+    int rc = 0;
+
+    if (has_tables) {
+        rc = meta_sql_fetch(
+            history->sql,
+            "SELECT epoch, EXISTS (SELECT 1 FROM epoch) FROM history", NULL, 0,
+            state);
+    }
+    atomic_store(&history->epoch, (uint64_t)state[0]);
+    atomic_store(&history->has_snapshots, state[1] != 0);
+    memset(history->bounds, 0, sizeof history->bounds);
+    memset(history->copied, 0, sizeof history->copied);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+/* The newest snapshot before `died` that covers the inode, or 0. */
+static int find_newest(struct history *history,
+                       uint64_t ino,
+                       uint64_t died,
+                       uint64_t *ret_newest)
+{
+    uint32_t realm = ino_realm(ino);
+    struct history_bound *bound =
+        &history->bounds[realm % HISTORY_REALMS_CACHED];
+    int64_t newest = 0;
+
+    if (!history->has_snapshots) {
+        *ret_newest = 0;
+        return 0;
+    }
+    if (bound->realm != realm || bound->died != died) {
+        int rc = meta_sql_fetch(
+            history->sql, "SELECT " HISTORY_LAST_SEER("?1", "0", "?2"),
+            (int64_t[]){ (int64_t)ino, (int64_t)died }, 2, &newest);
+
+        if (rc != 0) {
+            return rc;
+        }
+        *bound = (struct history_bound){ realm, died, (uint64_t)newest };
+    }
+    *ret_newest = bound->newest;
+    return 0;
+}
+
+int history_is_seen(struct history *history,
+                    uint64_t ino,
+                    uint64_t born,
+                    uint64_t died,
+                    bool *ret_is_seen)
+{
+    uint64_t newest = 0;
+    int rc = born < died ? find_newest(history, ino, died, &newest) : 0;
+
+    *ret_is_seen = newest != 0 && born <= newest;
+    return rc;
+}
+
+int history_keep(struct history *history,
+                 enum history_table table,
+                 const struct history_key *key)
+{
+    uint64_t *copied = &history->copied[key->ino % HISTORY_INODES_CACHED];
+    sqlite3_stmt *copy = NULL;
+    uint64_t newest = 0;
+    int rc = find_newest(history, key->ino, history->epoch, &newest);
+
+    assert(table != HISTORY_EXTENT);
+    if (newest == 0 || (table == HISTORY_INODE && *copied == key->ino)) {
+        return rc;
+    }
+    rc = meta_sql_query(history->sql, history_tables[table].keep,
+                        (int64_t[]){ (int64_t)history->epoch, (int64_t)newest,
+                                     (int64_t)key->ino },
+                        3, &copy);
+    if (rc != 0) {
+        return rc;
+    }
+    if (sqlite3_bind_parameter_count(copy) > 3) {
+        (void)sqlite3_bind_int64(copy, 4, (int64_t)key->number);
+    }
+    if (key->name != NULL) {
+        meta_sql_bind_bytes(copy, 5, key->name->data, key->name->len);
+    }
+    rc = meta_sql_run(copy);
+    (void)sqlite3_clear_bindings(copy);
+    if (table == HISTORY_INODE) {
+        *copied = key->ino;
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- extents */
+
+int history_extent_death(struct history *history,
+                         uint64_t ino,
+                         uint64_t *ret_died)
+{
+    int64_t died = (int64_t)history->epoch;
+    int rc = 0;
+
+    if (history->has_snapshots) {
+        rc = meta_sql_fetch(
+            history->sql, "SELECT born FROM inode WHERE ino = ?1 AND nlink = 0",
+            (int64_t[]){ (int64_t)ino }, 1, &died);
+    }
+    *ret_died = (uint64_t)died;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int history_keep_extent(struct history *history,
+                        uint64_t start,
+                        const struct history_range *part,
+                        uint64_t died)
+{
+    assert(start <= part->offset && part->length > 0 && died > 0);
+    return meta_sql_change(history->sql, history_tables[HISTORY_EXTENT].keep,
+                           (int64_t[]){ (int64_t)died, (int64_t)part->ino,
+                                        (int64_t)start, (int64_t)part->offset,
+                                        (int64_t)part->length },
+                           5);
+}
+
+/* Add the part of the old extent `id` in [from, to) as a row of its own. */
+static int add_part(struct history *history,
+                    int64_t id,
+                    int64_t from,
+                    int64_t to)
+{
+    if (from == to) {
+        return 0;
+    }
+    return meta_sql_change(
+        history->sql,
+        "INSERT INTO old_extent SELECT NULL, died, born, ino, ?2, ?3 - ?2,"
+        " session, serial, object_offset + ?2 - offset,"
+        " substr(data, ?2 - offset + 1, ?3 - ?2) FROM old_extent WHERE id = ?1",
+        (int64_t[]){ id, from, to }, 3);
+}
+
+int history_move_extent(struct history *history,
+                        const struct history_range *from,
+                        uint64_t died,
+                        const struct object_id *object,
+                        uint64_t object_offset)
+{
+    enum {
+        ID,
+        START,
+        END,
+        N_COLUMNS
+    };
+    int64_t start = (int64_t)from->offset;
+    int64_t end = start + (int64_t)from->length;
+    int64_t row[N_COLUMNS];
+    int rc = history->epoch == 0
+                 ? -ENOENT
+                 : meta_sql_fetch(
+                       history->sql,
+                       "SELECT id, offset, offset + length FROM old_extent "
+                       "WHERE id ="
+                       " (SELECT id FROM old_extent INDEXED BY old_extent_key "
+                       "WHERE ino = ?1"
+                       "  AND died = ?2 AND offset <= ?3 ORDER BY offset DESC "
+                       "LIMIT 1)"
+                       " AND offset + length >= ?4 AND session = ?5 AND "
+                       "(session = 0 OR"
+                       " (serial = ?6 AND object_offset + (?3 - offset) = ?7))",
+                       (int64_t[]){ (int64_t)from->ino, (int64_t)died, start,
+                                    end, (int64_t)from->object.session,
+                                    (int64_t)from->object.serial,
+                                    (int64_t)from->object_offset },
+                       7, row);
+
+    if (rc == 0) {
+        rc = add_part(history, row[ID], row[START], start);
+    }
+    if (rc == 0) {
+        rc = add_part(history, row[ID], end, row[END]);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return meta_sql_change(
+        history->sql,
+        "UPDATE old_extent SET offset = ?2, length = ?3 - ?2, session = ?4,"
+        " serial = ?5, object_offset = ?6, data = NULL WHERE id = ?1",
+        (int64_t[]){ row[ID], start, end, (int64_t)object->session,
+                     (int64_t)object->serial, (int64_t)object_offset },
+        6);
+}

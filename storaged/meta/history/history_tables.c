@@ -1,0 +1,136 @@
+#include "storaged/meta/history/history_tables.h"
+
+#include "proto/ino.h"
+
+_Static_assert(INO_REALM_SHIFT == 41 && OBJECT_REALMS_MAX == 4096,
+               "HISTORY_SEER() has these numbers");
+
+/* clang-format off */
+
+/* Adding the column rewrites no row. A row that a move brings from a shard
+ * without it has NULL there, which INSERT OR REPLACE turns into the default. */
+#define CREATE(table, key, columns) \
+    "ALTER TABLE " table " ADD COLUMN born INTEGER NOT NULL DEFAULT 0;" \
+    "CREATE TABLE old_" table "(id INTEGER PRIMARY KEY, died INTEGER," \
+    " born INTEGER, " columns ");" \
+    "CREATE INDEX old_" table "_key ON old_" table "(" key ", died, born);" \
+    "CREATE INDEX old_" table "_died ON old_" table "(died);"
+
+#define KEEP(table, columns, condition) \
+    "INSERT INTO old_" table " SELECT NULL, ?1, born, " columns \
+    " FROM " table " WHERE born <= ?2 AND " condition
+
+#define SCAN(table, columns) \
+    "SELECT died, id, born, " columns " FROM old_" table \
+    " WHERE died = ?1 AND id > ?2 UNION ALL" \
+    " SELECT died, id, born, " columns " FROM old_" table \
+    " WHERE died > ?1 AND died <= ?3 ORDER BY 1, 2"
+
+#define DELETE(table) "DELETE FROM old_" table " WHERE id = ?1"
+
+#define CHECK(table, ino, key) \
+    "SELECT printf('inode %d: no snapshot sees its old " table " row of" \
+    " epochs %d to %d', " ino ", born, died) FROM old_" table \
+    " WHERE NOT EXISTS (SELECT 1 FROM prune)" \
+    " AND " HISTORY_LAST_SEER(ino, "born", "died") " IS NULL UNION ALL" \
+    " SELECT printf('inode %d: its " table " row of epoch %d overlaps another" \
+    " version, or lies in the future', " ino ", born) FROM" \
+    " (SELECT *, lag(died) OVER (PARTITION BY " key " ORDER BY died) AS before" \
+    " FROM (SELECT " key ", born, died FROM old_" table " UNION ALL" \
+    " SELECT " key ", born, epoch + 1 FROM history, " table \
+    " WHERE born > epoch OR " ino " IN (SELECT " ino " FROM old_" table ")))" \
+    " WHERE born < before OR born >= died"
+
+/* What a snapshot reports of an inode, apart from its number. */
+#define INODE_COLUMNS \
+    "mode, nlink, uid, gid, rdev, size, allocated, mtime, ctime," \
+    " data_version, n_xattrs, parent, next_cookie, policy, attr_version"
+
+const struct history_sql history_tables[HISTORY_TABLES] = {
+    [HISTORY_EXTENT] = {
+        CREATE("extent", "ino, offset",
+               "ino INTEGER, offset INTEGER, length INTEGER, session INTEGER,"
+               " serial INTEGER, object_offset INTEGER, data BLOB")
+        "CREATE INDEX old_extent_object ON old_extent(session, serial)"
+        " WHERE session <> 0;"
+        "CREATE INDEX old_extent_inline ON old_extent(ino, died, offset)"
+        " WHERE session = 0 AND length > 64;", /* META_INLINE_IN_ROW_MAX */
+        "INSERT INTO old_extent SELECT NULL, ?1, born, ino, ?4, ?5, session,"
+        " serial, object_offset + (?4 - ?3), iif(session = 0, substr(coalesce("
+        "data, (SELECT d.data FROM inline_data d WHERE d.ino = ?2"
+        " AND d.offset = ?3)), ?4 - ?3 + 1, ?5), NULL)"
+        " FROM extent WHERE ino = ?2 AND offset = ?3",
+        SCAN("extent", "ino, session, serial, length"),
+        DELETE("extent"),
+        CHECK("extent", "ino", "ino, offset"),
+    },
+    [HISTORY_INODE] = {
+        CREATE("inode", "ino", "ino INTEGER, " INODE_COLUMNS),
+        KEEP("inode", "ino, " INODE_COLUMNS, "ino = ?3 AND nlink > 0"),
+        SCAN("inode", "ino"),
+        DELETE("inode"),
+        CHECK("inode", "ino", "ino"),
+    },
+    [HISTORY_DENTRY] = {
+        CREATE("dentry", "parent, name",
+               "parent INTEGER, name BLOB, ino INTEGER, type INTEGER,"
+               " cookie INTEGER")
+        "CREATE INDEX old_dentry_cookie ON old_dentry(parent, cookie, died);",
+        KEEP("dentry", "parent, name, ino, type, cookie",
+             "parent = ?3 AND name = ?5"),
+        SCAN("dentry", "parent"),
+        DELETE("dentry"),
+        CHECK("dentry", "parent", "parent, name"),
+    },
+    [HISTORY_CUT] = {
+        CREATE("cut", "ino, end", "ino INTEGER, end INTEGER, start INTEGER"),
+        KEEP("cut", "ino, end, start", "ino = ?3 AND end = ?4"),
+        SCAN("cut", "ino"),
+        DELETE("cut"),
+        CHECK("cut", "ino", "ino, end"),
+    },
+    [HISTORY_XATTR] = {
+        CREATE("xattr", "ino, name", "ino INTEGER, name BLOB, value BLOB"),
+        KEEP("xattr",
+             "ino, name, coalesce(value, (SELECT v.value FROM xattr_value v"
+             " WHERE v.ino = ?3 AND v.name = xattr.name))",
+             "ino = ?3 AND (?5 IS NULL OR name = ?5) ORDER BY name"),
+        SCAN("xattr", "ino"),
+        DELETE("xattr"),
+        CHECK("xattr", "ino", "ino, name"),
+    },
+    [HISTORY_SYMLINK] = {
+        CREATE("symlink", "ino", "ino INTEGER, target BLOB"),
+        KEEP("symlink", "ino, target", "ino = ?3"),
+        SCAN("symlink", "ino"),
+        DELETE("symlink"),
+        CHECK("symlink", "ino", "ino"),
+    },
+    [HISTORY_EXTRA] = {
+        CREATE("inode_extra", "ino",
+               "ino INTEGER, version_offset, annotation BLOB"),
+        KEEP("inode_extra", "ino, version_offset, annotation",
+             "ino = ?3 AND draft = 0"),
+        SCAN("inode_extra", "ino"),
+        DELETE("inode_extra"),
+        CHECK("inode_extra", "ino", "ino"),
+    },
+};
+
+#define COUNT_SIZE(event, change) \
+    "CREATE TRIGGER old_extent_" event " AFTER " event " ON old_extent" \
+    " BEGIN UPDATE history SET size = size " change " WHERE id = 1; END;"
+
+const char history_schema[] =
+    "CREATE TABLE history(id INTEGER PRIMARY KEY, epoch, size);"
+    "INSERT INTO history VALUES (1, 0, 0);"
+    "CREATE TABLE epoch(number INTEGER PRIMARY KEY, locked_until_ms);"
+    "CREATE TABLE epoch_realm(realm INTEGER, number INTEGER,"
+    " PRIMARY KEY (realm, number)) WITHOUT ROWID;"
+    "CREATE INDEX epoch_realm_number ON epoch_realm(number);"
+    "CREATE TABLE prune(id INTEGER PRIMARY KEY, tbl, died, after, last);"
+    COUNT_SIZE("insert", "+ new.length")
+    COUNT_SIZE("update", "+ new.length - old.length")
+    COUNT_SIZE("delete", "- old.length");
+
+/* clang-format on */
