@@ -70,11 +70,7 @@ static int commit_file(struct subject *subject)
         return rc;
     }
     subject->file = file;
-    rc = file_flush_keep_errors(file);
-    if (rc == 0) {
-        file_compact(file, true);
-    }
-    return rc;
+    return file_flush_keep_errors(file);
 }
 
 /* The caller closes the subject, also after an error.

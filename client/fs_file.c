@@ -270,8 +270,6 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
 
     /* Also after an error: the process may be exiting. */
     file_locks_release_owner(locks, ino, lock_owner);
-    /* Not in fs_close(), for which close(2) does not wait: the content version
-     * must be final when that returns. */
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }

@@ -173,6 +173,8 @@ struct file_meta {
     int (*commit)(struct file_meta *meta,
                   const struct file_commit *commit,
                   struct file_attr *ret_attrs);
+    /* PackFileRequest of metadata.proto. Flushes nothing, and waits briefly. */
+    int (*pack)(struct file_meta *meta, uint64_t ino, uint64_t end);
     /* Send all earlier changes, of any file, to their shards. Must precede
      * set_size(), allocate() and clone(). Called with no lock held. */
     int (*flush_deferred)(struct file_meta *meta);

@@ -58,6 +58,14 @@ int layout_map_punch(struct layout_map *map, uint64_t start, uint64_t end)
     return rc != 0 ? rc : range_set_add(&map->complete, start, end);
 }
 
+int layout_map_forget(struct layout_map *map, struct byte_range range)
+{
+    int rc =
+        extent_map_cut(&map->extents, range.start, range.end - range.start);
+
+    return rc != 0 ? rc : range_set_remove(&map->complete, range);
+}
+
 /* Copy the parts of extents that are between `start` and `end`. */
 static int copy_range(struct extent_map *target,
                       const struct extent_map *extents,

@@ -40,6 +40,10 @@ MUST_CHECK int layout_map_punch(struct layout_map *map,
                                 uint64_t start,
                                 uint64_t end);
 
+/* Make the bytes of a range that is not empty unknown. Errors: -ENOMEM */
+MUST_CHECK int layout_map_forget(struct layout_map *map,
+                                 struct byte_range range);
+
 /* Fill the unknown bytes of `range` from `extents`, which describes that range
  * completely. Known bytes stay as they are. Errors: -ENOMEM */
 MUST_CHECK int layout_map_fill(struct layout_map *map,

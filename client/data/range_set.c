@@ -1,5 +1,6 @@
 #include "client/data/range_set.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -50,6 +51,26 @@ int range_set_add(struct range_set *set, uint64_t start, uint64_t end)
     set->n_ranges = set->n_ranges - (next - first) + 1;
     set->size += end - start;
     return 0;
+}
+
+/* After the addition, a single range contains the bytes. */
+int range_set_remove(struct range_set *set, struct byte_range range)
+{
+    int rc = range_set_add(set, range.start, range.end);
+    size_t index = locate(set, range.start);
+    struct byte_range around;
+
+    if (rc != 0) {
+        return rc;
+    }
+    assert(range.start < range.end && index < set->n_ranges);
+    around = set->ranges[index];
+    set->size -= around.end - around.start;
+    set->n_ranges--;
+    memmove(&set->ranges[index], &set->ranges[index + 1],
+            (set->n_ranges - index) * sizeof *set->ranges);
+    rc = range_set_add(set, around.start, range.start);
+    return rc != 0 ? rc : range_set_add(set, range.end, around.end);
 }
 
 bool range_set_find(const struct range_set *set,

@@ -32,6 +32,10 @@ MUST_CHECK int range_set_add(struct range_set *set,
                              uint64_t start,
                              uint64_t end);
 
+/* Remove the bytes of a range that is not empty.
+ * Errors: -ENOMEM the set is undefined, and must be cleared */
+MUST_CHECK int range_set_remove(struct range_set *set, struct byte_range range);
+
 /* The first range that ends after `offset`: it contains `offset` or begins
  * later. False when there is none. */
 bool range_set_find(const struct range_set *set,

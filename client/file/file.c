@@ -280,6 +280,7 @@ void file_created(struct file *file, const struct file_attr *attr)
             file_begin_layout_locked(file, attr);
         }
         file->is_new = true;
+        file->knows_inlined = true;
     }
     (void)pthread_mutex_unlock(&file->lock);
 }

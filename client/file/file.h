@@ -14,8 +14,8 @@
  * Writes to a file of at most FILE_INLINE_MAX bytes are buffered in memory and
  * committed as inline extents instead. These cover only the written bytes,
  * because another mount may write adjacent ones. Synced writes of a few pages
- * to any file are also stored inline, until they are compacted into an
- * object (file_compact.c). */
+ * to any file are also stored inline, until the shard packs them
+ * (file_inline.c). */
 #pragma once
 
 #include <stdbool.h>
@@ -239,7 +239,7 @@ bool file_has_failed(struct file *file);
  * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
 bool file_check_losses(struct file *file, uint64_t *n_seen);
 
-/* Move data that file_fsync() has committed inline into an object, if enough
+/* Have the shard pack data that file_fsync() has committed inline, if enough
  * has accumulated. If a handle was closed (`is_closed`), the threshold is
  * FILE_INLINE_MAX. A failure loses no data and is not reported. */
 void file_compact(struct file *file, bool is_closed);

@@ -72,7 +72,6 @@ static int changed_locked(struct file *file,
                       layout_map_punch(&file->layout, from, to) == 0;
         if (is_expected) {
             file->layout_version = attr->data_version;
-            file->layout_is_current = false;
         } else {
             file_drop_layout_locked(file);
         }

@@ -63,7 +63,7 @@
 enum flush_how {
     FLUSH_COMMIT, /* the data is visible to other mounts */
     FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
-    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_compact.c */
+    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_inline.c */
     FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
@@ -93,20 +93,20 @@ struct file {
     uint32_t log_policy;      /* the policy of log.env */
     bool is_stream;           /* see file_expect_stream() */
     struct layout_map layout; /* committed extents; empty unless layout_valid */
-    struct range_set inlined; /* may hold committed inline data */
+    struct range_set inlined; /* committed inline since the last packing */
     struct file_attr attr;    /* latest from the shard, if attr_known */
     struct file_basis base;   /* see file_set_base_locked() */
     uint64_t checked_version; /* known not to overtake the late data */
     uint64_t layout_version;  /* data version of layout */
     uint64_t layout_base;     /* see layout_fetch.c */
     uint64_t loading_offset;  /* of the first page, while is_loading */
-    uint64_t inline_size;     /* upper bound of the inline bytes in `inlined` */
+    uint64_t inlined_end;     /* of the last inline write */
     uint64_t active_since;    /* `since` of active alone */
-    uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
-    int64_t compact_after_ms;  /* earliest next compaction; clock_mono_ms() */
-    uint64_t fetched_size;     /* file size when layout was fetched */
-    uint64_t truncated_size;   /* largest size before a local truncation */
-    uint64_t n_losses;         /* see file_check_losses() */
+    uint64_t removed_at;     /* see file_store_discard(); or OP_POSITION_NONE */
+    int64_t pack_after_ms;   /* earliest next packing; clock_mono_ms() */
+    uint64_t fetched_size;   /* file size when layout was fetched */
+    uint64_t truncated_size; /* largest size before a local truncation */
+    uint64_t n_losses;       /* see file_check_losses() */
     _Atomic uint64_t promised; /* the granted bytes that it holds */
     int64_t storing_since_ms;  /* start of a flush's LOG_WAIT_FULL; 0: none */
     uint32_t promise_shard;    /* that has granted `promised` */
@@ -117,14 +117,12 @@ struct file {
     bool is_gone;          /* the shard does not have the inode */
     bool has_failed;       /* the last flush failed */
     bool layout_valid;     /* layout_version is set */
-    bool
-        layout_is_current; /* layout was loaded, and no change inferred since */
-    bool
-        is_synced_here; /* has small synced writes, which this mount compacts */
-    bool attr_known;    /* attr is valid */
-    bool is_new;        /* newly created: see file_defer_attr() */
-    bool has_attr_ops;  /* see file_stop_deferring_attr() */
-    bool is_closed;     /* file_close() was called */
+    bool knows_inlined;    /* little is inline apart from `inlined` */
+    bool is_synced_here;   /* has small synced writes of this mount */
+    bool attr_known;       /* attr is valid */
+    bool is_new;           /* newly created: see file_defer_attr() */
+    bool has_attr_ops;     /* see file_stop_deferring_attr() */
+    bool is_closed;        /* file_close() was called */
     bool
         is_closed_dirty; /* closed while dirty: counted in the store's n_left */
     bool is_flushing;    /* `flushing` may be non-empty */
@@ -306,10 +304,6 @@ MUST_CHECK int file_load_layout_locked(struct file *file,
  * The old one must have been dropped. */
 void file_begin_layout_locked(struct file *file, const struct file_attr *attr);
 
-/* Update `inlined` and `inline_size` from the layout, in which the range
- * `fetched` is new. That range may be empty. */
-void file_count_inline_locked(struct file *file, struct byte_range fetched);
-
 void file_drop_layout_locked(struct file *file);
 
 /* Drop the cached layout if a later data version of the file is known. */
@@ -370,7 +364,7 @@ MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
 
-/* file_compact.c
+/* file_inline.c
  * ---------------------------------------------------------------
  */
 

@@ -12,7 +12,6 @@ void file_begin_layout_locked(struct file *file, const struct file_attr *attr)
     file->layout_base = attr->data_version;
     file->layout_version = attr->data_version;
     file->layout_valid = true;
-    file->layout_is_current = true;
 }
 
 void file_drop_layout_locked(struct file *file)
@@ -28,43 +27,7 @@ void file_drop_old_layout_locked(struct file *file)
     }
 }
 
-/* Add to `set` the inline extents of `range`, and with `is_suspect` its unknown
- * bytes too. Out of memory, some inline data is not compacted. */
-static void add_inline(struct range_set *set,
-                       const struct layout_map *layout,
-                       struct byte_range range,
-                       bool is_suspect)
-{
-    int rc = 0;
-
-    while (rc == 0 && range.start < range.end) {
-        struct map_extent extent;
-        uint64_t end = range.end;
-        enum layout_kind kind =
-            layout_map_find(layout, range.start, &end, &extent);
-
-        if (kind == LAYOUT_EXTENT ? extent.source->data != NULL
-                                  : kind == LAYOUT_UNKNOWN && is_suspect) {
-            rc = range_set_add(set, range.start, end);
-        }
-        range.start = end;
-    }
-}
-
-void file_count_inline_locked(struct file *file, struct byte_range fetched)
-{
-    struct range_set set = { 0 };
-
-    for (size_t i = 0; i < file->inlined.n_ranges; i++) {
-        add_inline(&set, &file->layout, file->inlined.ranges[i], true);
-    }
-    add_inline(&set, &file->layout, fetched, false);
-    range_set_clear(&file->inlined);
-    file->inlined = set;
-    file->inline_size = set.size;
-}
-
-/* Record the inline extents of a commit for the next compaction. */
+/* Record the inline extents of a commit for file_compact(). */
 static void note_inline_locked(struct file *file,
                                const struct file_write *write,
                                struct source *const *sources)
@@ -75,9 +38,9 @@ static void note_inline_locked(struct file *file,
         const struct extent *extent = &write->extents[i];
 
         if (sources[i] == NULL) {
-            file->inline_size += extent->length;
+            file->inlined_end = extent->offset + extent->length;
             rc = range_set_add(&file->inlined, extent->offset,
-                               extent->offset + extent->length);
+                               file->inlined_end);
         }
     }
 }

@@ -207,10 +207,8 @@ static int install_locked(struct file *file, struct fetch *fetch, bool anyway)
     }
     if (rc != 0) {
         file_drop_layout_locked(file);
-        return rc;
     }
-    file_count_inline_locked(file, fetch->range);
-    return 0;
+    return rc;
 }
 
 /* Fetch and install pages up to `end`; the lock is released meanwhile. */

@@ -4,7 +4,7 @@ client_sources += files(
   'file_change.c',
   'file_fence.c',
   'file_flush.c',
-  'file_compact.c',
+  'file_inline.c',
   'file_layout.c',
   'file_order.c',
   'file_outcome.c',

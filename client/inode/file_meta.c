@@ -96,6 +96,11 @@ static int commit(struct file_meta *base,
     return file_meta_commit(of(base), what, ret_attrs);
 }
 
+static int pack(struct file_meta *base, uint64_t ino, uint64_t end)
+{
+    return meta_client_pack_file(of(base)->meta, ino, end);
+}
+
 static int flush_deferred(struct file_meta *base)
 {
     return session_flush_all(of(base)->session);
@@ -393,6 +398,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.now = now;
     meta->base.get_layout = get_layout;
     meta->base.commit = commit;
+    meta->base.pack = pack;
     meta->base.flush_deferred = flush_deferred;
     meta->base.set_size = set_size;
     meta->base.allocate = allocate;

@@ -43,6 +43,7 @@ ASSERT_REPLY_HEAD(Gabion__ReadDirReply);
 ASSERT_REPLY_HEAD(Gabion__ReadLinkReply);
 ASSERT_REPLY_HEAD(Gabion__GetXattrReply);
 ASSERT_REPLY_HEAD(Gabion__GetLayoutReply);
+ASSERT_REPLY_HEAD(Gabion__PackFileReply);
 ASSERT_REPLY_HEAD(Gabion__FindLockReply);
 ASSERT_REPLY_HEAD(Gabion__RenewSharesReply);
 ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);

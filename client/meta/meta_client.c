@@ -21,6 +21,9 @@
  * attributes can be fetched. */
 #define LOOKUPS_MAX 10u
 
+/* How long an fsync or close waits for the shard to pack the file. */
+#define PACK_MS 2000
+
 int meta_client_new(const struct meta_client_config *config,
                     struct meta_client **ret_client)
 {
@@ -670,6 +673,30 @@ int meta_client_renew_leases(struct meta_client *client,
 }
 
 /* ----------------------------------------------------------------- changes */
+
+int meta_client_pack_file(struct meta_client *client,
+                          uint64_t ino,
+                          uint64_t end)
+{
+    Gabion__PackFileRequest request = GABION__PACK_FILE_REQUEST__INIT;
+    struct meta_call call = {
+        .shard = meta_client_shard(client, ino),
+        .method = "/gabion.Meta/PackFile",
+        .request = &request.base,
+        .reply_type = &gabion__pack_file_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + PACK_MS,
+    };
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = call.shard;
+    request.ino = ino;
+    request.end = end;
+    rc = meta_call_run(&client->caller, &call, &reply);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc;
+}
 
 static bool is_result_sane(const Gabion__OpResult *result)
 {

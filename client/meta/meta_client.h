@@ -232,6 +232,12 @@ void meta_client_heartbeat(struct meta_client *client,
                            size_t n,
                            int64_t deadline_ms);
 
+/* Send a PackFileRequest, and wait a few seconds at most. Additional errors:
+ * -EBUSY, -EBADSLT; -ENOSYS the node is of an earlier release */
+MUST_CHECK int meta_client_pack_file(struct meta_client *client,
+                                     uint64_t ino,
+                                     uint64_t end);
+
 /* Ops of one session for a shard. */
 struct meta_submission {
     uint32_t shard;

@@ -33,6 +33,7 @@ static const struct rule {
     { "/gabion.Meta/Lookup", LEVEL_MOUNTS },
     { "/gabion.Meta/GetAttr", LEVEL_MOUNTS },
     { "/gabion.Meta/GetLayout", LEVEL_MOUNTS },
+    { "/gabion.Meta/PackFile", LEVEL_MOUNTS },
     { "/gabion.Meta/Inspect", LEVEL_MOUNTS },
     { "/gabion.Meta/ListByName", LEVEL_MOUNTS },
     { "/gabion.Meta/ReadDir", LEVEL_MOUNTS },

@@ -630,6 +630,16 @@ static int check_put_block(const struct authorizer *authorizer,
                : check_object(authorizer, &request->key->object, true, why);
 }
 
+static int check_pack_file(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    uint64_t ino = ((const Gabion__PackFileRequest *)message)->ino;
+    int rc = check_writer(authorizer, why);
+
+    return rc != 0 ? rc : check_ino(authorizer, ino, why);
+}
+
 static int check_admit_policy(const struct authorizer *authorizer,
                               const ProtobufCMessage *message,
                               struct errmsg *why)
@@ -679,6 +689,7 @@ static const struct {
     { &gabion__lookup_request__descriptor, check_lookup },
     { &gabion__get_attr_request__descriptor, check_get_attr },
     { &gabion__get_layout_request__descriptor, check_get_layout },
+    { &gabion__pack_file_request__descriptor, check_pack_file },
     { &gabion__read_dir_request__descriptor, check_read_dir },
     { &gabion__read_link_request__descriptor, check_read_link },
     { &gabion__get_xattr_request__descriptor, check_get_xattr },

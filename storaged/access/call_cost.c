@@ -70,6 +70,7 @@ static bool is_query(const ProtobufCMessageDescriptor *type)
         { &gabion__lookup_request__descriptor },
         { &gabion__get_attr_request__descriptor },
         { &gabion__read_dir_request__descriptor },
+        { &gabion__pack_file_request__descriptor },
         { &gabion__read_link_request__descriptor },
         { &gabion__get_xattr_request__descriptor },
         { &gabion__list_by_name_request__descriptor },

@@ -42,7 +42,18 @@ kill_mounts() {
 up_and_mount --tls
 be_admin
 
-# To learn what is inline, the mount first brings to the shard what it has of the file.
+is_packed() {
+    [ "$(python3 "$here/inventory.py" count "$work/cluster" "extent WHERE length >= 65536")" -ge 1 ]
+}
+
+# The shard packs and joins the appends when the file is closed.
+append_until_packed() {
+    dd if=/dev/urandom of="$mnt/log" bs=4096 count=20 oflag=dsync,append conv=notrunc status=none
+    is_packed
+}
+wait_until 60 append_until_packed || fail "small synced writes stay inline"
+
+# Packing must not wait for the deferred changes of the file.
 mkdir "$mnt/leased"
 python3 - "$mnt/leased/file" <<'END' &
 import os, sys

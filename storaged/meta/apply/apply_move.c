@@ -18,9 +18,10 @@
  * Inline data is not immutable, so it is packed only if the file still has the
  * data_version that it had before the bytes were read. Packing keeps that
  * version: a cached layout with the inline bytes does not become wrong, and a
- * late write or a compaction that depends on the version must not fail. */
+ * late or conditional write that depends on the version must not fail. */
 #include <errno.h>
 
+#include "common/feature.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
@@ -32,6 +33,7 @@ struct move {
     uint64_t ino;           /* that `run` is of */
     struct meta_extent run; /* found unchanged, not put yet; length 0: none */
     bool is_changed;        /* something of it has been put */
+    uint64_t noted_end;     /* of its regions that note_packed() has queued */
 };
 
 int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
@@ -115,11 +117,15 @@ static int move_old(struct move *move,
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Whether the bytes of an extent are those that the piece has copied. */
+/* Whether the bytes of an extent are those that the piece has copied. `old`
+ * is NULL for inline bytes of a file that is known to be unchanged. */
 static bool is_copied(const struct meta_extent *extent,
                       const Gabion__MovedPiece *piece,
                       const struct object_id *old)
 {
+    if (old == NULL) {
+        return extent->data != NULL;
+    }
     return extent->data == NULL &&
            object_id_compare(&extent->object, old) == 0 &&
            extent->object_offset - extent->offset ==
@@ -200,6 +206,51 @@ static int move_pieces(struct move *move, const Gabion__MoveExtents *op)
     return rc != 0 ? rc : end_file(move);
 }
 
+/* Queue a file that is more than the packed extent for the rewriter. */
+static int note_packed(struct move *move,
+                       const struct meta_inode *inode,
+                       uint64_t offset)
+{
+    int rc;
+
+    if (offset < move->noted_end) {
+        return 0;
+    }
+    move->noted_end = offset - offset % META_REGION_SIZE + META_REGION_SIZE;
+    if (inode->size <= META_REGION_SIZE) {
+        return meta_rewrite_enqueue(move->db, inode->ino,
+                                    META_REWRITE_FRAGMENTS);
+    }
+    rc = meta_rewrite_note_region(move->db, inode->ino, offset);
+    return rc != 0 ? rc
+                   : meta_rewrite_enqueue(move->db, inode->ino,
+                                          META_REWRITE_REGIONS);
+}
+
+/* Move an inline extent like a piece of an object, which joins it to the
+ * previous one. */
+static int move_inline(struct move *move,
+                       const struct meta_inode *inode,
+                       const struct meta_extent *copy)
+{
+    const Gabion__MovedPiece piece = { .ino = inode->ino,
+                                       .offset = copy->offset,
+                                       .length = copy->length };
+    int rc = 0;
+
+    if (inode->ino != move->ino) {
+        rc = put_run(move);
+        move->ino = inode->ino;
+        move->noted_end = 0;
+    }
+    if (rc == 0) {
+        rc = move_piece(move, &piece, NULL, copy->object_offset);
+    }
+    return rc != 0 || inode->allocated == copy->length
+               ? rc
+               : note_packed(move, inode, copy->offset);
+}
+
 /* Point an inline extent at its copy, unless the file has changed. */
 static int pack_extent(struct move *move,
                        const Gabion__PackedExtent *packed,
@@ -228,6 +279,9 @@ static int pack_extent(struct move *move,
         inode.policy != policy) {
         return rc == -ENOENT ? 0 : rc;
     }
+    if (meta_db_feature_level(move->db) >= FEATURE_LEVEL_GRANTS) {
+        return move_inline(move, &inode, &extent);
+    }
     rc = meta_extent_pack(move->db, packed->ino, &extent);
     return rc != 0 || inode.allocated == packed->length
                ? rc
@@ -244,7 +298,7 @@ static int pack_extents(struct move *move, const Gabion__MoveExtents *op)
         rc = pack_extent(move, op->packed[i], op->policy, object_offset);
         object_offset += op->packed[i]->length;
     }
-    return rc;
+    return rc != 0 ? rc : put_run(move);
 }
 
 int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)

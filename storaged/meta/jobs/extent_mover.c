@@ -8,6 +8,9 @@
 #include "common/log.h"
 #include "proto/ino.h"
 
+/* Two threads of a leader claim objects, and may choose the same number. */
+#define CLAIMS_MAX 4u
+
 /* Allocate an object id for files of the realm. Errors: -ESTALE another leader
  * was faster */
 static int claim_object(const struct extent_mover *mover,
@@ -161,16 +164,20 @@ int extent_mover_run(const struct extent_mover *mover,
 {
     struct object_copy copy = { .plan = plan,
                                 .makes_room = makes_room,
+                                .is_awaited = mover->is_awaited,
                                 .is_stopping = mover->is_stopping,
                                 .context = mover->context };
     struct object_info info;
-    int rc = claim_object(mover, ino_realm(plan->pieces[0].ino), &copy.id);
+    int rc = -ESTALE;
 
+    for (unsigned i = 0; i < CLAIMS_MAX && rc == -ESTALE; i++) {
+        rc = claim_object(mover, ino_realm(plan->pieces[0].ino), &copy.id);
+    }
     if (rc != 0) {
         return rc;
     }
     rc = object_copier_run(mover->copier, &copy, &info);
-    if (rc == 0 && is_pack(plan) && info.missing != 0) {
+    if (rc == 0 && is_pack(plan) && info.missing != 0 && !mover->is_awaited) {
         rc = -EHOSTUNREACH;
     }
     if (rc != 0) {

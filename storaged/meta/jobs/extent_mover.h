@@ -19,6 +19,7 @@ struct extent_mover {
     struct object_copier *copier;  /* borrowed */
     struct rate_meter *rate_meter; /* borrowed: counts the bytes moved */
     int64_t (*real_ns)(void);      /* timestamps the ops */
+    bool is_awaited;               /* a client waits for each move */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };
@@ -26,6 +27,7 @@ struct extent_mover {
 /* Move the pieces of the plan, which is not empty, into a new object. For
  * `makes_room`, see object_writer_use_reserve(). Inline pieces are moved only
  * if every block is stored, because they would otherwise lose redundancy.
+ * An awaited move needs only as many blocks as that client's own writes.
  *
  * Errors: -ESTALE another leader was faster; -EHOSTUNREACH a block of inline
  * pieces could not be stored; those of object_copier_run() and shard_run_op()

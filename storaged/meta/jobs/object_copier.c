@@ -173,6 +173,11 @@ static int copy_stripes(struct object_copier *copier,
         uint64_t load;
         int64_t begin_ms;
 
+        left -= length;
+        if (copy->is_awaited) {
+            rc = copy_stripe(copier, copy, &source, writer, stripe, length);
+            continue;
+        }
         ticket_lock_acquire(&copier->ticket_lock);
         load = copier->config.load(copier->config.context);
         begin_ms = clock_mono_ms();
@@ -181,7 +186,6 @@ static int copy_stripes(struct object_copier *copier,
             rest(copier, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
         }
         ticket_lock_release(&copier->ticket_lock);
-        left -= length;
     }
     return rc;
 }

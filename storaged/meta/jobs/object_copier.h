@@ -35,6 +35,7 @@ struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
     struct object_id id; /* of the new object; its key number is filled in */
     bool makes_room;     /* see object_writer_use_reserve() */
+    bool is_awaited;     /* by a client, so it neither queues nor sleeps */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };

@@ -20,7 +20,10 @@
  * the files of a directory usually are. */
 #define WINDOW 8192u
 
-/* The idle extents of a part of the scan. */
+/* Extents that packer_run_files() moves at most. */
+#define REQUESTED_MAX 65536u
+
+/* The extents to pack: those of a part of the scan, or of requested files. */
 struct window {
     struct meta_inline_item *items; /* owned */
     size_t n;
@@ -67,12 +70,17 @@ int packer_upgrade(const struct extent_mover *mover)
 
 /* Bytes whose encryption does not match the policy are first converted by the
  * rewriter (inline_copy.h). */
+static bool has_right_cipher(const struct meta_inline_item *item)
+{
+    return (item->position.stream != 0) == policy_is_encrypted(item->policy);
+}
+
 static bool is_ready(const struct packer_scan *scan,
                      const struct meta_inline_item *item)
 {
     return (item->changed_ns < scan->busy_from_ns ||
             item->changed_ns > scan->busy_to_ns) &&
-           (item->position.stream != 0) == policy_is_encrypted(item->policy);
+           has_right_cipher(item);
 }
 
 static int read_portion(const struct packer_scan *scan, struct window *window)
@@ -140,6 +148,30 @@ static int compare_items(const void *left, const void *right)
 
 /* -------------------------------------------------------------------- packs */
 
+/* Errors: -ENOENT the extent has changed */
+static int read_item(const struct packer_scan *scan,
+                     const struct meta_inline_item *item,
+                     uint8_t *target)
+{
+    struct shard *shard = scan->mover->shard;
+    ProtobufCBinaryData bytes = { 0, NULL };
+    struct meta_reader *reader;
+    int rc = 0;
+
+    if (!item->is_in_row && (rc = shard_reader_take(shard, &reader)) == 0) {
+        rc = meta_read_inline_bytes(reader, item->ino, item->offset, &bytes);
+        shard_reader_release(shard, reader);
+        rc = rc == 0 && bytes.len != item->length ? -ENOENT : rc;
+    }
+    if (rc == 0) {
+        rc = inline_decrypt(scan->keys, ino_realm(item->ino), &item->position,
+                            item->is_in_row ? item->bytes : bytes.data,
+                            item->length, target);
+    }
+    free(bytes.data);
+    return rc;
+}
+
 /* Append the extent to the plan, and its decrypted bytes to `pack`. The bytes
  * may be newer than the item, in which case the commit ignores them. */
 static int add_item(const struct packer_scan *scan,
@@ -147,22 +179,8 @@ static int add_item(const struct packer_scan *scan,
                     uint8_t *pack)
 {
     struct rewrite_plan *plan = scan->plan;
-    struct shard *shard = scan->mover->shard;
-    ProtobufCBinaryData bytes = { 0, NULL };
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = read_item(scan, item, pack + plan->bytes);
 
-    if (rc == 0) {
-        rc = meta_read_inline_bytes(reader, item->ino, item->offset, &bytes);
-        shard_reader_release(shard, reader);
-    }
-    if (rc == 0) {
-        rc = bytes.len != item->length
-                 ? -ENOENT
-                 : inline_decrypt(scan->keys, ino_realm(item->ino),
-                                  &item->position, bytes.data, bytes.len,
-                                  pack + plan->bytes);
-    }
     if (rc == 0) {
         plan->pieces[plan->n++] =
             (struct meta_piece){ .ino = item->ino,
@@ -172,7 +190,6 @@ static int add_item(const struct packer_scan *scan,
                                  .data_version = item->data_version };
         plan->bytes += item->length;
     }
-    free(bytes.data);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -253,7 +270,7 @@ static int pack_window(const struct packer_scan *scan, struct window *window)
                group_of(&items[end]) == group_of(&items[first])) {
             bytes += items[end++].length;
         }
-        if (bytes >= PACK_SIZE_MIN) {
+        if (bytes >= PACK_SIZE_MIN || scan->mover->is_awaited) {
             rc = pack_group(scan, &items[first], end - first);
         }
     }
@@ -273,4 +290,72 @@ int packer_run(const struct packer_scan *scan)
     }
     free(window.items);
     return rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+/* ---------------------------------------------------------- requested files */
+
+/* Returns -EBUSY if the file has more inline data than a small file, and then
+ * adds its extents to `window`, unless that is NULL. */
+static int examine_file(const struct packer_scan *scan,
+                        const struct packer_file *file,
+                        struct window *window)
+{
+    struct shard *shard = scan->mover->shard;
+    struct meta_inline_item *items = NULL;
+    struct meta_reader *reader;
+    uint64_t size = 0;
+    size_t n = 0;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_inline_of_file(reader, file->ino, file->end,
+                                      REQUESTED_MAX, &items, &n);
+        shard_reader_release(shard, reader);
+    }
+    for (size_t i = 0; i < n; i++) {
+        size += items[i].length;
+    }
+    if (rc == 0 && size > META_INLINE_MAX && window != NULL) {
+        rc = ARRAY_RESERVE(&window->items, &window->capacity, window->n + n);
+        for (size_t i = 0; rc == 0 && i < n && window->n < REQUESTED_MAX; i++) {
+            if (has_right_cipher(&items[i])) {
+                window->items[window->n++] = items[i];
+            }
+        }
+    }
+    free(items);
+    return rc == 0 && size > META_INLINE_MAX ? -EBUSY : rc;
+}
+
+static bool is_repeated(const struct packer_file *files, size_t index)
+{
+    for (size_t i = 0; i < index; i++) {
+        if (files[i].ino == files[index].ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* MoveExtents skips a file that has changed, so only the database shows which
+ * files have been packed. */
+void packer_run_files(const struct packer_scan *scan,
+                      struct packer_file *files,
+                      size_t n)
+{
+    struct window window = { 0 };
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        files[i].rc = is_repeated(files, i)
+                          ? -EBUSY
+                          : examine_file(scan, &files[i], &window);
+    }
+    rc = window.n > 0 ? pack_window(scan, &window) : 0;
+    free(window.items);
+    for (size_t i = 0; i < n; i++) {
+        if (files[i].rc == -EBUSY) {
+            files[i].rc = rc != 0 ? rc : examine_file(scan, &files[i], NULL);
+        }
+    }
 }

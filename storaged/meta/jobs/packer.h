@@ -1,11 +1,11 @@
-/* The packer moves the inline data of idle files into *packs*: objects that
- * many small files share. It is a part of the rewriter (rewriter.h).
+/* The packer moves inline data into *packs*: objects that many files may share.
+ * It takes idle files, and those for which a mount requests it. It is a part of
+ * the rewriter (rewriter.h).
  *
  * A pack has files of one realm and one policy, ordered by the directory in
  * which they were created, so that a mount that reads a tree fetches each
- * stripe once. Packing changes neither the inode nor the boundaries of its
- * extents. A layout that a mount has cached therefore stays correct, and no
- * lease is recalled. */
+ * stripe once. Packing does not change the inode. A layout that a mount has
+ * cached therefore stays correct, and no lease is recalled. */
 #pragma once
 
 #include <stdint.h>
@@ -45,3 +45,15 @@ MUST_CHECK int packer_upgrade(const struct extent_mover *mover);
 /* Pack what is idle. Does nothing below FEATURE_LEVEL_WHOLE_FILES.
  * Errors: those of packer_upgrade(); -ESTALE another leader was faster */
 MUST_CHECK int packer_run(const struct packer_scan *scan);
+
+/* A file that a mount waits for: see PackFileRequest in metadata.proto. */
+struct packer_file {
+    uint64_t ino;
+    uint64_t end;
+    int rc; /* result; -EBUSY: the data is still inline */
+};
+
+/* Pack the files together, whether or not they are idle. */
+void packer_run_files(const struct packer_scan *scan,
+                      struct packer_file *files,
+                      size_t n);

@@ -17,6 +17,7 @@
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/meta/query/meta_read_hold.h"
+#include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
 
 /* The minimum time between steps, and the polling interval. */
@@ -44,6 +45,16 @@
 /* Objects that are emptied together. */
 #define OBJECTS_MAX 64u
 
+/* PackFile requests that may wait, and how long they are refused for a realm
+ * and policy whose pack could not be stored. */
+#define REQUESTS_MAX 256u
+#define REFUSAL_MS   5000
+
+struct pack_requests {
+    struct rpc_request *rpcs[REQUESTS_MAX]; /* owned */
+    size_t n;
+};
+
 struct rewriter {
     struct rewriter_config config;
     struct worker worker;
@@ -58,6 +69,12 @@ struct rewriter {
     struct backoff_set unpackable; /* packer_scan.failed */
     struct rate_meter rate_meter;
     struct extent_mover mover;
+
+    struct worker request_worker;
+    struct backoff_set refused; /* its packer_scan.failed */
+    pthread_mutex_t lock;       /* guards what follows */
+    struct pack_requests requests;
+    bool takes_requests;
 };
 
 /* The database then has files that the shard does not serve. */
@@ -441,13 +458,13 @@ static int work(struct rewriter *rewriter)
     return rc != 0 ? rc : pack_rc;
 }
 
-static void take_map(struct rewriter *rewriter)
+/* The caller gets a reference. */
+static struct cluster_map *newest_map(const struct rewriter *rewriter)
 {
     const struct cluster_view *view = rewriter->config.view;
 
-    cluster_map_unref(rewriter->map);
-    rewriter->map = view != NULL ? view->map(view->context)
-                                 : cluster_map_ref(rewriter->config.map);
+    return view != NULL ? view->map(view->context)
+                        : cluster_map_ref(rewriter->config.map);
 }
 
 static int64_t rewriter_step(void *context)
@@ -464,7 +481,8 @@ static int64_t rewriter_step(void *context)
     if (is_moving_slots(rewriter)) {
         return LOOK_MS;
     }
-    take_map(rewriter);
+    cluster_map_unref(rewriter->map);
+    rewriter->map = newest_map(rewriter);
     rewriter->plan = malloc(sizeof *rewriter->plan);
     rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
     free(rewriter->plan);
@@ -483,6 +501,83 @@ static int64_t rewriter_step(void *context)
     return rc != 0 ? BACK_OFF_MS : LOOK_MS;
 }
 
+/* ----------------------------------------------------------------- requests */
+
+static void pack_requested(struct rewriter *rewriter,
+                           struct packer_file *files,
+                           size_t n)
+{
+    struct data_keys *keys = rewriter->config.keys;
+    struct cluster_map *map = newest_map(rewriter);
+    struct extent_mover mover = rewriter->mover;
+    const struct packer_scan scan = {
+        .mover = &mover,
+        .plan = malloc(sizeof *scan.plan),
+        .keys = keys != NULL ? data_keys_ring(keys) : NULL,
+        .defaults = &map->policy,
+        .failed = &rewriter->refused,
+        .retry_ms = REFUSAL_MS,
+    };
+
+    mover.is_awaited = true;
+    if (scan.plan != NULL) {
+        packer_run_files(&scan, files, n);
+    }
+    free(scan.plan);
+    cluster_map_unref(map);
+}
+
+/* Serve all waiting requests together. */
+static int64_t request_step(void *context)
+{
+    struct rewriter *rewriter = context;
+    struct packer_file files[REQUESTS_MAX];
+    struct pack_requests taken;
+
+    (void)pthread_mutex_lock(&rewriter->lock);
+    taken = rewriter->requests;
+    rewriter->requests.n = 0;
+    (void)pthread_mutex_unlock(&rewriter->lock);
+    for (size_t i = 0; i < taken.n; i++) {
+        const Gabion__PackFileRequest *request =
+            (const void *)rpc_request_message(taken.rpcs[i]);
+
+        files[i] = (struct packer_file){ request->ino, request->end, -EBUSY };
+    }
+    if (taken.n > 0 && !is_stopping(rewriter)) {
+        pack_requested(rewriter, files, taken.n);
+    }
+    for (size_t i = 0; i < taken.n; i++) {
+        meta_reply_error(taken.rpcs[i], &gabion__pack_file_reply__descriptor,
+                         -files[i].rc, NULL);
+    }
+    return WORKER_NO_TIMER;
+}
+
+void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
+{
+    bool is_taken;
+
+    (void)pthread_mutex_lock(&rewriter->lock);
+    is_taken = rewriter->takes_requests && rewriter->requests.n < REQUESTS_MAX;
+    if (is_taken) {
+        rewriter->requests.rpcs[rewriter->requests.n++] = rpc;
+        worker_wake(&rewriter->request_worker);
+    }
+    (void)pthread_mutex_unlock(&rewriter->lock);
+    if (!is_taken) {
+        meta_reply_error(rpc, &gabion__pack_file_reply__descriptor, EBUSY,
+                         NULL);
+    }
+}
+
+static void set_takes_requests(struct rewriter *rewriter, bool takes_requests)
+{
+    (void)pthread_mutex_lock(&rewriter->lock);
+    rewriter->takes_requests = takes_requests;
+    (void)pthread_mutex_unlock(&rewriter->lock);
+}
+
 /* --------------------------------------------------------------- lifecycle */
 
 int rewriter_new(const struct rewriter_config *config,
@@ -493,6 +588,7 @@ int rewriter_new(const struct rewriter_config *config,
     if (rewriter == NULL) {
         return -ENOMEM;
     }
+    (void)pthread_mutex_init(&rewriter->lock, NULL);
     rate_meter_init(&rewriter->rate_meter);
     rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
     rewriter->config = *config;
@@ -518,18 +614,29 @@ void rewriter_free(struct rewriter *rewriter)
     cluster_map_unref(rewriter->map);
     cluster_map_unref(rewriter->config.map);
     rate_meter_close(&rewriter->rate_meter);
+    (void)pthread_mutex_destroy(&rewriter->lock);
     free(rewriter);
 }
 
 int rewriter_start(struct rewriter *rewriter)
 {
-    return worker_start_shared(&rewriter->worker, "rewriter", rewriter_step,
-                               rewriter, PERIOD_MS);
+    int rc = worker_start_shared(&rewriter->worker, "rewriter", rewriter_step,
+                                 rewriter, PERIOD_MS);
+
+    if (rc == 0) {
+        rc = worker_start_shared(&rewriter->request_worker, "packer",
+                                 request_step, rewriter, 0);
+    }
+    set_takes_requests(rewriter, rc == 0 && rewriter->config.copier != NULL);
+    return rc;
 }
 
 void rewriter_stop(struct rewriter *rewriter)
 {
+    set_takes_requests(rewriter, false);
     worker_stop(&rewriter->worker);
+    worker_stop(&rewriter->request_worker);
+    (void)request_step(rewriter); /* refuses the remaining requests */
 }
 
 void rewriter_wake(struct rewriter *rewriter)

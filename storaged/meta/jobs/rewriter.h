@@ -11,18 +11,21 @@
  *                    than their objects. Small extents are merged once the
  *                    file has been unmodified for a while.
  *   inline data      Small files that have been unmodified for a while are
- *                    packed into shared objects (packer.h).
+ *                    packed into shared objects (packer.h), and so are small
+ *                    synced writes when their mount requests it.
  *
- * With rewrite_after = 0, only files whose policy has changed are rewritten.
+ * With rewrite_after = 0, only requests and changed policies cause work.
  *
- * One thread, which works only while this replica is the leader. After a crash,
- * the next leader finds the same work (extent_mover.h). */
+ * It works only while this replica is the leader. Requests have a thread of
+ * their own. After a crash, the next leader finds the same work
+ * (extent_mover.h). */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/shard/shard.h"
@@ -58,6 +61,9 @@ void rewriter_free(struct rewriter *rewriter); /* NULL is allowed */
 
 /* Signal that this replica is the leader. Cheap; any thread. */
 void rewriter_wake(struct rewriter *rewriter);
+
+/* Serve a PackFileRequest, and consume `rpc`. Does not block. */
+void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc);
 
 /* The recent rate, in bytes moved per second. Any thread. */
 uint64_t rewriter_get_rate(struct rewriter *rewriter);

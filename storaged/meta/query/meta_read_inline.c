@@ -1,8 +1,13 @@
 #include "storaged/meta/query/meta_read_inline.h"
 
 #include <errno.h>
+#include <string.h>
+#include <sys/param.h>
 
+#include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
+
+#define IN_ROW_SPAN ((int64_t)2 << 20)
 
 static struct meta_inline_item to_item(sqlite3_stmt *row)
 {
@@ -38,6 +43,42 @@ int meta_read_inline_items(struct meta_reader *reader,
         (int64_t[]){ (int64_t)ino, (int64_t)offset, (int64_t)limit }, 3);
     while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
         ret_items[(*ret_n)++] = to_item(rows);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_inline_of_file(struct meta_reader *reader,
+                             uint64_t ino,
+                             uint64_t end,
+                             size_t limit,
+                             struct meta_inline_item **ret_items,
+                             size_t *ret_n)
+{
+    int64_t to = (int64_t)MIN(end, INT64_MAX);
+    sqlite3_stmt *rows;
+    int rc = meta_reader_prepare_whole(reader);
+
+    *ret_items = NULL;
+    *ret_n = 0;
+    if (rc != 0) {
+        return rc;
+    }
+    rows = meta_reader_statement(reader, READ_INLINE_OF_FILE,
+                                 (int64_t[]){ (int64_t)ino, to - IN_ROW_SPAN,
+                                              to, META_INLINE_IN_ROW_MAX },
+                                 4);
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0 &&
+           (rc = ARRAY_GROW(ret_items, *ret_n)) == 0) {
+        struct meta_inline_item item = to_item(rows);
+        const void *bytes = sqlite3_column_blob(rows, 9);
+
+        item.is_in_row = bytes != NULL && item.length <= sizeof item.bytes &&
+                         item.length == (uint64_t)sqlite3_column_bytes(rows, 9);
+        if (item.is_in_row) {
+            memcpy(item.bytes, bytes, item.length);
+        }
+        (*ret_items)[(*ret_n)++] = item;
     }
     (void)sqlite3_reset(rows);
     return rc == -ENOENT ? 0 : rc;

@@ -13,6 +13,7 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/err.h"
 #include "storaged/meta/db/meta_db.h"
+#include "storaged/meta/db/meta_inline.h"
 
 /* An inline extent, and the state of its file at the same moment. */
 struct meta_inline_item {
@@ -24,6 +25,8 @@ struct meta_inline_item {
     uint64_t directory; /* meta_inode.parent */
     int64_t changed_ns; /* the file's ctime */
     uint32_t policy;
+    bool is_in_row; /* `bytes` has its data, and inline_data does not */
+    uint8_t bytes[META_INLINE_IN_ROW_MAX];
 };
 
 /* List the extents that follow the one at `offset` of `ino`, by inode and
@@ -34,6 +37,16 @@ MUST_CHECK int meta_read_inline_items(struct meta_reader *reader,
                                       size_t limit,
                                       struct meta_inline_item *ret_items,
                                       size_t *ret_n);
+
+/* List up to `limit` inline extents of a file, in no order. No index has those
+ * with their bytes in the row, so these must begin in the 2 MiB before `end`.
+ * The caller frees `*ret_items`, also after an error. */
+MUST_CHECK int meta_read_inline_of_file(struct meta_reader *reader,
+                                        uint64_t ino,
+                                        uint64_t end,
+                                        size_t limit,
+                                        struct meta_inline_item **ret_items,
+                                        size_t *ret_n);
 
 /* Read the stored bytes of an extent. The caller frees `ret_bytes->data`, which
  * must be NULL before the call. Errors: -ENOENT */

@@ -178,6 +178,14 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " CROSS JOIN extent e ON e.ino = d.ino AND e.offset = d.offset"
         " CROSS JOIN inode i ON i.ino = d.ino"
         " WHERE (d.ino, d.offset) > (?1, ?2) ORDER BY d.ino, d.offset LIMIT ?3",
+    [READ_INLINE_OF_FILE] =
+        "SELECT e.ino, e.offset, e.length, e.serial, e.object_offset,"
+        " i.data_version, i.policy, i.parent, i.ctime, e.data"
+        " FROM (SELECT offset FROM inline_data WHERE ino = ?1"
+        "  UNION ALL SELECT offset FROM extent WHERE ino = ?1"
+        "  AND offset >= ?2 AND offset < ?3 AND length(data) <= ?4) d"
+        " CROSS JOIN extent e ON e.ino = ?1 AND e.offset = d.offset"
+        " CROSS JOIN inode i ON i.ino = ?1",
     [READ_INLINE_UPGRADE] = "SELECT 1 FROM inline_upgrade",
     [READ_NEXT_LIVE] =
         "SELECT session, serial FROM object WHERE (session, serial) > (?1, ?2)"

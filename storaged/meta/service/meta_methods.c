@@ -133,6 +133,15 @@ static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
+static void serve_pack(struct meta_service *service, struct rpc_request *rpc)
+{
+    if (serves(service)) {
+        rewriter_serve_pack(service->rewriter, rpc);
+    } else {
+        reply_not_leader(service, rpc, &gabion__pack_file_reply__descriptor);
+    }
+}
+
 static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
 {
     if (serves(service)) {
@@ -201,6 +210,9 @@ static const struct {
         &gabion__compare_replicas_request__descriptor,
         &gabion__compare_replicas_reply__descriptor },
       serve_compare },
+    { { "/gabion.Meta/PackFile", &gabion__pack_file_request__descriptor,
+        &gabion__pack_file_reply__descriptor },
+      serve_pack },
     { { "/gabion.Meta/Repair", &gabion__repair_request__descriptor,
         &gabion__repair_reply__descriptor },
       serve_repair },

@@ -497,6 +497,9 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
         return space_sim_refuses(request) ? -ENOSPC
                                           : submit(&leader, request, ret_reply);
     }
+    if (strcmp(call->method, "/gabion.Meta/PackFile") == 0) {
+        return -EBUSY; /* the shards run no jobs */
+    }
     if (strcmp(call->method, "/gabion.Meta/Heartbeat") == 0) {
         return beat(call->shard, request, ret_reply);
     }

@@ -62,17 +62,19 @@ START_TEST(a_few_pages_cost_one_commit_and_no_block)
 }
 END_TEST
 
-START_TEST(many_are_folded_into_one_durable_object)
+START_TEST(many_are_packed_by_one_request_and_leave_the_layout)
 {
     struct file *file = new_database();
     struct file_fake_counts before = counts_now();
 
     sync_pages(file, PAGES_MANY);
     ck_assert_uint_eq(counts_now().inline_size, 0);
-    ck_assert_uint_eq(counts_now().n_objects_committed,
-                      before.n_objects_committed + 1);
-    ck_assert(reads_back(file, 2 * PAGE, PAGE));
+    ck_assert_uint_eq(counts_now().n_packs, 1);
     ck_assert_uint_eq(counts_now().n_layouts, before.n_layouts);
+    for (unsigned i = 0; i < PAGES_MANY; i++) {
+        ck_assert(reads_back(file, 2 * i * PAGE, PAGE));
+    }
+    ck_assert_uint_eq(counts_now().n_layouts, before.n_layouts + 2);
     check_pages(PAGES_MANY);
     file_put(file);
 }
@@ -123,14 +125,15 @@ START_TEST(a_fold_replaces_nothing_that_another_mount_has_written)
 }
 END_TEST
 
-/* As if the mount died before the commit, or after it. */
+/* As if the mount died before its request, or after it. */
 START_TEST(the_next_mount_folds_what_is_left)
 {
     struct file *file = new_database();
 
     sync_pages(file, 8);
-    file_fake_fail_commits(fake, 1, -ETIMEDOUT, _i == 1);
-    file_compact(file, true);
+    if (_i == 1) {
+        file_compact(file, true);
+    }
     file_put(file);
     check_pages(8);
 
@@ -165,7 +168,7 @@ int main(void)
     TCase *tcase = new_case(suite, "folding", setup);
 
     tcase_add_test(tcase, a_few_pages_cost_one_commit_and_no_block);
-    tcase_add_test(tcase, many_are_folded_into_one_durable_object);
+    tcase_add_test(tcase, many_are_packed_by_one_request_and_leave_the_layout);
     tcase_add_test(tcase, a_closed_file_keeps_no_more_inline_than_a_small_one);
     tcase_add_loop_test(
         tcase, a_fold_replaces_nothing_that_another_mount_has_written, 0, 2);

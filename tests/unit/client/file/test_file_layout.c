@@ -194,7 +194,7 @@ START_TEST(a_page_from_before_the_mounts_own_changes_does_not_undo_them)
 }
 END_TEST
 
-START_TEST(compaction_fetches_only_the_pages_of_inline_data)
+START_TEST(a_read_of_packed_data_fetches_only_its_page)
 {
     make_file(STRIDE);
     for (uint64_t i = 0; i < 64; i++) {
@@ -205,7 +205,7 @@ START_TEST(compaction_fetches_only_the_pages_of_inline_data)
     file_compact(file, true);
     ck_assert_uint_eq(counts_now().inline_size, 0);
     expect_extent((MIDDLE + 63) * STRIDE, 63);
-    ck_assert_uint_eq(n_fetched(), 2 * PAGE);
+    ck_assert_uint_eq(n_fetched(), PAGE);
     close_files();
 }
 END_TEST
@@ -225,6 +225,6 @@ int main(void)
     tcase_add_test(tcase, a_hole_is_found_beyond_many_pages);
     tcase_add_test(
         tcase, a_page_from_before_the_mounts_own_changes_does_not_undo_them);
-    tcase_add_test(tcase, compaction_fetches_only_the_pages_of_inline_data);
+    tcase_add_test(tcase, a_read_of_packed_data_fetches_only_its_page);
     return run_suite(suite);
 }

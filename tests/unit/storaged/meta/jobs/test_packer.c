@@ -1,4 +1,5 @@
 /* Packing of small files by a shard, with the blocks of nodes in memory. */
+#include <errno.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
@@ -25,6 +26,7 @@
 static struct block_fake *fake;
 static struct objio *objio;
 static struct mount mount;
+static uint32_t feature_level; /* after restart() */
 static uint64_t files[N_FILES];
 static uint8_t contents[N_FILES][FILE_SIZE];
 static void (*_Atomic while_copying)(void); /* runs once */
@@ -33,6 +35,7 @@ static void (*_Atomic while_copying)(void); /* runs once */
 struct place {
     struct object_info object; /* id.session 0: inline */
     uint64_t offset;
+    uint64_t length;
     Gabion__Attr attr;
 };
 
@@ -48,7 +51,6 @@ static uint64_t get_load(void *context)
     return 0;
 }
 
-/* Restart at feature level 2. */
 static void restart(uint32_t rewrite_after_s)
 {
     struct errmsg msg = { "" };
@@ -60,7 +62,7 @@ static void restart(uint32_t rewrite_after_s)
     ck_assert_int_eq(meta_db_identify(fixture.path, &cluster, &id, &msg), 0);
     ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
     ck_assert_int_eq(meta_db_begin(db), 0);
-    ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_WHOLE_FILES), 0);
+    ck_assert_int_eq(meta_migrate(db, feature_level), 0);
     ck_assert_int_eq(meta_db_commit(db), 0);
     meta_db_close(db);
     fixture.map->rewrite_after_s = rewrite_after_s;
@@ -73,6 +75,7 @@ static void setup(void)
     struct object_copier_config copier = { .load = get_load };
 
     while_copying = NULL;
+    feature_level = FEATURE_LEVEL_WHOLE_FILES;
     fixture_setup();
     mount = mount_open();
     fake = block_fake_new(FIXTURE_NODES, 1);
@@ -162,6 +165,7 @@ static struct place get_place(size_t i)
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_eq(reply->n_extent, 1);
     place.attr = *reply->attr;
+    place.length = reply->extent[0]->length;
     place.offset = reply->extent[0]->object_offset;
     if (reply->n_object > 0) {
         const Gabion__ObjectInfo *info = reply->object[0];
@@ -221,6 +225,7 @@ START_TEST(files_are_packed_by_directory_and_keep_their_attributes)
     struct place before;
     struct place first;
 
+    feature_level = (uint32_t)_i;
     restart(0);
     write_files();
     before = get_place(0);
@@ -335,6 +340,81 @@ START_TEST(packed_files_share_an_object_under_a_new_policy)
 }
 END_TEST
 
+static int request_pack(uint64_t ino, uint64_t end)
+{
+    Gabion__PackFileRequest request = GABION__PACK_FILE_REQUEST__INIT;
+    Gabion__PackFileReply *reply;
+    int error;
+
+    request.cluster = FIXTURE_CLUSTER;
+    request.ino = ino;
+    request.end = end;
+    reply = fixture_call("/gabion.Meta/PackFile", &request.base,
+                         &gabion__pack_file_reply__descriptor);
+    error = reply->error;
+    free_reply(reply);
+    return error;
+}
+
+/* Write a part of `contents`, taken as a whole, inline to the first file. */
+static void write_log(size_t offset, size_t size)
+{
+    static const struct object_id unused = { 1, 1 };
+    struct op_box box;
+
+    op_commit(&box, mount.session, ++mount.sequence, files[0], &unused);
+    box.body.commit.n_object = 0;
+    box.extent.object = 0;
+    box.extent.offset = offset;
+    box.extent.length = size;
+    box.extent.data =
+        (ProtobufCBinaryData){ size, (uint8_t *)contents + offset };
+    box.file.end = offset + size;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+/* The last extent is written first, so that its bytes stay in its row. */
+START_TEST(a_requested_file_becomes_one_extent_of_the_same_version)
+{
+    uint8_t bytes[2 * FILE_SIZE + 10];
+    struct place before;
+    struct place after;
+
+    feature_level = FEATURE_LEVEL_MAX;
+    restart(0);
+    write_files();
+    write_log(sizeof bytes - 10, 10);
+    ck_assert_int_eq(request_pack(files[0], sizeof bytes), 0);
+    ck_assert(is_inline(0));
+    write_log(FILE_SIZE, FILE_SIZE);
+    before = get_place(0);
+    ck_assert_int_eq(request_pack(files[0], sizeof bytes), 0);
+    after = get_place(0);
+    ck_assert_uint_eq(after.length, sizeof bytes);
+    ck_assert_uint_eq(after.attr.data_version, before.attr.data_version);
+    ck_assert(is_inline(1));
+    fixture_stop();
+    ck_assert_int_eq(
+        objio_read(objio, &after.object, after.offset, sizeof bytes, bytes), 0);
+    ck_assert_mem_eq(bytes, contents, sizeof bytes);
+    fixture_start();
+}
+END_TEST
+
+START_TEST(a_request_fails_while_the_data_stays_inline)
+{
+    restart(0);
+    write_files();
+    write_log(FILE_SIZE, FILE_SIZE);
+    ck_assert_int_eq(request_pack(UINT64_MAX, UINT64_MAX), 0);
+    for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
+        block_fake_set_mode(fake, node, FAKE_DOWN);
+    }
+    ck_assert_int_eq(request_pack(files[0], 0), EBUSY);
+    ck_assert(is_inline(0));
+}
+END_TEST
+
 static void hold_garbage(uint32_t ms)
 {
     Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
@@ -387,8 +467,12 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 150);
+    tcase_add_loop_test(tcase,
+                        files_are_packed_by_directory_and_keep_their_attributes,
+                        FEATURE_LEVEL_WHOLE_FILES, FEATURE_LEVEL_MAX + 1);
     tcase_add_test(tcase,
-                   files_are_packed_by_directory_and_keep_their_attributes);
+                   a_requested_file_becomes_one_extent_of_the_same_version);
+    tcase_add_test(tcase, a_request_fails_while_the_data_stays_inline);
     tcase_add_test(tcase, files_of_the_base_format_are_packed);
     tcase_add_test(tcase, tiny_busy_and_lone_files_stay_inline);
     tcase_add_test(tcase, a_change_during_the_copy_wins);

@@ -1,0 +1,633 @@
+#include "tests/lib/file_shard.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/data/pending.h"
+
+static struct file_fake *fake_of(struct file_meta *meta)
+{
+    return ((struct fake_mount *)meta)->fake;
+}
+
+static void unref_object(struct file_fake *fake, uint32_t index, uint64_t bytes)
+{
+    struct fake_object *object = &fake->objects[index];
+
+    assert(object->live >= bytes);
+    object->live -= bytes;
+}
+
+static void reap(struct file_fake *fake)
+{
+    for (uint32_t i = 1; fake->reaping && i <= fake->n_objects; i++) {
+        struct fake_object *object = &fake->objects[i];
+
+        if (object->is_known && object->live == 0) {
+            object->is_known = false;
+            file_nodes_delete(fake->nodes, &object->info.id);
+        }
+    }
+}
+
+static void add_extent(struct file_fake *fake,
+                       struct fake_inode *inode,
+                       size_t at,
+                       const struct fake_extent *extent)
+{
+    if (inode->n == inode->max) {
+        inode->max = inode->max * 2 + 16;
+        inode->extents =
+            realloc(inode->extents, inode->max * sizeof *inode->extents);
+        assert(inode->extents != NULL);
+    }
+    memmove(&inode->extents[at + 1], &inode->extents[at],
+            (inode->n - at) * sizeof *extent);
+    inode->extents[at] = *extent;
+    inode->n++;
+    inode->attr.allocated += extent->length;
+    fake->objects[extent->object].live += extent->length;
+}
+
+static uint8_t *copy_of(const uint8_t *data, uint64_t length)
+{
+    uint8_t *copy = malloc(length);
+
+    assert(copy != NULL);
+    memcpy(copy, data, length);
+    return copy;
+}
+
+/* The part from..to-1 of an extent, with inline bytes of its own. */
+static struct fake_extent part(const struct fake_extent *extent,
+                               uint64_t from,
+                               uint64_t to)
+{
+    struct fake_extent result = *extent;
+    uint64_t skip = from - extent->offset;
+
+    result.offset = from;
+    result.length = to - from;
+    if (extent->data != NULL) {
+        result.data = copy_of(extent->data + skip, result.length);
+    } else {
+        result.object_offset += skip;
+    }
+    return result;
+}
+
+/* Remove from..to-1. Returns where an extent at `from` would be inserted. */
+static size_t punch(struct file_fake *fake,
+                    struct fake_inode *inode,
+                    uint64_t from,
+                    uint64_t to)
+{
+    size_t at = 0;
+    size_t high = inode->n;
+
+    while (at < high) {
+        size_t middle = (at + high) / 2;
+        const struct fake_extent *e = &inode->extents[middle];
+
+        if (e->offset + e->length <= from) {
+            at = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    while (at < inode->n && inode->extents[at].offset < to) {
+        struct fake_extent old = inode->extents[at];
+        uint64_t end = old.offset + old.length;
+
+        memmove(&inode->extents[at], &inode->extents[at + 1],
+                (inode->n - at - 1) * sizeof old);
+        inode->n--;
+        inode->attr.allocated -= old.length;
+        unref_object(fake, old.object, old.length);
+        if (end > to) {
+            struct fake_extent right = part(&old, to, end);
+
+            add_extent(fake, inode, at, &right);
+        }
+        if (old.offset < from) {
+            struct fake_extent left = part(&old, old.offset, from);
+
+            add_extent(fake, inode, at++, &left);
+        }
+        free(old.data);
+        if (end > to) {
+            break;
+        }
+    }
+    return at;
+}
+
+static uint32_t find_object(struct file_fake *fake, const struct object_id *id)
+{
+    for (uint32_t i = fake->n_objects; i > 0; i--) {
+        if (object_id_compare(&fake->objects[i].info.id, id) == 0) {
+            return i;
+        }
+    }
+    return 0;
+}
+
+/* There are no spares: what is not missing is at home. */
+static bool is_layout_right(const struct object_info *info)
+{
+    return info->layout == (info->missing == 0 ? LAYOUT : 0);
+}
+
+/* Times do not matter here: every write of the fake changes them. */
+static bool is_overtaken(const struct file_fake *fake,
+                         const struct file_write *write)
+{
+    return (write->basis.is_late || write->basis.must_match) &&
+           fake->inodes[write->ino].attr.data_version >
+               write->basis.data_version;
+}
+
+/* An object may be committed again: when the answer to its first commit was
+ * lost. One that is gone already must not come back. */
+static uint32_t commit_object(struct file_fake *fake,
+                              const struct object_info *info,
+                              uint32_t shard)
+{
+    uint32_t index = find_object(fake, &info->id);
+
+    fake->counts.n_errors += object_id_shard(&info->id) != shard;
+    fake->counts.n_errors += !is_layout_right(info);
+    if (index != 0) {
+        struct fake_object *object = &fake->objects[index];
+
+        if (!object->is_known || object->info.size != info->size ||
+            object->shard != shard) {
+            fake->counts.n_errors++;
+        }
+        return index;
+    }
+    index = ++fake->n_objects;
+    assert(index < OBJECTS_MAX);
+    fake->objects[index].info = *info;
+    fake->objects[index].shard = shard;
+    fake->objects[index].is_known = true;
+    fake->counts.n_objects_committed++;
+    return index;
+}
+
+static void apply_write(struct file_fake *fake,
+                        const struct file_write *write,
+                        const uint32_t *objects,
+                        size_t n_objects)
+{
+    struct fake_inode *inode = &fake->inodes[write->ino];
+    struct file_set set;
+    uint64_t last = 0;
+    /* Measuring is not for this array's insertions. */
+    bool skip = fake->config.discard && write->n_extents > SKIP_EXTENTS_MIN;
+
+    for (size_t i = 0; i < write->n_extents && !skip; i++) {
+        const struct extent *e = &write->extents[i];
+        struct fake_extent new = { .offset = e->offset,
+                                   .length = e->length,
+                                   .object_offset = e->object_offset };
+
+        if (e->offset < last || e->length == 0 ||
+            (e->offset + e->length > write->end && write->end != 0)) {
+            fake->counts.n_errors++;
+        }
+        last = e->offset + e->length;
+        if (e->data != NULL) {
+            new.data = copy_of(e->data, e->length);
+            fake->counts.n_errors += e->length > FILE_INLINE_MAX;
+            new.object_offset = 0;
+        } else if (e->object >= n_objects) {
+            fake->counts.n_errors++;
+            continue;
+        } else {
+            new.object = objects[e->object];
+            fake->counts.n_errors += e->object_offset + e->length >
+                                     fake->objects[new.object].info.size;
+        }
+        add_extent(fake, inode,
+                   punch(fake, inode, e->offset, e->offset + e->length), &new);
+    }
+    if (write->n_extents > 0 || write->end > inode->attr.size) {
+        inode->attr.data_version++;
+    }
+    if (write->end > inode->attr.size) {
+        inode->attr.size = write->end;
+    }
+    if (write->mtime_ns != 0) {
+        inode->attr.mtime_ns = write->mtime_ns;
+    }
+    set = write->set;
+    file_set_add_older(&set, &inode->set);
+    inode->set = set;
+}
+
+static void apply_commit(struct file_fake *fake,
+                         const struct file_commit *commit,
+                         uint32_t shard)
+{
+    size_t n_objects = commit->n_objects;
+    uint32_t *indexes = calloc(n_objects + 1, sizeof *indexes);
+
+    assert(indexes != NULL);
+    for (size_t i = 0; i < n_objects; i++) {
+        indexes[i] = commit_object(fake, &commit->objects[i], shard);
+        fake->objects[indexes[i]].live++; /* not to be reaped half-way */
+    }
+    for (size_t i = 0; i < commit->n_writes; i++) {
+        apply_write(fake, &commit->writes[i], indexes, n_objects);
+    }
+    for (size_t i = 0; i < n_objects; i++) {
+        fake->objects[indexes[i]].live--;
+    }
+    free(indexes);
+    reap(fake);
+}
+
+static uint32_t shard_of(const struct file_meta *meta, uint64_t ino)
+{
+    uint64_t n_shards =
+        ((const struct fake_mount *)meta)->fake->config.n_shards;
+
+    return n_shards > 0 ? (uint32_t)(ino % n_shards) : 0;
+}
+
+static uint64_t session(struct file_meta *meta)
+{
+    return ((struct fake_mount *)meta)->session;
+}
+
+static uint64_t now(struct file_meta *meta)
+{
+    return __atomic_load_n(&fake_of(meta)->now, __ATOMIC_SEQ_CST);
+}
+
+static uint64_t reach(struct file_meta *meta, uint64_t ino, uint64_t first)
+{
+    (void)meta;
+    (void)ino;
+    return first + FAKE_MESSAGE_NAMES - 1;
+}
+
+static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
+{
+    (void)meta;
+    (void)ino;
+    (void)last;
+    return 0;
+}
+
+static bool promise(struct file_meta *meta,
+                    uint32_t shard,
+                    uint64_t size,
+                    bool destroys)
+{
+    (void)meta, (void)shard, (void)size, (void)destroys;
+    return true;
+}
+
+static void promise_end(struct file_meta *meta, uint32_t shard, uint64_t size)
+{
+    (void)meta, (void)shard, (void)size;
+}
+
+static void promise_broken(struct file_meta *meta,
+                           uint64_t position,
+                           int rc,
+                           bool is_lost)
+{
+    (void)meta, (void)position, (void)rc, (void)is_lost;
+}
+
+static uint64_t n_losses(struct file_meta *meta)
+{
+    (void)meta;
+    return 0;
+}
+
+static int flush_deferred(struct file_meta *meta)
+{
+    (void)meta;
+    return 0;
+}
+
+/* A commit has files of one shard only. */
+static void check_shards(struct file_meta *meta, const struct file_commit *what)
+{
+    uint32_t shard = shard_of(meta, what->writes[0].ino);
+
+    for (size_t i = 1; i < what->n_writes; i++) {
+        fake_of(meta)->counts.n_errors +=
+            shard_of(meta, what->writes[i].ino) != shard;
+    }
+}
+
+static int commit(struct file_meta *meta,
+                  const struct file_commit *what,
+                  struct file_attr *ret_attrs)
+{
+    struct file_fake *fake = fake_of(meta);
+    size_t n = what->n_writes;
+    int rc = 0;
+    bool apply = true;
+
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    fake->counts.n_commits++;
+    check_shards(meta, what);
+    fake->counts.n_files_committed += n;
+    for (size_t i = 0; i < n; i++) {
+        if (fake->inodes[what->writes[i].ino].is_gone) {
+            rc = -ENOENT;
+            apply = false;
+        } else if (is_overtaken(fake, &what->writes[i])) {
+            rc = -ESTALE;
+            apply = false;
+        }
+    }
+    if (rc == 0 && fake->n_failures > 0) {
+        fake->n_failures--;
+        rc = fake->failure_rc;
+        apply = fake->failure_applied;
+    }
+    if (apply) {
+        apply_commit(fake, what, shard_of(meta, what->writes[0].ino));
+    }
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        ret_attrs[i] = fake->inodes[what->writes[i].ino].attr;
+    }
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return rc;
+}
+
+static void release_layout(struct layout *layout)
+{
+    free(layout->memory);
+    free(layout->objects);
+    for (size_t i = 0; i < layout->n_extents; i++) {
+        free((void *)(uintptr_t)layout->extents[i].data);
+    }
+    free(layout->extents);
+}
+
+static int get_layout(struct file_meta *meta,
+                      uint64_t ino,
+                      uint64_t offset,
+                      uint32_t limit,
+                      struct layout *ret)
+{
+    struct file_fake *fake = fake_of(meta);
+    struct fake_inode *inode = &fake->inodes[ino];
+    size_t page;
+    size_t from = 0;
+
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    page = limit < fake->page ? limit : fake->page;
+    fake->counts.n_layouts++;
+    if (inode->is_gone) {
+        (void)pthread_mutex_unlock(&fake->meta_lock);
+        return -ENOENT;
+    }
+    memset(ret, 0, sizeof *ret);
+    ret->attr = inode->attr;
+    ret->release = release_layout;
+    while (from < inode->n &&
+           inode->extents[from].offset + inode->extents[from].length <=
+               offset) {
+        from++;
+    }
+    ret->n_extents = inode->n - from;
+    ret->end = ret->n_extents <= page;
+    ret->n_extents = ret->end ? ret->n_extents : page;
+    ret->extents = calloc(ret->n_extents + 1, sizeof *ret->extents);
+    ret->objects = calloc(ret->n_extents + 1, sizeof *ret->objects);
+    assert(ret->extents != NULL && ret->objects != NULL);
+    for (size_t i = 0; i < ret->n_extents; i++) {
+        const struct fake_extent *e = &inode->extents[from + i];
+        struct extent *out = &ret->extents[i];
+
+        out->offset = e->offset;
+        out->length = e->length;
+        out->object_offset = e->object_offset;
+        if (e->data != NULL) {
+            out->data = copy_of(e->data, e->length);
+        } else {
+            out->object = (uint32_t)ret->n_objects;
+            ret->objects[ret->n_objects++] = fake->objects[e->object].info;
+        }
+    }
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return 0;
+}
+
+static int set_size(struct file_meta *meta,
+                    uint64_t ino,
+                    uint64_t size,
+                    int64_t mtime_ns,
+                    struct file_attr *ret_attr)
+{
+    struct file_fake *fake = fake_of(meta);
+    struct fake_inode *inode = &fake->inodes[ino];
+
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    fake->counts.n_set_sizes++;
+    if (inode->attr.size != size) {
+        (void)punch(fake, inode, size, UINT64_MAX);
+        inode->attr.data_version++;
+    }
+    inode->attr.size = size;
+    inode->attr.mtime_ns = mtime_ns;
+    reap(fake);
+    *ret_attr = inode->attr;
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return 0;
+}
+
+static int allocate(struct file_meta *meta,
+                    uint64_t ino,
+                    uint64_t offset,
+                    uint64_t length,
+                    unsigned how,
+                    struct file_attr *ret_attr)
+{
+    struct file_fake *fake = fake_of(meta);
+    struct fake_inode *inode = &fake->inodes[ino];
+    uint64_t end = offset + length;
+    bool changes = false;
+
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    if (how != 1) {
+        uint64_t before = inode->attr.allocated;
+
+        (void)punch(fake, inode, offset, end);
+        changes = inode->attr.allocated != before;
+    }
+    if ((how == 1 || how == 4) && end > inode->attr.size) {
+        inode->attr.size = end;
+        changes = true;
+    }
+    inode->attr.data_version += changes;
+    reap(fake);
+    *ret_attr = inode->attr;
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return 0;
+}
+
+static int clone_range(struct file_meta *meta,
+                       const struct file_clone_range *range,
+                       uint64_t *ret_length,
+                       struct file_attr *ret_attr)
+{
+    struct file_fake *fake = fake_of(meta);
+    struct fake_inode *from = &fake->inodes[range->source];
+    struct fake_inode *to = &fake->inodes[range->ino];
+    uint64_t source_offset = range->source_offset;
+    uint64_t offset = range->offset;
+    struct fake_extent *copies;
+    uint64_t end;
+    size_t n = 0;
+    int rc;
+
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    fake->counts.n_clones++;
+    rc = fake->clone_error;
+    if (rc != 0) {
+        (void)pthread_mutex_unlock(&fake->meta_lock);
+        return rc;
+    }
+    end = source_offset < from->attr.size &&
+                  range->length < from->attr.size - source_offset
+              ? source_offset + range->length
+              : from->attr.size;
+    end = end > source_offset ? end : source_offset;
+    copies = calloc(from->n + 1, sizeof *copies);
+    assert(copies != NULL);
+    for (size_t i = 0; i < from->n; i++) {
+        const struct fake_extent *e = &from->extents[i];
+        uint64_t e_end = e->offset + e->length;
+
+        if (e->offset < end && e_end > source_offset) {
+            copies[n] =
+                part(e, e->offset > source_offset ? e->offset : source_offset,
+                     e_end < end ? e_end : end);
+            copies[n].offset = copies[n].offset - source_offset + offset;
+            fake->objects[copies[n++].object].live++;
+        }
+    }
+    (void)punch(fake, to, offset, offset + (end - source_offset));
+    for (size_t i = 0; i < n; i++) {
+        fake->objects[copies[i].object].live--;
+        add_extent(fake, to,
+                   punch(fake, to, copies[i].offset, copies[i].offset + 1),
+                   &copies[i]);
+    }
+    free(copies);
+    *ret_length = end - source_offset;
+    if (end > source_offset && offset + (end - source_offset) > to->attr.size) {
+        to->attr.size = offset + (end - source_offset);
+    }
+    to->attr.data_version++;
+    reap(fake);
+    *ret_attr = to->attr;
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return 0;
+}
+
+static int new_object_id(struct file_meta *meta,
+                         uint32_t shard,
+                         struct object_id *ret_id)
+{
+    struct fake_mount *mount = (struct fake_mount *)meta;
+
+    ret_id->session = mount->session;
+    ret_id->serial = object_serial(
+        shard, __atomic_add_fetch(&mount->serial, 1, __ATOMIC_RELAXED));
+    return 0;
+}
+
+/* Store an inline extent as a durable object of its own. */
+static int pack_extent(struct file_meta *meta,
+                       uint32_t shard,
+                       struct fake_extent *extent)
+{
+    struct file_fake *fake = fake_of(meta);
+    const struct objio_policy *policy = fake->config.policy;
+    struct object_info info = { .size = extent->length,
+                                .k = policy->k,
+                                .m = policy->m,
+                                .unit = policy->unit };
+    struct buf *buf = buf_new(objio_stripe_buf_size(policy));
+    size_t stripe_size = (size_t)policy->k * policy->unit;
+    struct object_writer *writer;
+    int rc;
+
+    (void)new_object_id(meta, shard, &info.id);
+    rc = object_writer_new(fake->objio, policy, &info.id, &writer);
+    assert(rc == 0 && buf != NULL);
+    rc = extent->length <= stripe_size ? 0 : -EBUSY;
+    if (rc == 0) {
+        memcpy(buf->data, extent->data, extent->length);
+        rc = object_writer_put(writer, 0, buf, extent->length);
+    }
+    rc = rc != 0 ? rc : object_writer_sync(writer);
+    if (rc == 0) {
+        info.missing = object_writer_missing(writer);
+        info.layout = info.missing == 0 ? LAYOUT : 0;
+        unref_object(fake, 0, extent->length);
+        extent->object = commit_object(fake, &info, shard);
+        fake->objects[extent->object].live = extent->length;
+        free(extent->data);
+        extent->data = NULL;
+    }
+    object_writer_free(writer);
+    buf_unref(buf);
+    return rc;
+}
+
+static int pack(struct file_meta *meta, uint64_t ino, uint64_t end)
+{
+    struct file_fake *fake = fake_of(meta);
+    struct fake_inode *inode = &fake->inodes[ino];
+    uint64_t size = 0;
+    int rc = 0;
+
+    (void)end;
+    (void)pthread_mutex_lock(&fake->meta_lock);
+    fake->counts.n_packs++;
+    for (size_t i = 0; i < inode->n; i++) {
+        size += inode->extents[i].data != NULL ? inode->extents[i].length : 0;
+    }
+    for (size_t i = 0; rc == 0 && size > FILE_INLINE_MAX && i < inode->n; i++) {
+        if (inode->extents[i].data != NULL) {
+            rc = pack_extent(meta, shard_of(meta, ino), &inode->extents[i]);
+        }
+    }
+    (void)pthread_mutex_unlock(&fake->meta_lock);
+    return rc;
+}
+
+void file_shard_connect(struct file_meta *meta)
+{
+    meta->pool = shard_of;
+    meta->reach = reach;
+    meta->last_change = last_change;
+    meta->promise = promise;
+    meta->promise_end = promise_end;
+    meta->promise_broken = promise_broken;
+    meta->n_losses = n_losses;
+    meta->session = session;
+    meta->now = now;
+    meta->get_layout = get_layout;
+    meta->commit = commit;
+    meta->flush_deferred = flush_deferred;
+    meta->set_size = set_size;
+    meta->allocate = allocate;
+    meta->clone = clone_range;
+    meta->new_object_id = new_object_id;
+    meta->pack = pack;
+}
