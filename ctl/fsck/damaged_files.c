@@ -123,8 +123,25 @@ int damaged_file_add_path(struct damaged_file *file, char *path)
     return 0;
 }
 
+void damaged_files_drop_unnamed(struct damaged_files *files)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < files->n_files; i++) {
+        if (files->files[i].n_paths > 0) {
+            files->files[n++] = files->files[i];
+        }
+    }
+    files->n_files = n;
+}
+
 void damaged_files_clear(struct damaged_files *files)
 {
+    for (size_t i = 0; i < files->n_snapshots; i++) {
+        damaged_files_clear(&files->snapshots[i].files);
+        free(files->snapshots[i].name);
+    }
+    free(files->snapshots);
     for (size_t i = 0; i < files->n_files; i++) {
         for (size_t j = 0; j < files->files[i].n_paths; j++) {
             free(files->files[i].paths[j]);
@@ -190,7 +207,7 @@ static void print_state(const struct damaged_file *file, FILE *out)
     }
 }
 
-void damaged_files_print(const struct damaged_files *files, FILE *file)
+static void print_files(const struct damaged_files *files, FILE *file)
 {
     for (int state = DATA_LOST; state > DATA_UNCHECKED; state--) {
         for (size_t i = 0; i < files->n_files; i++) {
@@ -215,6 +232,22 @@ void damaged_files_print(const struct damaged_files *files, FILE *file)
                 (void)fputc('\n', file);
             }
         }
+    }
+}
+
+void damaged_files_print(const struct damaged_files *files, FILE *file)
+{
+    print_files(files, file);
+    for (size_t i = 0; i < files->n_snapshots; i++) {
+        const struct damaged_snapshot *snapshot = &files->snapshots[i];
+
+        (void)fputs("  snapshot ", file);
+        path_print(snapshot->name, file);
+        (void)fputs(snapshot->files.n_files > 0
+                        ? " is affected:\n"
+                        : " may be affected; its files are not listed\n",
+                    file);
+        print_files(&snapshot->files, file);
     }
 }
 
@@ -253,6 +286,21 @@ json_t *damaged_files_json(const struct damaged_files *files)
                 json_append(&array, file_json(&files->files[i]));
             }
         }
+    }
+    return array;
+}
+
+json_t *damaged_files_snapshots_json(const struct damaged_files *files)
+{
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < files->n_snapshots; i++) {
+        const struct damaged_snapshot *snapshot = &files->snapshots[i];
+
+        json_append(&array, json_pack("{s:o, s:b, s:o}", "snapshot",
+                                      json_text(snapshot->name), "searched",
+                                      snapshot->files.has_all_names, "files",
+                                      damaged_files_json(&snapshot->files)));
     }
     return array;
 }

@@ -33,6 +33,14 @@ struct damaged_files {
     struct damaged_file *files; /* owned, by inode number */
     size_t n_files;
     bool has_all_names; /* false: some paths may not have been found */
+    struct damaged_snapshot *snapshots; /* owned, newest first */
+    size_t n_snapshots;
+};
+
+struct damaged_snapshot {
+    char *name; /* owned: DIR@NAME */
+    /* Each has a path. Without `has_all_names`, others may be damaged too. */
+    struct damaged_files files;
 };
 
 /* An extent: where bytes of an object are in a file. */
@@ -61,13 +69,19 @@ struct damaged_file *damaged_files_find(const struct damaged_files *files,
 /* Add a path. Takes ownership of `path`, also on failure. Errors: -ENOMEM */
 MUST_CHECK int damaged_file_add_path(struct damaged_file *file, char *path);
 
+/* Remove the files that have no path. */
+void damaged_files_drop_unnamed(struct damaged_files *files);
+
 void damaged_files_clear(struct damaged_files *files);
 
-/* Print the files, worst first, with one line per path. */
+/* Print the files, worst first, with one line per path; then the snapshots. */
 void damaged_files_print(const struct damaged_files *files, FILE *file);
 
 /* Create a JSON array of the files, worst first. */
 json_t *damaged_files_json(const struct damaged_files *files);
+
+/* Create a JSON array of the snapshots, each with its files. */
+json_t *damaged_files_snapshots_json(const struct damaged_files *files);
 
 /* The state's name in JSON output, such as "to_repair". Static. */
 const char *data_state_name(enum data_state state);

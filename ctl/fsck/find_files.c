@@ -6,8 +6,10 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/feature.h"
 #include "ctl/util/shard_call.h"
 #include "proto/ino.h"
+#include "proto/snapshot/snapshot_client.h"
 #include "proto/validate.h"
 
 #define ROOT_INO 1u
@@ -21,6 +23,16 @@
 
 /* Entries of a directory per request. */
 #define ENTRIES 4096u
+
+/* The most snapshots whose files are named. Each takes a scan of all names. */
+#define SEARCHES_MAX 16u
+
+/* An extent on a damaged object, and the snapshots that have it. */
+struct kept_extent {
+    struct object_extent extent;
+    const struct damaged_object *object; /* borrowed */
+    uint64_t first, last;
+};
 
 /* The cached path of a directory. */
 struct known_dir {
@@ -38,6 +50,10 @@ struct finder {
     struct errmsg *msg;              /* borrowed: describes `rc` */
     struct known_dir *dirs;          /* owned */
     size_t n_dirs;
+    bool in_history;          /* old extents are being searched */
+    uint64_t snapshot;        /* whose names are being searched; 0: none */
+    struct kept_extent *kept; /* owned */
+    size_t n_kept;
 };
 
 /* Record the first failure. The search continues in the other shards. */
@@ -85,6 +101,24 @@ static int call_shard(struct finder *finder,
 
 /* ----------------------------------------------------------------- extents */
 
+static int note_kept(struct finder *finder, const struct kept_extent *kept)
+{
+    bool is_serious = false;
+
+    for (size_t i = 0; i < kept->object->n_damages; i++) {
+        is_serious =
+            is_serious || kept->object->damages[i].state > DATA_DEGRADED;
+    }
+    if (!is_serious || kept->last == 0) {
+        return 0;
+    }
+    if (ARRAY_GROW(&finder->kept, finder->n_kept) != 0) {
+        return -ENOMEM;
+    }
+    finder->kept[finder->n_kept++] = *kept;
+    return 0;
+}
+
 static int take_extents(struct finder *finder,
                         const struct damaged_object *objects,
                         const Gabion__FindExtentsReply *reply)
@@ -97,8 +131,13 @@ static int take_extents(struct finder *finder,
         struct object_extent extent = { found->ino, found->offset,
                                         found->length, found->object_offset };
 
-        rc = damaged_files_add(finder->files, &extent, object->damages,
-                               object->n_damages);
+        rc = note_kept(finder, &(struct kept_extent){ extent, object,
+                                                      found->first_snapshot,
+                                                      found->last_snapshot });
+        if (rc == 0 && !finder->in_history) {
+            rc = damaged_files_add(finder->files, &extent, object->damages,
+                                   object->n_damages);
+        }
     }
     return rc;
 }
@@ -124,6 +163,7 @@ static int find_extents(struct finder *finder,
     request.shard = shard;
     request.object = pointers;
     request.n_object = n;
+    request.in_history = finder->in_history;
     while (rc == 0 && !is_end) {
         ProtobufCMessage *message;
         const Gabion__FindExtentsReply *reply;
@@ -158,10 +198,9 @@ static int compare_objects(const void *a, const void *b)
 
 /* Clones in any shard may refer to an object. */
 static void find_all_extents(struct finder *finder,
-                             struct damaged_object *objects,
+                             const struct damaged_object *objects,
                              size_t n)
 {
-    qsort(objects, n, sizeof *objects, compare_objects);
     for (uint32_t shard = 0; shard < finder->map->n_shards; shard++) {
         for (size_t first = 0; first < n; first += FIND_MAX) {
             record_error(finder, find_extents(finder, shard, &objects[first],
@@ -194,7 +233,8 @@ static const char *cache_path(struct finder *finder, uint64_t ino, char *path)
     return path;
 }
 
-/* The directory's parent. Errors: -ENOENT it is gone */
+/* The directory's parent. Errors: -ENOENT it is gone, or outside the snapshot
+ */
 static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
@@ -205,13 +245,14 @@ static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
     request.cluster = finder->map->id;
     request.shard = finder->map->slot_shard[ino_slot(ino)];
     request.ino = ino;
+    request.snapshot = finder->snapshot;
     rc = call_shard(finder,
                     &(struct call_spec){ request.shard, "/gabion.Meta/GetAttr",
                                          &request.base,
                                          &gabion__attr_reply__descriptor },
                     &message);
     if (rc != 0) {
-        return rc;
+        return rc == -EXDEV ? -ENOENT : rc;
     }
     reply = (const Gabion__AttrReply *)message;
     *ret_parent = reply->attr != NULL ? reply->attr->parent : 0;
@@ -263,6 +304,7 @@ static int get_name(struct finder *finder,
     request.cluster = finder->map->id;
     request.shard = finder->map->slot_shard[ino_slot(parent)];
     request.ino = parent;
+    request.snapshot = finder->snapshot;
     request.limit = ENTRIES;
     *ret_path = NULL;
     while (rc == 0 && !is_end && *ret_path == NULL) {
@@ -302,7 +344,7 @@ static int directory_path(struct finder *finder,
 
     *ret_path = find_known(finder, ino);
     while (*ret_path == NULL && rc == 0) {
-        if (n == DEPTH_MAX) {
+        if (n == DEPTH_MAX || ino == ROOT_INO) {
             return -ENOENT;
         }
         way[n++] = ino;
@@ -364,6 +406,7 @@ static int find_names(struct finder *finder,
     request.cluster = finder->map->id;
     request.shard = shard;
     request.ino = inos;
+    request.snapshot = finder->snapshot;
     request.n_ino = n;
     request.name.data = name;
     while (rc == 0 && !is_end) {
@@ -413,6 +456,108 @@ static void find_all_names(struct finder *finder)
     }
 }
 
+/* Find the paths of the files below `top`. Takes ownership of its `path`, which
+ * is NULL when out of memory. */
+static void name_files(struct finder *finder, uint64_t top, char *path)
+{
+    int rc = cache_path(finder, top, path) != NULL
+                 ? damaged_files_group(finder->files)
+                 : -ENOMEM;
+
+    if (rc == 0) {
+        find_all_names(finder);
+    }
+    record_error(finder, rc);
+    finder->files->has_all_names = finder->rc == 0;
+    while (finder->n_dirs > 0) {
+        free(finder->dirs[--finder->n_dirs].path);
+    }
+    free(finder->dirs);
+    finder->dirs = NULL;
+}
+
+/* --------------------------------------------------------------- snapshots */
+
+static bool has_extent(const Gabion__Snapshot *snapshot,
+                       const struct kept_extent *kept)
+{
+    bool covers = snapshot->n_realm == 0;
+
+    for (size_t i = 0; i < snapshot->n_realm; i++) {
+        covers = covers || snapshot->realm[i] == ino_realm(kept->extent.ino);
+    }
+    return covers && snapshot->number >= kept->first &&
+           snapshot->number <= kept->last;
+}
+
+/* Fill `finder->files` for a snapshot, and return whether it may be affected.
+ * It covers whole realms, so only the paths show what is in its directory. */
+static bool search_snapshot(struct finder *finder,
+                            const Gabion__Snapshot *snapshot,
+                            unsigned *n_searches)
+{
+    struct damaged_files *files = finder->files;
+    char *path;
+
+    for (size_t i = 0; i < finder->n_kept; i++) {
+        const struct kept_extent *kept = &finder->kept[i];
+
+        if (has_extent(snapshot, kept)) {
+            record_error(finder, damaged_files_add(files, &kept->extent,
+                                                   kept->object->damages,
+                                                   kept->object->n_damages));
+        }
+    }
+    if (files->n_ranges == 0) {
+        return false;
+    }
+    if (++*n_searches > SEARCHES_MAX) {
+        damaged_files_clear(files);
+        return true;
+    }
+    if (asprintf(&path, "%s/.snapshots/%s",
+                 strcmp(snapshot->path, "/") == 0 ? "" : snapshot->path,
+                 snapshot->name) < 0) {
+        path = NULL;
+    }
+    finder->snapshot = snapshot->number;
+    name_files(finder, snapshot->directory, path);
+    damaged_files_drop_unnamed(files);
+    return files->n_files > 0 || !files->has_all_names;
+}
+
+static int name_snapshots(struct finder *finder, struct damaged_files *all)
+{
+    const struct snapshot_client client = { .rpc = finder->rpc,
+                                            .map = finder->map };
+    Gabion__ListSnapshotsReply *list = NULL;
+    unsigned n_searches = 0;
+    int rc = snapshot_client_list(&client, false, &list, &finder->why);
+
+    if (rc != 0) {
+        return rc;
+    }
+    all->snapshots = calloc(list->n_snapshot + 1, sizeof *all->snapshots);
+    rc = all->snapshots != NULL ? 0 : -ENOMEM;
+    for (size_t i = list->n_snapshot; rc == 0 && i-- > 0;) {
+        const Gabion__Snapshot *snapshot = list->snapshot[i];
+        struct damaged_snapshot *next = &all->snapshots[all->n_snapshots];
+
+        finder->files = &next->files;
+        if (!search_snapshot(finder, snapshot, &n_searches)) {
+            damaged_files_clear(&next->files);
+        } else if (asprintf(&next->name, "%s@%s", snapshot->path,
+                            snapshot->name) < 0) {
+            damaged_files_clear(&next->files);
+            rc = -ENOMEM;
+        } else {
+            all->n_snapshots++;
+        }
+    }
+    snapshot_list_free(list);
+    return rc;
+}
+
 int find_files(struct rpc_client *rpc,
                const struct cluster_map *map,
                struct damaged_object *objects,
@@ -423,20 +568,17 @@ int find_files(struct rpc_client *rpc,
     struct finder finder = {
         .rpc = rpc, .map = map, .files = ret_files, .msg = msg
     };
-    int rc = cache_path(&finder, ROOT_INO, strdup("")) != NULL ? 0 : -ENOMEM;
 
-    if (rc == 0) {
+    qsort(objects, n_objects, sizeof *objects, compare_objects);
+    find_all_extents(&finder, objects, n_objects);
+    name_files(&finder, ROOT_INO, strdup(""));
+    if (map->feature_level >= FEATURE_LEVEL_HISTORY) {
+        finder.in_history = true;
         find_all_extents(&finder, objects, n_objects);
-        rc = damaged_files_group(ret_files);
     }
-    if (rc == 0) {
-        find_all_names(&finder);
+    if (finder.n_kept > 0) {
+        record_error(&finder, name_snapshots(&finder, ret_files));
     }
-    record_error(&finder, rc);
-    ret_files->has_all_names = finder.rc == 0;
-    for (size_t i = 0; i < finder.n_dirs; i++) {
-        free(finder.dirs[i].path);
-    }
-    free(finder.dirs);
+    free(finder.kept);
     return finder.rc;
 }

@@ -14,10 +14,11 @@ struct damaged_object {
     size_t n_damages;
 };
 
-/* Sort `objects` and find their files. The shards scan all their extents and
- * directory entries, and may miss concurrent changes. The caller always
- * releases `*ret_files` with damaged_files_clear(); after an error it holds the
- * results of the other shards.
+/* Sort `objects` and find their files, and the snapshots in which data is worse
+ * than degraded. The shards scan all their extents and directory entries, and
+ * may miss concurrent changes. The caller always releases `*ret_files` with
+ * damaged_files_clear(); after an error it holds the results of the other
+ * shards.
  *
  * Errors, described in `msg`: -EHOSTUNREACH a shard has no leader; -EPROTO a
  * malformed reply; -ENOMEM; errors that a shard returns */

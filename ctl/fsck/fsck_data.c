@@ -504,6 +504,10 @@ static json_t *result_json(const struct fsck *fsck, int rc)
     json_put(&result, "bytes", json_uint(fsck->bytes));
     json_put(&result, "objects", counts);
     json_put(&result, "files", damaged_files_json(&fsck->files));
+    if (fsck->files.n_snapshots > 0) {
+        json_put(&result, "snapshots",
+                 damaged_files_snapshots_json(&fsck->files));
+    }
     return result;
 }
 

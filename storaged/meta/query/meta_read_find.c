@@ -123,8 +123,66 @@ static long find_object(const Gabion__FindExtentsRequest *request,
     return -1;
 }
 
+/* The columns of READ_ALL_EXTENTS, then the epochs and the position. */
+#define DATED_EXTENTS \
+    "SELECT ino, offset, length, session, serial, object_offset, born, "
+
+enum {
+    COLUMN_BORN = 6,
+    COLUMN_DIED,
+    COLUMN_ID
+};
+
+/* Errors: -ENOENT the database has no such extents */
+static int scan_extents(struct meta_reader *reader,
+                        const Gabion__FindExtentsRequest *request,
+                        sqlite3_stmt **ret_rows)
+{
+    const int64_t after[] = { (int64_t)request->ino, (int64_t)request->offset };
+    int rc = meta_reader_prepare_holds(reader);
+
+    if (rc == -EOPNOTSUPP) {
+        *ret_rows = meta_reader_statement(reader, READ_ALL_EXTENTS, after, 2);
+        return request->in_history ? -ENOENT : 0;
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (request->in_history) {
+        return meta_sql_query(
+            &reader->sql,
+            DATED_EXTENTS "died, id FROM old_extent WHERE id > ?1 ORDER BY id",
+            after, 1, ret_rows);
+    }
+    return meta_sql_query(
+        &reader->sql,
+        DATED_EXTENTS
+        "1 << 62 FROM extent WHERE (ino, offset) > (?1, ?2) ORDER BY 1, 2",
+        after, 2, ret_rows);
+}
+
+static int add_snapshots(struct meta_reader *reader,
+                         sqlite3_stmt *row,
+                         Gabion__FoundExtent *extent)
+{
+    const int64_t values[] = { (int64_t)extent->ino,
+                               sqlite3_column_int64(row, COLUMN_BORN),
+                               sqlite3_column_int64(row, COLUMN_DIED) };
+    int64_t seers[2] = { 0, 0 };
+    int rc = meta_sql_fetch(
+        &reader->sql,
+        "SELECT " HISTORY_FIRST_SEER("?1", "?2", "?3") ", " HISTORY_LAST_SEER(
+            "?1", "?2", "?3"),
+        values, 3, seers);
+
+    extent->first_snapshot = (uint64_t)seers[0];
+    extent->last_snapshot = (uint64_t)seers[1];
+    return rc;
+}
+
 /* Take over the row's extent if it is wanted. */
-static int take_extent(sqlite3_stmt *row,
+static int take_extent(struct meta_reader *reader,
+                       sqlite3_stmt *row,
                        const Gabion__FindExtentsRequest *request,
                        Gabion__FindExtentsReply *reply)
 {
@@ -133,7 +191,8 @@ static int take_extent(sqlite3_stmt *row,
     long place = id.session != 0 ? find_object(request, &id) : -1;
     Gabion__FoundExtent *extent;
 
-    reply->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    reply->ino = (uint64_t)sqlite3_column_int64(
+        row, request->in_history ? COLUMN_ID : 0);
     reply->offset = (uint64_t)sqlite3_column_int64(row, 1);
     if (place < 0) {
         return 0;
@@ -145,12 +204,14 @@ static int take_extent(sqlite3_stmt *row,
     }
     gabion__found_extent__init(extent);
     reply->extent[reply->n_extent++] = extent;
-    extent->ino = reply->ino;
+    extent->ino = (uint64_t)sqlite3_column_int64(row, 0);
     extent->offset = reply->offset;
     extent->length = (uint64_t)sqlite3_column_int64(row, 2);
     extent->object = (uint32_t)place;
     extent->object_offset = (uint64_t)sqlite3_column_int64(row, 5);
-    return 0;
+    return sqlite3_column_count(row) > COLUMN_BORN
+               ? add_snapshots(reader, row, extent)
+               : 0;
 }
 
 int meta_read_find_extents(struct meta_reader *reader,
@@ -158,20 +219,18 @@ int meta_read_find_extents(struct meta_reader *reader,
                            Gabion__FindExtentsReply **ret_reply)
 {
     Gabion__FindExtentsReply *reply = malloc(sizeof *reply);
-    sqlite3_stmt *rows;
-    int rc = 0;
+    sqlite3_stmt *rows = NULL;
+    int rc;
 
     if (reply == NULL) {
         return -ENOMEM;
     }
     gabion__find_extents_reply__init(reply);
-    rows = meta_reader_statement(
-        reader, READ_ALL_EXTENTS,
-        (int64_t[]){ (int64_t)request->ino, (int64_t)request->offset }, 2);
+    rc = scan_extents(reader, request, &rows);
     for (int i = 0; i < STRETCH && rc == 0; i++) {
         rc = meta_sql_row(rows);
         if (rc == 0) {
-            rc = take_extent(rows, request, reply);
+            rc = take_extent(reader, rows, request, reply);
         }
     }
     (void)sqlite3_reset(rows);

@@ -7,9 +7,11 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/fsck/find_files.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/snapshot/snapshot_client.h"
 #include "tests/run_suite.h"
 
 #define KNOWN 100u /* inodes of shard 0: this one's name is there, too */
@@ -36,6 +38,8 @@ static void answer_extents(struct rpc_request *request, void *context)
     extents[0].ino = KNOWN;
     extents[1].ino = OTHER;
     extents[0].length = extents[1].length = 1u << 20;
+    extents[0].first_snapshot = extents[0].last_snapshot =
+        question->in_history ? 2 : 0;
     reply.extent = pointers;
     reply.n_extent = question->shard == 0 ? 2 : 0;
     reply.error = question->shard == 0 ? 0 : trouble;
@@ -56,11 +60,33 @@ static void answer_names(struct rpc_request *request, void *context)
     gabion__find_names_reply__init(&reply);
     name.ino = KNOWN;
     name.parent = 1;
-    name.name = (ProtobufCBinaryData){ 4, text };
+    name.name = (ProtobufCBinaryData){ 4 - question->snapshot, text };
     reply.found = &pointer;
     reply.n_found = question->shard == 0 ? 1 : 0;
     reply.error = question->shard == 0 ? 0 : trouble;
     reply.end = true;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+/* The snapshots a, b and c of the root, numbered from 1. */
+static void answer_snapshots(struct rpc_request *request, void *context)
+{
+    Gabion__ListSnapshotsReply reply;
+    Gabion__Snapshot snapshots[3];
+    Gabion__Snapshot *pointers[3];
+    char texts[][2] = { "a", "b", "c", "/" };
+
+    (void)context;
+    gabion__list_snapshots_reply__init(&reply);
+    reply.snapshot = pointers;
+    for (size_t i = 0; i < 3; i++) {
+        gabion__snapshot__init(&snapshots[i]);
+        snapshots[i].id = snapshots[i].number = i + 1;
+        snapshots[i].directory = 1;
+        snapshots[i].name = texts[i];
+        snapshots[i].path = texts[3];
+        pointers[reply.n_snapshot++] = &snapshots[i];
+    }
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
@@ -88,11 +114,13 @@ static void setup(void)
           answer_extents, NULL },
         { "/gabion.Meta/FindNames", &gabion__find_names_request__descriptor,
           answer_names, NULL },
+        { SNAPSHOT_LIST_METHOD, &gabion__list_snapshots_request__descriptor,
+          answer_snapshots, NULL },
     };
     struct errmsg msg = { "" };
 
     trouble = 0;
-    ck_assert_msg(rpc_server_new("127.0.0.1:0", methods, 2, 1, &server, &msg) ==
+    ck_assert_msg(rpc_server_new("127.0.0.1:0", methods, 3, 1, &server, &msg) ==
                       0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(server), 0);
@@ -152,6 +180,19 @@ START_TEST(what_sound_shards_know_is_told_when_another_fails)
 }
 END_TEST
 
+START_TEST(a_damaged_snapshot_is_named_with_its_own_paths)
+{
+    struct errmsg msg = { "" };
+    char text[512];
+
+    map->feature_level = FEATURE_LEVEL_HISTORY;
+    ck_assert_msg(find(&msg, text) == 0, "%s", msg.text);
+    ck_assert_pstr_eq(strstr(text, "snapshot"),
+                      "snapshot /@b is affected:\n  /.snapshots/b/fi: bytes "
+                      "0-1048575 are lost, the rest is readable\n");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("find_files");
@@ -161,6 +202,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, file_without_a_name_has_been_deleted);
     tcase_add_test(tcase, what_sound_shards_know_is_told_when_another_fails);
+    tcase_add_test(tcase, a_damaged_snapshot_is_named_with_its_own_paths);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
