@@ -8,7 +8,7 @@
 
 #include "common/log.h"
 #include "ctl/create.h"
-#include "ctl/realm.h"
+#include "ctl/tree/realm.h"
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
 

@@ -37,8 +37,8 @@ MUST_CHECK int client_find(const struct cluster_map *map,
  * owner it gets mode 1777, because the ids of the client's users are unknown.
  *
  * Errors, described in `msg`: those of create_identity(), map_change() and
- * ctl/realm.h; -EEXIST the client name or the file already exists, or an owner
- * is given for a directory that exists */
+ * ctl/tree/realm.h; -EEXIST the client name or the file already exists, or an
+ * owner is given for a directory that exists */
 MUST_CHECK int client_add(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct client_new *client,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/buf.h"
@@ -33,6 +34,7 @@
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
 #include "ctl/util/cluster_time.h"
+#include "ctl/util/newest_map.h"
 #include "proto/cluster_client.h"
 #include "proto/hold_client.h"
 
@@ -78,6 +80,7 @@ static int run_status(struct rpc_client *rpc,
     if (rc != 0) {
         return fail(EXIT_UNREACHABLE, err_text(rc));
     }
+    status_fetch_schedules(&status, rpc, STATS_TIMEOUT_MS);
     status_certificates_fetch_mounts(&status, rpc,
                                      clock_mono_ms() + STATS_TIMEOUT_MS);
     if (arguments->json) {
@@ -327,6 +330,22 @@ static int run_with_operands(struct rpc_client *rpc,
     return rc == -EINVAL ? fail(EXIT_USAGE, msg.text) : finish(rc, &msg);
 }
 
+/* A new cluster reaches its feature level a moment after it has started.
+ * Errors: -ENOMEM */
+static int await_level(struct rpc_client *rpc, struct cluster_map **map)
+{
+    const struct timespec rest = { .tv_nsec = 100000000 };
+    int64_t end_ms = clock_mono_ms() + ELECTION_MS;
+    int rc = 0;
+
+    while (rc == 0 && (*map)->feature_level < FEATURE_LEVEL_HISTORY &&
+           clock_mono_ms() < end_ms) {
+        (void)nanosleep(&rest, NULL);
+        rc = newest_map(rpc, map);
+    }
+    return rc;
+}
+
 static int run_tree_command(struct rpc_client *rpc,
                             struct cluster_map *map,
                             const struct arguments *arguments)
@@ -336,11 +355,15 @@ static int run_tree_command(struct rpc_client *rpc,
     int rc;
 
     call.rpc = rpc;
-    call.map = map;
+    call.map = cluster_map_ref(map);
     call.identity = arguments->identity;
     call.file = stdout;
     call.progress = progress_file(arguments);
-    rc = call.command->run(&call, &msg);
+    rc = await_level(rpc, &call.map);
+    if (rc == 0) {
+        rc = call.command->run(&call, &msg);
+    }
+    cluster_map_unref(call.map);
     return rc == -EINVAL ? fail(EXIT_USAGE, msg.text) : finish(rc, &msg);
 }
 

@@ -13,7 +13,6 @@ ctl_sources = files(
   'node.c',
   'node_files.c',
   'path_policy.c',
-  'realm.c',
   's3_user.c',
   'scrub.c',
   'settings.c',

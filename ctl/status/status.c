@@ -132,6 +132,7 @@ static void take_replica(struct replica_status *replica,
     replica->n_inodes = reply->n_inodes;
     replica->n_objects = reply->n_objects;
     replica->n_garbage = reply->n_garbage;
+    replica->n_missed_schedules = reply->n_missed_schedules;
     replica->kept_size = reply->kept_size;
     replica->kept_ms = reply->kept_ms;
     replica->n_sessions = reply->n_sessions;
@@ -543,6 +544,7 @@ void status_clear(struct cluster_status *status)
     for (size_t i = 0; status->nodes != NULL && i < status->map->n_nodes; i++) {
         gabion__node_stats_reply__free_unpacked(status->nodes[i].reply, NULL);
     }
+    gabion__list_snapshots_reply__free_unpacked(status->schedules, NULL);
     gabion__list_mounts_reply__free_unpacked(status->mounts, NULL);
     free(status->own_faults);
     free(status->nodes);

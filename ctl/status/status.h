@@ -13,6 +13,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/snapshot.pb-c.h"
 
 /* The kinds of request whose latency a node reports. */
 enum latency_kind {
@@ -79,6 +80,7 @@ struct replica_status {
     uint64_t layout;
     uint64_t repair_bytes_per_s, repair_objects_per_hour;
     uint64_t n_lost, n_passes;
+    uint64_t n_missed_schedules;
     uint64_t kept_size, kept_ms;
     uint64_t n_rewrite, rewrite_bytes_per_s;
     /* Policies of its objects: bit m of element k is set for k+m. */
@@ -150,6 +152,7 @@ struct cluster_status {
     bool lacks_time;                 /* no majority of clocks agree */
     struct link_faults *own_faults;  /* owned: of this process; may be NULL */
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
+    Gabion__ListSnapshotsReply *schedules; /* owned; NULL: not fetched */
 };
 
 /* Query all nodes of the map in parallel, until `deadline_ms`
@@ -231,3 +234,8 @@ void status_print_repair(const struct cluster_status *status, FILE *file);
 
 /* Add the members "repair" and "rewrite" to a JSON object. */
 void status_put_repair(const struct repair_status *repair, json_t **object);
+
+/* If a snapshot schedule has been missed, fetch the details for its warning. */
+void status_fetch_schedules(struct cluster_status *status,
+                            struct rpc_client *rpc,
+                            int64_t timeout_ms);

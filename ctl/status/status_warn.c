@@ -9,6 +9,8 @@
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
+#include "proto/snapshot/snapshot_client.h"
+#include "proto/snapshot/snapshot_rules.h"
 
 static void check_alarm(const struct node_status *node,
                         status_warning_cb *report,
@@ -73,6 +75,62 @@ static void check_conf(const struct cluster_status *status,
     }
 }
 
+static uint64_t count_missed(const struct cluster_status *status)
+{
+    return status->n_shards > 0 && status->shards[0].leader != NULL
+               ? status->shards[0].leader->n_missed_schedules
+               : 0;
+}
+
+void status_fetch_schedules(struct cluster_status *status,
+                            struct rpc_client *rpc,
+                            int64_t timeout_ms)
+{
+    const struct snapshot_client client = { .rpc = rpc,
+                                            .map = status->map,
+                                            .timeout_ms = timeout_ms };
+
+    if (count_missed(status) == 0 ||
+        snapshot_client_list(&client, true, &status->schedules, NULL) != 0) {
+        status->schedules = NULL;
+    }
+}
+
+static void check_schedules(const struct cluster_status *status,
+                            status_warning_cb *report,
+                            void *context)
+{
+    const uint64_t n_named_max = 5;
+    const Gabion__ListSnapshotsReply *list = status->schedules;
+    uint64_t n_missed = count_missed(status);
+    struct errmsg warning;
+
+    if (n_missed == 0) {
+        return;
+    }
+    if (list == NULL || list->n_schedule == 0 || n_missed > n_named_max) {
+        errmsg_set(&warning,
+                   "%" PRIu64
+                   " snapshot %s been missed: see gabion snapshot schedule",
+                   n_missed, n_missed == 1 ? "schedule has" : "schedules have");
+        report(warning.text, context);
+        return;
+    }
+    for (size_t i = 0; i < list->n_schedule; i++) {
+        const Gabion__SnapshotSchedule *schedule = list->schedule[i];
+
+        if (snapshot_schedule_deadline(schedule) <= list->now_ms) {
+            errmsg_set(
+                &warning,
+                "the snapshot schedule of %.200s has been missed since %s: %s",
+                schedule->path, snapshot_time_text(schedule->due_ms).text,
+                schedule->failure[0] != '\0' ? schedule->failure
+                                             : "other snapshots delay it");
+            report(warning.text, context);
+        }
+    }
+}
+
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
@@ -82,6 +140,7 @@ void status_find_warnings(const struct cluster_status *status,
         report(HOST_TOLERANCE_WARNING, context);
     }
     check_capacity(status, report, context);
+    check_schedules(status, report, context);
     slot_balance_warn(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);

@@ -3,8 +3,12 @@
 #include <string.h>
 
 #include "common/suggestion.h"
+#include "ctl/tree/snapshot.h"
+#include "ctl/tree/volume.h"
 
 const struct tree_group *const tree_groups[] = {
+    &snapshot_group,
+    &volume_group,
     NULL,
 };
 

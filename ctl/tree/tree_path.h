@@ -6,6 +6,7 @@
 #pragma once
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -50,3 +51,6 @@ MUST_CHECK int tree_path_of(struct rpc_client *rpc,
                             const char *hint,
                             char ret_path[PATH_MAX],
                             struct errmsg *msg);
+
+/* Whether `path` is `top` or below it. Both are as in struct tree_path. */
+bool tree_path_contains(const char *top, const char *path);

@@ -631,6 +631,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:
     case GABION__OP__BODY_CHANGE_HOLD:
+    case GABION__OP__BODY_CHANGE_CATALOG:
     case GABION__OP__BODY_END_RETENTION:
     case GABION__OP__BODY_LEAP:
     case GABION__OP__BODY_MIGRATE:

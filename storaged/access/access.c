@@ -45,6 +45,7 @@ static const struct rule {
     { "/gabion.Meta/AwaitRecall", LEVEL_MOUNTS },
     { "/gabion.Meta/RenewShares", LEVEL_MOUNTS },
     { "/gabion.Meta/ShardStats", LEVEL_MOUNTS },
+    { "/gabion.Meta/ListSnapshots", LEVEL_MOUNTS },
     { "/gabion.Block/NodeStats", LEVEL_MOUNTS },
     { "/gabion.Cluster/GetMap", LEVEL_MOUNTS },
     { "/gabion.Cluster/AdmitPolicy", LEVEL_MOUNTS },
@@ -70,6 +71,7 @@ static const struct rule {
     { "/gabion.Meta/Pause", LEVEL_ADMINS },
     { "/gabion.Raft/FetchDatabase", LEVEL_ADMINS },
 
+    { "/gabion.Meta/ChangeSnapshot", LEVEL_CHANGES },
     { "/gabion.Cluster/AddNode", LEVEL_CHANGES },
     { "/gabion.Cluster/Administer", LEVEL_CHANGES },
     { "/gabion.Cluster/ChangeClient", LEVEL_CHANGES },

@@ -8,6 +8,7 @@
 #include "proto/ino.h"
 #include "proto/root_only.h"
 #include "proto/session_number.h"
+#include "proto/snapshot.pb-c.h"
 
 #define NOBODY   65534u
 #define ROOT_INO 1u
@@ -531,6 +532,21 @@ static int check_list_by_name(const struct authorizer *authorizer,
     return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
+/* The reply is filtered. Like squashing, this changes the request. */
+static int check_list_snapshots(const struct authorizer *authorizer,
+                                const ProtobufCMessage *message,
+                                struct errmsg *why)
+{
+    union {
+        const ProtobufCMessage *message;
+        Gabion__ListSnapshotsRequest *list;
+    } request = { message };
+
+    request.list->confined_to =
+        is_unconfined(authorizer) ? ROOT_INO : authorizer->confines->root;
+    return check_ino(authorizer, request.list->confined_to, why);
+}
+
 static int check_find_lock(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
@@ -695,6 +711,7 @@ static const struct {
     { &gabion__get_xattr_request__descriptor, check_get_xattr },
     { &gabion__inspect_request__descriptor, check_inspect },
     { &gabion__list_by_name_request__descriptor, check_list_by_name },
+    { &gabion__list_snapshots_request__descriptor, check_list_snapshots },
     { &gabion__find_lock_request__descriptor, check_find_lock },
     { &gabion__heartbeat_request__descriptor, check_heartbeat },
     { &gabion__node_heartbeat_request__descriptor, check_node_heartbeat },

@@ -314,9 +314,10 @@ int client_change_apply(Gabion__ClusterMap *map,
     } else if (rc == -ENOENT) {
         errmsg_set(msg, "there is no client %s", request->name);
     } else if (rc == -ENOSPC) {
-        errmsg_set(
-            msg, "the limit of %u clients, including removed ones, is reached",
-            MAP_CLIENTS_MAX);
+        errmsg_set(msg,
+                   "the limit of %u clients and volumes, including removed "
+                   "ones, is reached",
+                   MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");
     } else if (rc == -EOPNOTSUPP) {

@@ -116,6 +116,45 @@ static void write_column(FILE *page,
     }
 }
 
+/* Only the leader of shard 0 has samples. */
+static void write_catalog(FILE *page, const struct page_figures *all)
+{
+    static const struct {
+        struct column column;
+        double unit;
+    } gauges[] = {
+        { { "gabion_snapshots", "Snapshots of directories",
+            OF_SHARD(n_snapshots) },
+          1 },
+        { { "gabion_snapshot_newest_timestamp_seconds",
+            "When the newest snapshot was taken",
+            OF_SHARD(newest_snapshot_ms) },
+          1000 },
+        { { "gabion_snapshot_schedules", "Snapshot schedules",
+            OF_SHARD(n_schedules) },
+          1 },
+        { { "gabion_snapshot_schedules_missed",
+            "Schedules whose latest snapshot has failed or is overdue",
+            OF_SHARD(n_missed_schedules) },
+          1 },
+    };
+    const struct figures *first = &all->replicas[0];
+
+    for (size_t i = 0; i < sizeof gauges / sizeof *gauges; i++) {
+        const struct column *column = &gauges[i].column;
+
+        metric_begin(page, column->name, METRIC_GAUGE, column->help);
+        if (first->stats != NULL && strcmp(first->shard, "0") == 0) {
+            uint64_t value;
+
+            memcpy(&value, (const char *)first->stats + column->offset,
+                   sizeof value);
+            metric_sample(page, column->name, NULL, 0,
+                          (double)value / gauges[i].unit);
+        }
+    }
+}
+
 void metadata_write_metrics(struct metadata *metadata, FILE *page)
 {
     struct raft_node *raft = __atomic_load_n(&metadata->raft, __ATOMIC_ACQUIRE);
@@ -129,6 +168,7 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
     for (size_t i = 0; i < sizeof shard_columns / sizeof *shard_columns; i++) {
         write_column(page, &all, &shard_columns[i], true);
     }
+    write_catalog(page, &all);
     for (size_t i = 0; i < all.n; i++) {
         gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats, NULL);
     }

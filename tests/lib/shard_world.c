@@ -244,7 +244,7 @@ static void sent_done(struct shard_request *request)
     (void)sem_post(&sent->done);
 }
 
-void sent_start(struct sent *sent, struct shard *shard)
+void sent_prepare(struct sent *sent)
 {
     (void)sem_init(&sent->done, 0, 0);
     sent->n_done = 0;
@@ -253,6 +253,11 @@ void sent_start(struct sent *sent, struct shard *shard)
                                             .n_ops = 1,
                                             .done = sent_done,
                                             .context = sent };
+}
+
+void sent_start(struct sent *sent, struct shard *shard)
+{
+    sent_prepare(sent);
     shard_submit(shard, &sent->request);
 }
 

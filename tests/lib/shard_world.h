@@ -68,6 +68,9 @@ struct sent {
     uint64_t ino;
 };
 
+/* Set up sent->request, for a caller that submits it. */
+void sent_prepare(struct sent *sent);
+
 /* Submit sent->box. */
 void sent_start(struct sent *sent, struct shard *shard);
 

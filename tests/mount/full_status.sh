@@ -1,5 +1,6 @@
 #!/bin/bash
 # Status and metrics report full disks, and report that writes fail exactly when they do.
+# Snapshots are then refused, but can be deleted.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_SHARDS=1
@@ -30,6 +31,8 @@ done
 MOUNT_OPTIONS=dirsync
 up_and_mount
 
+gabion snapshot create / first
+gabion snapshot create / second
 leave 60 disk6
 await_status "code == 0 and 'less than 20 % free space for file data' in warnings"
 leave 30 disk6
@@ -41,6 +44,8 @@ await_status "code == 2 and s['writes'] == {'data': 'fail', 'metadata': 'ok', 'f
 [[ $(gabion status) == "at risk: writes fail for lack of space, 2 nodes full"* ]] || fail "$(gabion status)"
 python3 "$here/metrics.py" $((port + 10005)) | grep 'gabion_space_full 1' || fail "no metric for blocks"
 ! write two || fail "a write succeeds"
+expect_error "the cluster is full" gabion snapshot create / third
+gabion snapshot delete /@first
 rm "$work"/disk?/ballast "$mnt/two"
 
 leave 30 ssd
@@ -53,5 +58,8 @@ is_refused() {
     ! mktemp -p "$mnt"
 }
 wait_until 60 is_refused || fail "files can be created"
+expect_error "the disks for metadata are full" gabion snapshot create / third
+gabion snapshot delete /@second
+[ "$(gabion snapshot list)" = "no snapshots" ] || fail "$(gabion snapshot list)"
 rm "$work/ssd/ballast"
 await_status "code == 0 and 'metadata' not in warnings"

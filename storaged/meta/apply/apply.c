@@ -19,6 +19,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
+#include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_hold.h"
 #include "storaged/meta/db/meta_retention.h"
 
@@ -262,6 +263,9 @@ uint32_t apply_feature_level(const Gabion__Op *op)
     if (uses_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
     }
+    if (op->body_case == GABION__OP__BODY_CHANGE_CATALOG) {
+        return FEATURE_LEVEL_HISTORY;
+    }
     if (publishes_acl_or_policy(op)) {
         return FEATURE_LEVEL_SHARED_OBJECTS;
     }
@@ -383,6 +387,8 @@ static int dispatch_own(struct apply *apply)
         return meta_retention_end_due(apply->db, op->end_retention->agreed_ms);
     case GABION__OP__BODY_SET_MAP:
         return apply_set_map(apply, op->set_map);
+    case GABION__OP__BODY_CHANGE_CATALOG:
+        return catalog_table_change(&apply->db->writer, op->change_catalog);
     case GABION__OP__BODY_MARK_OBJECTS:
         return apply_mark_objects(apply, op->mark_objects);
     case GABION__OP__BODY_SETTLE_OBJECTS:

@@ -2,6 +2,7 @@ storaged_sources += files(
   'checker.c',
   'meta_admission.c',
   'meta_heartbeat.c',
+  'history_service.c',
   'hold_service.c',
   'meta_methods.c',
   'meta_mounts.c',

@@ -72,6 +72,11 @@ static uint64_t room_for(const Gabion__Op *op)
         return op->clone->borrowed != NULL
                    ? OP_BYTES + room_for_extents(op->clone->borrowed->content)
                    : OP_BYTES;
+    case GABION__OP__BODY_CHANGE_HISTORY:
+        return op->change_history->action ==
+                       GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH
+                   ? OP_BYTES
+                   : 0;
     case GABION__OP__BODY_LEND_OBJECTS:
         return OP_BYTES + EXTENT_BYTES * op->lend_objects->n_id;
     case GABION__OP__BODY_LOCK_FILE:

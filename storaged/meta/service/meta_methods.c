@@ -1,12 +1,15 @@
 /* The RPC methods of a shard, and the part of the service that serves each. */
 #include <errno.h>
 
+#include "proto/snapshot/snapshot_client.h"
+#include "storaged/meta/service/history_service.h"
 #include "storaged/meta/service/hold_service.h"
 #include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/service/meta_service_impl.h"
 #include "storaged/meta/service/meta_verdict.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/snapshot/catalog.h"
 
 static void reply_not_leader(const struct meta_service *service,
                              struct rpc_request *rpc,
@@ -157,6 +160,18 @@ static void serve_hold(struct meta_service *service, struct rpc_request *rpc)
     hold_service_serve(service->shard, rpc);
 }
 
+static void serve_list_snapshots(struct meta_service *service,
+                                 struct rpc_request *rpc)
+{
+    catalog_serve_list(service->shard, service->view, rpc);
+}
+
+static void serve_change_snapshot(struct meta_service *service,
+                                  struct rpc_request *rpc)
+{
+    snapshotter_serve(service->snapshotter, rpc);
+}
+
 static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
 {
     const Gabion__PauseRequest *request =
@@ -219,6 +234,16 @@ static const struct {
     { { "/gabion.Meta/Pause", &gabion__pause_request__descriptor,
         &gabion__pause_reply__descriptor },
       serve_pause },
+    { { SNAPSHOT_LIST_METHOD, &gabion__list_snapshots_request__descriptor,
+        &gabion__list_snapshots_reply__descriptor },
+      serve_list_snapshots },
+    { { SNAPSHOT_CHANGE_METHOD, &gabion__change_snapshot_request__descriptor,
+        &gabion__change_snapshot_reply__descriptor },
+      serve_change_snapshot },
+    { { "/gabion.Meta/ChangeHistory",
+        &gabion__change_history_request__descriptor,
+        &gabion__change_history_reply__descriptor },
+      history_service_serve },
     { { "/gabion.Meta/Hold", &gabion__hold_request__descriptor,
         &gabion__hold_reply__descriptor },
       serve_hold },

@@ -8,6 +8,8 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 struct meta_pause {
@@ -31,8 +33,10 @@ struct question {
     struct rpc_request *rpc;  /* owned */
 };
 
-/* End the current pause if its id is `id`. */
-static bool end(struct meta_pause *pause, uint64_t id)
+/* `request` may be NULL here. */
+int meta_pause_end_with(struct meta_pause *pause,
+                        uint64_t id,
+                        struct shard_request *request)
 {
     bool is_own;
 
@@ -40,10 +44,14 @@ static bool end(struct meta_pause *pause, uint64_t id)
     is_own = id != 0 && pause->id == id;
     if (is_own) {
         pause->id = 0;
-        shard_pause(pause->shard, false);
+        if (request != NULL) {
+            shard_resume_with(pause->shard, request);
+        } else {
+            shard_pause(pause->shard, false);
+        }
     }
     (void)pthread_mutex_unlock(&pause->lock);
-    return is_own;
+    return is_own ? 0 : -ESTALE;
 }
 
 void meta_pause_end(struct meta_pause *pause)
@@ -69,8 +77,9 @@ static void ring(struct txn_timer *timer)
 {
     struct alarm *alarm = CONTAINER_OF(timer, struct alarm, timer);
 
-    if (end(alarm->pause, alarm->id)) {
-        log_warn("backup pause timed out, shard resumed shard=%u",
+    if (meta_pause_end_with(alarm->pause, alarm->id, NULL) == 0) {
+        log_warn("the pause for a snapshot or backup timed out, shard resumed "
+                 "shard=%u",
                  shard_number(alarm->pause->shard));
     }
     free(alarm);
@@ -78,8 +87,10 @@ static void ring(struct txn_timer *timer)
 
 /* Begin the pause, unless it has begun. Errors: -EBUSY another one is active;
  * -ENOMEM */
-static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
+static int begin(struct meta_pause *pause, const Gabion__PauseRequest *request)
 {
+    uint64_t id = request->pause;
+    uint32_t ms = request->ms;
     struct alarm *alarm = calloc(1, sizeof *alarm);
     bool is_new;
     int rc;
@@ -93,6 +104,8 @@ static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
     if (is_new) {
         pause->id = id;
         shard_pause(pause->shard, true);
+    } else if (rc == 0 && request->passes_finishes) {
+        shard_pass_finishes(pause->shard);
     }
     (void)pthread_mutex_unlock(&pause->lock);
     if (is_new) {
@@ -109,11 +122,71 @@ static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
 static int judge(struct meta_pause *pause, const Gabion__PauseRequest *request)
 {
     if (request->ms == 0) {
-        return end(pause, request->pause) ? 0 : ESTALE;
+        return -meta_pause_end_with(pause, request->pause, NULL);
     }
     return is_paused_by(pause, request->pause) && shard_is_idle(pause->shard)
                ? 0
                : EAGAIN;
+}
+
+/* Send `reply` with the transactions. Errors: -ENOMEM, and nothing is sent */
+static int reply_with(struct rpc_request *rpc,
+                      Gabion__PauseReply reply,
+                      const struct txn_records *records)
+{
+    Gabion__PreparedTxn *parts = calloc(records->n_intents + 1, sizeof *parts);
+    int rc = -ENOMEM;
+
+    reply.prepared = calloc(records->n_intents + 1, sizeof(void *));
+    reply.committed = calloc(records->n_txns + 1, sizeof *reply.committed);
+    if (parts != NULL && reply.prepared != NULL && reply.committed != NULL) {
+        for (size_t i = 0; i < records->n_intents; i++) {
+            gabion__prepared_txn__init(&parts[i]);
+            parts[i].coordinator = records->intents[i].coordinator;
+            parts[i].number = records->intents[i].number;
+            reply.prepared[reply.n_prepared++] = &parts[i];
+        }
+        for (size_t i = 0; i < records->n_txns; i++) {
+            if (records->txns[i].state == META_TXN_COMMITTED) {
+                reply.committed[reply.n_committed++] = records->txns[i].number;
+            }
+        }
+        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rc = 0;
+    }
+    free(reply.committed);
+    free(reply.prepared);
+    free(parts);
+    return rc;
+}
+
+/* Errors, after which nothing is sent: -EREMCHG, -EIO, -EBADMSG, -ENOMEM */
+static int reply_as_leader(struct meta_pause *pause, struct rpc_request *rpc)
+{
+    const Gabion__PauseRequest *request =
+        (const Gabion__PauseRequest *)rpc_request_message(rpc);
+    struct txn_records records = { 0 };
+    Gabion__PauseReply reply;
+    int rc = 0;
+
+    gabion__pause_reply__init(&reply);
+    reply.error = judge(pause, request);
+    reply.leader = shard_leader_node(pause->shard);
+    reply.applied = shard_applied(pause->shard);
+    if (reply.error == 0 && request->ms > 0) {
+        struct meta_reader *reader;
+
+        rc = shard_reader_take(pause->shard, &reader);
+        if (rc == 0) {
+            rc = meta_read_txns(reader, &records);
+            shard_reader_release(pause->shard, reader);
+        }
+    }
+    if (rc == 0) {
+        rc = reply_with(rpc, reply, &records);
+        txn_records_close(&records);
+    }
+    return rc;
 }
 
 /* shard_read.ready */
@@ -121,19 +194,10 @@ static void answer(struct shard_read *read, int rc)
 {
     struct question *question = CONTAINER_OF(read, struct question, read);
     struct shard *shard = question->pause->shard;
-    Gabion__PauseReply reply;
 
-    if (rc != 0) {
+    if (rc != 0 || reply_as_leader(question->pause, question->rpc) != 0) {
         meta_reply_not_leader(question->rpc, &gabion__pause_reply__descriptor,
                               shard_leader_node(shard));
-    } else {
-        gabion__pause_reply__init(&reply);
-        reply.error = judge(
-            question->pause,
-            (const Gabion__PauseRequest *)rpc_request_message(question->rpc));
-        reply.leader = shard_leader_node(shard);
-        reply.applied = shard_applied(shard);
-        rpc_reply(question->rpc, &reply.base, NULL, 0, 0);
     }
     free(question);
 }
@@ -146,15 +210,16 @@ void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc)
     int rc = request->pause != 0 ? 0 : -EINVAL;
 
     if (rc == 0 && request->ms > 0) {
-        rc = begin(pause, request->pause, request->ms);
+        rc = begin(pause, request);
     }
     if (rc == 0) {
         question = calloc(1, sizeof *question);
         rc = question != NULL ? 0 : -ENOMEM;
     }
     if (rc != 0) {
-        meta_reply_error(rpc, &gabion__pause_reply__descriptor, -rc,
-                         rc == -EBUSY ? "another backup is in progress" : NULL);
+        meta_reply_error(
+            rpc, &gabion__pause_reply__descriptor, -rc,
+            rc == -EBUSY ? "a backup or snapshot has paused the shard" : NULL);
         return;
     }
     question->pause = pause;

@@ -31,3 +31,9 @@ void meta_pause_end(struct meta_pause *pause);
 /* Serve and consume a PauseRequest while this replica is the leader. Any
  * thread. */
 void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc);
+
+/* End the pause `id` by shard_resume_with(). Any thread.
+ * Errors: -ESTALE it has already ended, and the request is not submitted */
+MUST_CHECK int meta_pause_end_with(struct meta_pause *pause,
+                                   uint64_t id,
+                                   struct shard_request *request);

@@ -17,6 +17,7 @@
 #include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/snapshot/catalog.h"
 
 /* How long a read waits for a transaction or a lease, and the bounds of the
  * exponential backoff between its attempts. */
@@ -459,6 +460,9 @@ int meta_reads_get_stats(struct meta_reads *reads,
 
     if (rc == 0) {
         rc = meta_read_stats(reader, ret_reply);
+        if (rc == 0) {
+            catalog_add_stats(reader, *ret_reply);
+        }
         shard_reader_release(reads->shard, reader);
     }
     if (rc == 0) {

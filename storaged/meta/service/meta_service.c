@@ -102,6 +102,7 @@ static void applied(void *context, const Gabion__Batch *batch)
                      batch->op[i]->migrate->feature_level);
             break;
         case GABION__OP__BODY_SET_MAP:
+            snapshotter_wake(service->snapshotter);
             publish_map(service);
             break;
         default:
@@ -161,6 +162,7 @@ static void begin_step(struct pool_task *task)
              shard_number(service->shard), leads);
     reaper_wake(service->reaper);
     garbage_wake(service->garbage);
+    snapshotter_wake(service->snapshotter);
     healer_wake(service->healer);
     rewriter_wake(service->rewriter);
 }
@@ -312,6 +314,14 @@ static int parts_new(struct meta_service *service,
 
         rc = replica_compare_new(&compare, &service->compare);
     }
+    if (rc == 0 && shard_number(service->shard) == 0) {
+        const struct snapshotter_config snapshots = {
+            service->shard, config->rpc, config->time, config->view,
+            config->node,   serves,      service
+        };
+
+        rc = snapshotter_new(&snapshots, &service->snapshotter);
+    }
     return rc;
 }
 
@@ -362,6 +372,7 @@ void meta_service_free(struct meta_service *service)
     if (service == NULL) {
         return;
     }
+    snapshotter_free(service->snapshotter);
     planner_free(service->planner);
     replica_compare_free(service->compare);
     checker_free(service->checker);
@@ -408,12 +419,13 @@ int meta_service_start(struct meta_service *service,
     if (rc == 0 && service->planner != NULL) {
         rc = planner_start(service->planner);
     }
-    return rc;
+    return rc != 0 ? rc : snapshotter_start(service->snapshotter);
 }
 
 /* Stop the background jobs, which use the shard. */
 static void stop_users(struct meta_service *service)
 {
+    snapshotter_stop(service->snapshotter);
     planner_stop(service->planner);
     replica_compare_stop(service->compare);
     checker_stop(service->checker);

@@ -18,6 +18,7 @@
 #include "storaged/meta/service/meta_submit.h"
 #include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/sessions.h"
+#include "storaged/meta/snapshot/snapshotter.h"
 
 struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
@@ -41,6 +42,7 @@ struct meta_service {
     struct checker *checker;             /* owned */
     struct replica_compare *compare;     /* owned */
     struct planner *planner;             /* owned; NULL except on shard 0 */
+    struct snapshotter *snapshotter;     /* owned; NULL except on shard 0 */
     uint64_t leads;              /* atomic: term as leader; 0: not the leader */
     uint64_t serves;             /* atomic: term served; 0: not serving */
     struct shard_read begin;     /* confirms leadership before serving */

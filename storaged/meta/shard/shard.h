@@ -67,6 +67,7 @@ struct shard_request {
     Gabion__OpResult **results;
 
     struct buf *data;           /* private, like all below. Owned: packed ops */
+    bool is_finish;             /* its only op is a TxnFinish */
     struct shard_request *next; /* in a queue */
 };
 
@@ -194,6 +195,14 @@ MUST_CHECK int shard_run_op(struct shard *shard,
 /* Pause or resume the shard. During a pause requests wait in the queue; entries
  * already submitted to the log still complete. Any thread. */
 void shard_pause(struct shard *shard, bool pauses);
+
+/* During a pause, submit the TxnFinish ops that are in the queue now. */
+void shard_pass_finishes(struct shard *shard);
+
+/* End a pause, and submit the request before all that have waited. It fails
+ * with -EREMCHG unless the replica has led without a break since the pause
+ * began. */
+void shard_resume_with(struct shard *shard, struct shard_request *request);
 
 /* Whether no request is in flight in the log. */
 bool shard_is_idle(struct shard *shard);

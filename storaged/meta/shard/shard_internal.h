@@ -46,6 +46,7 @@ struct shard {
     bool is_started;      /* part of the group, not stopping */
     bool leads;           /* according to the last reported role */
     bool is_paused;       /* nothing leaves the queue for the log */
+    uint64_t pause_term;  /* in which the latest pause began */
     /* An entry could not be applied. No later entry may be applied until the
      * group has restarted the replica. */
     bool has_failed;

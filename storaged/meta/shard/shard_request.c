@@ -168,7 +168,8 @@ static size_t measure_locked(const struct shard *shard,
     *ret_n_ops = 0;
     *ret_size = 0;
     for (const struct shard_request *r = shard->queue; r != NULL; r = r->next) {
-        if (n_requests > 0 && (*ret_n_ops + r->n_ops > SHARD_OPS_MAX ||
+        if (n_requests > 0 && ((shard->is_paused && !r->is_finish) ||
+                               *ret_n_ops + r->n_ops > SHARD_OPS_MAX ||
                                *ret_size + r->data->size > RAFT_DATA_MAX)) {
             break;
         }
@@ -230,13 +231,15 @@ static void append_in_flight_locked(struct shard *shard, struct entry *entry)
 
 /* Submitted under the lock, so that entries reach the raft node in their order:
  * the node only queues them. */
-void shard_propose(struct shard *shard)
+static void propose(struct shard *shard, bool passes_finishes)
 {
     struct shard_request *failed = NULL;
 
     (void)pthread_mutex_lock(&shard->lock);
-    while (shard->queue != NULL && !shard->is_paused &&
-           shard->n_in_flight < SHARD_IN_FLIGHT) {
+    while (
+        shard->queue != NULL &&
+        (!shard->is_paused || (passes_finishes && shard->queue->is_finish)) &&
+        shard->n_in_flight < SHARD_IN_FLIGHT) {
         struct entry *entry = entry_new_locked(shard);
 
         if (entry == NULL) {
@@ -250,10 +253,40 @@ void shard_propose(struct shard *shard)
     shard_end_requests(failed, -ENOMEM);
 }
 
+void shard_propose(struct shard *shard)
+{
+    propose(shard, false);
+}
+
+/* Different requests are concurrent, so they may be reordered. */
+void shard_pass_finishes(struct shard *shard)
+{
+    struct shard_request *others = NULL;
+    struct shard_request **others_end = &others;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    for (struct shard_request *r = take_queue_locked(shard); r != NULL;
+         r = r->next) {
+        struct shard_request ***end =
+            r->is_finish ? &shard->queue_end : &others_end;
+
+        **end = r;
+        *end = &r->next;
+    }
+    *others_end = NULL;
+    *shard->queue_end = others;
+    if (others != NULL) {
+        shard->queue_end = others_end;
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    propose(shard, true);
+}
+
 void shard_pause(struct shard *shard, bool pauses)
 {
     (void)pthread_mutex_lock(&shard->lock);
     shard->is_paused = pauses;
+    shard->pause_term = shard->term;
     (void)pthread_mutex_unlock(&shard->lock);
     if (!pauses) {
         shard_propose(shard);
@@ -299,22 +332,30 @@ static int pack(struct shard_request *request)
 
 /* Queue the request, or complete it with an error. Returns whether there is
  * room for another entry in flight. */
-static bool enqueue(struct shard *shard, struct shard_request *request)
+static bool enqueue(struct shard *shard,
+                    struct shard_request *request,
+                    bool follows_pause)
 {
     bool may_propose;
     int rc;
 
     request->next = NULL;
     request->results = NULL;
+    request->is_finish = request->n_ops == 1 && request->ops[0]->body_case ==
+                                                    GABION__OP__BODY_TXN_FINISH;
     rc = pack(request);
     (void)pthread_mutex_lock(&shard->lock);
     if (rc == 0 && !shard->is_started) {
         rc = -ECANCELED;
     }
-    if (rc == 0 && !shard->leads) {
+    if (rc == 0 && (!shard->leads ||
+                    (follows_pause && shard->term != shard->pause_term))) {
         rc = -EREMCHG;
     }
-    if (rc == 0) {
+    if (rc == 0 && follows_pause && shard->queue != NULL) {
+        request->next = shard->queue;
+        shard->queue = request;
+    } else if (rc == 0) {
         *shard->queue_end = request;
         shard->queue_end = &request->next;
     }
@@ -328,9 +369,15 @@ static bool enqueue(struct shard *shard, struct shard_request *request)
 
 void shard_submit(struct shard *shard, struct shard_request *request)
 {
-    if (enqueue(shard, request)) {
+    if (enqueue(shard, request, false)) {
         shard_propose(shard);
     }
+}
+
+void shard_resume_with(struct shard *shard, struct shard_request *request)
+{
+    (void)enqueue(shard, request, true);
+    shard_pause(shard, false);
 }
 
 void shard_submit_here(struct shard *shard, struct shard_request *request)
@@ -338,7 +385,7 @@ void shard_submit_here(struct shard *shard, struct shard_request *request)
     struct raft_node *raft = shard->config.host->raft;
     bool has_turn;
 
-    if (!enqueue(shard, request)) {
+    if (!enqueue(shard, request, false)) {
         return;
     }
     has_turn = raft_node_claim_turn(raft);

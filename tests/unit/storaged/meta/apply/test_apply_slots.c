@@ -421,7 +421,8 @@ START_TEST(every_table_moves_or_is_known_to_stay)
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
         " session gone_session result orphan cluster_map txn intent lock"
-        " tombstone mark inline_upgrade hold kept history epoch epoch_realm "
+        " tombstone mark inline_upgrade hold kept catalog history epoch "
+        "epoch_realm "
         "prune ";
     sqlite3_stmt *names = NULL;
 

@@ -166,6 +166,42 @@ START_TEST(in_a_pause_requests_wait_and_reads_go_on)
 }
 END_TEST
 
+START_TEST(finishes_pass_a_pause_on_request_and_its_last_op_comes_first)
+{
+    uint64_t session = shard_world_session(&world);
+    uint64_t ino = shard_world_reserve(&world, session, 2, 2);
+    uint64_t applied = shard_applied(world.shard);
+    Gabion__TxnFinish body = GABION__TXN_FINISH__INIT;
+    struct sent waiting;
+    struct sent finish;
+    struct sent first;
+
+    shard_pause(world.shard, true);
+    op_create(&waiting.box, session, 3, "name", ino);
+    sent_start(&waiting, world.shard);
+    body.coordinator = 1;
+    body.number = 1;
+    gabion__op__init(&finish.box.op);
+    finish.box.pointer = &finish.box.op;
+    finish.box.op.body_case = GABION__OP__BODY_TXN_FINISH;
+    finish.box.op.txn_finish = &body;
+    sent_start(&finish, world.shard);
+    ck_assert(shard_is_idle(world.shard));
+    ck_assert_uint_eq(shard_applied(world.shard), applied);
+    shard_pass_finishes(world.shard);
+    ck_assert_int_eq(sent_finish(&finish), 0);
+    ck_assert_uint_eq(shard_world_lookup(&world, "name"), 0);
+
+    op_create(&first.box, session, 4, "name", ino + 1);
+    first.box.op.acked = 0;
+    sent_prepare(&first);
+    shard_resume_with(world.shard, &first.request);
+    ck_assert_int_eq(sent_finish(&first), 0);
+    (void)sent_finish(&waiting);
+    ck_assert_uint_eq(shard_world_lookup(&world, "name"), ino + 1);
+}
+END_TEST
+
 /* An op that takes about `size` bytes; its result does not matter. */
 static void set_large(struct sent *sent,
                       Gabion__SetXattr *body,
@@ -428,6 +464,8 @@ int main(void)
     tcase_add_test(tcase, ops_of_a_session_are_applied_in_order);
     tcase_add_test(tcase, what_waits_becomes_few_entries_and_few_are_in_flight);
     tcase_add_test(tcase, in_a_pause_requests_wait_and_reads_go_on);
+    tcase_add_test(
+        tcase, finishes_pass_a_pause_on_request_and_its_last_op_comes_first);
     tcase_add_test(tcase, an_entry_is_bounded_in_bytes);
     tcase_add_test(tcase, a_request_without_ops_is_done_after_earlier_ones);
     tcase_add_test(tcase, session_numbers_are_never_given_twice);

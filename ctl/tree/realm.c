@@ -1,4 +1,4 @@
-#include "ctl/realm.h"
+#include "ctl/tree/realm.h"
 
 #include <errno.h>
 #include <string.h>
@@ -210,9 +210,9 @@ int realm_create(struct rpc_client *rpc,
                  struct realm_place *place,
                  struct errmsg *msg)
 {
-    const struct shard_session session = {
-        .rpc = rpc, .map = map, .purpose = "create the client's directory"
-    };
+    const struct shard_session session = { .rpc = rpc,
+                                           .map = map,
+                                           .purpose = "create the directory" };
 
     while (!is_last(place)) {
         int rc = create_ancestor(session, place, msg);

@@ -1,0 +1,304 @@
+/* The commands that create, delete, hold and lock one snapshot. */
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/config.h"
+#include "ctl/tree/snapshot.h"
+#include "ctl/tree/tree_path.h"
+#include "ctl/util/size_text.h"
+#include "proto/snapshot/snapshot_rules.h"
+
+/* One command. Release it with finish(). */
+struct edit {
+    const struct tree_call *call; /* borrowed */
+    struct snapshot_client client;
+    Gabion__ChangeSnapshotRequest request;
+    char name[NAME_MAX + 1]; /* of the request */
+    struct tree_path directory;
+    Gabion__ListSnapshotsReply *list; /* owned */
+    const Gabion__Snapshot *found;    /* in `list` */
+    Gabion__Snapshot *result;         /* owned */
+};
+
+static void begin(struct edit *edit,
+                  const struct tree_call *call,
+                  Gabion__SnapshotAction action)
+{
+    *edit = (struct edit){ .call = call,
+                           .client = { .rpc = call->rpc, .map = call->map } };
+    gabion__change_snapshot_request__init(&edit->request);
+    edit->request.action = action;
+    edit->request.name = edit->name;
+}
+
+static int finish(struct edit *edit, int rc)
+{
+    snapshot_list_free(edit->list);
+    gabion__snapshot__free_unpacked(edit->result, NULL);
+    return rc;
+}
+
+int snapshot_option_seconds(const struct tree_call *call,
+                            const char *name,
+                            uint32_t max_s,
+                            uint32_t *seconds,
+                            struct errmsg *msg)
+{
+    const char *text = tree_call_option(call, name);
+
+    if (text != NULL && config_parse_seconds(text, 1, max_s, seconds) != 0) {
+        errmsg_set(msg,
+                   "invalid --%s '%s': expected a time from 1s to %s, such as "
+                   "5m or 30d",
+                   name, text, config_print_seconds(max_s).text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+/* Take the second operand, if there is one. */
+static int take_name(struct edit *edit, const char *what, struct errmsg *msg)
+{
+    const char *name = edit->call->operands[1];
+
+    if (name == NULL) {
+        return 0;
+    }
+    (void)snprintf(edit->name, sizeof edit->name, "%s", name);
+    return snapshot_check_name(what, name, msg);
+}
+
+/* Find the snapshot that the first operand names. */
+static int find(struct edit *edit, struct errmsg *msg)
+{
+    const char *operand = edit->call->operands[0];
+    const char *at = strrchr(operand, '@');
+    char path[PATH_MAX];
+    int rc;
+
+    if (at == NULL || at == operand || at - operand >= PATH_MAX) {
+        errmsg_set(msg, "invalid snapshot '%s': expected DIR@NAME", operand);
+        return -EINVAL;
+    }
+    (void)snprintf(path, sizeof path, "%.*s", (int)(at - operand), operand);
+    rc = snapshot_client_list(&edit->client, false, &edit->list, msg);
+    if (rc == 0) {
+        rc = tree_path_find(edit->call->rpc, edit->call->map, path,
+                            &edit->directory, msg);
+    }
+    if (rc != 0 && rc != -ENOTDIR) { /* a file may have replaced an ancestor */
+        return rc;
+    }
+    edit->found = snapshot_list_find(edit->list, edit->directory.ino,
+                                     edit->directory.path, at + 1);
+    if (edit->found == NULL) {
+        errmsg_set(
+            msg, "snapshot '%s' of %s does not exist: see gabion snapshot list",
+            at + 1, edit->directory.path);
+        return -ENOENT;
+    }
+    edit->request.id = edit->found->id;
+    return 0;
+}
+
+/* Send the request, and print its result after `verb`. */
+static int send_and_print(struct edit *edit,
+                          const char *verb,
+                          struct errmsg *msg)
+{
+    FILE *file = edit->call->file;
+    int rc = snapshot_client_change(&edit->client, &edit->request,
+                                    &edit->result, msg);
+
+    if (rc == 0 && edit->call->json) {
+        json_print(snapshot_json(edit->result, edit->directory.path, NULL),
+                   file);
+    } else if (rc == 0) {
+        (void)fprintf(file, "%s ", verb);
+        snapshot_print_name(edit->result, edit->directory.path, file);
+        if (edit->request.lock_s != 0 || edit->request.until_ms != 0) {
+            (void)fprintf(
+                file, ": it cannot be deleted before %s",
+                snapshot_time_text(edit->result->locked_until_ms).text);
+        }
+        (void)fputc('\n', file);
+    }
+    return rc;
+}
+
+int snapshot_run_create(const struct tree_call *call, struct errmsg *msg)
+{
+    struct edit edit;
+    int rc;
+
+    begin(&edit, call, GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE);
+    rc = take_name(&edit, "snapshot", msg);
+    if (rc == 0) {
+        rc = snapshot_option_seconds(call, "lock", SNAPSHOT_LOCK_S_MAX,
+                                     &edit.request.lock_s, msg);
+    }
+    if (rc == 0) {
+        rc = tree_path_resolve(call->rpc, call->map, call->operands[0],
+                               &edit.directory, msg);
+    }
+    if (rc == 0) {
+        edit.request.directory = edit.directory.ino;
+        edit.request.path = edit.directory.path;
+        rc = send_and_print(&edit, "created", msg);
+    }
+    if (rc == 0 && edit.result->n_late_session > 0) {
+        (void)fputs(
+            "gabion: warning: a mount did not reply, so the snapshot may lack "
+            "changes that it had not synced: see gabion mounts\n",
+            stderr);
+    }
+    return finish(&edit, rc);
+}
+
+static void print_deleted(const struct edit *edit,
+                          const struct snapshot_space *space)
+{
+    FILE *file = edit->call->file;
+
+    if (edit->call->json) {
+        json_t *object =
+            snapshot_json(edit->found, edit->directory.path, space);
+
+        json_put(&object, "deleted", json_boolean(space == NULL));
+        json_print(object, file);
+        return;
+    }
+    (void)fputs(space != NULL ? "deleting " : "deleted ", file);
+    snapshot_print_name(edit->found, edit->directory.path, file);
+    if (space != NULL) {
+        (void)fprintf(file, " would free %s, or %s with parity",
+                      size_text(space->size).text,
+                      size_text(space->raw_size).text);
+    }
+    (void)fputc('\n', file);
+}
+
+static int predict(const struct edit *edit, struct errmsg *msg)
+{
+    struct shard_calls calls;
+    int rc = snapshot_space_read(edit->call, &calls, msg);
+
+    if (rc == 0) {
+        struct snapshot_space space =
+            snapshot_space_sum(&calls, edit->found->number);
+
+        print_deleted(edit, &space);
+    }
+    shard_calls_close(&calls);
+    return rc;
+}
+
+int snapshot_run_delete(const struct tree_call *call, struct errmsg *msg)
+{
+    bool is_dry = tree_call_option(call, "dry-run") != NULL;
+    struct edit edit;
+    int rc;
+
+    begin(&edit, call,
+          is_dry ? GABION__SNAPSHOT_ACTION__SNAPSHOT_CHECK_DELETE
+                 : GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE);
+    rc = find(&edit, msg);
+    if (rc == 0) {
+        rc = snapshot_client_change(&edit.client, &edit.request, NULL, msg);
+    }
+    if (rc == 0 && is_dry) {
+        rc = predict(&edit, msg);
+    } else if (rc == 0) {
+        print_deleted(&edit, NULL);
+    }
+    return finish(&edit, rc);
+}
+
+static int check_hold(const struct edit *edit, struct errmsg *msg)
+{
+    for (size_t i = 0; i < edit->found->n_hold; i++) {
+        if (strcmp(edit->found->hold[i], edit->name) == 0) {
+            return 0;
+        }
+    }
+    errmsg_set(msg, "snapshot '%s' has no hold '%s': see gabion snapshot list",
+               edit->found->name, edit->name);
+    return -ENOENT;
+}
+
+static int set_hold(const struct tree_call *call,
+                    bool holds,
+                    struct errmsg *msg)
+{
+    struct edit edit;
+    int rc;
+
+    begin(&edit, call,
+          holds ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
+                : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE);
+    rc = take_name(&edit, "hold", msg);
+    if (rc == 0) {
+        rc = find(&edit, msg);
+    }
+    if (rc == 0 && !holds) {
+        rc = check_hold(&edit, msg);
+    }
+    if (rc == 0) {
+        rc = send_and_print(&edit, holds ? "held" : "released", msg);
+    }
+    return finish(&edit, rc);
+}
+
+int snapshot_run_hold(const struct tree_call *call, struct errmsg *msg)
+{
+    return set_hold(call, true, msg);
+}
+
+int snapshot_run_release(const struct tree_call *call, struct errmsg *msg)
+{
+    return set_hold(call, false, msg);
+}
+
+static int parse_date(const char *text, int64_t *ret_ms, struct errmsg *msg)
+{
+    static const char *const formats[] = { "%F", "%FT%T", "%FT%TZ", "%F %T",
+                                           "%F %T UTC" };
+
+    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
+        struct tm date = { 0 };
+        const char *end = strptime(text, formats[i], &date);
+        int day = date.tm_mday;
+
+        *ret_ms = (int64_t)timegm(&date) * 1000;
+        if (end != NULL && *end == '\0' && date.tm_mday == day) {
+            return 0;
+        }
+    }
+    errmsg_set(msg,
+               "invalid --until '%s': expected a date such as 2031-12-31 or "
+               "2031-12-31T18:00:00",
+               text);
+    return -EINVAL;
+}
+
+int snapshot_run_lock(const struct tree_call *call, struct errmsg *msg)
+{
+    const char *until = tree_call_option(call, "until");
+    struct edit edit;
+    int rc;
+
+    if ((until == NULL) == (tree_call_option(call, "for") == NULL)) {
+        errmsg_set(msg, "a lock needs either --for TIME or --until DATE");
+        return -EINVAL;
+    }
+    begin(&edit, call, GABION__SNAPSHOT_ACTION__SNAPSHOT_LOCK);
+    rc = until != NULL
+             ? parse_date(until, &edit.request.until_ms, msg)
+             : snapshot_option_seconds(call, "for", SNAPSHOT_LOCK_S_MAX,
+                                       &edit.request.lock_s, msg);
+    if (rc == 0) {
+        rc = find(&edit, msg);
+    }
+    return finish(&edit, rc != 0 ? rc : send_and_print(&edit, "locked", msg));
+}

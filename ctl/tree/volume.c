@@ -1,0 +1,169 @@
+/* The cluster map records a realm in the entry of the client for which it was
+ * created, also after that client has been removed. A volume is therefore
+ * created for a client that gets no certificate and is removed at once. Mounts
+ * of all releases understand that. */
+#include "ctl/tree/volume.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/terminal/path_print.h"
+#include "ctl/tree/realm.h"
+#include "ctl/tree/tree_path.h"
+#include "ctl/util/help_options.h"
+#include "ctl/util/json.h"
+#include "ctl/util/map_change.h"
+#include "proto/ino.h"
+#include "proto/snapshot/snapshot_client.h"
+
+/* clang-format off */
+static const char help[] =
+    "gabion volume create DIR\n"
+    "gabion volume list [OPTIONS]\n"
+    "\n"
+    "A volume is a directory that behaves like a separate filesystem: mv into or out\n"
+    "of it copies, and hard links cannot leave it. A snapshot keeps the old data of\n"
+    "its directory's whole volume, so give trees with different schedules their own.\n"
+    "The root and the directories of confined clients are volumes too.\n"
+    TREE_PATHS
+    "\n"
+    "Commands:\n"
+    "  create  create DIR, which must not exist, as a volume that root owns. rmdir\n"
+    "          removes it\n"
+    "  list    list the volumes below the root\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Example:\n"
+    "  gabion volume create /mnt/gabion/scratch\n";
+/* clang-format on */
+
+static int change_client(const struct tree_call *call,
+                         const Gabion__ChangeClientRequest *request,
+                         struct errmsg *msg)
+{
+    struct leader_call leader = {
+        .rpc = call->rpc,
+        .map = call->map,
+        .method = "/gabion.Cluster/ChangeClient",
+        .request = &request->base,
+        .reply_type = &gabion__change_client_reply__descriptor
+    };
+    ProtobufCMessage *reply = NULL;
+    int rc = map_change(&leader, &reply, msg);
+
+    if (rc == 0) {
+        request->confines->number =
+            ((const Gabion__ChangeClientReply *)reply)->number;
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+static int create_realm(const struct tree_call *call,
+                        struct tree_path *path,
+                        struct errmsg *msg)
+{
+    static const struct realm_owner root = { .mode = 0755 };
+    struct realm_place place = { .parent = path->directory,
+                                 .name =
+                                     path->path + path->directory_length + 1 };
+    Gabion__ChangeClientRequest request;
+    Gabion__Confines confines;
+    char name[32];
+    int rc;
+
+    gabion__confines__init(&confines);
+    confines.path = path->path;
+    confines.above = ino_realm(place.parent);
+    gabion__change_client_request__init(&request);
+    request.cluster = call->map->id;
+    request.id = snapshot_new_id() | CLUSTER_CONFINED_BITS;
+    request.name = name;
+    request.confines = &confines;
+    (void)snprintf(name, sizeof name, "volume-%08" PRIx32,
+                   (uint32_t)request.id);
+    rc = change_client(call, &request, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    rc =
+        realm_create(call->rpc, call->map, confines.number, &root, &place, msg);
+    if (rc == 0) {
+        confines.root = place.ino;
+        rc = change_client(call, &request, msg);
+    }
+    request.id = 0;
+    if (change_client(call, &request, NULL) != 0) {
+        (void)fprintf(stderr,
+                      "gabion: to clean up, run: gabion client remove %s\n",
+                      name);
+    }
+    return rc;
+}
+
+static int run_create(const struct tree_call *call, struct errmsg *msg)
+{
+    struct tree_path path;
+    int rc =
+        tree_path_find(call->rpc, call->map, call->operands[0], &path, msg);
+
+    if (rc == 0 && path.ino != 0) {
+        errmsg_set(msg,
+                   "%s already exists: create the volume under a new name, and "
+                   "move the files there",
+                   path.path);
+        return -EEXIST;
+    }
+    if (rc == 0) {
+        rc = create_realm(call, &path, msg);
+    }
+    if (rc == 0 && call->json) {
+        json_print(json_pack("{s:o}", "path", json_text(path.path)),
+                   call->file);
+    } else if (rc == 0) {
+        (void)fputs("created the volume ", call->file);
+        path_print(path.path, call->file);
+        (void)fputc('\n', call->file);
+    }
+    return rc;
+}
+
+static int run_list(const struct tree_call *call, struct errmsg *msg)
+{
+    json_t *volumes = call->json ? json_array() : NULL;
+
+    for (size_t i = 0; i < call->map->n_clients; i++) {
+        const struct cluster_restrictions *realm =
+            &call->map->clients[i].confines;
+        char path[PATH_MAX];
+        int rc = realm->root != 0 && ino_realm(realm->root) == realm->number
+                     ? tree_path_of(call->rpc, call->map, realm->root,
+                                    realm->path, path, msg)
+                     : -ENOENT;
+
+        if (rc == 0 && call->json) {
+            json_append(&volumes, json_pack("{s:o}", "path", json_text(path)));
+        } else if (rc == 0) {
+            path_print(path, call->file);
+            (void)fputc('\n', call->file);
+        } else if (rc != -ENOENT) {
+            json_decref(volumes);
+            return rc;
+        }
+    }
+    if (call->json) {
+        json_print(json_pack("{s:o}", "volumes", volumes), call->file);
+    }
+    return 0;
+}
+
+static const struct tree_command commands[] = {
+    { "create", { "the directory to create" }, 0, { NULL }, run_create },
+    { "list", { NULL }, 0, { NULL }, run_list },
+};
+
+const struct tree_group volume_group = { "volume", help, commands,
+                                         sizeof commands / sizeof *commands };

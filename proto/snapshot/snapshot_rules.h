@@ -1,0 +1,71 @@
+/* The limits of snapshots, and what a schedule takes and keeps. Pure functions.
+ *
+ * A schedule divides time into *periods*: of `every_s`, and the hours, days,
+ * weeks and months of UTC. It takes a snapshot when a period of a kind that it
+ * uses begins. It counts only periods that have a snapshot, so neither an
+ * outage nor a step of the clock makes it delete more than one for each kind of
+ * period. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "proto/snapshot.pb-c.h"
+
+#define SNAPSHOTS_MAX           4096u
+#define SNAPSHOTS_PER_REALM_MAX 1023u
+#define SNAPSHOT_SCHEDULES_MAX  1024u
+#define SNAPSHOT_CHANGES_MAX    64u /* in a ChangeHistoryRequest */
+#define SNAPSHOT_HOLDS_MAX      16u
+#define SNAPSHOT_LOCK_S_MAX     (3653u * 86400u)
+#define SNAPSHOT_EVERY_S_MAX    (365u * 86400u)
+
+/* Check the name of a snapshot or hold, which `what` specifies.
+ * Errors: -EINVAL, described in `msg` */
+MUST_CHECK int snapshot_check_name(const char *what,
+                                   const char *name,
+                                   struct errmsg *msg);
+
+bool snapshot_covers(const Gabion__Snapshot *snapshot, uint32_t realm);
+
+/* Check that the list has room for the snapshot.
+ * Errors: -EDQUOT, described in `msg` */
+MUST_CHECK int snapshot_check_limits(const Gabion__ListSnapshotsReply *list,
+                                     const Gabion__Snapshot *snapshot,
+                                     struct errmsg *msg);
+
+/* Check that the snapshot may be deleted. `agreed_ms` is 0 if the nodes agree
+ * on no time. Errors: -EPERM, described in `msg` */
+MUST_CHECK int snapshot_check_delete(const Gabion__Snapshot *snapshot,
+                                     int64_t agreed_ms,
+                                     struct errmsg *msg);
+
+struct snapshot_text {
+    char text[64];
+};
+
+/* Such as "2027-01-31 23:59:00 UTC". */
+struct snapshot_text snapshot_time_text(int64_t time_ms);
+
+/* Such as "auto-2027-01-31-235900". */
+struct snapshot_text snapshot_time_name(const char *prefix, int64_t time_ms);
+
+/* Errors: -EINVAL, described in `msg` */
+MUST_CHECK int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
+                                       struct errmsg *msg);
+
+/* The first time after `time_ms` at which a valid schedule takes a snapshot. */
+int64_t snapshot_schedule_next(const Gabion__SnapshotSchedule *schedule,
+                               int64_t time_ms);
+
+/* The time from which the schedule counts as missed; 0 after a failure. */
+int64_t snapshot_schedule_deadline(const Gabion__SnapshotSchedule *schedule);
+
+/* Decide which snapshots the schedule keeps, given their times in the order in
+ * which they were taken: the `last` newest, at least one, and the first of each
+ * of the newest `hourly` hours, `daily` days and so on. */
+void snapshot_schedule_keep(const Gabion__SnapshotSchedule *schedule,
+                            const int64_t *times_ms,
+                            size_t n,
+                            bool *ret_keeps);

@@ -1,0 +1,3 @@
+storaged_sources += files(
+  'catalog_table.c',
+)

@@ -1,0 +1,276 @@
+#include "storaged/meta/snapshot/catalog.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "proto/ino.h"
+#include "proto/snapshot/snapshot_client.h"
+#include "proto/snapshot/snapshot_rules.h"
+#include "storaged/meta/catalog/catalog_table.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+#define PAGE_ROWS 256u
+
+/* ------------------------------------------------------------------ reading */
+
+static bool has_catalog(const struct meta_reader *reader)
+{
+    return reader->db->id.shard == 0 &&
+           meta_db_feature_level(reader->db) >= FEATURE_LEVEL_HISTORY;
+}
+
+/* reader_body */
+static int read_rows(struct meta_reader *reader,
+                     const void *request,
+                     void *reply)
+{
+    const Gabion__ListSnapshotsRequest *page = request;
+    int rc;
+
+    if (page != NULL) {
+        return catalog_table_read(&reader->sql, page->lists_schedules,
+                                  page->after, PAGE_ROWS, reply);
+    }
+    rc = catalog_table_read(&reader->sql, false, 0, SIZE_MAX, reply);
+    return rc != 0 ? rc
+                   : catalog_table_read(&reader->sql, true, 0, SIZE_MAX, reply);
+}
+
+/* Read a page or, if `page` is NULL, everything. */
+static int read_list(struct shard *shard,
+                     const Gabion__ListSnapshotsRequest *page,
+                     Gabion__ListSnapshotsReply **ret_list)
+{
+    Gabion__ListSnapshotsReply *list = malloc(sizeof *list);
+    struct meta_reader *reader;
+    int rc;
+
+    if (list == NULL) {
+        return -ENOMEM;
+    }
+    gabion__list_snapshots_reply__init(list);
+    rc = shard_reader_take(shard, &reader);
+    if (rc == 0) {
+        rc = has_catalog(reader)
+                 ? meta_reader_run(reader, read_rows, NULL, page, list)
+                 : 0;
+        shard_reader_release(shard, reader);
+    }
+    if (rc != 0) {
+        snapshot_list_free(list);
+        return rc;
+    }
+    *ret_list = list;
+    return 0;
+}
+
+int catalog_load(struct catalog *catalog)
+{
+    Gabion__ListSnapshotsReply *old = catalog->list;
+    int rc = read_list(catalog->shard, NULL, &catalog->list);
+
+    if (rc == 0) {
+        snapshot_list_free(old);
+    }
+    return rc;
+}
+
+void catalog_close(struct catalog *catalog)
+{
+    snapshot_list_free(catalog->list);
+    catalog->list = NULL;
+}
+
+Gabion__Snapshot *catalog_find(const struct catalog *catalog, uint64_t id)
+{
+    for (size_t i = 0; i < catalog->list->n_snapshot; i++) {
+        if (catalog->list->snapshot[i]->id == id) {
+            return catalog->list->snapshot[i];
+        }
+    }
+    return NULL;
+}
+
+Gabion__SnapshotSchedule *catalog_find_schedule(const struct catalog *catalog,
+                                                uint64_t directory)
+{
+    for (size_t i = 0; i < catalog->list->n_schedule; i++) {
+        if (catalog->list->schedule[i]->directory == directory) {
+            return catalog->list->schedule[i];
+        }
+    }
+    return NULL;
+}
+
+void catalog_add_stats(struct meta_reader *reader,
+                       Gabion__ShardStatsReply *stats)
+{
+    if (has_catalog(reader)) {
+        (void)catalog_table_count(&reader->sql, clock_real_ns() / 1000000,
+                                  stats);
+    }
+}
+
+/* ----------------------------------------------------------------- changing */
+
+/* `row` may be NULL. */
+static int change(struct catalog *catalog, Gabion__CatalogRow *row)
+{
+    Gabion__ChangeCatalog op = GABION__CHANGE_CATALOG__INIT;
+    int rc;
+
+    op.version = catalog->list->version;
+    op.n_row = row != NULL;
+    op.row = &row;
+    rc = shard_run_op(catalog->shard, 0, GABION__OP__BODY_CHANGE_CATALOG, &op);
+    if (rc == 0) {
+        rc = catalog_load(catalog);
+    }
+    return rc == -ESTALE ||
+                   (rc == 0 && catalog->list->version != op.version + 1)
+               ? -EREMCHG
+               : rc;
+}
+
+static int put(struct catalog *catalog,
+               uint64_t key,
+               int64_t time_ms,
+               const ProtobufCMessage *message)
+{
+    Gabion__CatalogRow row = GABION__CATALOG_ROW__INIT;
+    int rc;
+
+    row.is_schedule =
+        message->descriptor == &gabion__snapshot_schedule__descriptor;
+    row.key = key;
+    row.time_ms = time_ms;
+    row.value.data = malloc(protobuf_c_message_get_packed_size(message));
+    if (row.value.data == NULL) {
+        return -ENOMEM;
+    }
+    row.value.len = protobuf_c_message_pack(message, row.value.data);
+    rc = change(catalog, &row);
+    free(row.value.data);
+    return rc;
+}
+
+int catalog_put(struct catalog *catalog, const Gabion__Snapshot *snapshot)
+{
+    return put(catalog, snapshot->number, snapshot->created_ms,
+               &snapshot->base);
+}
+
+int catalog_put_schedule(struct catalog *catalog,
+                         const Gabion__SnapshotSchedule *schedule)
+{
+    return put(catalog, schedule->directory,
+               snapshot_schedule_deadline(schedule), &schedule->base);
+}
+
+int catalog_remove(struct catalog *catalog, bool is_schedule, uint64_t key)
+{
+    Gabion__CatalogRow row = GABION__CATALOG_ROW__INIT;
+
+    row.is_schedule = is_schedule;
+    row.key = key;
+    return change(catalog, &row);
+}
+
+int catalog_fence(struct catalog *catalog)
+{
+    return change(catalog, NULL);
+}
+
+/* ------------------------------------------------------------------ listing */
+
+/* A request that waits for the leadership check. */
+struct listing {
+    struct shard_read read;
+    struct shard *shard;             /* borrowed */
+    const struct cluster_view *view; /* borrowed */
+    struct rpc_request *rpc;         /* owned */
+};
+
+/* Reply with what a client that is confined to `root` may see of the page. */
+static void reply_confined(const struct listing *listing,
+                           const Gabion__ListSnapshotsReply *page,
+                           uint64_t root)
+{
+    struct cluster_map *map = listing->view->map(listing->view->context);
+    Gabion__ListSnapshotsReply reply = *page;
+    Gabion__Snapshot copies[PAGE_ROWS];
+    Gabion__Snapshot *pointers[PAGE_ROWS];
+
+    reply.n_schedule = reply.n_snapshot = 0;
+    reply.next = page->n_schedule == 0 ? page->next : 0;
+    reply.snapshot = pointers;
+    for (size_t i = 0; i < page->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = page->snapshot[i];
+        bool is_inside = cluster_map_is_within(
+            map, ino_realm(snapshot->directory), ino_realm(root));
+
+        if (is_inside || snapshot_covers(snapshot, ino_realm(root))) {
+            gabion__snapshot__init(&copies[i]);
+            copies[i].number = snapshot->number;
+            copies[i].id = snapshot->id;
+            copies[i].name = snapshot->name;
+            copies[i].directory = is_inside ? snapshot->directory : root;
+            copies[i].created_ms = snapshot->created_ms;
+            pointers[reply.n_snapshot++] = &copies[i];
+        }
+    }
+    cluster_map_unref(map);
+    rpc_reply(listing->rpc, &reply.base, NULL, 0, 0);
+}
+
+/* shard_read.ready */
+static void list_ready(struct shard_read *read, int rc)
+{
+    const ProtobufCMessageDescriptor *type =
+        &gabion__list_snapshots_reply__descriptor;
+    struct listing *listing = CONTAINER_OF(read, struct listing, read);
+    const Gabion__ListSnapshotsRequest *request =
+        (const Gabion__ListSnapshotsRequest *)rpc_request_message(listing->rpc);
+    uint32_t leader = shard_leader_node(listing->shard);
+    Gabion__ListSnapshotsReply *page = NULL;
+
+    if (rc == 0) {
+        rc = read_list(listing->shard, request, &page);
+    }
+    if (rc == 0) {
+        page->leader = leader;
+        page->now_ms = clock_real_ns() / 1000000;
+    }
+    if (rc == -EREMCHG || rc == -ECANCELED) {
+        meta_reply_not_leader(listing->rpc, type, leader);
+    } else if (rc != 0) {
+        meta_reply_error(listing->rpc, type, -rc, NULL);
+    } else if (request->confined_to != 0 && listing->view != NULL) {
+        reply_confined(listing, page, request->confined_to);
+    } else {
+        rpc_reply(listing->rpc, &page->base, NULL, 0, 0);
+    }
+    snapshot_list_free(page);
+    free(listing);
+}
+
+void catalog_serve_list(struct shard *shard,
+                        const struct cluster_view *view,
+                        struct rpc_request *rpc)
+{
+    struct listing *listing = malloc(sizeof *listing);
+
+    if (listing == NULL) {
+        meta_reply_error(rpc, &gabion__list_snapshots_reply__descriptor, ENOMEM,
+                         NULL);
+        return;
+    }
+    *listing = (struct listing){
+        .read.ready = list_ready, .shard = shard, .view = view, .rpc = rpc
+    };
+    shard_read(shard, &listing->read);
+}

@@ -1,0 +1,10 @@
+storaged_sources += files(
+  'catalog.c',
+  'schedule_run.c',
+  'shard_lists.c',
+  'snapshot_change.c',
+  'snapshot_nodes.c',
+  'snapshot_realms.c',
+  'snapshot_take.c',
+  'snapshotter.c',
+)

@@ -1,0 +1,131 @@
+/* Makes each shard's list of snapshots match the catalog. */
+#include <errno.h>
+
+#include "proto/leader_call.h"
+#include "proto/snapshot/snapshot_rules.h"
+#include "storaged/meta/snapshot/snapshotter_internal.h"
+
+#define READ_MS   1000
+#define CHANGE_MS 5000
+
+/* The request for one shard. */
+struct repair {
+    const struct snapshotter *snapshotter; /* borrowed */
+    Gabion__ChangeHistoryRequest request;
+    Gabion__ChangeHistory *pointers[SNAPSHOT_CHANGES_MAX];
+    Gabion__ChangeHistory changes[SNAPSHOT_CHANGES_MAX];
+    Gabion__ShardSnapshot snapshots[SNAPSHOT_CHANGES_MAX];
+};
+
+void shard_lists_read(struct snapshotter *snapshotter)
+{
+    Gabion__ReadHistoryRequest request = GABION__READ_HISTORY_REQUEST__INIT;
+    const struct shard_round round = {
+        .method = "/gabion.Meta/ReadHistory",
+        .request = &request.base,
+        .reply_type = &gabion__read_history_reply__descriptor,
+        .attempt_ms = READ_MS,
+        .search_ms = READ_MS * 3 / 2
+    };
+
+    shard_calls_run(&snapshotter->calls, &round);
+}
+
+struct shard_round shard_lists_round(void)
+{
+    return (struct shard_round){ .method = "/gabion.Meta/ChangeHistory",
+                                 .reply_type =
+                                     &gabion__change_history_reply__descriptor,
+                                 .attempt_ms = CHANGE_MS };
+}
+
+/* Lock the snapshot or, if `until_ms` is 0, drop it. */
+static void add_change(struct repair *repair, uint64_t number, int64_t until_ms)
+{
+    size_t i = repair->request.n_change++;
+
+    gabion__shard_snapshot__init(&repair->snapshots[i]);
+    repair->snapshots[i].number = number;
+    repair->snapshots[i].locked_until_ms = until_ms;
+    gabion__change_history__init(&repair->changes[i]);
+    repair->changes[i].action = until_ms != 0
+                                    ? GABION__HISTORY_ACTION__HISTORY_LOCK
+                                    : GABION__HISTORY_ACTION__HISTORY_DROP;
+    repair->changes[i].snapshot = &repair->snapshots[i];
+    repair->pointers[i] = &repair->changes[i];
+}
+
+/* Both lists are ascending. A snapshot that only the shard has locked, as after
+ * the recovery of shard 0, stays until its lock ends. */
+static void compare(struct repair *repair,
+                    const Gabion__ReadHistoryReply *history)
+{
+    const Gabion__ListSnapshotsReply *list = repair->snapshotter->catalog.list;
+    int64_t agreed_ms = snapshotter_agreed_ms(repair->snapshotter);
+    size_t j = 0;
+
+    for (size_t i = 0; i < history->n_snapshot &&
+                       repair->request.n_change < SNAPSHOT_CHANGES_MAX;
+         i++) {
+        const Gabion__ShardSnapshot *listed = history->snapshot[i];
+        bool is_known;
+
+        while (j < list->n_snapshot &&
+               list->snapshot[j]->number < listed->number) {
+            j++;
+        }
+        is_known =
+            j < list->n_snapshot && list->snapshot[j]->number == listed->number;
+        if (!is_known && listed->locked_until_ms <= agreed_ms) {
+            add_change(repair, listed->number, 0);
+        } else if (is_known && listed->locked_until_ms <
+                                   list->snapshot[j]->locked_until_ms) {
+            add_change(repair, listed->number,
+                       list->snapshot[j]->locked_until_ms);
+        }
+    }
+}
+
+/* shard_round.prepare */
+static ProtobufCMessage *prepare(void *context, uint32_t shard)
+{
+    struct repair *repair = context;
+    const struct shard_calls *calls = &repair->snapshotter->calls;
+
+    gabion__change_history_request__init(&repair->request);
+    repair->request.change = repair->pointers;
+    leader_call_address(&repair->request.base, calls->map, shard);
+    if (calls->results[shard].rc == 0) {
+        compare(repair,
+                (const Gabion__ReadHistoryReply *)calls->results[shard].reply);
+    }
+    return repair->request.n_change > 0 ? &repair->request.base : NULL;
+}
+
+int shard_lists_repair(struct snapshotter *snapshotter)
+{
+    struct repair repair = { .snapshotter = snapshotter };
+    struct shard_round round = shard_lists_round();
+    bool differs = false;
+    int rc = snapshotter_load_map(snapshotter);
+
+    if (rc != 0) {
+        return rc;
+    }
+    shard_lists_read(snapshotter);
+    for (uint32_t i = 0; i < snapshotter->map->n_shards && !differs; i++) {
+        differs = prepare(&repair, i) != NULL;
+    }
+    if (!differs) {
+        return shard_calls_check(&snapshotter->calls, 0, NULL) == 0 ? 0
+                                                                    : -EAGAIN;
+    }
+    rc = catalog_fence(&snapshotter->catalog); /* invariant 2 */
+    if (rc != 0) {
+        return rc;
+    }
+    round.prepare = prepare;
+    round.context = &repair;
+    shard_calls_run(&snapshotter->calls, &round);
+    return -EAGAIN;
+}

@@ -1,0 +1,198 @@
+/* The actions of "/gabion.Meta/ChangeSnapshot". */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/snapshot/snapshot_rules.h"
+#include "storaged/meta/snapshot/snapshotter_internal.h"
+
+static int check_directory(uint64_t directory,
+                           const char *path,
+                           struct errmsg *msg)
+{
+    if (directory == 0 || directory > INT64_MAX || path[0] != '/' ||
+        strlen(path) >= PATH_MAX) {
+        errmsg_set(msg, "the request specifies no valid directory");
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int create(struct snapshotter *snapshotter,
+                  const Gabion__ChangeSnapshotRequest *request,
+                  struct errmsg *msg)
+{
+    Gabion__Snapshot wanted;
+    int rc = check_directory(request->directory, request->path, msg);
+
+    if (rc == 0 && request->name[0] != '\0') {
+        rc = snapshot_check_name("snapshot", request->name, msg);
+    }
+    if (rc != 0 || request->id == 0 || request->lock_s > SNAPSHOT_LOCK_S_MAX) {
+        return -EINVAL;
+    }
+    gabion__snapshot__init(&wanted);
+    wanted.id = request->id;
+    wanted.name = request->name;
+    wanted.directory = request->directory;
+    wanted.path = request->path;
+    return snapshot_take(snapshotter, &wanted, request->lock_s, msg);
+}
+
+int snapshot_delete(struct snapshotter *snapshotter,
+                    const Gabion__Snapshot *snapshot)
+{
+    log_info("deleting snapshot number=%" PRIu64 " name=\"%s\"",
+             snapshot->number, snapshot->name);
+    atomic_store(&snapshotter->may_differ, true);
+    return catalog_remove(&snapshotter->catalog, false, snapshot->number);
+}
+
+static int set_hold(struct snapshotter *snapshotter,
+                    Gabion__Snapshot snapshot,
+                    char *name,
+                    bool holds,
+                    struct errmsg *msg)
+{
+    char *names[SNAPSHOT_HOLDS_MAX + 1];
+    size_t n = 0;
+    int rc = snapshot_check_name("hold", name, msg);
+
+    for (size_t i = 0; i < MIN(snapshot.n_hold, SNAPSHOT_HOLDS_MAX); i++) {
+        if (strcmp(snapshot.hold[i], name) != 0) {
+            names[n++] = snapshot.hold[i];
+        }
+    }
+    if (holds) {
+        names[n++] = name;
+    }
+    if (n > SNAPSHOT_HOLDS_MAX) {
+        errmsg_set(msg, "the limit of %u holds on a snapshot is reached",
+                   SNAPSHOT_HOLDS_MAX);
+        rc = -EDQUOT;
+    }
+    snapshot.hold = names;
+    snapshot.n_hold = n;
+    return rc != 0 ? rc : catalog_put(&snapshotter->catalog, &snapshot);
+}
+
+static int lock(struct snapshotter *snapshotter,
+                Gabion__Snapshot snapshot,
+                const Gabion__ChangeSnapshotRequest *request,
+                struct errmsg *msg)
+{
+    int64_t now_ms = 0;
+    int rc = snapshotter_lock_end(snapshotter, 0, &now_ms, msg);
+    int64_t until_ms = request->lock_s != 0
+                           ? now_ms + (int64_t)request->lock_s * 1000
+                           : request->until_ms;
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (until_ms <= now_ms ||
+        until_ms - now_ms > (int64_t)SNAPSHOT_LOCK_S_MAX * 1000) {
+        errmsg_set(msg, "a lock must end within the next ten years, not at %s",
+                   snapshot_time_text(until_ms).text);
+        return -EINVAL;
+    }
+    if (until_ms < snapshot.locked_until_ms) {
+        errmsg_set(
+            msg,
+            "snapshot '%s' is locked until %s, and a lock can only be extended",
+            snapshot.name, snapshot_time_text(snapshot.locked_until_ms).text);
+        return -EPERM;
+    }
+    snapshot.locked_until_ms = until_ms;
+    atomic_store(&snapshotter->may_differ, true);
+    return catalog_put(&snapshotter->catalog, &snapshot);
+}
+
+/* A new schedule takes its first snapshot at once. */
+static int set_schedule(struct catalog *catalog,
+                        Gabion__SnapshotSchedule schedule,
+                        struct errmsg *msg)
+{
+    const Gabion__SnapshotSchedule *old =
+        catalog_find_schedule(catalog, schedule.directory);
+    char none[] = "";
+
+    if (check_directory(schedule.directory, schedule.path, msg) != 0 ||
+        snapshot_schedule_check(&schedule, msg) != 0) {
+        return -EINVAL;
+    }
+    if (old == NULL && catalog->list->n_schedule >= SNAPSHOT_SCHEDULES_MAX) {
+        errmsg_set(msg, "the limit of %u schedules is reached",
+                   SNAPSHOT_SCHEDULES_MAX);
+        return -EDQUOT;
+    }
+    schedule.base.n_unknown_fields = 0;
+    schedule.due_ms = clock_real_ns() / 1000000;
+    schedule.tried_ms = 0;
+    schedule.failure = none;
+    if (old != NULL && old->failure[0] == '\0') {
+        schedule.tried_ms = old->tried_ms;
+        schedule.due_ms = MAX(schedule.due_ms,
+                              snapshot_schedule_next(&schedule, old->tried_ms));
+    }
+    return catalog_put_schedule(catalog, &schedule);
+}
+
+static int change_existing(struct snapshotter *snapshotter,
+                           const Gabion__Snapshot *snapshot,
+                           const Gabion__ChangeSnapshotRequest *request,
+                           struct errmsg *msg)
+{
+    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
+    int rc;
+
+    switch (request->action) {
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE:
+        return 0; /* a repetition */
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE:
+        rc = snapshot_check_delete(snapshot, agreed_ms, msg);
+        return rc != 0 ? rc : snapshot_delete(snapshotter, snapshot);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_CHECK_DELETE:
+        return snapshot_check_delete(snapshot, agreed_ms, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD:
+        return set_hold(snapshotter, *snapshot, request->name, true, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE:
+        return set_hold(snapshotter, *snapshot, request->name, false, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_LOCK:
+        return lock(snapshotter, *snapshot, request, msg);
+    default:
+        return -EINVAL;
+    }
+}
+
+int snapshot_change(struct snapshotter *snapshotter,
+                    const Gabion__ChangeSnapshotRequest *request,
+                    struct errmsg *msg)
+{
+    struct catalog *catalog = &snapshotter->catalog;
+    const Gabion__Snapshot *snapshot = catalog_find(catalog, request->id);
+
+    if (snapshot != NULL) {
+        return change_existing(snapshotter, snapshot, request, msg);
+    }
+    switch (request->action) {
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE:
+        return create(snapshotter, request, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE:
+        return catalog_fence(
+            catalog); /* a repetition, if the copy is current */
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE:
+        return request->schedule != NULL
+                   ? set_schedule(catalog, *request->schedule, msg)
+                   : -EINVAL;
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_UNSCHEDULE:
+        return catalog_remove(catalog, true, request->directory);
+    default:
+        errmsg_set(msg, "the snapshot has been deleted");
+        return -ENOENT;
+    }
+}

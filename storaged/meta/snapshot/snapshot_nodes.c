@@ -1,0 +1,135 @@
+/* What a snapshot needs of the nodes' block stores. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "proto/block.pb-c.h"
+#include "proto/cluster_space.h"
+#include "storaged/meta/snapshot/snapshotter_internal.h"
+
+#define SYNC_MS 20000
+#define SLOW_MS \
+    3000 /* after which as many nodes may lag as the policy can lose */
+#define POLL_MS 100
+
+struct syncs {
+    size_t n_started;
+    size_t n_ended;
+    size_t n_synced;
+};
+
+int snapshot_nodes_check_space(struct snapshotter *snapshotter,
+                               struct errmsg *msg)
+{
+    struct cluster_space space = { 0 };
+    int rc =
+        cluster_space_query(snapshotter->config.rpc, snapshotter->map, &space);
+    size_t n_full = 0;
+    bool is_full;
+
+    for (size_t i = 0; rc == 0 && i < space.n; i++) {
+        n_full += space.nodes[i].is_known &&
+                  space.nodes[i].available < CLUSTER_SPACE_FULL_BYTES;
+    }
+    is_full =
+        n_full > 0 && space.n - n_full < snapshotter->map->policy.min_write;
+    cluster_space_clear(&space);
+    if (is_full) {
+        errmsg_set(
+            msg,
+            "the cluster is full, and with a snapshot, deleting files would "
+            "free no space: delete files or snapshots, or add disks");
+        return -ENOSPC;
+    }
+    return 0;
+}
+
+/* rpc_call.done */
+static void synced(struct rpc_call *call)
+{
+    struct syncs *syncs = call->context;
+
+    syncs->n_ended++;
+    syncs->n_synced +=
+        call->rc == 0 &&
+        ((const Gabion__SyncBlocksReply *)call->reply)->error == 0;
+}
+
+static void start_syncs(const struct snapshotter *snapshotter,
+                        struct rpc_queue *queue,
+                        struct rpc_call *calls,
+                        struct syncs *syncs)
+{
+    const struct snapshotter_config *config = &snapshotter->config;
+    Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
+
+    request.cluster = snapshotter->map->id;
+    for (size_t i = 0; i < snapshotter->map->n_nodes; i++) {
+        const struct cluster_node *node = &snapshotter->map->nodes[i];
+        bool is_up = config->view == NULL || node->id == config->node ||
+                     config->view->is_up(config->view->context, node->id);
+        struct rpc_peer *peer;
+
+        if (is_up &&
+            rpc_client_node(config->rpc, node->id, node->address, &peer) == 0) {
+            struct rpc_call *call = &calls[syncs->n_started++];
+
+            *call =
+                (struct rpc_call){ .method = "/gabion.Block/SyncBlocks",
+                                   .lane = RPC_CONTROL,
+                                   .request = &request.base,
+                                   .reply_type =
+                                       &gabion__sync_blocks_reply__descriptor,
+                                   .deadline_ms = clock_mono_ms() + SYNC_MS,
+                                   .done = synced,
+                                   .context = syncs };
+            rpc_call_start(queue, peer, call);
+        }
+    }
+}
+
+static int await_syncs(struct snapshotter *snapshotter,
+                       struct rpc_queue *queue,
+                       const struct syncs *syncs,
+                       struct errmsg *msg)
+{
+    int64_t slow_ms = clock_mono_ms() + SLOW_MS;
+
+    while (!snapshotter->calls.should_abort(snapshotter)) {
+        size_t n_lacking = syncs->n_started - syncs->n_synced;
+        bool is_over = syncs->n_ended == syncs->n_started;
+
+        if (n_lacking <= snapshotter->map->policy.m &&
+            (is_over || clock_mono_ms() >= slow_ms)) {
+            return 0;
+        }
+        if (is_over) {
+            errmsg_set(msg,
+                       "%zu nodes could not sync their data: see gabion status",
+                       n_lacking);
+            return -EIO;
+        }
+        (void)rpc_queue_wait(queue, clock_mono_ms() + POLL_MS);
+    }
+    return -ECANCELED;
+}
+
+int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
+{
+    struct rpc_call *calls = calloc(snapshotter->map->n_nodes, sizeof *calls);
+    struct syncs syncs = { 0 };
+    struct rpc_queue *queue = NULL;
+    int rc = calls != NULL ? rpc_queue_new(snapshotter->config.rpc, &queue)
+                           : -ENOMEM;
+
+    if (rc == 0) {
+        start_syncs(snapshotter, queue, calls, &syncs);
+        rc = await_syncs(snapshotter, queue, &syncs, msg);
+        rpc_queue_free(queue);
+    }
+    for (size_t i = 0; i < syncs.n_started; i++) {
+        rpc_call_clear(&calls[i]);
+    }
+    free(calls);
+    return rc;
+}

@@ -1,0 +1,281 @@
+#include "storaged/meta/snapshot/snapshotter.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "storaged/access/access.h"
+#include "storaged/meta/jobs/retention_expiry.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/snapshot/snapshotter_internal.h"
+
+#define REQUESTS_MAX  256u
+#define QUEUED_MS_MAX 15000 /* then its client has repeated it, or is gone */
+#define RETRY_MS      3000
+
+/* A delayed message can make a shard list a snapshot after it was compared. */
+#define COMPARE_MS 120000
+
+#define REPLY_TYPE (&gabion__change_snapshot_reply__descriptor)
+
+struct snapshot_request {
+    struct rpc_request *rpc; /* owned */
+    int64_t arrived_ms;
+    STAILQ_ENTRY(snapshot_request) link;
+};
+
+/* shard_calls.should_abort */
+static bool should_abort(void *context)
+{
+    const struct snapshotter *snapshotter = context;
+
+    return worker_is_stopping(&snapshotter->worker) ||
+           !snapshotter->config.serves(snapshotter->config.context);
+}
+
+int snapshotter_load_map(struct snapshotter *snapshotter)
+{
+    struct cluster_map *map = NULL;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(snapshotter->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_map(reader, &map);
+        shard_reader_release(snapshotter->config.shard, reader);
+    }
+    if (rc == 0) {
+        cluster_map_unref(snapshotter->map);
+        snapshotter->calls.map = snapshotter->map = map;
+    }
+    return rc;
+}
+
+int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter)
+{
+    return retention_expiry_now_ms(snapshotter->config.time);
+}
+
+int snapshotter_lock_end(const struct snapshotter *snapshotter,
+                         uint32_t lock_s,
+                         int64_t *ret_until_ms,
+                         struct errmsg *msg)
+{
+    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
+
+    if (agreed_ms == 0) {
+        errmsg_set(
+            msg,
+            "a lock needs a time on which the nodes agree: see gabion status");
+        return -ETIME;
+    }
+    *ret_until_ms = agreed_ms + (int64_t)lock_s * 1000;
+    return 0;
+}
+
+static void repair_if_due(struct snapshotter *snapshotter)
+{
+    if (atomic_exchange(&snapshotter->may_differ, false) ||
+        clock_mono_ms() >= snapshotter->compare_ms) {
+        /* No attempt begins at version 0. */
+        int rc = snapshotter->catalog.list->version != 0
+                     ? shard_lists_repair(snapshotter)
+                     : 0;
+
+        snapshotter->compare_ms =
+            clock_mono_ms() + (rc == 0 ? COMPARE_MS : RETRY_MS);
+    }
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static struct snapshot_request *take_request(struct snapshotter *snapshotter)
+{
+    struct snapshot_request *request;
+
+    (void)pthread_mutex_lock(&snapshotter->lock);
+    request = STAILQ_FIRST(&snapshotter->requests);
+    if (request != NULL) {
+        STAILQ_REMOVE_HEAD(&snapshotter->requests, link);
+        snapshotter->n_requests--;
+    }
+    (void)pthread_mutex_unlock(&snapshotter->lock);
+    return request;
+}
+
+/* Errors: -EREMCHG, which has the client repeat the request */
+static int check_ready(struct snapshotter *snapshotter,
+                       const struct snapshot_request *request)
+{
+    if (should_abort(snapshotter) ||
+        clock_mono_ms() - request->arrived_ms > QUEUED_MS_MAX ||
+        shard_feature_level(snapshotter->config.shard) <
+            FEATURE_LEVEL_HISTORY) {
+        return -EREMCHG;
+    }
+    return catalog_load(&snapshotter->catalog);
+}
+
+/* Consumes the request. */
+static void run_request(struct snapshotter *snapshotter,
+                        struct snapshot_request *request)
+{
+    const Gabion__ChangeSnapshotRequest *message =
+        (const Gabion__ChangeSnapshotRequest *)rpc_request_message(
+            request->rpc);
+    Gabion__ChangeSnapshotReply reply;
+    struct errmsg msg = { "" };
+    int rc = check_ready(snapshotter, request);
+
+    if (rc == 0) {
+        access_log_change(request->rpc);
+        rc = snapshot_change(snapshotter, message, &msg);
+    }
+    if (rc == 0) {
+        repair_if_due(snapshotter); /* a deleted snapshot is gone on return */
+        gabion__change_snapshot_reply__init(&reply);
+        reply.snapshot = catalog_find(&snapshotter->catalog, message->id);
+        rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
+    } else if (rc == -EREMCHG || rc == -ECANCELED) {
+        meta_reply_not_leader(request->rpc, REPLY_TYPE, 0);
+    } else {
+        meta_reply_error(request->rpc, REPLY_TYPE, -rc,
+                         msg.text[0] != '\0' ? msg.text : NULL);
+    }
+    free(request);
+}
+
+void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
+{
+    struct snapshot_request *request = NULL;
+
+    if (snapshotter == NULL) {
+        meta_reply_error(rpc, REPLY_TYPE, EINVAL,
+                         "snapshots are managed by shard 0");
+        return;
+    }
+    if (should_abort(snapshotter)) {
+        meta_reply_not_leader(rpc, REPLY_TYPE,
+                              shard_leader_node(snapshotter->config.shard));
+        return;
+    }
+    (void)pthread_mutex_lock(&snapshotter->lock);
+    if (snapshotter->n_requests < REQUESTS_MAX &&
+        !worker_is_stopping(&snapshotter->worker)) {
+        request = malloc(sizeof *request);
+    }
+    if (request != NULL) {
+        *request = (struct snapshot_request){ .rpc = rpc,
+                                              .arrived_ms = clock_mono_ms() };
+        STAILQ_INSERT_TAIL(&snapshotter->requests, request, link);
+        snapshotter->n_requests++;
+        worker_wake(&snapshotter->worker);
+    }
+    (void)pthread_mutex_unlock(&snapshotter->lock);
+    if (request == NULL) {
+        meta_reply_error(rpc, REPLY_TYPE, EBUSY,
+                         "too many snapshot commands are waiting");
+    }
+}
+
+/* --------------------------------------------------------------- the worker */
+
+static int64_t maintain(struct snapshotter *snapshotter)
+{
+    int64_t wait_ms;
+
+    if (should_abort(snapshotter)) {
+        return WORKER_NO_TIMER;
+    }
+    if (catalog_load(&snapshotter->catalog) != 0) {
+        return RETRY_MS;
+    }
+    if (snapshotter->catalog.list->version == 0) {
+        return WORKER_NO_TIMER;
+    }
+    if (schedule_run(snapshotter, &wait_ms) != 0) {
+        return RETRY_MS;
+    }
+    wait_ms += clock_mono_ms();
+    repair_if_due(snapshotter);
+    wait_ms = MIN(wait_ms, snapshotter->compare_ms) - clock_mono_ms();
+    return MAX(wait_ms, 0);
+}
+
+/* worker_step: requests and schedules take turns. */
+static int64_t step(void *context)
+{
+    struct snapshotter *snapshotter = context;
+    struct snapshot_request *request = take_request(snapshotter);
+    int64_t wait_ms;
+
+    if (request != NULL) {
+        run_request(snapshotter, request);
+        worker_wake(&snapshotter->worker);
+    }
+    wait_ms = maintain(snapshotter);
+    shard_calls_close(&snapshotter->calls);
+    catalog_close(&snapshotter->catalog);
+    return wait_ms;
+}
+
+void snapshotter_wake(struct snapshotter *snapshotter)
+{
+    if (snapshotter != NULL) {
+        atomic_store(&snapshotter->may_differ, true);
+        worker_wake(&snapshotter->worker);
+    }
+}
+
+int snapshotter_new(const struct snapshotter_config *config,
+                    struct snapshotter **ret_snapshotter)
+{
+    struct snapshotter *snapshotter = calloc(1, sizeof *snapshotter);
+
+    if (snapshotter == NULL) {
+        return -ENOMEM;
+    }
+    snapshotter->config = *config;
+    snapshotter->catalog.shard = config->shard;
+    snapshotter->calls.rpc = config->rpc;
+    snapshotter->calls.should_abort = should_abort;
+    snapshotter->calls.context = snapshotter;
+    STAILQ_INIT(&snapshotter->requests);
+    (void)pthread_mutex_init(&snapshotter->lock, NULL);
+    *ret_snapshotter = snapshotter;
+    return 0;
+}
+
+void snapshotter_free(struct snapshotter *snapshotter)
+{
+    if (snapshotter != NULL) {
+        assert(STAILQ_EMPTY(&snapshotter->requests));
+        cluster_map_unref(snapshotter->map);
+        (void)pthread_mutex_destroy(&snapshotter->lock);
+        free(snapshotter);
+    }
+}
+
+int snapshotter_start(struct snapshotter *snapshotter)
+{
+    return snapshotter != NULL
+               ? worker_start_shared(&snapshotter->worker, "snapshotter", step,
+                                     snapshotter, 0)
+               : 0;
+}
+
+void snapshotter_stop(struct snapshotter *snapshotter)
+{
+    struct snapshot_request *request;
+
+    if (snapshotter == NULL) {
+        return;
+    }
+    worker_stop(&snapshotter->worker);
+    while ((request = take_request(snapshotter)) != NULL) {
+        meta_reply_not_leader(request->rpc, REPLY_TYPE, 0);
+        free(request);
+    }
+}

@@ -1,0 +1,102 @@
+/* The parts of the snapshotter. They run on its worker. Their errors are those
+ * of ChangeSnapshotReply and of catalog_put(), and are described in `msg`.
+ *
+ * Invariants:
+ * 1. A snapshot enters the catalog only after all shards list it, and only if
+ * the catalog's version is still the one from before the first of them did.
+ * 2. A shard drops a snapshot only if the catalog has lacked it at a change of
+ * its version that followed the shard's listing it. So no leader, current or
+ * deposed, drops a snapshot that is or will be in the catalog. What a failed
+ * attempt leaves in the shards has no name, and is dropped like a deleted
+ * snapshot. */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "common/thread/worker.h"
+#include "proto/snapshot/shard_calls.h"
+#include "storaged/meta/snapshot/catalog.h"
+#include "storaged/meta/snapshot/snapshotter.h"
+
+struct snapshotter {
+    struct snapshotter_config config;
+    struct worker worker;
+    atomic_bool may_differ; /* the shards' lists, from the catalog */
+
+    pthread_mutex_t lock;                     /* guards the next two members */
+    STAILQ_HEAD(, snapshot_request) requests; /* owned */
+    size_t n_requests;
+
+    /* Used by the worker only. */
+    struct catalog catalog;
+    struct cluster_map *map;  /* counted: that of `calls` */
+    struct shard_calls calls; /* remembers the leaders */
+    int64_t compare_ms;       /* when to compare the lists in any case */
+};
+
+/* Replace `map` by the one in the replica's database. */
+MUST_CHECK int snapshotter_load_map(struct snapshotter *snapshotter);
+
+/* The time on which the nodes agree, or 0. */
+int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter);
+
+/* The end of a lock that begins now. Errors: -ETIME */
+MUST_CHECK int snapshotter_lock_end(const struct snapshotter *snapshotter,
+                                    uint32_t lock_s,
+                                    int64_t *ret_until_ms,
+                                    struct errmsg *msg);
+
+/* snapshot_change.c: validate and execute a request. */
+MUST_CHECK int snapshot_change(struct snapshotter *snapshotter,
+                               const Gabion__ChangeSnapshotRequest *request,
+                               struct errmsg *msg);
+
+/* snapshot_change.c: delete a snapshot that is neither held nor locked. */
+MUST_CHECK int snapshot_delete(struct snapshotter *snapshotter,
+                               const Gabion__Snapshot *snapshot);
+
+/* snapshot_take.c: take a snapshot with the id, name, directory, path and
+ * `is_scheduled` of `wanted`, which may not point into the catalog. */
+MUST_CHECK int snapshot_take(struct snapshotter *snapshotter,
+                             const Gabion__Snapshot *wanted,
+                             uint32_t lock_s,
+                             struct errmsg *msg);
+
+/* snapshot_realms.c: set the realms that a snapshot of its directory must
+ * cover. The caller frees `snapshot->realm`. */
+MUST_CHECK int snapshot_realms_find(struct snapshotter *snapshotter,
+                                    Gabion__Snapshot *snapshot);
+
+/* snapshot_realms.c: read the parent of a directory in the snapshot `number`,
+ * or now if that is 0. Errors: -ENOENT there is no such directory; others */
+MUST_CHECK int snapshot_read_parent(struct snapshotter *snapshotter,
+                                    uint64_t directory,
+                                    uint64_t number,
+                                    int64_t deadline_ms,
+                                    uint64_t *ret_parent);
+
+/* snapshot_nodes.c: check that the cluster is not full. */
+MUST_CHECK int snapshot_nodes_check_space(struct snapshotter *snapshotter,
+                                          struct errmsg *msg);
+
+/* snapshot_nodes.c: make the blocks on the nodes durable, because mounts commit
+ * new files before they sync them. */
+MUST_CHECK int snapshot_nodes_sync(struct snapshotter *snapshotter,
+                                   struct errmsg *msg);
+
+/* shard_lists.c: put each shard's ReadHistoryReply into `calls`. */
+void shard_lists_read(struct snapshotter *snapshotter);
+
+/* shard_lists.c: a round of ChangeHistory calls, without its request. */
+struct shard_round shard_lists_round(void);
+
+/* shard_lists.c: have the shards drop the snapshots that the catalog lacks, and
+ * adopt its locks. Errors: -EAGAIN some had to, or did not reply */
+MUST_CHECK int shard_lists_repair(struct snapshotter *snapshotter);
+
+/* schedule_run.c: take one snapshot that is due, and delete some that are no
+ * longer kept. `*ret_wait_ms` is the time until there is more to do. */
+MUST_CHECK int schedule_run(struct snapshotter *snapshotter,
+                            int64_t *ret_wait_ms);

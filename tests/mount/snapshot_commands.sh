@@ -1,0 +1,130 @@
+#!/bin/bash
+# gabion snapshot and gabion volume: names, holds, locks, space, schedules and bad input.
+# A snapshot is complete or absent when leaders fail.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 3
+
+# listed DIR EXPRESSION: its value, in Python, for each snapshot `s`
+listed() {
+    gabion snapshot list "$1" --json | python3 -c 'import json, sys
+print(*[eval(sys.argv[1]) for s in json.load(sys.stdin)["snapshots"]])' "$2"
+}
+
+has_listed() {
+    [ "$(listed "$1" "$2")" = "$3" ]
+}
+
+expect_listed() {
+    wait_until 60 has_listed "$@" || fail "$2 of $1 is '$(listed "$1" "$2")', not '$3'"
+}
+
+# Every replica has the snapshots of the catalog, and no others.
+shards_agree() {
+    local db numbers
+    numbers=$(listed / 's["number"]' | xargs -n1 | sort -n)
+    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
+        [ "$(sqlite3 -readonly "$db" 'SELECT number FROM epoch ORDER BY 1')" = "$numbers" ] || return 1
+    done
+}
+
+write() {
+    head -c "$2" /dev/urandom | dd of="$mnt/$1" bs=1M conv=fsync status=none
+}
+
+be_admin
+up_and_mount --tls
+mkdir "$mnt/a" "$mnt/b"
+touch "$mnt/file"
+
+echo "bad input"
+for name in '' . .. x/y x@y $'x\ny' "$(printf %0256d 0)"; do
+    expect_error "invalid snapshot name" gabion snapshot create /a "$name"
+done
+expect_error "/none does not exist" gabion snapshot create "$mnt/none" x
+expect_error "/file is not a directory" gabion snapshot create /file x
+expect_error "not on a Gabion mount" gabion snapshot create relative x
+expect_error "expected DIR@NAME" gabion snapshot delete /a
+expect_error "does not exist" gabion snapshot delete /a@x
+expect_error "needs --every with --last" gabion snapshot schedule /a --every 1m
+expect_error "already exists" gabion volume create /a
+expect_listed / 's["name"]' ''
+
+echo "a snapshot keeps the data of the volumes below its directory, and of no others"
+gabion volume create "$mnt/a/inner"
+gabion volume create /b/deep/other
+[ "$(gabion volume list | xargs)" = "/a/inner /b/deep/other" ] || fail "volumes: $(gabion volume list)"
+write a/f 1M
+write a/inner/f 2M
+write b/deep/other/f 4M
+(cd "$mnt/a" && GABION_CONFIG_DIR=$work "$build/ctl/gabion" snapshot create . one) # the mount's cluster
+expect_error "already exists" gabion snapshot create /a one
+for file in b/deep/other/f a/inner/f a/f; do
+    write $file 1
+done
+expect_listed /a 's["freed_bytes"]' $((3 << 20))
+gabion snapshot delete /a@one --dry-run | grep "would free 3.00 MiB"
+
+echo "holds and locks"
+gabion snapshot hold /a@one audit
+expect_error "is held" gabion snapshot delete /a@one
+expect_error "has no hold" gabion snapshot release /a@one other
+gabion snapshot release /a@one audit
+wait_until 60 gabion snapshot create / locked --lock 1h
+expect_error "is locked until" gabion snapshot delete "$mnt@locked"
+expect_error "can only be extended" gabion snapshot lock /@locked --for 1s
+expect_error "invalid --until" gabion snapshot lock /@locked --until 2031-02-30
+gabion snapshot lock /@locked --until "$(date -ud '+3 days' +%F)"
+gabion snapshot lock /a@one --for 1s
+mv "$mnt/a" "$mnt/renamed"
+expect_listed /renamed 's["name"]' one
+wait_until 60 gabion snapshot delete /renamed@one || fail "the lock does not end"
+
+echo "clients"
+add_client ann --path /ann --owner 0
+gabion snapshot create /ann own
+gabion snapshot create /b foreign
+GABION_IDENTITY=$work/ann.pem expect_listed / 's["name"]' "locked own"
+GABION_IDENTITY=$work/ann.pem expect_error "only administrators" gabion snapshot create / x
+
+echo "a schedule deletes only its own snapshots, and is missed while its directory is gone"
+mkdir "$mnt/c"
+gabion snapshot create /c manual
+first=$(listed /c 's["number"]')
+gabion snapshot schedule /c --every 1s --last 2
+expect_listed /c "s['number'] > $first + 1" "False True True"
+rmdir "$mnt/c"
+await_status "'schedule of /c has been missed' in warnings and 'has been removed' in warnings"
+python3 "$here/metrics.py" $((port + 10000 + $(leader_of 0))) | grep 'gabion_snapshot_schedules_missed 1'
+expect_listed /c 's["directory_removed"]' "True True True"
+gabion snapshot list
+gabion snapshot schedule
+gabion snapshot schedule /c --off
+status_shows "'schedule' not in warnings" || fail "the warning stays"
+gabion snapshot delete /c@manual
+
+echo "the leader of shard 0 fails while snapshots are taken"
+mkdir "$mnt/d"
+n_snapshots=$(sized 8 100)
+for i in $(seq "$n_snapshots"); do
+    gabion snapshot create /d "$i" >"$work/load.$i" 2>&1 &
+    loads+=($!)
+done
+until grep -qs . "$work"/load.*; do sleep 0.01; done
+leader=$(leader_of 0)
+cluster kill "$leader"
+cluster start "$leader"
+end_loads
+[ "$(listed /d 's["name"]' | xargs -n1 | sort -n)" = "$(seq "$n_snapshots")" ] || fail "$(gabion snapshot list)"
+
+echo "no quorum"
+mapfile -t others < <(seq 2 "$N_NODES")
+for node in "${others[@]}"; do
+    cluster kill "$node"
+done
+expect_error "has no leader" gabion snapshot create / never
+start_nodes "${others[@]}"
+wait_healthy "after the outage"
+expect_error "does not exist" gabion snapshot delete /@never
+wait_until 180 shards_agree || fail "shards keep snapshots that the catalog lacks"
+check_metadata

@@ -1,0 +1,145 @@
+/* The limits of snapshots, and what schedules take and keep. */
+#include <errno.h>
+
+#include <check.h>
+
+#include "proto/snapshot/snapshot_rules.h"
+#include "tests/run_suite.h"
+
+#define HOUR_MS   INT64_C(3600000)
+#define DAY_MS    (24 * HOUR_MS)
+#define FRIDAY_MS INT64_C(1798761600000) /* 2027-01-01 */
+
+#define assert_time(time_ms, expected)                            \
+    do {                                                          \
+        struct snapshot_text found = snapshot_time_text(time_ms); \
+        ck_assert_str_eq(found.text, expected ":00 UTC");         \
+    } while (0)
+
+static Gabion__SnapshotSchedule schedule;
+static int64_t times_ms[64]; /* of the snapshots that it keeps */
+static size_t n_kept;
+
+static void setup(void)
+{
+    gabion__snapshot_schedule__init(&schedule);
+    n_kept = 0;
+}
+
+static void take(int64_t time_ms)
+{
+    bool keeps[64];
+    size_t n = n_kept + 1;
+
+    ck_assert_uint_lt(n, 64);
+    times_ms[n_kept] = time_ms;
+    snapshot_schedule_keep(&schedule, times_ms, n, keeps);
+    n_kept = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (keeps[i]) {
+            times_ms[n_kept++] = times_ms[i];
+        }
+    }
+}
+
+static void run_for(int64_t length_ms)
+{
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    for (int64_t t = FRIDAY_MS; t <= FRIDAY_MS + length_ms;
+         t = snapshot_schedule_next(&schedule, t)) {
+        take(t + 250);
+    }
+}
+
+START_TEST(first_snapshot_of_each_period_is_kept)
+{
+    schedule.every_s = 900;
+    schedule.last = schedule.hourly = schedule.daily = 2;
+    schedule.weekly = schedule.monthly = 2;
+    run_for(76 * DAY_MS + 5 * HOUR_MS + HOUR_MS * 3 / 4);
+    ck_assert_uint_eq(n_kept, 10);
+    assert_time(times_ms[0], "2027-02-01 00:00");
+    assert_time(times_ms[1], "2027-03-01 00:00");
+    assert_time(times_ms[2], "2027-03-08 00:00");
+    assert_time(times_ms[3], "2027-03-15 00:00");
+    assert_time(times_ms[4], "2027-03-17 00:00");
+    assert_time(times_ms[6], "2027-03-18 04:00");
+    assert_time(times_ms[8], "2027-03-18 05:30");
+}
+END_TEST
+
+START_TEST(step_of_the_clock_costs_one_snapshot)
+{
+    schedule.daily = 7;
+    run_for(30 * DAY_MS);
+    take(FRIDAY_MS + (_i == 0 ? 3000 : -3000) * DAY_MS);
+    ck_assert_uint_eq(n_kept, 7);
+    assert_time(times_ms[0], "2027-01-26 00:00");
+}
+END_TEST
+
+START_TEST(schedule_that_would_reach_the_limit_is_refused)
+{
+    schedule.every_s = 60;
+    schedule.last = SNAPSHOTS_PER_REALM_MAX - 1;
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    schedule.daily = 1;
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), -EINVAL);
+    schedule.last = 1;
+    schedule.lock_s = 12 * 3600;
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), 0);
+    schedule.lock_s = 24 * 3600;
+    ck_assert_int_eq(snapshot_schedule_check(&schedule, NULL), -EINVAL);
+}
+END_TEST
+
+START_TEST(lock_ends_only_by_an_agreed_time)
+{
+    Gabion__Snapshot snapshot;
+
+    gabion__snapshot__init(&snapshot);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, NULL), 0);
+    snapshot.locked_until_ms = 1000;
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 0, NULL), -EPERM);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 999, NULL), -EPERM);
+    ck_assert_int_eq(snapshot_check_delete(&snapshot, 1000, NULL), 0);
+}
+END_TEST
+
+START_TEST(limits_apply_to_each_realm_and_to_the_cluster)
+{
+    static Gabion__Snapshot *pointers[SNAPSHOTS_MAX];
+    Gabion__ListSnapshotsReply list = { .snapshot = pointers };
+    Gabion__Snapshot of_all = { .n_realm = 0 };
+    Gabion__Snapshot of_one = { .n_realm = 1, .realm = (uint32_t[]){ 1 } };
+    Gabion__Snapshot of_two = { .n_realm = 1, .realm = (uint32_t[]){ 2 } };
+
+    for (size_t i = 0; i < SNAPSHOTS_MAX; i++) {
+        pointers[i] = i < 10 ? &of_all : &of_one;
+    }
+    list.n_snapshot = SNAPSHOTS_PER_REALM_MAX - 1;
+    ck_assert_int_eq(snapshot_check_limits(&list, &of_one, NULL), 0);
+    list.n_snapshot++;
+    ck_assert_int_eq(snapshot_check_limits(&list, &of_one, NULL), -EDQUOT);
+    ck_assert_int_eq(snapshot_check_limits(&list, &of_all, NULL), -EDQUOT);
+    ck_assert_int_eq(snapshot_check_limits(&list, &of_two, NULL), 0);
+    list.n_snapshot = SNAPSHOTS_MAX;
+    ck_assert_int_eq(snapshot_check_limits(&list, &of_two, NULL), -EDQUOT);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("snapshot_rules");
+    TCase *tcase = tcase_create("snapshot_rules");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_checked_fixture(tcase, setup, NULL);
+    tcase_add_test(tcase, first_snapshot_of_each_period_is_kept);
+    tcase_add_loop_test(tcase, step_of_the_clock_costs_one_snapshot, 0, 2);
+    tcase_add_test(tcase, schedule_that_would_reach_the_limit_is_refused);
+    tcase_add_test(tcase, lock_ends_only_by_an_agreed_time);
+    tcase_add_test(tcase, limits_apply_to_each_realm_and_to_the_cluster);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
