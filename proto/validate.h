@@ -62,6 +62,13 @@
 /* Maximum number of inodes in GetAttrRequest.also. */
 #define ATTRS_ALSO_MAX 4096u
 
+/* ReadDir: the limits of `also`, `changed` and `subtree_limit`, and the number
+ * of entries that each directory of a subtree counts as, besides its own. */
+#define DIRS_ALSO_MAX       256u
+#define DIR_CHANGES_MAX     4096u
+#define SUBTREE_ENTRIES_MAX 4096u
+#define SUBTREE_DIR_COST    4u
+
 /* Kinds of TxnStep, as metadata.proto numbers them. */
 enum txn_step {
     TXN_STEP_NAME = 1,

@@ -370,50 +370,58 @@ int meta_client_get_attr(struct meta_client *client,
 
 /* ------------------------------------------------------------ other reads */
 
-/* Entries in ascending order, with names that the kernel can take. */
-static bool is_dir_page_sane(const Gabion__ReadDirReply *reply,
-                             const Gabion__ReadDirRequest *query)
+/* Whether the kernel can take the entry. Drops the attributes of an inode in
+ * another shard, which are not authoritative. */
+static bool accept_entry(const struct meta_client *client,
+                         uint32_t shard,
+                         Gabion__DirEntry *entry)
 {
-    uint64_t last = query->after;
-
-    if (reply->n_entry > query->limit || (reply->n_entry == 0 && !reply->end)) {
+    if (entry->attr != NULL &&
+        (!is_attr_sane(entry->attr) || entry->attr->ino != entry->ino)) {
         return false;
     }
-    if (reply->attr != NULL &&
-        (!is_attr_sane(reply->attr) || reply->attr->ino != query->ino)) {
-        return false;
+    if (entry->attr != NULL && meta_client_shard(client, entry->ino) != shard) {
+        gabion__attr__free_unpacked(entry->attr, NULL);
+        entry->attr = NULL;
     }
-    for (size_t i = 0; i < reply->n_entry; i++) {
-        const Gabion__DirEntry *entry = reply->entry[i];
-
-        if (entry->cookie <= last || entry->cookie > INT64_MAX - 2 ||
-            entry->ino == 0 || validate_name(&entry->name, NULL) != 0) {
-            return false;
-        }
-        if (entry->attr != NULL &&
-            (!is_attr_sane(entry->attr) || entry->attr->ino != entry->ino)) {
-            return false;
-        }
-        last = entry->cookie;
-    }
-    return true;
+    return entry->cookie <= INT64_MAX - 2 &&
+           (entry->ino == 0) == (entry->cookie == 0) &&
+           validate_name(&entry->name, NULL) == 0;
 }
 
-/* Drop the attributes of inodes in other shards, which are not
- * authoritative. */
-static void drop_foreign_attrs(const struct meta_client *client,
-                               uint32_t shard,
-                               Gabion__ReadDirReply *reply)
+/* accept_entry() for a page, whose cookies must ascend from `after`. */
+static bool accept_page(const struct meta_client *client,
+                        uint32_t shard,
+                        uint64_t after,
+                        Gabion__ReadDirReply *page)
 {
-    for (size_t i = 0; i < reply->n_entry; i++) {
-        Gabion__DirEntry *entry = reply->entry[i];
+    bool is_sane = (page->n_entry > 0 || page->end) &&
+                   (page->attr == NULL || is_attr_sane(page->attr));
 
-        if (entry->attr != NULL &&
-            meta_client_shard(client, entry->ino) != shard) {
-            gabion__attr__free_unpacked(entry->attr, NULL);
-            entry->attr = NULL;
-        }
+    for (size_t i = 0; is_sane && i < page->n_entry; i++) {
+        is_sane = page->entry[i]->cookie > after &&
+                  accept_entry(client, shard, page->entry[i]);
+        after = page->entry[i]->cookie;
     }
+    for (size_t i = 0; is_sane && i < page->n_changed; i++) {
+        is_sane = accept_entry(client, shard, page->changed[i]);
+    }
+    return is_sane;
+}
+
+static bool accept_dir_reply(const struct meta_client *client,
+                             const Gabion__ReadDirRequest *request,
+                             Gabion__ReadDirReply *reply)
+{
+    bool is_sane = reply->n_entry <= request->limit &&
+                   (reply->attr == NULL || reply->attr->ino == request->ino) &&
+                   accept_page(client, request->shard, request->after, reply);
+
+    for (size_t i = 0; is_sane && i < reply->n_subtree; i++) {
+        is_sane = reply->subtree[i]->attr != NULL &&
+                  accept_page(client, request->shard, 0, reply->subtree[i]);
+    }
+    return is_sane;
 }
 
 int meta_client_read_dir(struct meta_client *client,
@@ -429,10 +437,9 @@ int meta_client_read_dir(struct meta_client *client,
     if (rc != 0) {
         return rc;
     }
-    if (!is_dir_page_sane(reply, query)) {
+    if (!accept_dir_reply(client, &request, reply)) {
         return reject(reply);
     }
-    drop_foreign_attrs(client, request.shard, reply);
     *ret_reply = reply;
     return 0;
 }

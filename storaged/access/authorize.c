@@ -461,6 +461,9 @@ static int check_read_dir(const struct authorizer *authorizer,
         (const Gabion__ReadDirRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
+    if (rc == 0) {
+        rc = check_inos(authorizer, request->also, request->n_also, why);
+    }
     return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 

@@ -390,6 +390,7 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     (void)pthread_mutex_init(&db->writer_lock, NULL);
     (void)pthread_mutex_init(&db->sync_lock, NULL);
     recent_objects_init(&db->recent);
+    name_log_init(&db->names);
     db->id = *id;
     db->history.sql = &db->writer;
     db->path = strdup(path);
@@ -453,6 +454,7 @@ void meta_db_close(struct meta_db *db)
     meta_sql_close(&db->checkpointer);
     meta_object_tally_close(&db->tally);
     recent_objects_close(&db->recent);
+    name_log_close(&db->names);
     (void)pthread_mutex_destroy(&db->sync_lock);
     (void)pthread_mutex_destroy(&db->writer_lock);
     meta_locks_close(&db->locks);

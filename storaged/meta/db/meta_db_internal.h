@@ -90,6 +90,7 @@
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/history/history.h"
+#include "storaged/meta/names/name_log.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
@@ -371,6 +372,7 @@ struct meta_db {
     atomic_uint n_pins;         /* long read transactions: see meta_db_pin() */
 
     struct recent_objects recent; /* has its own lock */
+    struct name_log names;        /* has its own lock */
 
     pthread_mutex_t sync_lock; /* guards wal */
     struct meta_sql syncer;    /* idle: keeps the file of `wal` open */

@@ -39,6 +39,7 @@ static int run_with_dentry(struct meta_db *db,
                                dentry->type, (int64_t)dentry->cookie },
                   4);
     meta_sql_bind_bytes(statement, 5, dentry->name.data, dentry->name.len);
+    name_log_add(&db->names, dentry->parent, &dentry->name);
     return meta_sql_run(statement);
 }
 
@@ -68,5 +69,6 @@ int meta_dentry_delete(struct meta_db *db, const struct meta_dentry *dentry)
 
     meta_sql_bind(statement, (int64_t[]){ (int64_t)dentry->parent }, 1);
     meta_sql_bind_bytes(statement, 2, dentry->name.data, dentry->name.len);
+    name_log_add(&db->names, dentry->parent, &dentry->name);
     return rc != 0 ? rc : meta_sql_run(statement);
 }

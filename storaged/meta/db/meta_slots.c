@@ -142,6 +142,7 @@ int meta_slots_put(struct meta_db *db,
         }
     }
     remember(db, state);
+    name_log_add_all(&db->names); /* moved rows are not logged */
     return write_rows(db, state);
 }
 

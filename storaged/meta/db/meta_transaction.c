@@ -51,6 +51,7 @@ static int commit_locked(struct meta_db *db)
         rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
     }
     if (rc == 0) {
+        name_log_commit(&db->names);
         meta_locks_after_commit(&db->locks);
         atomic_store(&db->deferral.due_ms, 0);
     }

@@ -355,7 +355,7 @@ static int fill_dir(struct meta_reader *reader,
         return rc;
     }
     reply->next_cookie = inode.next_cookie;
-    if (request->plus && request->after == 0) {
+    if ((request->plus && request->after == 0) || request->wants_version) {
         rc = meta_reader_attr(reader, &reply->attr, &inode);
     }
     if (rc != 0 || request->after > INT64_MAX || inode.size == 0) {

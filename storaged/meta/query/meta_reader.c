@@ -32,7 +32,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         "SELECT (SELECT p.lease FROM inode AS p WHERE p.ino = ?1), *"
         " FROM inode WHERE ino = (SELECT d.ino FROM dentry AS d"
         " WHERE d.parent = ?1 AND d.name = ?2)",
-    [READ_ENTRY] = "SELECT ino, type FROM dentry"
+    [READ_ENTRY] = "SELECT ino, type, cookie FROM dentry"
                    " WHERE parent = ?1 AND name = ?2",
     [READ_NEXT_NAME] = "SELECT name FROM dentry WHERE parent = ?1"
                        " AND name > ?2 ORDER BY name LIMIT 1",

@@ -13,6 +13,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
+#include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/session/lease_rules.h"
@@ -104,11 +105,11 @@ static int read_dir(struct meta_reader *reader,
     Gabion__ReadDirRequest request = *(const Gabion__ReadDirRequest *)message;
 
     if (!is_ino(request.ino) || request.after > INT64_MAX ||
-        request.limit == 0) {
+        request.limit == 0 || request.n_also > DIRS_ALSO_MAX) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_DIR_LIMIT);
-    return meta_read_dir(reader, &request, &ret_reply->dir);
+    return meta_read_names(reader, &request, &ret_reply->dir);
 }
 
 static int read_link(struct meta_reader *reader,

@@ -126,21 +126,37 @@ static uint64_t after_lookup(struct shared_leases *shared_leases,
     return request->session;
 }
 
+static void grant_page(struct shared_leases *shared_leases,
+                       uint64_t commit_seq,
+                       uint64_t session,
+                       uint64_t ino,
+                       Gabion__ReadDirReply *page)
+{
+    page->is_shared =
+        shared_leases_grant(shared_leases, session, ino, commit_seq);
+    grant_attr(shared_leases, session, commit_seq, page->attr);
+    for (size_t i = 0; i < page->n_entry; i++) {
+        grant_attr(shared_leases, session, commit_seq, page->entry[i]->attr);
+    }
+    for (size_t i = 0; i < page->n_changed; i++) {
+        grant_attr(shared_leases, session, commit_seq, page->changed[i]->attr);
+    }
+}
+
 static uint64_t after_read_dir(struct shared_leases *shared_leases,
                                uint64_t commit_seq,
                                const Gabion__ReadDirRequest *request,
                                Gabion__ReadDirReply *reply)
 {
-    if (reply->error == 0) {
-        reply->is_shared = shared_leases_grant(shared_leases, request->session,
-                                               request->ino, commit_seq);
-    } else {
+    if (reply->error != 0) {
         shared_leases_observe(shared_leases, request->session, request->ino);
+        return request->session;
     }
-    grant_attr(shared_leases, request->session, commit_seq, reply->attr);
-    for (size_t i = 0; i < reply->n_entry; i++) {
-        grant_attr(shared_leases, request->session, commit_seq,
-                   reply->entry[i]->attr);
+    grant_page(shared_leases, commit_seq, request->session, request->ino,
+               reply);
+    for (size_t i = 0; i < reply->n_subtree; i++) {
+        grant_page(shared_leases, commit_seq, request->session,
+                   reply->subtree[i]->attr->ino, reply->subtree[i]);
     }
     return request->session;
 }

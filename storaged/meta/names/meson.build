@@ -1,0 +1,1 @@
+storaged_sources += files('name_log.c')
