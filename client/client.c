@@ -31,11 +31,10 @@
  * per this many bytes of cache_size: four times its maximum inline size. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* Cached listings, layouts and paths may use these fractions of cache_size, in
- * addition to it. */
-#define LISTINGS_PART 4
-#define LAYOUTS_PART  16u
-#define PATHS_PART    16
+/* Cached names and layouts may use these fractions of cache_size, in addition
+ * to it. */
+#define NAMES_PART   4
+#define LAYOUTS_PART 16u
 
 /* session_config.is_open */
 static bool is_open(void *context, uint64_t ino)
@@ -255,6 +254,17 @@ static int open_metadata(struct client *client)
     int rc = meta_client_new(&config, &client->meta);
 
     if (rc == 0) {
+        const struct name_cache_config names = {
+            .inodes = client->inodes,
+            .meta = client->meta,
+            .size_max = (size_t)client->config.cache_size / NAMES_PART,
+            .flush = flush_deferred,
+            .context = client,
+        };
+
+        rc = name_cache_new(&names, &client->names);
+    }
+    if (rc == 0) {
         rc = inspect_queue_new(client->meta, &client->inspections);
     }
     if (rc == 0) {
@@ -457,26 +467,15 @@ static int open_files(struct client *client)
 static int make_tables(struct client *client)
 {
     size_t cache_size = (size_t)client->config.cache_size;
-    int rc = name_hints_new(&client->hints);
-
-    if (rc == 0) {
-        rc = inode_table_new(client->config.attr_ms,
+    int rc = inode_table_new(client->config.attr_ms,
                              cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
-    }
+
     if (rc == 0) {
         rc = rename_guard_new(client->inodes, &client->renames);
     }
     if (rc == 0) {
-        rc = dir_cache_new(client->inodes, cache_size / LISTINGS_PART,
-                           &client->listings);
-    }
-    if (rc == 0) {
-        rc = layout_cache_new(client->inodes, client->listings,
+        rc = layout_cache_new(client->inodes, fs_list_near, client,
                               cache_size / LAYOUTS_PART, &client->layouts);
-    }
-    if (rc == 0) {
-        rc = path_cache_new(client->inodes, cache_size / PATHS_PART,
-                            &client->paths);
     }
     return rc;
 }
@@ -541,7 +540,7 @@ static int open_leases(struct client *client)
                                           .session = client->session,
                                           .inodes = client->inodes,
                                           .files = client->files,
-                                          .listings = client->listings,
+                                          .names = client->names,
                                           .root = client->root,
                                           .writeback_ms =
                                               client->config.writeback_ms,
@@ -775,11 +774,9 @@ int fs_disconnect(struct client *client)
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
     rename_guard_free(client->renames);
-    name_hints_free(client->hints);
+    name_cache_free(client->names);
     inspect_queue_free(client->inspections);
-    path_cache_free(client->paths);
     layout_cache_free(client->layouts);
-    dir_cache_free(client->listings);
     free(client);
     return 0;
 }

@@ -21,7 +21,6 @@
 #include "client/file/file.h"
 #include "client/fs_cache.h"
 #include "client/inode/atime_writer.h"
-#include "client/inode/dir_cache.h"
 #include "client/inode/dir_placement.h"
 #include "client/inode/file_meta.h"
 #include "client/inode/inode.h"
@@ -33,8 +32,7 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
-#include "client/name/name_hints.h"
-#include "client/name/path_cache.h"
+#include "client/name/name_cache.h"
 #include "client/name/rename_guard.h"
 
 /* All members are owned, and set for the lifetime of the client. */
@@ -54,12 +52,10 @@ struct client {
     struct file_meta_rpc file_meta;
     struct file_store *files;
     struct inode_table *inodes;
-    struct name_hints *hints;
+    struct name_cache *names;
     struct rename_guard *renames;
-    struct dir_cache *listings;
     struct dir_placement *placement;
     struct layout_cache *layouts;
-    struct path_cache *paths;
     struct inspect_queue *inspections;
     struct lease_renewer *renewer;
     struct statfs_cache *statfs;

@@ -84,13 +84,41 @@ int fs_attr_fetch(struct client *client,
     return rc;
 }
 
+bool fs_attr_found(struct client *client,
+                   struct inode *inode,
+                   const struct name_query *query,
+                   Gabion__Attr *ret_attr)
+{
+    if (fs_attr_cached(inode, ret_attr)) {
+        return true;
+    }
+    if (query->attr_stamp == 0 || query->attr.ino != inode_number(inode) ||
+        !inode_is_untouched(client->inodes, query->attr.ino,
+                            query->attr_stamp)) {
+        return false;
+    }
+    fs_attr_update(inode, query->attr_stamp, &query->attr, ret_attr);
+    return true;
+}
+
+/* A recall of a directory also outdates its names. One RPC renews both. */
 int fs_attr_get(struct client *client,
                 struct inode *inode,
                 Gabion__Attr *ret_attr)
 {
-    return fs_attr_cached(inode, ret_attr)
-               ? 0
-               : fs_attr_fetch(client, inode, ret_attr);
+    if (fs_attr_cached(inode, ret_attr)) {
+        return 0;
+    }
+    if (S_ISDIR(inode_mode(inode))) {
+        struct name_query query = { .target = { inode_number(inode),
+                                                S_IFDIR } };
+        int rc = name_fetch_attr(client->names, &query);
+
+        if (rc != 0 || fs_attr_found(client, inode, &query, ret_attr)) {
+            return rc;
+        }
+    }
+    return fs_attr_fetch(client, inode, ret_attr);
 }
 
 /* ------------------------------------------------------- for the front end */

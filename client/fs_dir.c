@@ -7,10 +7,8 @@
  * otherwise an application that renames what it reads would never finish.
  *
  * A handle keeps its last page of entries. The names in it are always good
- * enough for readdir(3), but attributes must not undo a change made since the
- * page was requested. Such entries are returned without attributes, as are
- * those whose inodes are in another shard. Pages also serve later lookups and
- * listings (client/inode/dir_cache.h).
+ * enough for readdir(3). An entry gets attributes only if the cache of names
+ * shows that it is still valid.
  *
  * A namespace change is durable once its shard has it, so fs_fsyncdir() only
  * has to flush the changes that were made locally under leases. */
@@ -28,7 +26,6 @@
  * The first page after a seek is therefore short, and each page that continues
  * another is PAGE_GROWTH times as long. */
 #define PAGE_ENTRIES_MIN 128u
-#define PAGE_ENTRIES_MAX 2048u
 #define PAGE_GROWTH      4u
 
 struct fs_dir {
@@ -39,15 +36,16 @@ struct fs_dir {
     bool is_cached;        /* the front end caches what it reads */
     pthread_mutex_t lock;
     /* Guarded by lock. */
-    struct dir_page *page; /* counted; NULL: none yet */
-    size_t next;           /* index of the next entry in it */
-    inode_stamp started;   /* with a page: when the first was requested */
-    uint64_t end;          /* first cookie assigned since then; 0: unknown */
+    Gabion__ReadDirReply *page; /* owned; NULL: none yet */
+    uint64_t after;             /* cookie before its first entry */
+    size_t next;                /* index of the next entry in it */
+    inode_stamp started;        /* with a page: when the first was requested */
+    uint64_t end; /* first cookie assigned since then; 0: unknown */
 };
 
 static void drop_page(struct fs_dir *dir)
 {
-    dir_page_unref(dir->page);
+    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
     dir->page = NULL;
     dir->next = 0;
 }
@@ -125,82 +123,54 @@ int fs_fsyncdir(struct fs_dir *dir)
     return leases_sync(dir->client->leases, &dir->error_seq);
 }
 
+size_t fs_list_near(void *context,
+                    uint64_t ino,
+                    bool is_tree,
+                    size_t max,
+                    uint64_t *ret_inos)
+{
+    const struct client *client = context;
+
+    return name_cache_near(client->names, ino,
+                           is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA, max,
+                           ret_inos);
+}
+
 /* ------------------------------------------------------------------- pages */
-
-static int fetch_page(struct client *client,
-                      uint64_t ino,
-                      uint64_t after,
-                      uint32_t limit,
-                      struct dir_page **ret_page)
-{
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
-    Gabion__ReadDirReply *reply;
-    inode_stamp stamp;
-    int rc = leases_flush_inode(client->leases, ino);
-
-    if (rc != 0) {
-        return rc;
-    }
-    stamp = inode_table_now(client->inodes);
-    query.ino = ino;
-    query.after = after;
-    query.limit = limit;
-    query.plus = true;
-    rc = meta_client_read_dir(client->meta, &query, &reply);
-    if (rc == 0) {
-        rc = dir_page_new(&query, reply, stamp, ret_page);
-    }
-    if (rc == 0) {
-        dir_cache_put(client->listings, ino, *ret_page);
-    }
-    return rc;
-}
-
-int fs_fetch_dir_page(struct client *client,
-                      uint64_t ino,
-                      uint64_t after,
-                      struct dir_page **ret_page)
-{
-    return fetch_page(
-        client, ino, after,
-        after == 0 ? DIR_CACHE_PREFETCH_ENTRIES : PAGE_ENTRIES_MAX, ret_page);
-}
 
 /* How many entries to request after the cookie `after`. */
 static uint32_t page_limit(const struct fs_dir *dir, uint64_t after)
 {
-    const Gabion__ReadDirReply *last =
-        dir->page != NULL ? dir->page->reply : NULL;
+    const Gabion__ReadDirReply *last = dir->page;
 
     if (after == 0) {
-        return DIR_CACHE_PREFETCH_ENTRIES;
+        return NAME_PAGE_FIRST;
     }
     if (last == NULL || last->n_entry == 0 ||
         last->entry[last->n_entry - 1]->cookie != after) {
         return PAGE_ENTRIES_MIN;
     }
     return (uint32_t)MIN(MAX(last->n_entry * PAGE_GROWTH, PAGE_ENTRIES_MIN),
-                         PAGE_ENTRIES_MAX);
+                         NAME_PAGE_MAX);
 }
 
 static int load_page(struct fs_dir *dir, uint64_t after)
 {
-    struct client *client = dir->client;
-    uint64_t ino = inode_number(dir->inode);
-    struct dir_page *page = dir_cache_read(client->listings, ino, after);
-    int rc = page == NULL
-                 ? fetch_page(client, ino, after, page_limit(dir, after), &page)
-                 : 0;
+    Gabion__ReadDirReply *page;
+    inode_stamp stamp;
+    int rc = name_fetch_page(dir->client->names, inode_number(dir->inode),
+                             after, page_limit(dir, after), &page, &stamp);
 
     if (rc != 0) {
         return rc;
     }
     if (dir->page == NULL) {
-        dir->started = page->request_stamp;
-        dir->end = page->reply->next_cookie;
+        dir->started = stamp;
+        dir->end = page->next_cookie;
     }
     drop_page(dir);
     dir->page = page;
+    dir->after = after;
     return 0;
 }
 
@@ -210,10 +180,10 @@ static bool seek_in_page(struct fs_dir *dir, uint64_t after)
 {
     const Gabion__ReadDirReply *page;
 
-    if (dir->page == NULL || after < dir->page->after) {
+    if (dir->page == NULL || after < dir->after) {
         return false;
     }
-    page = dir->page->reply;
+    page = dir->page;
     if (dir->next > 0 && page->entry[dir->next - 1]->cookie > after) {
         dir->next = 0; /* seekdir(3) has gone back */
     }
@@ -237,7 +207,7 @@ static int next_entry(struct fs_dir *dir,
     if (rc != 0) {
         return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
     }
-    page = dir->page->reply;
+    page = dir->page;
     if (seek_in_page(dir, after) && dir->next < page->n_entry &&
         (dir->end == 0 || page->entry[dir->next]->cookie < dir->end)) {
         *ret_entry = page->entry[dir->next];
@@ -280,37 +250,27 @@ static bool add_dots(struct listing *listing,
     return add_dirent(listing, &dirent);
 }
 
-/* Whether a lease still covers the entry's name and attributes. */
-static bool is_entry_valid(const struct fs_dir *dir,
-                           const Gabion__DirEntry *entry)
-{
-    struct inode_table *inodes = dir->client->inodes;
-
-    return dir->page->reply->is_shared &&
-           dir_page_has_attr(dir->page, entry, inodes) &&
-           inode_is_unchanged(inodes, inode_number(dir->inode),
-                              dir->page->request_stamp);
-}
-
 /* Add the entry with its attributes, which counts as a lookup. They are omitted
  * for a front end with a cache in which it may not keep the name. */
 static bool add_with_attr(struct listing *listing,
                           struct fs_dirent dirent,
-                          const Gabion__DirEntry *entry,
+                          const struct name_query *query,
                           struct inode *inode)
 {
     struct client *client = listing->dir->client;
     uint64_t parent = inode_number(listing->dir->inode);
-    inode_stamp stamp = listing->dir->page->request_stamp;
-    int64_t name_ms = inode_export_name(inode, parent, stamp, true);
     struct fs_entry result;
     Gabion__Attr attr;
+    int64_t name_ms;
 
+    if (!fs_attr_found(client, inode, query, &attr)) {
+        return add_dirent(listing, &dirent);
+    }
+    name_ms = inode_export_name(inode, parent, query->stamp, query->is_shared);
     if (name_ms == 0 && client->config.entry_ms == 0 &&
         client->cache.invalidate_attr != NULL) {
         return add_dirent(listing, &dirent);
     }
-    fs_attr_update(inode, stamp, entry->attr, &attr);
     fs_fill_entry(client, inode, &attr, name_ms, &result);
     dirent.entry = &result;
     if (!add_dirent(listing, &dirent)) {
@@ -319,8 +279,6 @@ static bool add_with_attr(struct listing *listing,
     inode_lookup_add(inode);
     inode_set_found_in(inode, parent);
     inode_name_set(inode, parent, dirent.name);
-    name_hints_set_shared(client->hints, parent, dirent.name, entry->ino,
-                          stamp);
     return true;
 }
 
@@ -332,13 +290,18 @@ static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
                                       .st_ino = fs_st_ino(client, entry->ino),
                                       .mode = entry->mode,
                                       .offset = entry->cookie + OFFSET_DOTDOT };
+    struct name_query query = { .parent = inode_number(listing->dir->inode),
+                                .name = name,
+                                .began = inode_table_now(client->inodes),
+                                .is_listing = true };
     struct inode *inode;
 
     memcpy(name, entry->name.data, entry->name.len);
     name[entry->name.len] = '\0';
-    if (listing->with_attr && is_entry_valid(listing->dir, entry) &&
+    if (listing->with_attr && name_cache_find(client->names, &query) == 0 &&
+        query.target.ino == entry->ino &&
         inode_get(client->inodes, entry->ino, &inode) == 0) {
-        bool is_added = add_with_attr(listing, dirent, entry, inode);
+        bool is_added = add_with_attr(listing, dirent, &query, inode);
 
         inode_put(inode);
         return is_added;

@@ -65,6 +65,13 @@ void fs_attr_update(struct inode *inode,
                     const Gabion__Attr *attr,
                     Gabion__Attr *ret_attr);
 
+/* As fs_attr_cached(), or else use the attributes that the query has found,
+ * unless a change by this client has outdated them. */
+bool fs_attr_found(struct client *client,
+                   struct inode *inode,
+                   const struct name_query *query,
+                   Gabion__Attr *ret_attr);
+
 /* Get the inode's attributes from its shard. */
 MUST_CHECK int fs_attr_fetch(struct client *client,
                              struct inode *inode,
@@ -204,18 +211,28 @@ MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
                                struct inode **ret_inode,
                                Gabion__Attr *ret_attr);
 
-/* The inode that the name refers to, as far as is known without an RPC; 0 if
- * the name does not exist or is not cached. */
+/* The inode that the name last referred to; 0 if the name does not exist or is
+ * not cached. */
 uint64_t fs_cached_ino(struct client *client,
                        uint64_t parent,
                        const char *name);
 
-/* Invalidate everything cached about the name, after a shard was sent a change
- * of it and did not confirm it. `ino` is the name's inode, or 0 if unknown. */
+/* Record that a shard has made the name refer to the inode of `attr`, or has
+ * removed it if that is NULL. For the rest, see name_cache_note(). */
+void fs_note_name(struct client *client,
+                  uint64_t parent,
+                  const char *name,
+                  const Gabion__Attr *attr,
+                  const struct inode_change *change,
+                  bool is_last);
+
+/* A change of the name at its shard has failed with `rc`, and may have been
+ * applied. `ino` is the name's inode, or 0 if unknown. */
 void fs_invalidate_name(struct client *client,
                         uint64_t parent,
                         const char *name,
-                        uint64_t ino);
+                        uint64_t ino,
+                        int rc);
 
 /* Invalidate the cached state of the inodes in `result`, except the `n`
  * expected ones. A name may have referred to another inode than the cache
@@ -227,12 +244,8 @@ void fs_invalidate_others(struct client *client,
 
 /* ---------------------------------------------------------------- fs_dir.c */
 
-/* Fetch the entries after the cookie `after`, with attributes, from the
- * directory's shard, and cache them. The caller gets a reference. */
-MUST_CHECK int fs_fetch_dir_page(struct client *client,
-                                 uint64_t ino,
-                                 uint64_t after,
-                                 struct dir_page **ret_page);
+/* A layout_cache_near for a client. */
+layout_cache_near fs_list_near;
 
 /* --------------------------------------------------------------- fs_file.c */
 

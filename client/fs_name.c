@@ -28,34 +28,37 @@ int fs_check_name(const char *name)
 
 /* ------------------------------------------------------------ cached names */
 
-/* This client has made the name refer to `ino`, or removed it if `ino` is 0. */
-static void cache_name(struct client *client,
-                       uint64_t parent,
-                       const char *name,
-                       uint64_t ino)
-{
-    name_hints_set(client->hints, parent, name, ino,
-                   inode_table_now(client->inodes));
-}
-
 uint64_t fs_cached_ino(struct client *client, uint64_t parent, const char *name)
 {
-    uint64_t ino = 0;
+    return name_cache_hint(client->names, parent, name);
+}
 
-    if (leases_find(client->leases, parent, name, &ino) == -EREMOTE &&
-        !name_hints_get(client->hints, parent, name, &ino)) {
-        ino = 0;
+void fs_note_name(struct client *client,
+                  uint64_t parent,
+                  const char *name,
+                  const Gabion__Attr *attr,
+                  const struct inode_change *change,
+                  bool is_last)
+{
+    struct name_target target = { 0 };
+
+    if (attr != NULL) {
+        target = (struct name_target){ attr->ino, attr->mode & S_IFMT };
     }
-    return ino;
+    name_cache_note(client->names, parent, name, target, change, is_last);
+    leases_note_name(client->leases, parent, name, target.ino, target.type);
 }
 
 void fs_invalidate_name(struct client *client,
                         uint64_t parent,
                         const char *name,
-                        uint64_t ino)
+                        uint64_t ino,
+                        int rc)
 {
-    cache_name(client, parent, name, 0);
     leases_invalidate(client->leases, parent, ino);
+    if (rc != -EEXIST && rc != -ENOENT && rc != -ENOTEMPTY) {
+        name_cache_note(client->names, parent, name, NAME_REMOVED, NULL, false);
+    }
 }
 
 void fs_invalidate_others(struct client *client,
@@ -121,19 +124,15 @@ static int submit_name(struct client *client,
     attr = session_result_attr(&result, ino);
     inode_change_end(&child, attr);
     inode_change_end(&directory, session_result_attr(&result, parent));
-    if (rc == 0) {
-        dir_cache_note_change(client->listings, parent, &directory, name);
-    }
     if (rc == 0 && attr == NULL) {
         rc = fetch_remote_attr(client, ino, ret_attr);
     } else if (rc == 0) {
         *ret_attr = *attr;
     }
     if (rc == 0) {
-        cache_name(client, parent, name, ino);
-        leases_note_name(client->leases, parent, name, ino, ret_attr->mode);
+        fs_note_name(client, parent, name, ret_attr, &directory, true);
     } else {
-        fs_invalidate_name(client, parent, name, ino);
+        fs_invalidate_name(client, parent, name, ino, rc);
     }
     session_result_clear(&result);
     return rc;
@@ -170,9 +169,6 @@ static int create_name(struct client *client,
 
     if (rc == 0) {
         rc = leases_create(client->leases, body, name, ret_attr);
-    }
-    if (rc == 0) {
-        cache_name(client, body->parent, name, body->ino);
     }
     if (rc != -EREMOTE) {
         return rc;
@@ -358,9 +354,7 @@ int fs_link(struct client *client,
         (void)leases_acquire_inode(client->leases, ino);
         rc = leases_link(client->leases, ino, parent, name, &attr);
     }
-    if (rc == 0) {
-        cache_name(client, parent, name, ino);
-    } else if (rc == -EREMOTE) {
+    if (rc == -EREMOTE) {
         rc = submit_link(client, inode, parent, name, &attr);
     }
     if (rc == 0) {
@@ -435,9 +429,6 @@ static int remove_name(struct client *client,
     if (rc == 0) {
         rc = remove_locally(client, parent, name, is_directory);
     }
-    if (rc == 0) {
-        cache_name(client, parent, name, 0);
-    }
     if (rc != -EREMOTE) {
         return rc;
     }
@@ -463,13 +454,11 @@ static int remove_name(struct client *client,
     inode_change_end(&victim, session_result_attr(&result, ino));
     inode_change_end(&directory, session_result_attr(&result, parent));
     if (rc == 0) {
-        dir_cache_note_change(client->listings, parent, &directory, NULL);
         fs_invalidate_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
-        cache_name(client, parent, name, 0);
-        leases_note_name(client->leases, parent, name, 0, 0);
+        fs_note_name(client, parent, name, NULL, &directory, true);
         discard_failed(client, session_result_attr(&result, ino));
     } else {
-        fs_invalidate_name(client, parent, name, ino);
+        fs_invalidate_name(client, parent, name, ino, rc);
     }
     session_result_clear(&result);
     if (rc == 0) {

@@ -21,6 +21,9 @@
 _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
                "metadata.proto's Rename.flags has the bits of renameat2(2)");
 
+/* The position of the replaced inode in the result of a Rename. */
+#define RESULT_VICTIM 3u
+
 struct rename {
     uint64_t parent;
     const char *name; /* borrowed */
@@ -37,11 +40,14 @@ static void resolve_cached(struct client *client, struct rename *rename)
         fs_cached_ino(client, rename->new_parent, rename->new_name);
 }
 
-static void invalidate_names(struct client *client, const struct rename *rename)
+static void invalidate_names(struct client *client,
+                             const struct rename *rename,
+                             int rc)
 {
-    fs_invalidate_name(client, rename->parent, rename->name, rename->source);
+    fs_invalidate_name(client, rename->parent, rename->name, rename->source,
+                       rc);
     fs_invalidate_name(client, rename->new_parent, rename->new_name,
-                       rename->target);
+                       rename->target, rc);
 }
 
 /* Attributes from the result; NULL if it has none, as for a directory that
@@ -54,35 +60,6 @@ static const Gabion__Attr *result_attr(const Gabion__OpResult *result,
                : NULL;
 }
 
-static void cache_result(struct client *client,
-                         const struct rename *rename,
-                         uint32_t flags,
-                         const Gabion__OpResult *result)
-{
-    inode_stamp now = inode_table_now(client->inodes);
-    const Gabion__Attr *moved = result_attr(result, 0);
-    const Gabion__Attr *other = flags == RENAME_EXCHANGE
-                                    ? result_attr(result, result->n_attr - 1)
-                                    : NULL;
-
-    if (moved == NULL || (flags == RENAME_EXCHANGE && other == NULL)) {
-        invalidate_names(client, rename);
-        return;
-    }
-    if (moved->ino == rename->target) {
-        return; /* two names of one inode: nothing has changed */
-    }
-    leases_note_name(client->leases, rename->new_parent, rename->new_name,
-                     moved->ino, moved->mode);
-    leases_note_name(client->leases, rename->parent, rename->name,
-                     other != NULL ? other->ino : 0,
-                     other != NULL ? other->mode : 0);
-    name_hints_set(client->hints, rename->new_parent, rename->new_name,
-                   moved->ino, now);
-    name_hints_set(client->hints, rename->parent, rename->name,
-                   other != NULL ? other->ino : 0, now);
-}
-
 /* The inodes that a rename changes. */
 struct rename_changes {
     struct inode_change parent;
@@ -90,6 +67,29 @@ struct rename_changes {
     struct inode_change source;
     struct inode_change target;
 };
+
+static void cache_result(struct client *client,
+                         const struct rename *rename,
+                         uint32_t flags,
+                         const struct rename_changes *changes,
+                         const Gabion__OpResult *result)
+{
+    bool is_within = rename->new_parent == rename->parent;
+    const Gabion__Attr *moved = result_attr(result, 0);
+    const Gabion__Attr *other = result_attr(result, RESULT_VICTIM);
+
+    /* Without a victim, both names may be of one inode, and both remain. */
+    if (moved == NULL || (flags != RENAME_NOREPLACE && other == NULL)) {
+        invalidate_names(client, rename, -EIO);
+        return;
+    }
+    other = flags == RENAME_EXCHANGE ? other : NULL;
+    fs_note_name(client, rename->new_parent, rename->new_name, moved,
+                 is_within ? &changes->parent : &changes->new_parent,
+                 !is_within);
+    fs_note_name(client, rename->parent, rename->name, other, &changes->parent,
+                 true);
+}
 
 static void begin_changes(struct client *client,
                           const struct rename *rename,
@@ -119,20 +119,6 @@ static void end_change(struct inode_change *change,
         uint64_t ino = inode_number(change->inode);
 
         inode_change_end(change, session_result_attr(result, ino));
-    }
-}
-
-static void note_changes(struct client *client,
-                         const struct rename *rename,
-                         const struct rename_changes *changes)
-{
-    bool is_within = rename->new_parent == rename->parent;
-
-    dir_cache_note_change(client->listings, rename->parent, &changes->parent,
-                          is_within ? rename->new_name : NULL);
-    if (!is_within) {
-        dir_cache_note_change(client->listings, rename->new_parent,
-                              &changes->new_parent, rename->new_name);
     }
 }
 
@@ -189,14 +175,13 @@ static int submit_rename(struct client *client,
     end_change(&changes.parent, &result);
     end_change(&changes.new_parent, &result);
     if (rc == 0) {
-        note_changes(client, rename, &changes);
         fs_invalidate_others(client, result.op,
                              (uint64_t[]){ rename->parent, rename->new_parent,
                                            rename->source, rename->target },
                              4);
-        cache_result(client, rename, flags, result.op);
+        cache_result(client, rename, flags, &changes, result.op);
     } else {
-        invalidate_names(client, rename);
+        invalidate_names(client, rename, rc);
     }
     session_result_clear(&result);
     return rc;
@@ -238,7 +223,6 @@ static int find_source(struct client *client,
                        struct rename *rename,
                        bool *ret_regular)
 {
-    inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__Attr attr;
     struct inode *inode;
     uint32_t mode = 0;
@@ -257,8 +241,6 @@ static int find_source(struct client *client,
         }
         rename->source = attr.ino;
         mode = attr.mode;
-        name_hints_set(client->hints, rename->parent, rename->name, attr.ino,
-                       stamp);
     }
     *ret_regular = S_ISREG(mode);
     return 0;
@@ -360,18 +342,10 @@ static int rename_locally(struct client *client,
                          rename->new_parent);
     inode_move_name(client->inodes, rename->source, rename->parent,
                     rename->new_parent);
-    rc = flags == 0 && rename->target != 0
-             ? replace_locally(client, rename)
-             : leases_rename(leases, rename->parent, rename->name,
-                             rename->new_parent, rename->new_name);
-    if (rc == 0) { /* a hint of 0 also means "unknown" */
-        inode_stamp now = inode_table_now(client->inodes);
-
-        name_hints_set(client->hints, rename->parent, rename->name, 0, now);
-        name_hints_set(client->hints, rename->new_parent, rename->new_name, 0,
-                       now);
-    }
-    return rc;
+    return flags == 0 && rename->target != 0
+               ? replace_locally(client, rename)
+               : leases_rename(leases, rename->parent, rename->name,
+                               rename->new_parent, rename->new_name);
 }
 
 static int rename_at_shard(struct client *client,

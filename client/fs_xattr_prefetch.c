@@ -35,15 +35,12 @@ static void add_sibling(struct client *client,
 static void add_siblings(struct client *client, struct batch *batch)
 {
     uint64_t ino = batch->inos[0];
-    uint32_t shard = meta_client_shard(client->meta, ino);
     uint64_t siblings[SIBLINGS_MAX];
-    size_t n = dir_cache_siblings(client->listings,
-                                  inode_found_in(client->inodes, ino), ino,
-                                  SIBLINGS_MAX, siblings);
+    size_t n = name_cache_near(client->names, ino, NAME_NEAR_SIBLINGS,
+                               SIBLINGS_MAX, siblings);
 
     for (size_t i = 0; i < n && batch->n < XATTRS_ALSO_MAX; i++) {
-        if (siblings[i] != ino &&
-            meta_client_shard(client->meta, siblings[i]) == shard) {
+        if (siblings[i] != ino) {
             add_sibling(client, batch, siblings[i]);
         }
     }

@@ -254,6 +254,19 @@ bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
     return is_fresh;
 }
 
+bool inode_needs_attr(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    bool needs;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    needs = inode == NULL || (!inode_is_fresh_locked(inode) &&
+                              inode_is_untouched_locked(inode, table->clock));
+    (void)pthread_mutex_unlock(&table->lock);
+    return needs;
+}
+
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
 {
     (void)pthread_mutex_lock(&inode->table->lock);

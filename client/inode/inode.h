@@ -6,7 +6,7 @@
  * or ends, and for each request, which records the time (a *stamp*). A reply is
  * cached only if the inode has not been changed since its stamp and no reply to
  * a later request has arrived. Replies can be reordered, and some are
- * prefetched long before use (dir_cache).
+ * prefetched long before use (name_cache.h).
  *
  * Cached attributes are *fresh*, and are used without an RPC, while a lease
  * guarantees that no other mount has changed them. That is either a shared
@@ -83,6 +83,10 @@ uint64_t inode_found_in(struct inode_table *table, uint64_t ino);
 /* Get the cached attributes if they are fresh. Returns false if the caller must
  * query the shard. */
 bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr);
+
+/* Whether the attributes are not fresh, and a reply with them could be cached.
+ * The inode need not be in the table. */
+bool inode_needs_attr(struct inode_table *table, uint64_t ino);
 
 /* Replace `*attr`, which came from a shard, with the cached attributes if those
  * have a later data version. */
@@ -402,6 +406,7 @@ void inode_close(struct inode *inode);
 
 /* The number of open handles of the inode. */
 uint32_t inode_n_open(struct inode *inode);
+bool inode_is_open(struct inode_table *table, uint64_t ino);
 
 /* Return the inode's file, pinned until inode_file_unpin(), or NULL if it has
  * none. */

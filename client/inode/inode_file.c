@@ -111,6 +111,18 @@ void inode_close(struct inode *inode)
     inode_release_and_unlock(inode, inode_retire_file_locked(inode));
 }
 
+bool inode_is_open(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    bool is_open;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_open = inode != NULL && inode->n_open > 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_open;
+}
+
 uint32_t inode_n_open(struct inode *inode)
 {
     uint32_t n_open;

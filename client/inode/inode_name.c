@@ -60,14 +60,21 @@ void inode_name_move(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
 }
 
+uint64_t inode_name_get(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    uint64_t hash;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    hash = inode != NULL ? inode->name.hash : 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return hash;
+}
+
 bool inode_name_is(struct inode *inode, uint64_t hash)
 {
-    bool is_same;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_same = inode->name.hash == hash;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_same;
+    return inode_name_get(inode->table, inode->ino) == hash;
 }
 
 void inode_name_use_locked(struct inode *inode,

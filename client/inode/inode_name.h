@@ -20,6 +20,9 @@ void inode_name_move(struct inode_table *table,
 /* Whether the recorded name has this hash. */
 bool inode_name_is(struct inode *inode, uint64_t hash);
 
+/* The hash of the recorded name; 0 if there is none. */
+uint64_t inode_name_get(struct inode_table *table, uint64_t ino);
+
 /* Record that a call may be using the inode's name in `parent`, which was
  * resolved after `stamp`. inode_export_name() does this for a cached name. */
 void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp);

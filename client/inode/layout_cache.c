@@ -7,7 +7,6 @@
 #include <sys/queue.h>
 
 #include "common/hash_table.h"
-#include "proto/ino.h"
 
 /* Approximate memory of a layout besides its encoded size. */
 #define LAYOUT_SIZE 640u
@@ -23,6 +22,9 @@
 #define CREDIT_USED    3u
 #define CREDIT_REQUEST 16u
 
+/* The files of a tree that one request considers. */
+#define CANDIDATES_MAX 512u
+
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) by_age;      /* in `unused` or `taken` */
@@ -33,8 +35,9 @@ struct entry {
 TAILQ_HEAD(entry_list, entry);
 
 struct layout_cache {
-    struct inode_table *inodes;    /* borrowed */
-    struct dir_cache *directories; /* borrowed */
+    struct inode_table *inodes; /* borrowed */
+    layout_cache_near *near;
+    void *context; /* borrowed */
     size_t size_max;
     pthread_mutex_t lock; /* guards what follows */
     size_t credit;
@@ -46,7 +49,8 @@ struct layout_cache {
 };
 
 int layout_cache_new(struct inode_table *inodes,
-                     struct dir_cache *directories,
+                     layout_cache_near *near,
+                     void *context,
                      size_t size_max,
                      struct layout_cache **ret_ahead)
 {
@@ -56,7 +60,8 @@ int layout_cache_new(struct inode_table *inodes,
         return -ENOMEM;
     }
     ahead->inodes = inodes;
-    ahead->directories = directories;
+    ahead->near = near;
+    ahead->context = context;
     ahead->size_max = size_max;
     ahead->credit = LAYOUTS_ALSO_MAX;
     TAILQ_INIT(&ahead->unused);
@@ -187,20 +192,25 @@ size_t layout_cache_choose(struct layout_cache *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX])
 {
-    size_t n = dir_cache_neighbours(ahead->directories,
-                                    inode_found_in(ahead->inodes, ino), ino,
-                                    LAYOUTS_ALSO_MAX, ret_inos);
+    uint64_t near[CANDIDATES_MAX];
     size_t n_chosen = 0;
+    bool is_tree;
+    size_t n;
 
-    n = drop_opened(ahead, ret_inos, n);
+    (void)pthread_mutex_lock(&ahead->lock);
+    is_tree = ahead->credit > LAYOUTS_ALSO_MAX;
+    (void)pthread_mutex_unlock(&ahead->lock);
+    n = ahead->near(ahead->context, ino, is_tree,
+                    is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
+    n = drop_opened(ahead, near, n);
     (void)pthread_mutex_lock(&ahead->lock);
     ahead->credit =
         MAX(ahead->credit,
             ahead->size < ahead->size_max / 4 * 3 ? CREDIT_REQUEST : 1);
-    for (size_t i = 0; i < n && ahead->credit > 0; i++) {
-        if (ino_slot(ret_inos[i]) == ino_slot(ino) &&
-            find_locked(ahead, ret_inos[i]) == NULL) {
-            ret_inos[n_chosen++] = ret_inos[i];
+    for (size_t i = 0;
+         i < n && n_chosen < LAYOUTS_ALSO_MAX && ahead->credit > 0; i++) {
+        if (find_locked(ahead, near[i]) == NULL) {
+            ret_inos[n_chosen++] = near[i];
             ahead->credit--;
         }
     }

@@ -14,15 +14,23 @@
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
 
-#include "client/inode/dir_cache.h"
 #include "client/inode/inode.h"
 
 struct layout_cache;
 
-/* `inodes` and `directories` are borrowed. The layouts take about `size_max`
+/* Callback that lists up to `max` files which may be read after `ino`: in its
+ * directory, or with `is_tree` also in others. Returns their number. */
+typedef size_t layout_cache_near(void *context,
+                                 uint64_t ino,
+                                 bool is_tree,
+                                 size_t max,
+                                 uint64_t *ret_inos);
+
+/* `inodes` and `context` are borrowed. The layouts take about `size_max`
  * bytes at most. Errors: -ENOMEM */
 MUST_CHECK int layout_cache_new(struct inode_table *inodes,
-                                struct dir_cache *directories,
+                                layout_cache_near *near,
+                                void *context,
                                 size_t size_max,
                                 struct layout_cache **ret_ahead);
 void layout_cache_free(struct layout_cache *ahead); /* NULL is allowed */

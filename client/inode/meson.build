@@ -1,6 +1,4 @@
 client_sources += files(
-  'dir_cache.c',
-  'dir_page.c',
   'dir_placement.c',
   'dir_slot.c',
   'file_meta.c',

@@ -24,7 +24,7 @@ static int link_locked(struct leases *leases,
                        const char *name,
                        Gabion__Attr *ret_attr)
 {
-    struct leased_name what = { .ino = ino };
+    struct name_target what = { .ino = ino };
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
     int rc = leased_dirs_find(leases->dirs, parent, name, &what);
@@ -44,12 +44,12 @@ static int link_locked(struct leases *leases,
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    rc = leased_dirs_put(leases->dirs, parent, name, &what);
+    rc = name_cache_put(leases->config.names, parent, name, what);
     if (rc == 0) {
         rc = lease_defer(leases, &op, (const uint64_t[]){ parent, ino }, 2);
     }
     if (rc != 0) {
-        leased_dirs_unlink(leases->dirs, parent, name);
+        (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
         return rc;
     }
     add_link(ret_attr, &op.now_ns);
@@ -90,7 +90,7 @@ static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 /* Errors: as leases_remove() */
 static int check_victim(const struct leases *leases,
                         uint64_t parent,
-                        const struct leased_name *victim,
+                        const struct name_target *victim,
                         bool is_directory)
 {
     if (is_directory != S_ISDIR(victim->type)) {
@@ -103,11 +103,7 @@ static int check_victim(const struct leases *leases,
     if (!is_directory) {
         return is_seen_elsewhere(leases, victim->ino) ? -EREMOTE : 0;
     }
-    if (leased_dirs_has(leases->dirs, victim->ino) &&
-        leased_dirs_count(leases->dirs, victim->ino) > 0) {
-        return -ENOTEMPTY;
-    }
-    return leased_dirs_is_complete(leases->dirs, victim->ino) ? 0 : -EREMOTE;
+    return name_cache_check_empty(leases->config.names, victim->ino);
 }
 
 /* The inode has lost a name. Update its cached attributes, if any. */
@@ -133,7 +129,7 @@ static int remove_locked(struct leases *leases,
     Gabion__Unlink body = GABION__UNLINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct inode_change change;
-    struct leased_name victim;
+    struct name_target victim;
     int rc = leased_dirs_find(leases->dirs, parent, name, &victim);
 
     if (rc == 0) {
@@ -157,7 +153,7 @@ static int remove_locked(struct leases *leases,
         return rc;
     }
     end_victim(&change, op.now_ns);
-    leased_dirs_unlink(leases->dirs, parent, name);
+    (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
     if (is_directory) {
         (void)leased_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
     }
@@ -198,8 +194,8 @@ static void set_ctime(Gabion__Attr *attr, const void *context)
 
 /* What the two names of a rename refer to. */
 struct rename_ends {
-    struct leased_name moved;
-    struct leased_name victim;            /* inode 0: the new name is unused */
+    struct name_target moved;
+    struct name_target victim;            /* inode 0: the new name is unused */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* all that the rename affects */
     size_t n_inos;
 };
@@ -208,7 +204,7 @@ struct rename_ends {
  * can rule out that a directory becomes its own descendant. */
 static bool may_move(const struct leases *leases,
                      const struct leases_replacement *rename,
-                     const struct leased_name *moved)
+                     const struct name_target *moved)
 {
     return S_ISDIR(moved->type) ? rename->parent == rename->new_parent &&
                                       leased_dirs_has(leases->dirs, moved->ino)
@@ -291,19 +287,6 @@ static int defer_rename(const struct leases *leases,
     return lease_defer(leases, &op, ends->inos, ends->n_inos);
 }
 
-/* Undo leased_dirs_put(). `old` has inode 0 if the name did not exist. */
-static void restore_name(struct leases *leases,
-                         uint64_t parent,
-                         const char *name,
-                         const struct leased_name *old)
-{
-    if (old->ino == 0) {
-        leased_dirs_unlink(leases->dirs, parent, name);
-    } else if (leased_dirs_put(leases->dirs, parent, name, old) != 0) {
-        leases_forget_locked(leases, parent);
-    }
-}
-
 /* The victim keeps its pending data, because it survives if the shard rejects
  * the rename. */
 static int rename_locked(struct leases *leases,
@@ -320,19 +303,20 @@ static int rename_locked(struct leases *leases,
     if (ends.victim.ino != 0) {
         inode_removal_begin(leases->config.inodes, ends.victim.ino, &victim);
     }
-    rc = leased_dirs_put(leases->dirs, rename->new_parent, rename->new_name,
-                         &ends.moved);
+    rc = name_cache_put(leases->config.names, rename->new_parent,
+                        rename->new_name, ends.moved);
     if (rc == 0) {
         rc = defer_rename(leases, rename, &ends, now_ns);
     }
     if (rc != 0) {
         inode_change_end(&victim, NULL);
-        restore_name(leases, rename->new_parent, rename->new_name,
-                     &ends.victim);
+        (void)name_cache_put(leases->config.names, rename->new_parent,
+                             rename->new_name, ends.victim);
         return rc;
     }
     end_victim(&victim, now_ns);
-    leased_dirs_unlink(leases->dirs, rename->parent, rename->name);
+    (void)name_cache_put(leases->config.names, rename->parent, rename->name,
+                         NAME_REMOVED);
     lease_count_entry(leases, rename->parent, ends.moved.type, -1, now_ns);
     lease_count_entry(leases, rename->new_parent, ends.moved.type,
                       ends.victim.ino == 0, now_ns);

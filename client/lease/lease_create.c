@@ -91,8 +91,8 @@ static int create_locked(struct leases *leases,
                          const char *name,
                          Gabion__Attr *ret_attr)
 {
-    const struct leased_name what = { body->ino, body->mode & S_IFMT };
-    struct leased_name old;
+    const struct name_target what = { body->ino, body->mode & S_IFMT };
+    struct name_target old;
     struct default_acl acl;
     Gabion__Attr parent;
     int64_t now_ns = clock_real_ns();
@@ -109,9 +109,9 @@ static int create_locked(struct leases *leases,
         return rc;
     }
     initial_attr(body, &parent, now_ns, ret_attr);
-    rc = leased_dirs_put(leases->dirs, body->parent, name, &what);
+    rc = name_cache_put(leases->config.names, body->parent, name, what);
     if (rc == 0 && S_ISDIR(body->mode)) {
-        rc = leased_dirs_add(leases->dirs, body->ino);
+        rc = leased_dirs_add(leases->dirs, body->ino, 0, 0);
     }
     if (rc == 0) {
         rc = own_inode(leases, body, &acl, ret_attr);
@@ -121,7 +121,8 @@ static int create_locked(struct leases *leases,
     }
     if (rc != 0) {
         (void)leased_dirs_remove(leases->dirs, body->ino, NULL, NULL);
-        leased_dirs_unlink(leases->dirs, body->parent, name);
+        (void)name_cache_put(leases->config.names, body->parent, name,
+                             NAME_REMOVED);
         (void)inode_disown(leases->config.inodes, body->ino);
         return rc;
     }

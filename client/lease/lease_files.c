@@ -130,11 +130,11 @@ static size_t choose(struct leases *leases,
     uint64_t siblings[SIBLINGS_MAX];
     uint64_t parent = inode_found_in(leases->config.inodes, ino);
     size_t per_credit = leases_has(leases, parent) ? PER_CREDIT_LEASED : 1;
-    size_t credit = leases->config.listings != NULL ? count_credit(leases) : 0;
+    size_t credit = count_credit(leases);
     size_t n_max = MIN(1 + credit * per_credit, LEASE_REQUEST_MAX);
     size_t n_siblings =
-        credit > 0 ? dir_cache_siblings(leases->config.listings, parent, ino,
-                                        SIBLINGS_MAX, siblings)
+        credit > 0 ? name_cache_near(leases->config.names, ino,
+                                     NAME_NEAR_SIBLINGS, SIBLINGS_MAX, siblings)
                    : 0;
     size_t n = 1;
 

@@ -51,28 +51,6 @@ static size_t count_wanted(struct leases *leases)
     return n;
 }
 
-/* List the directory, its later siblings if their parent is being emptied, and
- * the subdirectories of all these. Returns their number. */
-static size_t walk(struct leases *leases,
-                   uint64_t directory,
-                   uint64_t ret_inos[WALK_MAX])
-{
-    struct dir_cache *listings = leases->config.listings;
-    uint64_t parent = inode_parent(leases->config.inodes, directory);
-    size_t n = 0;
-
-    ret_inos[n++] = directory;
-    if (leases_has(leases, parent)) {
-        n += dir_cache_directories(listings, parent, directory,
-                                   LEASE_SPARES / 2, ret_inos + n);
-    }
-    for (size_t i = 0; i < n; i++) {
-        n += dir_cache_directories(listings, ret_inos[i], 0, WALK_MAX - n,
-                                   ret_inos + n);
-    }
-    return n;
-}
-
 static bool is_lacking(struct leases *leases, uint64_t ino)
 {
     bool is_spare;
@@ -88,17 +66,16 @@ size_t lease_spares_choose(struct leases *leases,
                            uint64_t directory,
                            uint64_t ret_inos[LEASE_SPARES])
 {
-    const struct meta_client *meta = leases->config.meta;
     uint64_t near[WALK_MAX];
-    size_t max = leases->config.listings != NULL ? count_wanted(leases) : 0;
-    size_t n_near = max > 0 ? walk(leases, directory, near) : 0;
+    size_t max = count_wanted(leases);
+    size_t n_near = max > 0
+                        ? name_cache_near(leases->config.names, directory,
+                                          NAME_NEAR_DIRECTORIES, WALK_MAX, near)
+                        : 0;
     size_t n = 0;
 
-    for (size_t i = 1; i < n_near && n < max; i++) {
-        if (near[i] != directory &&
-            meta_client_shard(meta, near[i]) ==
-                meta_client_shard(meta, directory) &&
-            is_lacking(leases, near[i])) {
+    for (size_t i = 0; i < n_near && n < max; i++) {
+        if (near[i] != directory && is_lacking(leases, near[i])) {
             ret_inos[n++] = near[i];
         }
     }

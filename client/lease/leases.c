@@ -239,7 +239,7 @@ int leases_find(struct leases *leases,
                 const char *name,
                 uint64_t *ret_ino)
 {
-    struct leased_name what = { .ino = 0 };
+    struct name_target what = { .ino = 0 };
     int rc;
 
     if (!leases_are_valid(leases)) {
@@ -250,6 +250,15 @@ int leases_find(struct leases *leases,
     leased_dirs_unlock(leases->dirs);
     *ret_ino = what.ino;
     return rc;
+}
+
+void leases_note_lookup(struct leases *leases, uint64_t directory)
+{
+    if (leases != NULL) {
+        leased_dirs_lock(leases->dirs);
+        (void)leased_dirs_use(leases->dirs, directory);
+        leased_dirs_unlock(leases->dirs);
+    }
 }
 
 size_t leases_count(struct leases *leases)
@@ -294,7 +303,7 @@ static void note_name_locked(struct leases *leases,
                              uint64_t ino,
                              uint32_t type)
 {
-    const struct leased_name what = { .ino = ino, .type = type & S_IFMT };
+    const struct name_target what = { .ino = ino, .type = type & S_IFMT };
     bool is_leased = leased_dirs_has(leases->dirs, parent);
 
     if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
@@ -303,9 +312,7 @@ static void note_name_locked(struct leases *leases,
     if (!is_leased) {
         return;
     }
-    if (ino == 0) {
-        leased_dirs_unlink(leases->dirs, parent, name);
-    } else if (leased_dirs_put(leases->dirs, parent, name, &what) != 0) {
+    if (name_cache_put(leases->config.names, parent, name, what) != 0) {
         leases_forget_locked(leases, parent);
     }
     lease_trim_schedule(leases);
@@ -415,6 +422,8 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
     leased_dirs_lock(leases->dirs);
     leases_forget_locked(leases, directory);
     leases_forget_locked(leases, subject);
+    name_cache_discard(leases->config.names, directory);
+    name_cache_discard(leases->config.names, subject);
     if (op->body_case == GABION__OP__BODY_UNLINK) {
         inode_recall(leases->config.inodes, subject);
     }
@@ -454,7 +463,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     }
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
-    rc = leased_dirs_new(&leases->dirs);
+    rc = leased_dirs_new(config->names, &leases->dirs);
     if (rc == 0) {
         rc = lease_trim_start(leases);
     }

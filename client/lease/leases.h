@@ -22,7 +22,6 @@
 #include "proto/metadata.pb-c.h"
 
 #include "client/file/file.h"
-#include "client/inode/dir_cache.h"
 #include "client/inode/inode.h"
 #include "client/lease/leased_dirs.h"
 #include "client/meta/meta_client.h"
@@ -36,7 +35,7 @@ struct leases_config {
     struct session *session;
     struct inode_table *inodes;
     struct file_store *files;
-    struct dir_cache *listings; /* NULL: names are always fetched */
+    struct name_cache *names;
     uint64_t root; /* inode of the mounted directory, which is not leased */
     int64_t writeback_ms; /* maximum time that a change stays local */
     /* Called before a recalled lease is released, to send any other local state
@@ -149,25 +148,12 @@ MUST_CHECK int leases_find(struct leases *leases,
                            const char *name,
                            uint64_t *ret_ino);
 
-/* As leases_find(). If the directory is leased but the name is not known, fetch
- * another page of its names first if that pays off.
- * Additional errors: those that file_error_is_transient() matches */
-MUST_CHECK int leases_resolve(struct leases *leases,
-                              uint64_t parent,
-                              const char *name,
-                              uint64_t *ret_ino);
-
-/* Look up a name of a leased directory at its shard, without waiting for
- * deferred ops, so that a change of the name can be deferred. The attributes
- * are as for meta_client_find_name(). Errors: those of leases_resolve() */
-MUST_CHECK int leases_query(struct leases *leases,
-                            uint64_t parent,
-                            const char *name,
-                            Gabion__Attr *ret_attr);
+/* Record a lookup in the directory, which is a use of its lease. */
+void leases_note_lookup(struct leases *leases, uint64_t directory);
 
 /* Call before changing a name: lease its directory if that is likely to pay
- * off, and resolve the name. Errors: those of leases_resolve(), except -ENOENT
- */
+ * off, and resolve the name.
+ * Errors: -EREMOTE; those that file_error_is_transient() matches */
 MUST_CHECK int leases_prepare(struct leases *leases,
                               uint64_t parent,
                               const char *name);
@@ -179,13 +165,6 @@ void leases_prepare_inode(struct leases *leases,
                           uint64_t ino,
                           uint64_t parent,
                           uint64_t new_parent);
-
-/* Record that the attributes of a name's inode are not cached. If a program
- * seems to walk a leased directory in the order of its listing, returns the
- * name's cookie, from which the listing is worth fetching; otherwise 0. */
-uint64_t leases_note_stat(struct leases *leases,
-                          uint64_t parent,
-                          const char *name);
 
 /* The number of directories currently leased. */
 size_t leases_count(struct leases *leases);

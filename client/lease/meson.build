@@ -12,6 +12,4 @@ client_sources += files(
   'lease_writeback.c',
   'leased_dirs.c',
   'leases.c',
-  'name_answers.c',
-  'name_filter.c',
 )

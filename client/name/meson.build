@@ -1,5 +1,7 @@
 client_sources += files(
-  'name_hints.c',
-  'path_cache.c',
+  'name_cache.c',
+  'name_fetch.c',
+  'name_table.c',
+  'name_walk.c',
   'rename_guard.c',
 )

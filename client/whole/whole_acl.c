@@ -1,5 +1,6 @@
 /* Reading POSIX ACLs, through the cache of directories. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/acl.h"
 #include "proto/wire.h"
@@ -31,12 +32,26 @@ static int fetch(struct client *client,
     return rc;
 }
 
+static int copy_acl(void *context, const Gabion__InodeInfo *info)
+{
+    ProtobufCBinaryData *copy = context;
+
+    copy->data = malloc(info->annotation.len + 1);
+    if (copy->data == NULL) {
+        return -ENOMEM;
+    }
+    copy->len = info->annotation.len;
+    memcpy(copy->data, info->annotation.data, copy->len);
+    return 0;
+}
+
 static int get_default(struct client *client,
                        uint64_t ino,
                        ProtobufCBinaryData *ret_value)
 {
     inode_stamp stamp;
-    int rc = path_cache_get_acl(client->paths, ino, ret_value);
+    int rc = name_cache_use_blob(client->names, NAME_BLOB_DEFAULT_ACL, ino,
+                                 copy_acl, ret_value);
 
     if (rc != -ENODATA) {
         return rc;
@@ -44,7 +59,11 @@ static int get_default(struct client *client,
     stamp = inode_table_now(client->inodes);
     rc = fetch(client, ino, ACL_XATTR_DEFAULT, ret_value);
     if (rc == 0) {
-        path_cache_put_acl(client->paths, ino, *ret_value, stamp);
+        Gabion__Attr attr = { .ino = ino };
+        const Gabion__InodeInfo info = { .attr = &attr,
+                                         .annotation = *ret_value };
+
+        name_cache_put_blob(client->names, NAME_BLOB_DEFAULT_ACL, &info, stamp);
     }
     return rc;
 }

@@ -2,7 +2,7 @@
  *
  * A shard does not recall a client's leases for that client's own ops. A change
  * of a cached directory is therefore bracketed by inode_change_begin() and
- * inode_change_end(), which invalidate it (client/name/path_cache.h). */
+ * inode_change_end(), which invalidate it (client/name/name_cache.h). */
 #include <stdlib.h>
 #include <string.h>
 

@@ -110,6 +110,25 @@ static int copy_attr(void *context, const Gabion__InodeInfo *from)
 
 /* ----------------------------------------------------------------- queries */
 
+/* The directory that the name refers to; 0 if that is not cached. Removing a
+ * directory counts as a change of that directory only, so that the other names
+ * of its parent stay cached. */
+static uint64_t cached_directory(struct client *client,
+                                 uint64_t parent,
+                                 const char *name)
+{
+    struct name_query query = { .parent = parent,
+                                .name = name,
+                                .began = inode_table_now(client->inodes) };
+
+    return name_cache_find(client->names, &query) == 0 &&
+                   S_ISDIR(query.target.type) &&
+                   inode_is_untouched(client->inodes, query.target.ino,
+                                      query.stamp)
+               ? query.target.ino
+               : 0;
+}
+
 static void cache_directory(struct client *client,
                             const Gabion__InodeQuery *query,
                             const Gabion__InodeInfo *info,
@@ -118,13 +137,19 @@ static void cache_directory(struct client *client,
     char name[NAME_LENGTH_MAX + 1] = "";
 
     if (query->name.len > 0 && info->is_parent_shared) {
+        const struct name_query found = { .parent = query->ino,
+                                          .name = name,
+                                          .target = { info->attr->ino,
+                                                      S_IFDIR },
+                                          .stamp = stamp,
+                                          .is_shared = true };
+
         memcpy(name, query->name.data, query->name.len);
-        path_cache_put_name(client->paths, query->ino, name, info->attr->ino,
-                            stamp);
+        name_cache_learn(client->names, &found);
     }
     if (info->attr->is_shared && !whole_is_partial(info) &&
         info->attr->nlink > 0) {
-        path_cache_put_directory(client->paths, info, stamp);
+        name_cache_put_blob(client->names, NAME_BLOB_ANNOTATION, info, stamp);
     }
 }
 
@@ -211,10 +236,10 @@ static int use_inode(struct client *client,
                      void *context)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    uint64_t cached =
-        name != NULL ? path_cache_get_name(client->paths, ino, name) : ino;
+    uint64_t cached = name != NULL ? cached_directory(client, ino, name) : ino;
     Gabion__InspectReply *reply;
-    int rc = path_cache_get_directory(client->paths, cached, use, context);
+    int rc = name_cache_use_blob(client->names, NAME_BLOB_ANNOTATION, cached,
+                                 use, context);
 
     if (rc != -ENODATA) {
         return rc;
@@ -270,7 +295,7 @@ int fs_whole_lookup(struct client *client,
 /* Replace `*ino` with its subdirectory `name`. */
 static int descend(struct client *client, uint64_t *ino, const char *name)
 {
-    Gabion__Attr attr = { .ino = path_cache_get_name(client->paths, *ino, name),
+    Gabion__Attr attr = { .ino = cached_directory(client, *ino, name),
                           .mode = S_IFDIR };
     int rc =
         attr.ino != 0 ? 0 : use_inode(client, *ino, name, copy_attr, &attr);

@@ -11,7 +11,7 @@ static struct rpc_client *rpc;
 struct meta_client *meta;
 struct session *session;
 struct inode_table *inodes;
-struct dir_cache *listings;
+struct name_cache *name_cache;
 struct leases *leases;
 void (*when_committing)(void);
 void (*when_listing)(void);
@@ -158,8 +158,7 @@ static void lost(void *context, uint64_t number)
 static int flush_deferred(void *context, uint64_t ino)
 {
     (void)context;
-    (void)ino;
-    return leases_flush(leases);
+    return leases_flush_inode(leases, ino);
 }
 
 void set_up(void)
@@ -175,6 +174,7 @@ void set_up(void)
                                              .lost = lost };
     struct leases_config leases_config = { .root = 1,
                                            .writeback_ms = writeback_ms };
+    struct name_cache_config names = { .flush = flush_deferred };
     struct errmsg msg = { "" };
 
     when_committing = NULL;
@@ -194,8 +194,10 @@ void set_up(void)
     leases_config.meta = meta;
     leases_config.session = session;
     leases_config.inodes = inodes;
-    ck_assert_int_eq(dir_cache_new(inodes, SIZE_MAX, &listings), 0);
-    leases_config.listings = listings;
+    names.inodes = inodes;
+    names.meta = meta;
+    ck_assert_int_eq(name_cache_new(&names, &name_cache), 0);
+    leases_config.names = name_cache;
     ck_assert_int_eq(leases_new(&leases_config, &leases), 0);
 }
 
@@ -205,7 +207,7 @@ void tear_down(void)
     meta_client_stop_retrying(meta);
     (void)session_close(session);
     leases_free(leases);
-    dir_cache_free(listings);
+    name_cache_free(name_cache);
     inode_table_free(inodes);
     meta_client_free(meta);
     rpc_client_free(rpc);

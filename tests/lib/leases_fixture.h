@@ -14,7 +14,7 @@ extern struct meta_fake fake;
 extern struct meta_client *meta;
 extern struct session *session;
 extern struct inode_table *inodes;
-extern struct dir_cache *listings;
+extern struct name_cache *name_cache;
 extern struct leases *leases;
 extern void (*when_committing)(void); /* may be NULL */
 extern void (*when_listing)(void);    /* likewise */

@@ -30,7 +30,6 @@ unit_tests = {
   'client/file/test_file_window.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_layout.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_model.c': ['lib/file_fake.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
-  'client/inode/test_dir_cache.c': [],
   'client/inode/test_dir_placement.c': [],
   'client/inode/test_dir_slot.c': [],
   'client/inode/test_inode.c': [],
@@ -38,13 +37,13 @@ unit_tests = {
   'client/inode/test_inode_pages.c': [],
   'client/lease/test_lease_writeback.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
   'client/lease/test_leases.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
-  'client/lease/test_leased_dirs.c': [],
   'client/lock/test_file_locks.c': [],
   'client/lock/test_lock_ranges.c': ['lib/lock_model.c'],
   'client/meta/test_meta_client.c': ['lib/meta_fake.c'],
   'client/meta/test_session.c': ['lib/meta_fake.c'],
   'client/meta/test_session_defer.c': ['lib/meta_fake.c'],
   'client/meta/test_shard_routes.c': [],
+  'client/name/test_name_cache.c': ['lib/meta_fixture.c'],
   'client/name/test_rename_guard.c': [],
   'common/test_acl.c': [],
   'common/test_array.c': [],
@@ -314,6 +313,8 @@ wrapped = {
 }
 wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
+wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',
+  'meta_client_peek_name', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }

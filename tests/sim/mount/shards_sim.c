@@ -435,7 +435,7 @@ static int read_once(const char *method,
     }
     READ("Lookup", meta_read_lookup, Gabion__AttrReply)
     READ("GetAttr", meta_read_attr, Gabion__AttrReply)
-    READ("ReadDir", meta_read_dir, Gabion__ReadDirReply)
+    READ("ReadDir", meta_read_names, Gabion__ReadDirReply)
     READ("ReadLink", meta_read_link, Gabion__ReadLinkReply)
     READ("GetXattr", meta_read_xattr, Gabion__GetXattrReply)
     READ("GetLayout", meta_read_layout, Gabion__GetLayoutReply)

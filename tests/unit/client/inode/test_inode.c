@@ -13,7 +13,6 @@
 
 #include "client/inode/inode.h"
 #include "client/inode/inode_name.h"
-#include "client/name/name_hints.h"
 
 #define ATTR_MS 60000
 
@@ -509,29 +508,6 @@ START_TEST(what_was_said_before_a_deferred_change_is_not_kept)
 }
 END_TEST
 
-START_TEST(hints_do_not_go_back_in_time)
-{
-    struct name_hints *hints;
-    uint64_t ino = 0;
-
-    ck_assert_int_eq(name_hints_new(&hints), 0);
-    ck_assert(!name_hints_get(hints, 1, "a", &ino));
-    name_hints_set(hints, 1, "a", 5, 10);
-    name_hints_set(hints, 2, "a", 6, 10);
-    name_hints_set(hints, 1, "b", 7, 10);
-    ck_assert(name_hints_get(hints, 1, "a", &ino) && ino == 5);
-    ck_assert(name_hints_get(hints, 2, "a", &ino) && ino == 6);
-    ck_assert(name_hints_get(hints, 1, "b", &ino) && ino == 7);
-    name_hints_set(hints, 1, "a", 8, 12);
-    name_hints_set(hints, 1, "a", 5, 11); /* asked before the change */
-    ck_assert(name_hints_get(hints, 1, "a", &ino) && ino == 8);
-    name_hints_set(hints, 1, "a", 0, 13);
-    ck_assert(name_hints_get(hints, 1, "a", &ino) && ino == 0);
-    name_hints_free(hints);
-    inode_put(inode);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("inode");
@@ -562,7 +538,6 @@ int main(void)
     tcase_add_test(tcase, open_waits_for_a_removal);
     tcase_add_test(tcase, no_answer_is_kept_while_a_change_is_deferred);
     tcase_add_test(tcase, what_was_said_before_a_deferred_change_is_not_kept);
-    tcase_add_test(tcase, hints_do_not_go_back_in_time);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

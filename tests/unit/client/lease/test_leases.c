@@ -70,14 +70,11 @@ static unsigned n_exchanges(void)
 
 static void get_spare(void)
 {
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
-    Gabion__ReadDirReply *reply;
-    struct dir_page *page;
+    Gabion__ReadDirReply *page;
+    inode_stamp stamp;
 
-    ck_assert_int_eq(meta_client_read_dir(meta, &query, &reply), 0);
-    ck_assert_int_eq(dir_page_new(&query, reply, 0, &page), 0);
-    dir_cache_put(listings, DIR, page);
-    dir_page_unref(page);
+    ck_assert_int_eq(name_fetch_page(name_cache, DIR, 0, 2, &page, &stamp), 0);
+    gabion__read_dir_reply__free_unpacked(page, NULL);
     work_in(OTHER);
     leases_note_rmdir(leases);
     work_in(DIR);

@@ -172,10 +172,13 @@ START_TEST(further_inodes_of_a_query_are_checked)
 {
     for (uint32_t realm = REST; realm < REALMS; realm++) {
         Gabion__GetAttrRequest attr = GABION__GET_ATTR_REQUEST__INIT;
+        Gabion__ReadDirRequest tree = GABION__READ_DIR_REQUEST__INIT;
 
-        attr.ino = ino_of(A);
-        attr.also = (uint64_t[]){ ino_of(A), ino_of(realm) };
-        attr.n_also = 2;
+        tree.ino = attr.ino = ino_of(A);
+        tree.also = attr.also = (uint64_t[]){ ino_of(A), ino_of(realm) };
+        tree.n_also = attr.n_also = 2;
+        ck_assert_int_eq(check(&tree.base, "is not in /a") == 0,
+                         realm == A || realm == B);
         ck_assert_int_eq(check(&attr.base, "is not in /a") == 0,
                          realm == A || realm == B);
     }

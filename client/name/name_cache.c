@@ -1,0 +1,378 @@
+/* The rules of the cache: when a copy is current, and what may enter it. */
+#include "client/name/name_cache.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "client/name/name_impl.h"
+
+bool name_dir_is_current(const struct name_cache *cache,
+                         const struct name_dir *dir,
+                         inode_stamp began)
+{
+    struct inode_table *inodes = cache->config.inodes;
+
+    if (dir == NULL || dir->cover == NAME_LEASED) {
+        return dir != NULL && inode_table_ownership_is_valid(inodes);
+    }
+    if (dir->synced > began) {
+        return inode_is_untouched(inodes, dir->ino, dir->own_stamp);
+    }
+    return dir->cover == NAME_SHARED &&
+           inode_is_unchanged_after(inodes, dir->ino, dir->synced,
+                                    dir->own_stamp);
+}
+
+static void raise_fence(const struct name_cache *cache, struct name_dir *dir)
+{
+    dir->fence = inode_table_now(cache->config.inodes);
+}
+
+static void set_cover(const struct name_cache *cache,
+                      struct name_dir *dir,
+                      enum name_cover cover,
+                      inode_stamp stamp)
+{
+    assert(dir->cover != NAME_LEASED ||
+           (cover == NAME_UNCOVERED && stamp == 0));
+    dir->cover = cover;
+    dir->synced = dir->own_stamp = stamp;
+    raise_fence(cache, dir);
+}
+
+/* ----------------------------------------------------------------- lookups */
+
+static bool is_absent(const struct name_cache *cache,
+                      const struct name_dir *dir,
+                      const char *name)
+{
+    bool is = name_dir_lacks(dir, name);
+
+    for (size_t i = 0; i < NAME_GAPS && !is && dir->cover == NAME_LEASED; i++) {
+        const struct name_gap *gap = &cache->gaps[i];
+
+        is = gap->lease == dir->synced && strcmp(gap->first, name) <= 0 &&
+             (gap->end[0] == '\0' || strcmp(name, gap->end) < 0);
+    }
+    return is;
+}
+
+static int find_locked(struct name_cache *cache,
+                       struct name_dir *dir,
+                       struct name_query *query)
+{
+    struct name_entry *entry = name_entry_find(cache, dir->ino, query->name);
+
+    if (!name_entry_is_live(entry)) {
+        return is_absent(cache, dir, query->name) ? -ENOENT : -EREMOTE;
+    }
+    query->target = entry->target;
+    query->is_shared = dir->cover == NAME_SHARED;
+    query->stamp =
+        query->is_shared ? MAX(dir->synced, entry->stamp) : query->began;
+    if (entry->attr != NULL && (entry->attr->stamp > query->began ||
+                                name_attr_is_valid(cache, entry->attr))) {
+        query->attr = entry->attr->attr;
+        query->attr_stamp = entry->attr->stamp;
+    }
+    if (entry->is_unused && !query->is_listing && entry->stamp < query->began) {
+        entry->is_unused = false;
+        dir->usage.n_hits++;
+        dir->usage.position = entry->cookie;
+        name_walk_earn(cache, dir, 1);
+    }
+    return entry->target.ino != 0 ? 0 : -ENOENT;
+}
+
+int name_cache_find(struct name_cache *cache, struct name_query *query)
+{
+    struct name_dir *dir;
+    int rc = -EREMOTE;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_find(cache, query->parent);
+    if (name_dir_is_current(cache, dir, query->began)) {
+        dir->usage.is_used = true;
+        rc = find_locked(cache, dir, query);
+        (void)name_dir_use(cache, dir->ino);
+    }
+    name_cache_unlock(cache);
+    return rc;
+}
+
+uint64_t name_cache_hint(struct name_cache *cache,
+                         uint64_t parent,
+                         const char *name)
+{
+    const struct name_entry *entry;
+    uint64_t ino = 0;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    entry = name_entry_find(cache, parent, name);
+    if (entry != NULL &&
+        (name_entry_is_live(entry) || !is_absent(cache, entry->dir, name))) {
+        ino = entry->target.ino;
+    }
+    name_cache_unlock(cache);
+    return ino;
+}
+
+/* ----------------------------------------------------------------- replies */
+
+static void learn_locked(struct name_cache *cache,
+                         struct name_dir *dir,
+                         const struct name_query *query)
+{
+    const struct name_entry *entry =
+        name_entry_find(cache, dir->ino, query->name);
+    struct name_entry state = { .target = query->target,
+                                .stamp = query->stamp };
+    bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
+    bool is_leased = dir->cover == NAME_LEASED;
+    bool is_late = query->stamp < dir->fence || (is_leased && !is_current);
+
+    if ((entry != NULL && entry->stamp > query->stamp) ||
+        ((is_late || is_leased) && name_entry_is_live(entry))) {
+        return;
+    }
+    if (!is_late && !is_current && dir->version == 0) {
+        name_dir_restart(cache, dir);
+        set_cover(cache, dir, query->is_shared ? NAME_SHARED : NAME_UNCOVERED,
+                  query->stamp);
+    }
+    state.epoch = is_late ? 0 : dir->epoch;
+    (void)name_entry_set(cache, dir, query->name, &state);
+}
+
+void name_cache_learn(struct name_cache *cache, const struct name_query *query)
+{
+    struct name_dir *dir;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, query->parent);
+    if (dir != NULL) {
+        learn_locked(cache, dir, query);
+    }
+    name_cache_unlock(cache);
+}
+
+static void merge_entry(struct name_cache *cache,
+                        struct name_dir *dir,
+                        const Gabion__DirEntry *from,
+                        inode_stamp stamp)
+{
+    const struct name_entry state = { .target = { from->ino,
+                                                  from->mode & S_IFMT },
+                                      .cookie = from->cookie,
+                                      .stamp = stamp,
+                                      .epoch = dir->epoch };
+    char name[NAME_LENGTH_MAX + 1];
+    struct name_entry *entry;
+
+    assert(from->name.len < sizeof name);
+    memcpy(name, from->name.data, from->name.len);
+    name[from->name.len] = '\0';
+    entry = name_entry_set(cache, dir, name, &state);
+    if (entry != NULL && from->attr != NULL) {
+        name_entry_set_attr(cache, entry, from->attr, stamp);
+    }
+}
+
+/* A shard holds a reply that shows a change until this client has got the
+ * recall. So a copy that is still current agrees with the reply. */
+void name_cache_merge(struct name_cache *cache,
+                      const Gabion__ReadDirRequest *request,
+                      const Gabion__ReadDirReply *reply,
+                      inode_stamp stamp)
+{
+    struct name_dir *dir = name_dir_use(cache, request->ino);
+    bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
+
+    if (dir == NULL || stamp < dir->fence ||
+        (dir->cover == NAME_LEASED && !is_current) ||
+        !inode_is_untouched(cache->config.inodes, dir->ino, stamp)) {
+        return;
+    }
+    if (!is_current &&
+        (!reply->has_changes || dir->version != request->since)) {
+        name_dir_restart(cache, dir);
+    }
+    if (!is_current) {
+        set_cover(cache, dir, reply->is_shared ? NAME_SHARED : NAME_UNCOVERED,
+                  stamp);
+    }
+    dir->version = reply->version;
+    dir->next_cookie = reply->next_cookie;
+    dir->n_reported = reply->attr != NULL ? reply->attr->size : dir->n_reported;
+    dir->usage.is_used = false;
+    if (request->after == 0 && reply->end) {
+        name_dir_drop_filter(cache, dir);
+    }
+    if (request->after <= dir->scanned) {
+        dir->scanned =
+            reply->end
+                ? NAME_COOKIE_END
+                : MAX(dir->scanned, reply->entry[reply->n_entry - 1]->cookie);
+    }
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        merge_entry(cache, dir, reply->entry[i], stamp);
+    }
+    for (size_t i = 0; i < reply->n_changed; i++) {
+        merge_entry(cache, dir, reply->changed[i], stamp);
+    }
+}
+
+/* -------------------------------------------------- changes by this client */
+
+static int put_locked(struct name_cache *cache,
+                      struct name_dir *dir,
+                      const char *name,
+                      struct name_target target)
+{
+    struct name_entry state = { .target = target,
+                                .epoch = dir->epoch,
+                                .is_pinned = dir->cover == NAME_LEASED };
+
+    raise_fence(cache, dir);
+    state.stamp = dir->fence;
+    return name_entry_set(cache, dir, name, &state) == NULL && target.ino != 0
+               ? -ENOMEM
+               : 0;
+}
+
+/* If the copy was updated after the change began, it may have a later change by
+ * another client, and its lease does not cover this result. */
+void name_cache_note(struct name_cache *cache,
+                     uint64_t parent,
+                     const char *name,
+                     struct name_target target,
+                     const struct inode_change *change,
+                     bool is_last)
+{
+    struct name_dir *dir;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, parent);
+    if (dir != NULL && dir->cover != NAME_LEASED) {
+        if (change == NULL || dir->synced > change->began) {
+            name_dir_restart(cache, dir);
+        }
+        (void)put_locked(cache, dir, name, target);
+        if (change != NULL && is_last && change->previous <= dir->own_stamp) {
+            dir->own_stamp = MAX(dir->own_stamp, change->ended);
+        }
+    }
+    name_cache_unlock(cache);
+}
+
+int name_cache_put(struct name_cache *cache,
+                   uint64_t parent,
+                   const char *name,
+                   struct name_target target)
+{
+    struct name_dir *dir;
+    int rc;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, parent);
+    assert(dir != NULL && dir->cover == NAME_LEASED);
+    rc = put_locked(cache, dir, name, target);
+    name_cache_unlock(cache);
+    return rc;
+}
+
+void name_cache_discard(struct name_cache *cache, uint64_t ino)
+{
+    struct hash_link *link;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    link = ino != NAME_CACHE_ALL ? hash_table_find(&cache->dirs, hash_u64(ino))
+                                 : hash_table_first(&cache->dirs);
+    while (link != NULL) {
+        name_dir_restart(cache, HASH_ENTRY(link, struct name_dir, link));
+        link =
+            ino != NAME_CACHE_ALL ? NULL : hash_table_next(&cache->dirs, link);
+    }
+    name_cache_unlock(cache);
+}
+
+/* -------------------------------------------------------- exclusive leases */
+
+int name_cache_lease(struct name_cache *cache,
+                     uint64_t ino,
+                     uint64_t n_names,
+                     inode_stamp granted)
+{
+    struct name_dir *dir;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, ino);
+    if (dir != NULL) {
+        assert(TAILQ_EMPTY(&dir->pinned));
+        if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
+            name_dir_restart(cache, dir);
+            dir->scanned = n_names == 0 ? NAME_COOKIE_END : 0;
+        }
+        dir->n_reported = n_names;
+        set_cover(cache, dir, NAME_LEASED,
+                  inode_table_now(cache->config.inodes));
+    }
+    name_cache_unlock(cache);
+    return dir != NULL ? 0 : -ENOMEM;
+}
+
+void name_cache_release(struct name_cache *cache,
+                        uint64_t ino,
+                        void (*unpinned)(void *context, uint64_t ino),
+                        void *context)
+{
+    struct name_dir *dir;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, ino);
+    assert(dir != NULL && dir->cover == NAME_LEASED);
+    set_cover(cache, dir, NAME_UNCOVERED, 0);
+    while (dir != NULL && !TAILQ_EMPTY(&dir->pinned)) {
+        uint64_t child = TAILQ_FIRST(&dir->pinned)->target.ino;
+
+        name_entry_pin(cache, TAILQ_FIRST(&dir->pinned), false);
+        if (unpinned != NULL) {
+            name_cache_unlock(cache);
+            unpinned(context, child);
+            (void)pthread_mutex_lock(&cache->lock);
+            dir = name_dir_use(cache, ino);
+        }
+    }
+    name_cache_unlock(cache);
+}
+
+size_t name_cache_n_pinned(struct name_cache *cache)
+{
+    size_t n;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    n = cache->n_pinned;
+    name_cache_unlock(cache);
+    return n;
+}
+
+int name_cache_check_empty(struct name_cache *cache, uint64_t ino)
+{
+    const struct name_dir *dir;
+    int rc = -EREMOTE;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_find(cache, ino);
+    if (dir != NULL && dir->cover == NAME_LEASED) {
+        if (dir->n_listed + dir->n_unlisted > 0) {
+            rc = -ENOTEMPTY;
+        } else if (dir->scanned == NAME_COOKIE_END && dir->filter == NULL) {
+            rc = 0;
+        }
+    }
+    name_cache_unlock(cache);
+    return rc;
+}

@@ -1,0 +1,542 @@
+/* Choosing and sending the RPCs that fill the cache. Each prefetch must be paid
+ * for, by lookups that it would have saved or by the use of earlier ones. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+
+#include "client/name/name_impl.h"
+
+/* A first page is fetched at the first request for the directory, until
+ * DEBT_MAX of them have been useless, and then after MISSES_FIRST lookups. It
+ * is not prefetched again within REST_MS, nor its subtree within
+ * SUBTREE_REST_MS. */
+#define DEBT_MAX        16u
+#define MISSES_FIRST    4u
+#define REST_MS         250
+#define SUBTREE_REST_MS 10000
+
+/* The lookups that pay for a later page, and for one that displaces others.
+ * HITS_PER_MISS uses of prefetched entries count as one. */
+#define MISSES_NEXT       48u
+#define MISSES_DISPLACING 384u
+#define HITS_PER_MISS     4u
+
+/* A leased directory is scanned in pages without attributes, once it has had
+ * this many lookups for each such page. */
+#define SCAN_PAGE       4096u
+#define PROBES_PER_PAGE 2u
+
+/* A directory of this size is listed again, which also renews its attributes.
+ */
+#define SMALL_DIR 64u
+
+/* The minimum number of siblings whose attributes are checked for a batch. */
+#define SIBLINGS_MIN 32u
+
+/* A ReadDir. Every one also returns the changed names. */
+struct plan {
+    uint64_t after;
+    uint32_t limit; /* 0: send none */
+    bool plus;
+};
+
+static const struct plan no_page = { 0 };
+static const struct plan first_page = { 0, NAME_PAGE_FIRST, true };
+
+static struct plan plan_update(const struct name_dir *dir)
+{
+    return dir->n_reported <= SMALL_DIR && dir->n_unlisted <= SMALL_DIR
+               ? first_page
+               : (struct plan){ NAME_COOKIE_END, 1, true };
+}
+
+static void merge_subtree_locked(struct name_cache *cache,
+                                 uint32_t shard,
+                                 Gabion__ReadDirReply *reply,
+                                 inode_stamp stamp)
+{
+    while (reply->n_subtree > 0) {
+        Gabion__ReadDirReply *page = reply->subtree[--reply->n_subtree];
+        const Gabion__ReadDirRequest request = { .ino = page->attr->ino };
+        struct name_dir *dir = name_dir_use(cache, request.ino);
+
+        /* One page must not replace a large copy. */
+        if (dir != NULL && (page->end || dir->scanned == 0) &&
+            meta_client_shard(cache->config.meta, dir->ino) == shard) {
+            name_cache_merge(cache, &request, page, stamp);
+            dir->usage.is_unpaid = true;
+        }
+        cache->budget -= MIN(cache->budget, page->n_entry + SUBTREE_DIR_COST);
+        gabion__read_dir_reply__free_unpacked(page, NULL);
+    }
+}
+
+/* Complete the request, and return its stamp. */
+static inode_stamp prepare(struct name_cache *cache,
+                           Gabion__ReadDirRequest *request)
+{
+    struct name_dir *dir;
+    inode_stamp stamp;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    stamp = inode_table_now(cache->config.inodes);
+    dir = name_dir_use(cache, request->ino);
+    request->since = dir != NULL ? dir->version : 0;
+    if (dir != NULL && request->after == 0 && request->plus) {
+        if (dir->usage.fetched_ms == 0 ||
+            clock_mono_ms() - dir->usage.fetched_ms > SUBTREE_REST_MS) {
+            name_walk_plan(cache, request);
+        }
+        dir->usage.fetched_ms = clock_mono_ms();
+        dir->usage.is_unpaid = true;
+    }
+    name_cache_unlock(cache);
+    return stamp;
+}
+
+static int read_dir(struct name_cache *cache,
+                    uint64_t ino,
+                    struct plan plan,
+                    Gabion__ReadDirReply **ret_reply,
+                    inode_stamp *ret_stamp)
+{
+    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
+    uint64_t also[DIRS_ALSO_MAX];
+    int rc = cache->config.flush(cache->config.context, ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    request.ino = ino;
+    request.after = plan.after;
+    request.limit = plan.limit;
+    request.plus = plan.plus;
+    request.wants_version = true;
+    request.also = also;
+    *ret_stamp = prepare(cache, &request);
+    rc = meta_client_read_dir(cache->config.meta, &request, ret_reply);
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&cache->lock);
+        merge_subtree_locked(cache, meta_client_shard(cache->config.meta, ino),
+                             *ret_reply, *ret_stamp);
+        name_cache_merge(cache, &request, *ret_reply, *ret_stamp);
+        name_cache_unlock(cache);
+    }
+    return rc;
+}
+
+static void set_attr(struct name_query *query,
+                     const Gabion__Attr *attr,
+                     inode_stamp stamp)
+{
+    if (query != NULL && attr != NULL) {
+        query->attr = *attr;
+        query->attr.base.n_unknown_fields = 0;
+        query->attr_stamp = stamp;
+    }
+}
+
+/* Carry out the plan. `query`, unless NULL, gets the directory's attributes. */
+static int load(struct name_cache *cache,
+                uint64_t ino,
+                struct plan plan,
+                struct name_query *query)
+{
+    Gabion__ReadDirReply *reply = NULL;
+    inode_stamp stamp = 0;
+    int rc = plan.limit > 0 ? read_dir(cache, ino, plan, &reply, &stamp) : 0;
+
+    if (reply != NULL) {
+        set_attr(query, reply->attr, stamp);
+        gabion__read_dir_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+int name_fetch_leased(struct name_cache *cache, uint64_t ino)
+{
+    struct plan plan = { 0, SCAN_PAGE, false };
+    const struct name_dir *dir;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_find(cache, ino);
+    if (name_dir_is_current(cache, dir, UINT64_MAX) && dir->scanned != 0) {
+        plan = no_page;
+    } else if (dir != NULL && dir->version != 0 && dir->scanned != 0) {
+        plan.after = NAME_COOKIE_END;
+        plan.limit = 1;
+    }
+    name_cache_unlock(cache);
+    return load(cache, ino, plan, NULL);
+}
+
+/* ------------------------------------------------------------------- names */
+
+static struct plan plan_first(struct name_cache *cache, struct name_dir *dir)
+{
+    bool is_paid =
+        dir->usage.n_misses >=
+        (dir->n_reported > NAME_PAGE_FIRST ? MISSES_NEXT : MISSES_FIRST);
+
+    if ((dir->usage.fetched_ms != 0 &&
+         clock_mono_ms() - dir->usage.fetched_ms < REST_MS) ||
+        (!is_paid &&
+         (cache->debt == DEBT_MAX || dir->n_reported > NAME_PAGE_FIRST))) {
+        return no_page;
+    }
+    cache->debt += !is_paid;
+    dir->usage.n_misses = 0;
+    return first_page;
+}
+
+static struct plan plan_lookup(struct name_cache *cache,
+                               struct name_dir *dir,
+                               const char *name)
+{
+    struct name_usage *usage = &dir->usage;
+    bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
+    uint64_t after = dir->filter != NULL ? usage->position : dir->scanned;
+
+    if (!is_current && dir->version != 0 &&
+        (name_dir_lacks(dir, name) ||
+         name_entry_is_live(name_entry_find(cache, dir->ino, name)))) {
+        return plan_update(dir);
+    }
+    if (dir->cover == NAME_LEASED && dir->scanned != NAME_COOKIE_END &&
+        usage->n_probes >= dir->n_reported / SCAN_PAGE * PROBES_PER_PAGE) {
+        return (struct plan){ dir->scanned, SCAN_PAGE, false };
+    }
+    usage->n_misses++;
+    if (dir->scanned == 0 || (!is_current && dir->version == 0)) {
+        return plan_first(cache, dir);
+    }
+    if (usage->n_misses + usage->n_hits / HITS_PER_MISS <
+        (dir->filter != NULL ? MISSES_DISPLACING : MISSES_NEXT)) {
+        return no_page;
+    }
+    usage->n_misses = usage->n_hits = 0;
+    usage->position =
+        after + NAME_PAGE_MAX < dir->next_cookie ? after + NAME_PAGE_MAX : 0;
+    return (struct plan){ after, NAME_PAGE_MAX, true };
+}
+
+/* Store the result `rc` of a Lookup, and return it. */
+static int learn(struct name_cache *cache, struct name_query *query, int rc)
+{
+    query->target = (struct name_target){ 0 };
+    if (rc == 0) {
+        query->target =
+            (struct name_target){ query->attr.ino, query->attr.mode & S_IFMT };
+    }
+    query->attr_stamp =
+        rc == 0 && !meta_client_attr_is_partial(cache->config.meta,
+                                                query->parent, &query->attr)
+            ? query->stamp
+            : 0;
+    if (rc == 0 || rc == -ENOENT) {
+        name_cache_learn(cache, query);
+    }
+    return rc;
+}
+
+/* Look up a name of a leased directory without a flush. The names that deferred
+ * ops add are pinned, and one that they remove leads to an inode with a
+ * deferred op. Errors: -EREMOTE the reply is of no use */
+static int probe(struct name_cache *cache,
+                 struct name_query *query,
+                 inode_stamp lease)
+{
+    struct name_gap gap = { .lease = lease };
+    struct name_dir *dir;
+    bool is_valid;
+    int rc;
+
+    query->stamp = inode_table_now(cache->config.inodes);
+    rc = meta_client_peek_name(cache->config.meta, query->parent, query->name,
+                               &query->attr, gap.end);
+    if (rc != 0 && rc != -ENOENT) {
+        return file_error_is_transient(rc) ? rc : -EREMOTE;
+    }
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_find(cache, query->parent);
+    is_valid = dir != NULL && dir->synced == lease &&
+               (rc != 0 || inode_is_untouched(cache->config.inodes,
+                                              query->attr.ino, query->stamp));
+    if (is_valid && rc != 0) {
+        (void)snprintf(gap.first, sizeof gap.first, "%s", query->name);
+        cache->gaps[cache->n_gaps++ % NAME_GAPS] = gap;
+        dir->usage.n_probes++;
+        dir->usage.n_misses -= dir->usage.n_misses > 0; /* no page has it */
+    }
+    name_cache_unlock(cache);
+    if (!is_valid) {
+        return -EREMOTE;
+    }
+    (void)learn(cache, query, rc);
+    return name_cache_find(cache, query);
+}
+
+int name_fetch(struct name_cache *cache, struct name_query *query)
+{
+    struct plan plan = no_page;
+    inode_stamp lease = 0;
+    struct name_dir *dir;
+    int rc = name_cache_find(cache, query);
+
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, query->parent);
+    if (dir != NULL && (dir->cover != NAME_LEASED ||
+                        name_dir_is_current(cache, dir, UINT64_MAX))) {
+        plan = plan_lookup(cache, dir, query->name);
+        lease = dir->cover == NAME_LEASED ? dir->synced : 0;
+    }
+    name_cache_unlock(cache);
+    rc = load(cache, query->parent, plan, NULL);
+    if (rc == 0) {
+        rc = name_cache_find(cache, query);
+    }
+    if (rc == -EREMOTE && lease != 0) {
+        rc = probe(cache, query, lease);
+    }
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    query->stamp = inode_table_now(cache->config.inodes);
+    query->is_shared = false;
+    return learn(cache, query,
+                 meta_client_find_name(cache->config.meta, query->parent,
+                                       query->name, &query->attr,
+                                       &query->is_shared));
+}
+
+/* -------------------------------------------------------------- attributes */
+
+/* The siblings whose attributes one GetAttr fetches. */
+struct batch {
+    inode_stamp stamp;
+    size_t n;
+    uint64_t inos[NAME_PAGE_MAX];
+    uint64_t hashes[NAME_PAGE_MAX]; /* of their entries */
+};
+
+/* A file that keeps changing gets no batch. */
+static void choose_batch(struct name_cache *cache,
+                         const struct name_entry *start,
+                         struct batch *batch)
+{
+    const struct name_cache_config *config = &cache->config;
+    uint32_t shard = meta_client_shard(config->meta, start->target.ino);
+    struct name_usage *usage = &start->dir->usage;
+    size_t n_left = start->dir->n_listed + start->dir->n_unlisted;
+    size_t max =
+        usage->last_stat == 0 ||
+                shard != meta_client_shard(config->meta, usage->last_stat)
+            ? NAME_PAGE_FIRST
+            : SIBLINGS_MIN + HITS_PER_MISS * usage->n_hits;
+
+    n_left = usage->last_stat == start->target.ino
+                 ? 0
+                 : MIN(n_left, MIN(max * HITS_PER_MISS, NAME_PAGE_MAX));
+    for (const struct name_entry *entry = name_walk_next(start);
+         n_left-- > 0 && batch->n < max && entry != start;
+         entry = name_walk_next(entry)) {
+        uint64_t ino = entry->target.ino;
+
+        if (ino != 0 && meta_client_shard(config->meta, ino) == shard &&
+            !name_attr_is_valid(cache, entry->attr) &&
+            inode_needs_attr(config->inodes, ino)) {
+            batch->inos[batch->n] = ino;
+            batch->hashes[batch->n++] = entry->link.hash;
+        }
+    }
+    usage->last_stat = start->target.ino;
+    usage->n_hits = 0;
+}
+
+static void store_batch(struct name_cache *cache,
+                        const struct batch *batch,
+                        const Gabion__AttrReply *reply)
+{
+    (void)pthread_mutex_lock(&cache->lock);
+    for (size_t i = 0, next = 0; i < batch->n && next < reply->n_also; i++) {
+        const Gabion__Attr *attr = reply->also[next];
+        struct name_entry *entry =
+            HASH_ENTRY(hash_table_find(&cache->entries, batch->hashes[i]),
+                       struct name_entry, link);
+
+        next += attr->ino == batch->inos[i];
+        if (entry != NULL && entry->target.ino == attr->ino) {
+            name_entry_set_attr(cache, entry, attr, batch->stamp);
+        }
+    }
+    name_cache_unlock(cache);
+}
+
+static int fetch_batch(struct name_cache *cache, struct name_query *query)
+{
+    const struct name_entry *entry;
+    Gabion__AttrReply *reply;
+    struct batch batch;
+    int rc = cache->config.flush(cache->config.context, query->target.ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    batch.stamp = inode_table_now(cache->config.inodes);
+    batch.n = 0;
+    (void)pthread_mutex_lock(&cache->lock);
+    entry = name_entry_find(cache, query->parent, query->name);
+    if (entry != NULL && entry->target.ino == query->target.ino) {
+        choose_batch(cache, entry, &batch);
+    }
+    name_cache_unlock(cache);
+    rc = meta_client_get_attrs(cache->config.meta, query->target.ino,
+                               batch.inos, batch.n, &reply);
+    if (rc == 0) {
+        store_batch(cache, &batch, reply);
+        set_attr(query, reply->attr, batch.stamp);
+        gabion__attr_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+int name_fetch_attr(struct name_cache *cache, struct name_query *query)
+{
+    struct plan plan = no_page;
+    struct name_dir *dir;
+    bool is_current;
+
+    if (!S_ISDIR(query->target.type)) {
+        return fetch_batch(cache, query);
+    }
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, query->target.ino);
+    is_current = name_dir_is_current(cache, dir, UINT64_MAX);
+    if (dir != NULL && !is_current && dir->version != 0) {
+        plan = dir->usage.is_used ? plan_update(dir) : no_page;
+    } else if (dir != NULL && !is_current && query->name != NULL) {
+        plan = plan_first(cache, dir);
+    }
+    name_cache_unlock(cache);
+    return is_current && query->name != NULL
+               ? fetch_batch(cache, query)
+               : load(cache, query->target.ino, plan, query);
+}
+
+/* ---------------------------------------------------------------- listings */
+
+/* Returns false when out of memory. */
+static bool copy_entry(Gabion__ReadDirReply *page,
+                       const struct name_entry *entry)
+{
+    Gabion__DirEntry *copy = malloc(sizeof *copy);
+
+    if (copy == NULL) {
+        return false;
+    }
+    gabion__dir_entry__init(copy);
+    page->entry[page->n_entry++] = copy;
+    copy->ino = entry->target.ino;
+    copy->mode = entry->target.type;
+    copy->cookie = entry->cookie;
+    copy->name = (ProtobufCBinaryData){ strlen(entry->name),
+                                        (uint8_t *)strdup(entry->name) };
+    return copy->name.data != NULL;
+}
+
+/* NULL if no entry after the cookie is known, or when out of memory. */
+static Gabion__ReadDirReply *copy_page(struct name_dir *dir, struct plan plan)
+{
+    const struct name_entry *entry = name_dir_seek(dir, plan.after);
+    Gabion__ReadDirReply *page = malloc(sizeof *page);
+    bool is_copied;
+
+    if (page == NULL) {
+        return NULL;
+    }
+    gabion__read_dir_reply__init(page);
+    page->entry = malloc(plan.limit * sizeof(Gabion__DirEntry *));
+    is_copied = page->entry != NULL;
+    while (is_copied && entry != NULL && entry->cookie <= dir->scanned &&
+           page->n_entry < plan.limit) {
+        is_copied = copy_entry(page, entry);
+        entry = TAILQ_NEXT(entry, by_cookie);
+    }
+    page->end = entry == NULL && dir->scanned == NAME_COOKIE_END;
+    page->next_cookie = dir->next_cookie;
+    if (!is_copied || (page->n_entry == 0 && !page->end)) {
+        gabion__read_dir_reply__free_unpacked(page, NULL);
+        return NULL;
+    }
+    return page;
+}
+
+/* The page from the cache, or NULL. `*ret_update` then may make it available.
+ */
+static Gabion__ReadDirReply *find_page(struct name_cache *cache,
+                                       uint64_t ino,
+                                       struct plan plan,
+                                       inode_stamp began,
+                                       struct plan *ret_update)
+{
+    Gabion__ReadDirReply *page = NULL;
+    struct name_dir *dir;
+
+    *ret_update = no_page;
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_use(cache, ino);
+    if (dir != NULL && dir->filter == NULL && plan.after < dir->scanned) {
+        if (dir->n_unlisted == 0 && name_dir_is_current(cache, dir, began)) {
+            page = copy_page(dir, plan);
+        } else if (dir->version != 0 && plan_update(dir).after != 0 &&
+                   (plan.after == 0 || dir->n_unlisted == 0)) {
+            *ret_update = plan_update(dir);
+        }
+    }
+    name_cache_unlock(cache);
+    return page;
+}
+
+int name_fetch_page(struct name_cache *cache,
+                    uint64_t ino,
+                    uint64_t after,
+                    uint32_t limit,
+                    Gabion__ReadDirReply **ret_page,
+                    inode_stamp *ret_stamp)
+{
+    const struct plan plan = { after, limit, true };
+    inode_stamp began = inode_table_now(cache->config.inodes);
+    struct plan update;
+    Gabion__ReadDirReply *page = find_page(cache, ino, plan, began, &update);
+    struct name_dir *dir;
+    int rc = load(cache, ino, update, NULL);
+
+    *ret_stamp = began;
+    if (rc == 0 && update.limit > 0) {
+        *ret_stamp = inode_table_now(cache->config.inodes);
+        page = find_page(cache, ino, plan, began, &update);
+    }
+    if (rc == 0 && page == NULL) {
+        rc = read_dir(cache, ino, plan, &page, ret_stamp);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&cache->lock);
+    dir = name_dir_find(cache, ino);
+    if (dir != NULL) {
+        dir->usage.is_used = true;
+        name_walk_earn(cache, dir, page->n_entry);
+    }
+    name_cache_unlock(cache);
+    *ret_page = page;
+    return 0;
+}

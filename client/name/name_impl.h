@@ -1,0 +1,188 @@
+/* Private to name_*.c. All functions need the cache's lock. */
+#pragma once
+
+#include <pthread.h>
+#include <sys/queue.h>
+
+#include "common/hash_table.h"
+#include "proto/validate.h"
+
+#include "client/name/name_cache.h"
+
+/* The cookie after all entries. */
+#define NAME_COOKIE_END ((uint64_t)INT64_MAX)
+
+#define NAME_GAPS 16u
+
+/* Attributes from a reply, and any bytes that came with them. */
+struct name_attr {
+    inode_stamp stamp; /* of the request */
+    Gabion__Attr attr;
+    size_t size; /* of `bytes` */
+    uint8_t bytes[];
+};
+
+/* An entry is *live* if it has its directory's epoch, and otherwise a hint. */
+struct name_entry {
+    struct hash_link link;             /* by inode_name_hash() */
+    TAILQ_ENTRY(name_entry) by_cookie; /* if it is live and has a cookie */
+    TAILQ_ENTRY(name_entry) by_age;    /* in `pinned` or `unpinned` */
+    struct name_dir *dir;              /* borrowed */
+    struct name_attr *attr;            /* owned, or NULL */
+    struct name_target target;
+    uint64_t cookie;   /* 0: not known */
+    inode_stamp stamp; /* taken before the target was determined */
+    uint64_t epoch;
+    bool is_pinned;
+    bool is_unused; /* it was prefetched, and no lookup has found it yet */
+    char name[];
+};
+
+TAILQ_HEAD(name_list, name_entry);
+
+enum name_cover {
+    NAME_UNCOVERED,
+    NAME_SHARED,
+    NAME_LEASED
+};
+
+/* How programs use a directory, which decides what is prefetched. */
+struct name_usage {
+    int64_t fetched_ms; /* of the first page; clock_mono_ms() */
+    uint64_t position;  /* cookie that the lookups have reached */
+    uint64_t n_misses;  /* lookups at the shard since the last page */
+    uint64_t n_probes; /* under leases, all that a full scan would have saved */
+    uint64_t n_hits;   /* first uses of entries since the last prefetch */
+    uint64_t last_stat; /* the last inode whose attributes were missing */
+    bool is_used;       /* since the last reply */
+    bool is_unpaid;     /* its next use earns credit */
+};
+
+struct name_dir {
+    struct hash_link link;
+    TAILQ_ENTRY(name_dir) by_use; /* if is_queued */
+    bool is_queued;
+    uint64_t ino;
+
+    enum name_cover cover;
+    inode_stamp synced;    /* of the request or lease that made it current */
+    inode_stamp own_stamp; /* it has this client's changes up to then */
+    inode_stamp fence;     /* replies to earlier requests are not stored (N3) */
+    uint64_t version;      /* of the shard's log (N1); 0: none */
+    uint64_t epoch;
+    uint64_t scanned;     /* a cookie (N2) */
+    uint64_t next_cookie; /* as last reported by the shard */
+    uint64_t n_reported;  /* its number of names, as last reported */
+
+    struct name_list listed;   /* ascending by cookie */
+    struct name_entry *finger; /* borrowed: where searches of `listed` start */
+    struct name_list pinned;   /* owned */
+    struct name_list unpinned; /* owned, oldest first */
+    size_t n_listed;
+    size_t n_unlisted; /* live names that exist and have no cookie */
+    size_t size;       /* of `unpinned`, the blobs and this struct */
+    uint8_t *filter;   /* owned, or NULL: a Bloom filter of evicted names */
+    size_t filter_size;
+    struct name_attr *blobs[NAME_BLOBS]; /* owned, or NULL */
+    inode_stamp annotated;               /* when the annotation arrived */
+    struct name_usage usage;
+};
+
+/* A leased directory has no name in [first, end), except for live entries. */
+struct name_gap {
+    inode_stamp lease; /* name_dir.synced */
+    char first[NAME_LENGTH_MAX + 1];
+    char end[NAME_LENGTH_MAX + 1]; /* empty: there is no limit */
+};
+
+struct name_cache {
+    struct name_cache_config config;
+    pthread_mutex_t lock;   /* guards all below */
+    struct hash_table dirs; /* owned */
+    struct hash_table entries;
+    TAILQ_HEAD(name_dirs, name_dir) by_use; /* evictable, oldest first */
+    size_t size;                            /* of those, and of all filters */
+    size_t n_pinned;
+    struct name_gap gaps[NAME_GAPS];
+    size_t n_gaps;     /* ever added */
+    unsigned debt;     /* first pages that were prefetched in vain */
+    size_t budget;     /* entries of subtrees that may be prefetched */
+    int64_t earned_ms; /* when `budget` last rose; clock_mono_ms() */
+};
+
+/* name_table.c */
+
+/* NULL if the directory is not cached. */
+struct name_dir *name_dir_find(const struct name_cache *cache, uint64_t ino);
+
+/* Find or add the directory in order to change it. NULL when out of memory. */
+struct name_dir *name_dir_use(struct name_cache *cache, uint64_t ino);
+
+/* Turn all entries into hints. */
+void name_dir_restart(struct name_cache *cache, struct name_dir *dir);
+void name_dir_drop_filter(struct name_cache *cache, struct name_dir *dir);
+
+/* Whether a name that has no live entry is known not to exist (N2). */
+bool name_dir_lacks(const struct name_dir *dir, const char *name);
+
+/* The first listed entry after the cookie, or NULL. */
+struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after);
+
+struct name_entry *name_entry_find(const struct name_cache *cache,
+                                   uint64_t parent,
+                                   const char *name);
+
+static inline bool name_entry_is_live(const struct name_entry *entry)
+{
+    return entry != NULL && entry->epoch == entry->dir->epoch;
+}
+
+/* Set the target, cookie, stamp and epoch of a name to those of `state`, and
+ * pin it if that is pinned. Cookie 0 keeps that of a live name. Returns NULL if
+ * the name needs no entry, or when out of memory; the directory then stops
+ * claiming that names do not exist. */
+struct name_entry *name_entry_set(struct name_cache *cache,
+                                  struct name_dir *dir,
+                                  const char *name,
+                                  const struct name_entry *state);
+void name_entry_pin(struct name_cache *cache,
+                    struct name_entry *entry,
+                    bool is_pinned);
+
+/* Keep the attributes with the entry, unless it has later ones. */
+void name_entry_set_attr(struct name_cache *cache,
+                         struct name_entry *entry,
+                         const Gabion__Attr *attr,
+                         inode_stamp stamp);
+
+/* Whether the attributes, which may be NULL, are valid under their lease. */
+bool name_attr_is_valid(const struct name_cache *cache,
+                        const struct name_attr *attr);
+
+/* Evict what exceeds the limit, and release the lock. */
+void name_cache_unlock(struct name_cache *cache);
+
+/* name_cache.c */
+
+/* Whether the copy, which may be NULL, is valid for a call that began then. */
+bool name_dir_is_current(const struct name_cache *cache,
+                         const struct name_dir *dir,
+                         inode_stamp began);
+
+/* Store the reply to the request of `stamp`. */
+void name_cache_merge(struct name_cache *cache,
+                      const Gabion__ReadDirRequest *request,
+                      const Gabion__ReadDirReply *reply,
+                      inode_stamp stamp);
+
+/* name_walk.c */
+
+/* Record that a program has used the directory, and `n` entries for the first
+ * time. */
+void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n);
+
+/* Add the subtrees to a request for a first page. */
+void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request);
+
+/* The entry after this one in its directory; after the last, the first. */
+struct name_entry *name_walk_next(const struct name_entry *entry);

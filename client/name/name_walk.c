@@ -1,0 +1,203 @@
+/* Predicting what a program that walks a tree needs next. */
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+
+#include "client/inode/inode_name.h"
+#include "client/name/name_impl.h"
+
+/* Each entry and directory that a program uses pays for this many prefetched
+ * entries. The budget expires when the walk pauses. */
+#define EARNED_PER_ENTRY 4u
+#define EARNED_PER_DIR   16u
+#define BUDGET_MIN       128u
+#define BUDGET_MS        2000
+
+/* The limits of one search. */
+#define STEPS_MAX 4096u
+#define DEPTH_MAX 32u
+
+struct search {
+    struct name_cache *cache; /* borrowed */
+    enum name_near kind;
+    uint32_t shard;
+    bool is_for_listing; /* only directories that are not cached are wanted */
+    size_t n_steps;
+    size_t n;
+    size_t max;
+    uint64_t *inos; /* borrowed */
+};
+
+struct name_entry *name_walk_next(const struct name_entry *entry)
+{
+    const struct name_dir *dir = entry->dir;
+    bool is_listed = name_entry_is_live(entry) && entry->cookie != 0;
+    struct name_entry *next =
+        is_listed ? TAILQ_NEXT(entry, by_cookie) : TAILQ_NEXT(entry, by_age);
+
+    if (next != NULL || is_listed) {
+        return next != NULL ? next : TAILQ_FIRST(&dir->listed);
+    }
+    return TAILQ_FIRST(entry->is_pinned ? &dir->pinned : &dir->unpinned);
+}
+
+static bool is_wanted(const struct search *search,
+                      const struct name_entry *entry)
+{
+    uint64_t ino = entry->target.ino;
+    const struct name_dir *dir;
+
+    if (ino == 0 ||
+        meta_client_shard(search->cache->config.meta, ino) != search->shard) {
+        return false;
+    }
+    if (search->kind == NAME_NEAR_SIBLINGS) {
+        return !S_ISDIR(entry->target.type);
+    }
+    if (search->kind != NAME_NEAR_DIRECTORIES) {
+        return S_ISREG(entry->target.type) && entry->attr != NULL &&
+               entry->attr->attr.size > 0;
+    }
+    dir = search->is_for_listing ? name_dir_find(search->cache, ino) : NULL;
+    return S_ISDIR(entry->target.type) && (dir == NULL || dir->scanned == 0);
+}
+
+/* Returns whether the search continues. */
+static bool visit(struct search *search, const struct name_entry *entry)
+{
+    if (search->n < search->max && is_wanted(search, entry)) {
+        search->inos[search->n++] = entry->target.ino;
+    }
+    return ++search->n_steps < STEPS_MAX && search->n < search->max;
+}
+
+static const struct name_entry *first_below(const struct search *search,
+                                            struct name_target target)
+{
+    const struct name_dir *dir =
+        S_ISDIR(target.type) ? name_dir_find(search->cache, target.ino) : NULL;
+
+    return dir != NULL ? TAILQ_FIRST(&dir->listed) : NULL;
+}
+
+/* Visit everything below a directory, depth first. */
+static void descend(struct search *search, struct name_target top)
+{
+    const struct name_entry *next[DEPTH_MAX] = { first_below(search, top) };
+
+    for (size_t depth = 1; depth > 0;) {
+        const struct name_entry *entry = next[depth - 1];
+
+        if (entry == NULL) {
+            depth--;
+            continue;
+        }
+        if (!visit(search, entry)) {
+            return;
+        }
+        next[depth - 1] = TAILQ_NEXT(entry, by_cookie);
+        if (depth < DEPTH_MAX) {
+            next[depth++] = first_below(search, entry->target);
+        }
+    }
+}
+
+/* The entry under which the inode was last looked up, or NULL. */
+static const struct name_entry *find_start(const struct name_cache *cache,
+                                           uint64_t ino)
+{
+    uint64_t hash = inode_name_get(cache->config.inodes, ino);
+
+    return HASH_ENTRY(hash_table_find(&cache->entries, hash), struct name_entry,
+                      link);
+}
+
+/* Whether a program is changing or reading the directory. */
+static bool is_in_use(const struct name_cache *cache,
+                      const struct name_dir *dir)
+{
+    return dir->cover == NAME_LEASED ||
+           inode_is_open(cache->config.inodes, dir->ino);
+}
+
+/* Visit the siblings of the inode, and for a tree those of its ancestors. The
+ * walk has probably finished the subtrees of earlier siblings. */
+static void search_around(struct search *search, uint64_t ino)
+{
+    bool is_for_leases =
+        search->kind == NAME_NEAR_DIRECTORIES && !search->is_for_listing;
+    bool is_tree = search->kind >= NAME_NEAR_TREE_DATA;
+
+    for (unsigned i = 0; i < (is_tree ? DEPTH_MAX : 1); i++) {
+        const struct name_entry *start = find_start(search->cache, ino);
+        const struct name_entry *entry = start;
+        size_t n_left;
+
+        if (start == NULL ||
+            (is_for_leases && !is_in_use(search->cache, start->dir))) {
+            return;
+        }
+        n_left = start->dir->n_listed + start->dir->n_unlisted;
+        while (n_left-- > 1 && (entry = name_walk_next(entry)) != start) {
+            if (!visit(search, entry)) {
+                return;
+            }
+            if (is_tree && (is_for_leases || entry->cookie > start->cookie)) {
+                descend(search, entry->target);
+            }
+        }
+        ino = start->dir->ino;
+    }
+}
+
+size_t name_cache_near(struct name_cache *cache,
+                       uint64_t ino,
+                       enum name_near kind,
+                       size_t max,
+                       uint64_t *ret_inos)
+{
+    struct search search = { .cache = cache, .kind = kind, .max = max };
+
+    search.inos = ret_inos;
+    search.shard = meta_client_shard(cache->config.meta, ino);
+    (void)pthread_mutex_lock(&cache->lock);
+    descend(&search, (struct name_target){ ino, S_IFDIR });
+    search_around(&search, ino);
+    name_cache_unlock(cache);
+    return search.n;
+}
+
+static size_t get_budget(const struct name_cache *cache)
+{
+    return clock_mono_ms() - cache->earned_ms < BUDGET_MS ? cache->budget : 0;
+}
+
+void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n)
+{
+    size_t budget = get_budget(cache) + n * EARNED_PER_ENTRY;
+
+    if (dir->usage.is_unpaid) {
+        dir->usage.is_unpaid = false;
+        cache->debt -= MIN(cache->debt, 2);
+        budget += EARNED_PER_DIR;
+    }
+    cache->budget = MIN(budget, SUBTREE_ENTRIES_MAX);
+    cache->earned_ms = clock_mono_ms();
+}
+
+void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request)
+{
+    struct search search = { .cache = cache,
+                             .kind = NAME_NEAR_DIRECTORIES,
+                             .is_for_listing = true,
+                             .max = DIRS_ALSO_MAX,
+                             .inos = request->also };
+
+    if (get_budget(cache) >= BUDGET_MIN) {
+        search.shard = meta_client_shard(cache->config.meta, request->ino);
+        search_around(&search, request->ino);
+        request->n_also = search.n;
+        request->subtree_limit = (uint32_t)cache->budget;
+    }
+}

@@ -1,0 +1,522 @@
+/* The cache of names against a shard's database. The test plays the leases. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include <check.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/query/meta_read_names.h"
+#include "tests/lib/meta_fixture.h"
+#include "tests/run_suite.h"
+
+#include "client/inode/inode_name.h"
+#include "client/name/name_impl.h"
+
+#define ROOT 1u
+
+static struct meta_fixture shard;
+static struct inode_table *inodes;
+static struct name_cache *cache;
+static uint64_t dir;
+static bool is_old_node;
+static unsigned n_rpcs;
+static size_t n_fetched;           /* entries */
+static void (*before_reply)(void); /* called once; may be NULL */
+
+/* --------------------------------------------------------------- the shard */
+
+__typeof__(meta_client_read_dir) __wrap_meta_client_read_dir;
+__typeof__(meta_client_find_name) __wrap_meta_client_find_name;
+__typeof__(meta_client_peek_name) __wrap_meta_client_peek_name;
+__typeof__(meta_client_get_attrs) __wrap_meta_client_get_attrs;
+__typeof__(meta_client_shard) __wrap_meta_client_shard;
+__typeof__(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
+
+static void count_rpc(void)
+{
+    void (*hook)(void) = before_reply;
+
+    n_rpcs++;
+    before_reply = NULL;
+    if (hook != NULL) {
+        hook();
+    }
+}
+
+static void grant(Gabion__ReadDirReply *page)
+{
+    page->is_shared = true;
+    n_fetched += page->n_entry + page->n_changed;
+    for (size_t i = 0; i < page->n_entry; i++) {
+        if (page->entry[i]->attr != NULL) {
+            page->entry[i]->attr->is_shared = true;
+        }
+    }
+}
+
+int __wrap_meta_client_read_dir(struct meta_client *client,
+                                const Gabion__ReadDirRequest *query,
+                                Gabion__ReadDirReply **ret_reply)
+{
+    (void)client;
+    ck_assert_int_eq((is_old_node ? meta_read_dir : meta_read_names)(
+                         shard.reader, query, ret_reply),
+                     0);
+    ck_assert_int_eq((*ret_reply)->error, 0);
+    grant(*ret_reply);
+    for (size_t i = 0; i < (*ret_reply)->n_subtree; i++) {
+        grant((*ret_reply)->subtree[i]);
+    }
+    count_rpc();
+    return 0;
+}
+
+/* Zeros if the name does not exist. */
+static Gabion__Attr read_name(uint64_t parent, const char *name)
+{
+    const Gabion__LookupRequest request = { .parent = parent,
+                                            .name = meta_fixture_bytes(name) };
+    Gabion__Attr attr = { .ino = 0 };
+    Gabion__AttrReply *reply;
+
+    ck_assert_int_eq(meta_read_lookup(shard.reader, &request, &reply), 0);
+    attr = reply->attr != NULL ? *reply->attr : attr;
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return attr;
+}
+
+int __wrap_meta_client_find_name(struct meta_client *client,
+                                 uint64_t parent,
+                                 const char *name,
+                                 Gabion__Attr *ret_attr,
+                                 bool *ret_shared)
+{
+    (void)client;
+    *ret_attr = read_name(parent, name);
+    *ret_shared = ret_attr->ino != 0;
+    count_rpc();
+    return ret_attr->ino != 0 ? 0 : -ENOENT;
+}
+
+int __wrap_meta_client_peek_name(struct meta_client *client,
+                                 uint64_t parent,
+                                 const char *name,
+                                 Gabion__Attr *ret_attr,
+                                 char ret_next[NAME_LENGTH_MAX + 1])
+{
+    bool is_shared;
+
+    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
+    return __wrap_meta_client_find_name(client, parent, name, ret_attr,
+                                        &is_shared);
+}
+
+int __wrap_meta_client_get_attrs(struct meta_client *client,
+                                 uint64_t ino,
+                                 uint64_t *also,
+                                 size_t n,
+                                 Gabion__AttrReply **ret_reply)
+{
+    Gabion__GetAttrRequest request = { .ino = ino, .n_also = n };
+
+    (void)client;
+    request.also = also;
+    ck_assert_int_eq(meta_read_attr(shard.reader, &request, ret_reply), 0);
+    for (size_t i = 0; i < (*ret_reply)->n_also; i++) {
+        (*ret_reply)->also[i]->is_shared = true;
+    }
+    count_rpc();
+    return 0;
+}
+
+uint32_t __wrap_meta_client_shard(const struct meta_client *client,
+                                  uint64_t ino)
+{
+    (void)client;
+    (void)ino;
+    return 0;
+}
+
+bool __wrap_meta_client_attr_is_partial(const struct meta_client *client,
+                                        uint64_t parent,
+                                        const Gabion__Attr *attr)
+{
+    (void)client;
+    (void)parent;
+    return attr->data_version == 0;
+}
+
+/* ----------------------------------------------------------------- fixture */
+
+static int flush(void *context, uint64_t ino)
+{
+    (void)context;
+    (void)ino;
+    return 0;
+}
+
+static void set_up(void)
+{
+    struct name_cache_config config = { .flush = flush };
+
+    meta_fixture_open(&shard);
+    dir = meta_fixture_directory(&shard, ROOT, "d");
+    ck_assert_int_eq(inode_table_new(1000, 4, &inodes), 0);
+    inode_table_renew(inodes, 0, INT64_MAX);
+    inode_table_extend_ownership(inodes, INT64_MAX);
+    config.inodes = inodes;
+    ck_assert_int_eq(name_cache_new(&config, &cache), 0);
+    is_old_node = false;
+    n_fetched = n_rpcs = 0;
+}
+
+static void tear_down(void)
+{
+    name_cache_free(cache);
+    inode_table_free(inodes);
+    meta_fixture_close(&shard);
+}
+
+/* Valid until the next call. */
+static const char *name_of(unsigned number)
+{
+    static char name[16];
+
+    (void)snprintf(name, sizeof name, "%u", number);
+    return name;
+}
+
+static void fill(uint64_t parent, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        (void)meta_fixture_file(&shard, parent, name_of(i));
+    }
+}
+
+/* stat(2), which must agree with the shard. Returns the inode, or 0. */
+static uint64_t check_name(uint64_t parent, const char *name)
+{
+    struct name_query query = { .parent = parent,
+                                .name = name,
+                                .began = inode_table_now(inodes) };
+    uint64_t ino = read_name(parent, name).ino;
+    struct inode *inode;
+
+    ck_assert_int_eq(name_fetch(cache, &query), ino != 0 ? 0 : -ENOENT);
+    if (ino != 0) {
+        ck_assert_uint_eq(query.target.ino, ino);
+        ck_assert(query.attr_stamp != 0 || name_fetch_attr(cache, &query) == 0);
+        ck_assert_int_eq(inode_get(inodes, ino, &inode), 0);
+        inode_name_set(inode, parent, name);
+    }
+    return ino;
+}
+
+/* A whole listing, which must agree with the shard. */
+static void check_listing(uint64_t parent)
+{
+    uint64_t after = 0;
+    uint64_t n = 0;
+
+    for (bool is_end = false; !is_end;) {
+        Gabion__ReadDirReply *page;
+        inode_stamp stamp;
+
+        ck_assert_int_eq(name_fetch_page(cache, parent, after, NAME_PAGE_FIRST,
+                                         &page, &stamp),
+                         0);
+        for (size_t i = 0; i < page->n_entry; i++, n++) {
+            const Gabion__DirEntry *entry = page->entry[i];
+            char name[16];
+
+            (void)snprintf(name, sizeof name, "%.*s", (int)entry->name.len,
+                           entry->name.data);
+            ck_assert(entry->cookie > after &&
+                      entry->ino == read_name(parent, name).ino);
+            after = entry->cookie;
+        }
+        is_end = page->end;
+        gabion__read_dir_reply__free_unpacked(page, NULL);
+    }
+    ck_assert_uint_eq(n, meta_fixture_attr(&shard, parent).size);
+}
+
+/* Create the name at the shard, or remove it if it exists. */
+static struct name_target toggle(const char *name)
+{
+    return meta_fixture_unlink(&shard, dir, name, false) == 0
+               ? NAME_REMOVED
+               : (struct name_target){ meta_fixture_file(&shard, dir, name),
+                                       S_IFREG };
+}
+
+static void toggle_elsewhere(const char *name)
+{
+    (void)toggle(name);
+    inode_recall(inodes, dir);
+}
+
+static void toggle_here(const char *name, bool is_leased)
+{
+    struct inode_change change;
+    struct name_target target;
+
+    inode_change_begin(inodes, dir, &change);
+    target = toggle(name);
+    inode_change_end(&change, NULL);
+    name_cache_note(cache, dir, name, target, &change, true);
+    ck_assert(!is_leased || name_cache_put(cache, dir, name, target) == 0);
+}
+
+static void take_lease(void)
+{
+    inode_stamp granted = inode_table_now(inodes);
+
+    ck_assert_int_eq(name_fetch_leased(cache, dir), 0);
+    ck_assert_int_eq(name_cache_lease(cache, dir,
+                                      meta_fixture_attr(&shard, dir).size,
+                                      granted),
+                     0);
+}
+
+/* ------------------------------------------------------------------- tests */
+
+START_TEST(a_recall_costs_only_the_changed_names)
+{
+    fill(dir, 600);
+    check_listing(dir);
+    n_fetched = n_rpcs = 0;
+    ck_assert_int_eq(meta_fixture_rename(&shard, dir, "1", dir, "2", 0), 0);
+    toggle_elsewhere("new");
+    for (unsigned i = 3; i < 700; i++) {
+        (void)check_name(dir, name_of(i));
+    }
+    check_listing(dir);
+    ck_assert_uint_eq(n_rpcs, 1);
+    ck_assert_uint_eq(n_fetched, 3);
+}
+END_TEST
+
+static void count_unpinned(void *context, uint64_t ino)
+{
+    *(unsigned *)context += ino != 0;
+}
+
+START_TEST(a_turn_costs_only_the_changed_names)
+{
+    unsigned n_unpinned = 0;
+
+    fill(dir, 600);
+    take_lease();
+    toggle_here("mine", true);
+    name_cache_release(cache, dir, count_unpinned, &n_unpinned);
+    ck_assert_uint_eq(n_unpinned, 1);
+    toggle_elsewhere("7");
+    n_fetched = n_rpcs = 0;
+    take_lease();
+    ck_assert_uint_eq(check_name(dir, "7"), 0);
+    check_listing(dir);
+    ck_assert_uint_eq(n_rpcs, 1);
+    ck_assert_uint_eq(n_fetched, 2);
+    for (unsigned i = 0; i < 600; i++) {
+        (void)check_name(dir, name_of(i));
+    }
+    ck_assert_msg(n_rpcs <= 3, "attributes come in batches");
+}
+END_TEST
+
+START_TEST(own_changes_keep_the_copy_current)
+{
+    check_listing(dir);
+    for (unsigned i = 0; i < 10; i++) {
+        ck_assert_uint_eq(check_name(dir, name_of(i)), 0);
+        toggle_here(name_of(i), false);
+    }
+    ck_assert_uint_eq(n_rpcs, 1);
+}
+END_TEST
+
+/* The log overflows after the change (0) or before it (1), or is lost (2). */
+START_TEST(a_log_reports_all_changes_or_none)
+{
+    const ProtobufCBinaryData other = meta_fixture_bytes("other");
+
+    fill(dir, 100);
+    check_listing(dir);
+    if (_i != 1) {
+        toggle_elsewhere("5");
+    }
+    for (unsigned i = 0; _i < 2 && i < NAME_LOG_RECORDS; i++) {
+        name_log_add(&shard.db->names, ROOT, &other);
+    }
+    if (_i == 2) {
+        meta_fixture_reopen(&shard);
+    }
+    toggle_elsewhere("6");
+    n_fetched = 0;
+    check_listing(dir);
+    ck_assert_uint_eq(n_fetched, _i == 1 ? 1 : 98);
+}
+END_TEST
+
+static void remove_here(void)
+{
+    toggle_here("0", false);
+}
+
+static void remove_and_list(void)
+{
+    toggle_elsewhere("0");
+    check_listing(dir);
+}
+
+/* The late reply is a page, or from 2 on that of a Lookup. */
+START_TEST(a_late_reply_brings_no_name_back)
+{
+    struct name_query query = { .parent = dir,
+                                .name = "0",
+                                .began = inode_table_now(inodes) };
+    int rc;
+
+    fill(dir, 1);
+    name_dir_use(cache, dir)->n_reported = _i < 2 ? 0 : 1000000;
+    before_reply = _i % 2 == 0 ? remove_here : remove_and_list;
+    rc = name_fetch(cache, &query);
+    ck_assert(rc == 0 || rc == -ENOENT);
+    ck_assert_uint_eq(name_cache_hint(cache, dir, "0"), 0);
+    ck_assert_uint_eq(check_name(dir, "0"), 0);
+}
+END_TEST
+
+START_TEST(a_refused_change_leaves_no_name)
+{
+    fill(dir, 100);
+    take_lease();
+    ck_assert_int_eq(
+        name_cache_put(cache, dir, "lost", (struct name_target){ 9, S_IFREG }),
+        0);
+    name_cache_release(cache, dir, NULL, NULL);
+    name_cache_discard(cache, _i == 0 ? dir : NAME_CACHE_ALL);
+    ck_assert_uint_eq(check_name(dir, "lost"), 0);
+}
+END_TEST
+
+/* The attributes of about 5,000 names fit. */
+START_TEST(a_directory_larger_than_the_cache_needs_few_rpcs)
+{
+    const unsigned n = 14000;
+
+    fill(dir, n);
+    take_lease();
+    for (unsigned i = 0; i < 1000; i++) {
+        ck_assert_uint_eq(check_name(dir, name_of(n + i)), 0);
+    }
+    ck_assert_uint_le(n_rpcs, 15);
+    ck_assert_ptr_nonnull(name_dir_find(cache, dir)->filter);
+    for (unsigned i = 0; i < n; i++) {
+        ck_assert_uint_ne(check_name(dir, name_of(i)), 0);
+    }
+    ck_assert_uint_le(n_rpcs, n / 20);
+    ck_assert_uint_le(cache->size, cache->config.size_max);
+}
+END_TEST
+
+START_TEST(a_walk_fetches_many_directories_at_once)
+{
+    for (unsigned i = 0; i < 10; i++) {
+        uint64_t middle = meta_fixture_directory(&shard, dir, name_of(i));
+
+        for (unsigned j = 0; j < 10; j++) {
+            fill(meta_fixture_directory(&shard, middle, name_of(j)), 5);
+        }
+    }
+    check_listing(dir);
+    ck_assert_msg(n_fetched == 10, "one listing is no walk");
+    for (unsigned i = 0; i < 10; i++) {
+        uint64_t middle = check_name(dir, name_of(i));
+
+        check_listing(middle);
+        for (unsigned j = 0; j < 10; j++) {
+            check_listing(check_name(middle, name_of(j)));
+        }
+    }
+    ck_assert_uint_le(n_rpcs, 12);
+    ck_assert_uint_eq(n_fetched, 610);
+}
+END_TEST
+
+START_TEST(a_subtree_omits_a_leased_directory_without_a_recall)
+{
+    Gabion__TakeLease take = GABION__TAKE_LEASE__INIT;
+    const Gabion__ReadDirRequest request = { .ino = dir,
+                                             .limit = 9,
+                                             .plus = true,
+                                             .subtree_limit = 99,
+                                             .also = &take.ino,
+                                             .n_also = 1 };
+    uint64_t unleased = meta_fixture_directory(&shard, dir, "a");
+    Gabion__ReadDirReply *reply;
+
+    take.ino = meta_fixture_directory(&shard, dir, "b");
+    ck_assert_int_eq(
+        meta_fixture_run(&shard, GABION__OP__BODY_TAKE_LEASE, &take)->error, 0);
+    ck_assert_int_eq(meta_read_names(shard.reader, &request, &reply), 0);
+    ck_assert_uint_eq(reply->n_subtree, 1);
+    ck_assert_uint_eq(reply->subtree[0]->attr->ino, unleased);
+    ck_assert_uint_eq(meta_reader_take_conflict(shard.reader).ino, 0);
+    gabion__read_dir_reply__free_unpacked(reply, NULL);
+}
+END_TEST
+
+/* With and without a log of changes, and with and without eviction. */
+START_TEST(random_steps_agree_with_the_shard)
+{
+    bool is_leased = false;
+
+    is_old_node = _i % 2 == 1;
+    cache->config.size_max = _i < 2 ? SIZE_MAX : 8192;
+    fill(dir, 100);
+    for (uint64_t i = 0; i < 3000; i++) {
+        uint64_t step = hash_u64(i) % 32;
+        const char *name = name_of((unsigned)(hash_u64(~i) % 140));
+
+        if (step == 0 && is_leased) {
+            name_cache_release(cache, dir, NULL, NULL);
+        } else if (step == 0) {
+            take_lease();
+        } else if (step == 1) {
+            check_listing(dir);
+        } else if (step < 6 && !is_leased) {
+            toggle_elsewhere(name);
+        } else if (step < 10) {
+            toggle_here(name, is_leased);
+        } else {
+            (void)check_name(step == 10 ? ROOT : dir, name);
+        }
+        is_leased ^= step == 0;
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("name_cache");
+    TCase *tcase = tcase_create("name_cache");
+
+    tcase_set_timeout(tcase, 200);
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, a_recall_costs_only_the_changed_names);
+    tcase_add_test(tcase, a_turn_costs_only_the_changed_names);
+    tcase_add_test(tcase, own_changes_keep_the_copy_current);
+    tcase_add_loop_test(tcase, a_log_reports_all_changes_or_none, 0, 3);
+    tcase_add_loop_test(tcase, a_late_reply_brings_no_name_back, 0, 4);
+    tcase_add_loop_test(tcase, a_refused_change_leaves_no_name, 0, 2);
+    tcase_add_test(tcase, a_directory_larger_than_the_cache_needs_few_rpcs);
+    tcase_add_test(tcase, a_walk_fetches_many_directories_at_once);
+    tcase_add_test(tcase, a_subtree_omits_a_leased_directory_without_a_recall);
+    tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 4);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
