@@ -1,9 +1,12 @@
 #!/bin/bash
-# Streaming over a link with 0, 1 and 10 ms of round-trip delay. Six nodes run in one new
-# network namespace and the mount in another, with delay_link.py between them. Prints each
-# round, then the median rates and their ratios to the link without delay. Needs root.
+# Streaming, and work on a tree from a cold mount, over a link with 0, 1 and 10 ms of
+# round-trip delay. Six nodes run in one new network namespace and the mount in another, with
+# delay_link.py between them. Prints each round, then the medians and their ratios to the link
+# without delay. Needs root.
 #
 #   network.sh BUILD-FOLDER [ROUNDS]
+#   ROWS='stream find tar git rsync rm'   what to measure
+#   TREE=REPOSITORY   its shallow clone is the tree; by default this one
 #   MIB=512           size of the file
 #   DELAYS='0 1 10'   round-trip times in milliseconds; the first is the base of the ratios
 #   TLS=1             with identities
@@ -15,6 +18,7 @@ ip link set lo up
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 mib=${MIB:-512}
+rows=${ROWS:-stream find tar git rsync rm}
 metrics_port=9000
 
 remote() {
@@ -63,27 +67,78 @@ rate() {
     awk -v mib="$mib" -v begin="$begin" -v end="$EPOCHREALTIME" 'BEGIN { printf "%.0f", mib * 1.048576 / (end - begin) }'
 }
 
-# window read|write: the stripes that the mount may have in flight
-window() {
+metrics() {
     remote python3 -c 'import sys, urllib.request
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-print(opener.open(sys.argv[1]).read().decode())' "http://127.0.0.2:$metrics_port/metrics" |
-        awk -v name="gabion_mount_$1_window" '$1 == name { size = $2 } END { print size == "" ? "-" : size }'
+print(opener.open(sys.argv[1]).read().decode())' "http://127.0.0.2:$metrics_port/metrics"
+}
+
+# window read|write: the stripes that the mount may have in flight
+window() {
+    metrics | awk -v name="gabion_mount_$1_window" '$1 == name { size = $2 } END { print size == "" ? "-" : size }'
+}
+
+# The RPCs since the mount, by method.
+rpcs() {
+    metrics | sed -n 's/^gabion_rpc_sent_seconds_count{method="\(.*\)"} \([1-9]\)/\1=\2/p' | sort | paste -sd' '
+}
+
+# measure_stream MILLISECONDS
+measure_stream() {
+    local figure
+    mount_remote
+    figure=$(rate if=/dev/zero of="$mnt/file" conv=fsync)
+    note write "$1" "$figure" MB/s "window=$(window write)"
+    cluster umount "$mnt"
+    mount_remote
+    figure=$(rate if="$mnt/file" of=/dev/null)
+    note read "$1" "$figure" MB/s "window=$(window read)"
+    rm "$mnt/file"
+    cluster umount "$mnt"
+}
+
+# Copy the tree into the cluster, without the link, and update git's index.
+put_tree() {
+    [ -d "$work/tree" ] || git clone -q --depth 1 "file://${TREE:-$top}" "$work/tree"
+    cluster mount "$mnt" >/dev/null
+    rm -rf "$mnt/tree"
+    cp -a "$work/tree" "$mnt/tree"
+    git -C "$mnt/tree" status >/dev/null
+    cluster umount "$mnt"
+}
+
+# measure_tree MILLISECONDS ROW
+measure_tree() {
+    local begin seconds
+    [ -n "${has_tree:-}" ] || put_tree
+    has_tree=1
+    mount_remote
+    begin=$EPOCHREALTIME
+    case $2 in
+    find) find "$mnt/tree" -ls ;;
+    tar) tar -C "$mnt" -c tree | wc -c ;;
+    git) git -C "$mnt/tree" status ;;
+    rsync) has_tree= && rsync -aI "$work/tree/" "$mnt/tree/" ;;
+    rm) has_tree= && rm -rf "$mnt/tree" ;;
+    *) fail "unknown row: $2" ;;
+    esac >/dev/null
+    sync "$mnt"
+    seconds=$(awk -v begin="$begin" -v end="$EPOCHREALTIME" 'BEGIN { printf "%.2f", end - begin }')
+    note "$2" "$1" "$seconds" s "$(rpcs)"
+    cluster umount "$mnt"
 }
 
 # measure MILLISECONDS
 measure() {
-    local write read write_window
+    local row
     link_up "$1"
-    mount_remote
-    write=$(rate if=/dev/zero of="$mnt/file" conv=fsync)
-    write_window=$(window write)
-    cluster umount "$mnt"
-    mount_remote
-    read=$(rate if="$mnt/file" of=/dev/null)
-    note "$1" "$write" "$read" "$write_window" "$(window read)"
-    rm "$mnt/file"
-    cluster umount "$mnt"
+    for row in $rows; do
+        if [ "$row" = stream ]; then
+            measure_stream "$1"
+        else
+            measure_tree "$1" "$row"
+        fi
+    done
     link_down
 }
 
@@ -92,14 +147,14 @@ summarize() {
 import statistics
 import sys
 
-rounds = {}
+rows = {}
 for line in open(sys.argv[1]):
-    delay, write, read = line.split()[:3]
-    rounds.setdefault(delay, []).append((float(write), float(read)))
-medians = {delay: [statistics.median(column) for column in zip(*rows)] for delay, rows in rounds.items()}
-base_write, base_read = next(iter(medians.values()))
-for delay, (write, read) in medians.items():
-    print(f"{delay:>3} ms: write {write:.0f} MB/s ({write / base_write:.2f}), read {read:.0f} MB/s ({read / base_read:.2f})")
+    row, delay, figure, unit = line.split()[:4]
+    rows.setdefault((row, unit), {}).setdefault(delay, []).append(float(figure))
+for (row, unit), rounds in rows.items():
+    medians = {delay: statistics.median(figures) for delay, figures in rounds.items()}
+    base = next(iter(medians.values()))
+    print(f"{row:>5}:", ", ".join(f"{delay} ms {value:g} {unit} ({value / base:.2f})" for delay, value in medians.items()))
 END
 }
 
@@ -115,7 +170,7 @@ remote ip address add 127.0.0.2/32 dev lo
 cluster up --set-node metrics=no ${TLS:+--tls} >/dev/null
 [ -z "${TLS:-}" ] || be_admin
 wait_healthy "at the start" # elections are not what is measured
-echo "ms, write MB/s, read MB/s, write window, read window"
+echo "row, delay in ms, result, details"
 for ((round = 0; round < ${2:-3}; round++)); do
     for delay in ${DELAYS:-0 1 10}; do
         measure "$delay"
