@@ -13,7 +13,7 @@ mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
-    storaged/meta/{names,history,db,copy,slots,catalog,apply,query,check,shard,session,txn,heal,jobs,planner,snapshot,service}
+    storaged/meta/{history,db,copy,slots,catalog,apply,query,names,check,shard,session,txn,heal,jobs,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)
 

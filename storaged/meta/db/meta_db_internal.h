@@ -90,7 +90,7 @@
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/history/history.h"
-#include "storaged/meta/names/name_log.h"
+#include "storaged/meta/history/name_log.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)

@@ -4,4 +4,5 @@ storaged_sources += files(
   'history_prune.c',
   'history_report.c',
   'history_tables.c',
+  'name_log.c',
 )

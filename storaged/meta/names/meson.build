@@ -1,1 +1,1 @@
-storaged_sources += files('name_log.c')
+storaged_sources += files('meta_read_names.c')

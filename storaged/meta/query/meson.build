@@ -7,7 +7,6 @@ storaged_sources += files(
   'meta_read_inline.c',
   'meta_read_map.c',
   'meta_read_mounts.c',
-  'meta_read_names.c',
   'meta_read_hold.c',
   'meta_read_repair.c',
   'meta_read_retention.c',

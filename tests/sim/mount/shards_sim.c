@@ -13,7 +13,7 @@
 #include "proto/ino.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/check/meta_check.h"
-#include "storaged/meta/query/meta_read_names.h"
+#include "storaged/meta/names/meta_read_names.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/shard/meta_reply.h"

@@ -1,4 +1,4 @@
-#include "storaged/meta/names/name_log.h"
+#include "storaged/meta/history/name_log.h"
 
 #include <assert.h>
 #include <errno.h>

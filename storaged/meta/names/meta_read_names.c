@@ -1,7 +1,7 @@
 /* The parts of a reply are read in separate transactions. If a directory
  * changes between them, the reply grants no lease on it, and the change comes
  * after the reported version. */
-#include "storaged/meta/query/meta_read_names.h"
+#include "storaged/meta/names/meta_read_names.h"
 
 #include <errno.h>
 #include <stdlib.h>
