@@ -1,5 +1,4 @@
 storaged_sources += files(
-  'txn_batch.c',
   'txn_mover.c',
   'txn_op.c',
   'txn_coordinator.c',

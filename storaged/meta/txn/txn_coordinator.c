@@ -1,7 +1,8 @@
-/* The coordinator's public functions, and its periodic scan of the database for
- * unfinished transactions. */
+/* The coordinator's public functions, its calls to shards, and its periodic
+ * scan of the database for unfinished transactions. */
 #include "storaged/meta/txn/txn_coordinator.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -9,6 +10,87 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
+
+/* ------------------------------------------------------------------- calls */
+
+void txn_call(struct txn_coordinator *c,
+              uint64_t *tag,
+              uint32_t shard,
+              Gabion__TxnRequest *request)
+{
+    *tag = ++c->last_tag;
+    request->shard = shard;
+    c->host->call(c->context, *tag, shard, request);
+}
+
+void txn_call_ops(struct txn_coordinator *c,
+                  uint64_t *tag,
+                  uint32_t shard,
+                  Gabion__Op **ops,
+                  size_t n)
+{
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
+
+    assert(n > 0);
+    request.body_case = GABION__TXN_REQUEST__BODY_OP;
+    request.op = ops[0];
+    request.n_more = n - 1;
+    request.more = ops + 1;
+    txn_call(c, tag, shard, &request);
+}
+
+void txn_call_peek(struct txn_coordinator *c,
+                   uint64_t *tag,
+                   Gabion__TxnPeek *peek)
+{
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
+
+    request.body_case = GABION__TXN_REQUEST__BODY_PEEK;
+    request.peek = peek;
+    txn_call(c, tag, c->map.shard_of(c->map.context, peek->ino), &request);
+}
+
+void txn_call_status(struct txn_coordinator *c,
+                     uint64_t *tag,
+                     uint32_t shard,
+                     uint64_t number)
+{
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
+    Gabion__TxnStatus status = GABION__TXN_STATUS__INIT;
+
+    status.number = number;
+    request.body_case = GABION__TXN_REQUEST__BODY_STATUS;
+    request.status = &status;
+    txn_call(c, tag, shard, &request);
+}
+
+Gabion__Op txn_own_op(Gabion__Op__BodyCase which, void *body)
+{
+    Gabion__Op op = GABION__OP__INIT;
+
+    op.body_case = which;
+    op.create = body; /* the members of the union are all pointers */
+    return op;
+}
+
+void txn_call_own(struct txn_coordinator *c,
+                  uint64_t *tag,
+                  uint32_t shard,
+                  Gabion__Op__BodyCase which,
+                  void *body)
+{
+    Gabion__Op op = txn_own_op(which, body);
+
+    txn_call_ops(c, tag, shard, (Gabion__Op *[]){ &op }, 1);
+}
+
+int txn_reply_error(int rc, const Gabion__TxnReply *reply)
+{
+    if (rc != 0 || reply->error != 0 || reply->result == NULL) {
+        return TXN_UNKNOWN;
+    }
+    return reply->result->error;
+}
 
 /* ----------------------------------------------------------- database scan */
 
@@ -20,7 +102,7 @@ static bool is_known(const struct txn_coordinator *c,
     /* Its Begin may just not have been answered yet. */
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         if (txn->number == record->number ||
-            (is_spare && txn->state == TXN_BATCH_COMMIT &&
+            (is_spare && txn->state == TXN_COMMIT &&
              txn->number < record->number)) {
             return true;
         }
@@ -305,7 +387,7 @@ static void dispatch(struct txn_coordinator *c,
             txn_reply(c, txn, now_ms, rc, reply);
             return;
         }
-        for (size_t i = 0; i < txn->n_parts; i++) {
+        for (size_t i = 0; i < txn->n_started; i++) {
             if (txn->part_tags[i] == tag) {
                 txn_part_reply(c, txn, i, now_ms, rc, reply);
                 return;

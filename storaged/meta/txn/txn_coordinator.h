@@ -5,12 +5,9 @@
  *      ▲                                     │
  *      └───────────── WAIT ◄─────────────────┘ EINPROGRESS, EAGAIN, no reply
  *
- *     transaction: PREPARE (one part after another, in between WALK) ─► COMMIT
- *                  ─► FINISH ─► FORGET; or ABORT ─► FINISH ─► FORGET
- *
- * From feature level 2, most ops skip BEGIN and run as a *batch* (txn_batch.c),
- * whose parts are prepared in parallel. Ops with Op.cross_shard skip PEEK too,
- * and those of one request share one batch.
+ * txn_run.c describes the transaction. From feature level 2, most ops skip
+ * BEGIN. Ops with Op.cross_shard skip PEEK too, and those of one request share
+ * one transaction.
  *
  * The coordinator has no threads, network or clock. Events enter through the
  * functions below, each with the current time, and actions leave through struct

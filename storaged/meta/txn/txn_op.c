@@ -22,7 +22,7 @@
 static void try_locally(struct txn_coordinator *c, struct txn_op *client_op)
 {
     client_op->state = TXN_OP_TRY;
-    txn_call_op(c, &client_op->tag, c->shard, client_op->op);
+    txn_call_ops(c, &client_op->tag, c->shard, &client_op->op, 1);
 }
 
 /* Submit Begin, with part 0 or with the error that planning found. */
@@ -53,7 +53,7 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     begin.body_case = GABION__OP__BODY_TXN_BEGIN;
     begin.txn_begin = &body;
     client_op->state = TXN_OP_BEGIN;
-    txn_call_op(c, &client_op->tag, c->shard, &begin);
+    txn_call_ops(c, &client_op->tag, c->shard, (Gabion__Op *[]){ &begin }, 1);
 }
 
 /* Hints may be out of date. Steps check what they expect, but an error without
@@ -91,7 +91,7 @@ static void run_plan(struct txn_coordinator *c,
     if (!client_op->is_careful &&
         client_op->feature_level >= FEATURE_LEVEL_WHOLE_FILES &&
         txn_steps_can_follow(&client_op->plan)) {
-        txn_batch_run(c, client_op, now_ms);
+        txn_run(c, client_op, now_ms, NULL);
     } else {
         client_op->is_careful = true; /* if there is another attempt */
         begin(c, client_op);
@@ -128,7 +128,7 @@ void txn_op_attempt(struct txn_coordinator *c,
 {
     client_op->due_ms = now_ms + TXN_RESEND_MS;
     if (client_op->is_stated) {
-        txn_batch_run(c, client_op, now_ms);
+        txn_run(c, client_op, now_ms, NULL);
     } else if (client_op->is_remote) {
         memset(&client_op->peeks, 0, sizeof client_op->peeks);
         plan_op(c, client_op, now_ms);
@@ -175,6 +175,34 @@ void txn_op_complete(struct txn_coordinator *c,
 
 /* ------------------------------------------------------------------ replies */
 
+bool txn_is_transient(int error)
+{
+    return error == EINPROGRESS || error == EAGAIN || error == EREMOTE;
+}
+
+void txn_op_answer(struct txn_coordinator *c,
+                   struct txn_op *client_op,
+                   Gabion__OpResult *const *results,
+                   size_t n_results,
+                   int64_t now_ms)
+{
+    size_t n = 0;
+
+    while (n < n_results && !txn_is_transient(results[n]->error)) {
+        n++;
+    }
+    if (n > 0) {
+        txn_op_complete(c, client_op, 0, results, n);
+        return;
+    }
+    if (n_results > 0 && results[0]->error == EREMOTE) {
+        client_op->is_stated = false; /* its first op needs a plan */
+        client_op->is_remote = true;
+    }
+    client_op->is_leased = n_results > 0 && results[0]->leased != 0;
+    txn_op_back_off(c, client_op, now_ms);
+}
+
 static void tried(struct txn_coordinator *c,
                   struct txn_op *client_op,
                   int64_t now_ms,
@@ -220,22 +248,6 @@ static void peeked(struct txn_coordinator *c,
     plan_op(c, client_op, now_ms);
 }
 
-static void begun(struct txn_coordinator *c,
-                  struct txn_op *client_op,
-                  int64_t now_ms,
-                  Gabion__OpResult *result)
-{
-    if (result->txn != 0) {
-        txn_run(c, client_op, now_ms, result);
-    } else if (result->error == EINPROGRESS || result->error == EAGAIN ||
-               result->error == EREMOTE) {
-        txn_op_back_off(c, client_op, now_ms);
-    } else {
-        /* refused, or done before */
-        txn_op_complete(c, client_op, 0, &result, 1);
-    }
-}
-
 void txn_op_reply(struct txn_coordinator *c,
                   struct txn_op *client_op,
                   int64_t now_ms,
@@ -249,14 +261,16 @@ void txn_op_reply(struct txn_coordinator *c,
         peeked(c, client_op, now_ms, reply->seen);
     } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN ||
                (client_op->state == TXN_OP_SPARE &&
-                !txn_batch_add_spare(c, reply->result, now_ms))) {
+                txn_add(c, reply->result->txn, now_ms) == NULL)) {
         txn_op_back_off(c, client_op, now_ms);
     } else if (client_op->state == TXN_OP_TRY) {
         tried(c, client_op, now_ms, reply->result);
-    } else if (client_op->state == TXN_OP_BEGIN) {
-        begun(c, client_op, now_ms, reply->result);
-    } else {
-        txn_batch_run(c, client_op, now_ms);
+    } else if (client_op->state == TXN_OP_SPARE) {
+        txn_run(c, client_op, now_ms, NULL);
+    } else if (reply->result->txn != 0) {
+        txn_run(c, client_op, now_ms, reply->result);
+    } else { /* Begin was blocked or refused, or the op was done before */
+        txn_op_answer(c, client_op, &reply->result, 1, now_ms);
     }
 }
 

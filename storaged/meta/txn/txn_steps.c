@@ -1,9 +1,11 @@
 #include "storaged/meta/txn/txn_steps.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/shard/meta_reply.h"
 #include "storaged/raft/log/raft_types.h"
 
 /* Steps of one op with Op.cross_shard: two names and two inodes. */
@@ -12,19 +14,27 @@
 /* Leaves room in the log entry for the steps and the coordinator's own ops. */
 #define BATCH_BYTES_MAX (RAFT_DATA_MAX / 2)
 
-static int init(struct txn_steps *steps, const struct txn_map *map, size_t max)
+static int init(struct txn_steps *steps,
+                const struct txn_map *map,
+                size_t n_ops,
+                size_t max)
 {
     *steps = (struct txn_steps){ .steps = calloc(max, sizeof *steps->steps),
                                  .parts = calloc(max, sizeof *steps->parts),
+                                 .ops = calloc(n_ops, sizeof *steps->ops),
                                  .shards = { map->own },
                                  .n_parts = 1 };
-    return steps->steps != NULL && steps->parts != NULL ? 0 : -ENOMEM;
+    return steps->steps != NULL && steps->parts != NULL && steps->ops != NULL
+               ? 0
+               : -ENOMEM;
 }
 
 void txn_steps_close(struct txn_steps *steps)
 {
     free(steps->steps);
     free(steps->parts);
+    free(steps->ops);
+    gabion__txn_inode__free_unpacked(steps->insert, NULL);
 }
 
 /* Add a step of the op that was numbered last. Returns false if it needs
@@ -71,13 +81,40 @@ bool txn_steps_can_follow(const struct txn_plan *plan)
     return can;
 }
 
+static int add_ordered(struct txn_steps *steps,
+                       const struct txn_plan *plan,
+                       const Gabion__TxnInode *insert)
+{
+    steps->insert = insert != NULL ? meta_reply_copy(&insert->base) : NULL;
+    if (plan->insert != 0 && steps->insert == NULL) {
+        return insert != NULL ? -ENOMEM : -EPROTO;
+    }
+    steps->is_ordered = true;
+    steps->n_parts = plan->n_parts;
+    for (size_t i = 0; i < plan->n_parts; i++) {
+        steps->shards[i] = plan->parts[i].shard;
+        for (size_t j = 0; j < plan->parts[i].n; j++) {
+            Gabion__TxnStep *step = &steps->steps[steps->n];
+
+            *step = plan->parts[i].steps[j];
+            step->inode = step->kind == TXN_STEP_INSERT ? steps->insert : NULL;
+            steps->parts[steps->n++] = (uint8_t)i;
+        }
+    }
+    return 0;
+}
+
 int txn_steps_of_plan(const Gabion__Op *op,
                       const struct txn_plan *plan,
+                      const Gabion__OpResult *begun,
                       const struct txn_map *map,
                       struct txn_steps *ret_steps)
 {
-    int rc = init(ret_steps, map, plan->n_parts * TXN_STEPS_MAX);
+    int rc = init(ret_steps, map, 1, plan->n_parts * TXN_STEPS_MAX);
 
+    if (rc == 0 && begun != NULL) {
+        return add_ordered(ret_steps, plan, begun->inode);
+    }
     ret_steps->n_covered = 1;
     ret_steps->n_numbered = 1;
     for (size_t i = 0; rc == 0 && i < plan->n_parts; i++) {
@@ -182,7 +219,7 @@ static bool add_op(struct txn_steps *steps,
     size_t n_before = steps->n;
     size_t n_parts_before = steps->n_parts;
 
-    steps->positions[++steps->n_numbered] = steps->n_covered;
+    steps->ops[steps->n_numbered++].position = steps->n_covered;
     for (size_t i = 0; i < n; i++) {
         if (!add(steps, map, op, &listed[i])) {
             steps->n = n_before;
@@ -201,7 +238,7 @@ int txn_steps_of_ops(Gabion__Op *const *ops,
 {
     size_t n = n_ops < TXN_BATCH_OPS_MAX ? n_ops : TXN_BATCH_OPS_MAX;
     size_t size = 0;
-    int rc = init(ret_steps, map, n * OP_STEPS_MAX);
+    int rc = init(ret_steps, map, n, n * OP_STEPS_MAX);
 
     for (size_t i = 0; rc == 0 && i < n; i++) {
         size += gabion__op__get_packed_size(ops[i]);
@@ -212,4 +249,89 @@ int txn_steps_of_ops(Gabion__Op *const *ops,
         ret_steps->n_covered++;
     }
     return rc;
+}
+
+/* ------------------------------------------------ preparing and committing */
+
+size_t txn_steps_list(const struct txn_steps *steps,
+                      size_t part,
+                      Gabion__TxnStep *ret_steps[TXN_BATCH_STEPS_MAX])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < steps->n; i++) {
+        if (steps->parts[i] == part) {
+            ret_steps[n++] = &steps->steps[i];
+        }
+    }
+    return n;
+}
+
+static uint32_t first_op_of(const struct txn_steps *steps, size_t part)
+{
+    size_t i = 0;
+
+    while (steps->parts[i] != part) {
+        i++;
+    }
+    return steps->steps[i].op;
+}
+
+void txn_steps_vote(struct txn_steps *steps,
+                    size_t part,
+                    const Gabion__OpResult *result)
+{
+    uint32_t op = result->error != 0 ? first_op_of(steps, part)
+                                     : (uint32_t)result->length;
+    bool is_stronger = steps->failed_error != 0 &&
+                       (result->error == 0 || result->error == ENOENT);
+
+    if (op != 0 && op <= steps->n_numbered &&
+        (steps->failed_op == 0 || op < steps->failed_op ||
+         (op == steps->failed_op && is_stronger))) {
+        steps->failed_op = op;
+        steps->failed_error = result->error;
+        steps->failed_ino = result->ino;
+    }
+}
+
+size_t txn_steps_apply(struct txn_steps *steps,
+                       uint64_t number,
+                       Gabion__Op *const *request,
+                       Gabion__TxnStep *own[TXN_BATCH_STEPS_MAX],
+                       Gabion__Op *ret_ops[TXN_BATCH_OPS_MAX])
+{
+    uint32_t n_applied = steps->failed_op == 0
+                             ? steps->n_numbered
+                             : steps->failed_op - (steps->failed_error == 0);
+    size_t n = n_applied < steps->n_numbered ? steps->ops[n_applied].position
+                                             : steps->n_covered;
+    size_t n_own = txn_steps_list(steps, 0, own);
+    size_t next = 0;
+
+    assert(!steps->is_ordered);
+    for (size_t i = 0; i < n; i++) {
+        ret_ops[i] = request[i];
+    }
+    for (uint32_t i = 1; i <= n_applied; i++) {
+        struct txn_numbered_op *op = &steps->ops[i - 1];
+
+        gabion__txn_apply__init(&op->apply);
+        op->apply.number = number;
+        op->apply.op = i;
+        op->apply.step = &own[next];
+        for (; next < n_own && own[next]->op == i; next++) {
+            op->apply.n_step++;
+        }
+        if (i == steps->failed_op) {
+            op->apply.error = (uint32_t)steps->failed_error;
+            op->apply.ino = steps->failed_ino;
+        }
+        op->header = *request[op->position];
+        op->header.cross_shard = NULL;
+        op->header.body_case = GABION__OP__BODY_TXN_APPLY;
+        op->header.txn_apply = &op->apply;
+        ret_ops[op->position] = &op->header;
+    }
+    return n;
 }

@@ -53,7 +53,7 @@ void __wrap_txn_run(struct txn_coordinator *c,
                     int64_t now_ms,
                     const Gabion__OpResult *begun)
 {
-    if (is_planted(TXN_PLANT_EARLY_ANSWER)) {
+    if (begun != NULL && is_planted(TXN_PLANT_EARLY_ANSWER)) {
         Gabion__OpResult result = *begun;
 
         c->host->answer(c->context, client_op->cookie, 0,
