@@ -281,16 +281,10 @@ int fetch_pieces(const struct fetch_env *env,
 
 /* -------------------------------------------------------------- read-ahead */
 
-/* Whether `wanted` bytes justify reading the whole chunk of the piece. */
-static bool is_dense(const struct fetch_piece *piece, uint64_t wanted)
-{
-    uint64_t chunk = read_cache_chunk_size(&piece->object);
-    uint64_t left = piece->object.size - piece->offset / chunk * chunk;
-
-    return wanted * DENSITY_MIN >= MIN(chunk, left);
-}
-
-void fetch_ahead(struct read_cache *cache, struct fetch_piece *pieces, size_t n)
+void fetch_ahead(struct read_cache *cache,
+                 struct fetch_piece *pieces,
+                 size_t n,
+                 bool is_guess)
 {
     unsigned n_chunks = 0;
     size_t i = 0;
@@ -300,6 +294,9 @@ void fetch_ahead(struct read_cache *cache, struct fetch_piece *pieces, size_t n)
     }
     while (i < n && n_chunks < AHEAD_CHUNKS_MAX) {
         const struct fetch_piece *first = &pieces[i];
+        uint64_t chunk = read_cache_chunk_size(&first->object);
+        uint64_t size =
+            MIN(chunk, first->object.size - first->offset / chunk * chunk);
         bool use_cache = false;
         uint64_t wanted = 0;
 
@@ -307,8 +304,9 @@ void fetch_ahead(struct read_cache *cache, struct fetch_piece *pieces, size_t n)
             use_cache = use_cache || pieces[i].use_cache;
             wanted += pieces[i].length;
         }
-        if (use_cache || is_dense(first, wanted)) {
-            read_cache_prefetch(cache, &first->object, first->offset);
+        if (use_cache || wanted * DENSITY_MIN >= size) {
+            read_cache_prefetch(cache, &first->object, first->offset,
+                                is_guess || 2 * wanted < size);
             n_chunks++;
         }
     }

@@ -24,8 +24,14 @@
  * must still fill the window. */
 #define AHEAD_WINDOWS 3u
 
+/* The credit is at most this part of the cache. A byte earns HIT_GAIN if a
+ * guess has it, and otherwise one MISS_PART-th. */
+#define CREDIT_PART 4u
+#define HIT_GAIN    2u
+#define MISS_PART   32u
+
 enum entry_state {
-    ENTRY_QUEUED,  /* read-ahead waits for an I/O thread */
+    ENTRY_QUEUED,  /* it waits for its reader, or an I/O thread */
     ENTRY_LOADING, /* a thread is reading it */
     ENTRY_READY,
     ENTRY_FAILED, /* not in the table; freed on the last unpin */
@@ -43,6 +49,7 @@ struct read_chunk {
     size_t allocated; /* bytes of memory at data */
     enum entry_state state;
     bool is_used;     /* a reader has used it */
+    bool is_guess;    /* it was loaded on credit */
     unsigned n_small; /* small files read from it */
     unsigned pins;    /* readers and the queued job; prevent eviction */
     int rc;           /* FAILED: why */
@@ -50,8 +57,7 @@ struct read_chunk {
 
 /* A chunk from which small files have been read without caching it. */
 struct touched {
-    struct object_id id;
-    uint64_t index;
+    uint64_t hash;
     uint64_t offsets[NEIGHBOURS_MIN - 1]; /* of the first files */
     unsigned n;                           /* of offsets */
 };
@@ -64,6 +70,8 @@ struct read_cache {
     pthread_cond_t done;      /* an entry is no longer LOADING */
     uint64_t used;            /* bytes allocated in entries */
     uint64_t ahead;           /* bytes of entries not yet used */
+    int64_t credit;           /* bytes that guesses may load */
+    uint64_t last_touched;    /* hash of a chunk */
     uint64_t hits;            /* see read_cache_stats, as the next ones */
     uint64_t misses;
     uint64_t bytes;
@@ -85,6 +93,7 @@ int read_cache_new(struct objio *objio,
     cache->objio = objio;
     cache->window = window;
     cache->limit = limit;
+    cache->credit = (int64_t)(limit / CREDIT_PART);
     TAILQ_INIT(&cache->lru);
     (void)pthread_mutex_init(&cache->lock, NULL);
     (void)pthread_cond_init(&cache->done, NULL);
@@ -184,14 +193,16 @@ static uint8_t *evict(struct read_cache *cache, size_t size)
     return reuse;
 }
 
-/* A new entry in the cache, pinned once. NULL when out of memory. */
+/* A new entry in the cache. NULL when out of memory or credit. */
 static struct read_chunk *add(struct read_cache *cache,
                               const struct object_info *object,
-                              uint64_t index)
+                              uint64_t index,
+                              bool is_guess)
 {
     size_t chunk = read_cache_chunk_size(object);
     uint64_t left = object->size - index * chunk;
-    struct read_chunk *entry = calloc(1, sizeof *entry);
+    struct read_chunk *entry =
+        !is_guess || cache->credit > 0 ? calloc(1, sizeof *entry) : NULL;
 
     if (entry == NULL) {
         return NULL;
@@ -211,7 +222,8 @@ static struct read_chunk *add(struct read_cache *cache,
     entry->cache = cache;
     entry->object = *object;
     entry->index = index;
-    entry->pins = 1;
+    entry->is_guess = is_guess;
+    cache->credit -= is_guess ? (int64_t)entry->size : 0;
     hash_table_insert(&cache->entries, &entry->link,
                       hash_of(&object->id, index));
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
@@ -252,29 +264,37 @@ static void load(struct read_cache *cache, struct read_chunk *entry)
     (void)pthread_cond_broadcast(&cache->done);
 }
 
-/* Returns how many small files have been read from the chunk, with the one at
- * `offset`: NEIGHBOURS_MIN at most. A file that is read again is the same one.
- */
-static unsigned touch(struct read_cache *cache,
-                      const struct object_id *id,
-                      uint64_t index,
-                      uint64_t offset)
+static void earn(struct read_cache *cache, size_t size)
 {
-    struct touched *touched = &cache->touched[hash_of(id, index) % N_TOUCHED];
+    cache->credit = MIN(cache->credit + (int64_t)size,
+                        (int64_t)(cache->limit / CREDIT_PART));
+}
 
-    if (touched->index != index || object_id_compare(&touched->id, id) != 0) {
-        *touched = (struct touched){ .id = *id, .index = index };
+/* Count the small file at `offset` of a chunk that is not cached. Returns
+ * whether that makes NEIGHBOURS_MIN different ones. */
+static bool touch(struct read_cache *cache,
+                  uint64_t hash,
+                  uint64_t offset,
+                  size_t length)
+{
+    struct touched *touched = &cache->touched[hash % N_TOUCHED];
+
+    /* A guess at the previous file would have served this one. */
+    earn(cache, hash == cache->last_touched ? HIT_GAIN * length : 0);
+    cache->last_touched = hash;
+    if (touched->hash != hash) {
+        *touched = (struct touched){ .hash = hash };
     }
     for (unsigned i = 0; i < touched->n; i++) {
         if (touched->offsets[i] == offset) {
-            return touched->n;
+            return false;
         }
     }
     if (touched->n == NEIGHBOURS_MIN - 1) {
-        return NEIGHBOURS_MIN;
+        return true;
     }
     touched->offsets[touched->n++] = offset;
-    return touched->n;
+    return false;
 }
 
 bool read_cache_has(struct read_cache *cache,
@@ -282,34 +302,44 @@ bool read_cache_has(struct read_cache *cache,
                     uint64_t offset)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
+    const struct read_chunk *entry;
     bool has;
 
     (void)pthread_mutex_lock(&cache->lock);
-    has = find(cache, &object->id, index) != NULL;
+    entry = find(cache, &object->id, index);
+    has = entry != NULL && (entry->state != ENTRY_QUEUED || entry->pins > 0);
     (void)pthread_mutex_unlock(&cache->lock);
     return has;
 }
 
-bool read_cache_should_use(struct read_cache *cache,
-                           const struct object_info *object,
-                           uint64_t offset)
+bool read_cache_admit(struct read_cache *cache,
+                      const struct object_info *object,
+                      uint64_t offset,
+                      size_t length,
+                      enum read_hint hint)
 {
     uint64_t chunk = read_cache_chunk_size(object);
     uint64_t index = offset / chunk;
+    bool is_small = hint == READ_SMALL_FILE;
     struct read_chunk *entry;
-    bool is_worth;
     bool is_scan;
 
+    assert(offset % chunk + length <= chunk);
     (void)pthread_mutex_lock(&cache->lock);
     entry = find(cache, &object->id, index);
-    is_scan = entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
-    is_worth = entry != NULL ||
-               touch(cache, &object->id, index, offset) >= NEIGHBOURS_MIN;
+    is_scan = is_small && entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
+    if (entry == NULL &&
+        (is_small ? touch(cache, hash_of(&object->id, index), offset, length)
+                  : hint == READ_SEQUENTIAL)) {
+        entry = add(cache, object, index, true);
+    }
+    earn(cache, entry != NULL && entry->is_guess ? HIT_GAIN * length
+                                                 : length / MISS_PART);
     (void)pthread_mutex_unlock(&cache->lock);
     if (is_scan && (index + 1) * chunk < object->size) {
-        read_cache_prefetch(cache, object, (index + 1) * chunk);
+        read_cache_prefetch(cache, object, (index + 1) * chunk, true);
     }
-    return is_worth;
+    return entry != NULL;
 }
 
 static void run_ahead(struct pool_job *job)
@@ -340,17 +370,14 @@ int read_cache_pin(struct read_cache *cache,
 
     (void)pthread_mutex_lock(&cache->lock);
     entry = find(cache, &object->id, index);
-    if (entry != NULL) {
-        entry->pins++;
-        TAILQ_REMOVE(&cache->lru, entry, lru_link);
-        TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
-    } else {
-        entry = add(cache, object, index);
-    }
+    entry = entry != NULL ? entry : add(cache, object, index, false);
     if (entry == NULL) {
         (void)pthread_mutex_unlock(&cache->lock);
         return -ENOMEM;
     }
+    entry->pins++;
+    TAILQ_REMOVE(&cache->lru, entry, lru_link);
+    TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     if (!entry->is_used) {
         entry->is_used = true;
         cache->ahead -= entry->allocated;
@@ -415,7 +442,8 @@ uint64_t read_cache_ahead_max(struct read_cache *cache)
 
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
-                         uint64_t offset)
+                         uint64_t offset,
+                         bool is_guess)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
     struct read_chunk *entry = NULL;
@@ -423,7 +451,10 @@ void read_cache_prefetch(struct read_cache *cache,
     (void)pthread_mutex_lock(&cache->lock);
     if (find(cache, &object->id, index) == NULL &&
         cache->ahead < cache->limit / 2) {
-        entry = add(cache, object, index);
+        entry = add(cache, object, index, is_guess);
+    }
+    if (entry != NULL) {
+        entry->pins++;
     }
     (void)pthread_mutex_unlock(&cache->lock);
     if (entry != NULL) {

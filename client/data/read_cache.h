@@ -2,7 +2,12 @@
  *
  * An entry is inserted before its chunk is read, so that no chunk is read
  * twice. Read-ahead queues entries to the I/O threads. A reader that needs an
- * entry before one has started on it reads the chunk itself. */
+ * entry before one has started on it reads the chunk itself.
+ *
+ * A chunk that may go unused is a *guess*, and is loaded only on *credit*. It
+ * costs its size, and earns twice the bytes that are read from it, so guessing
+ * goes on while half of the data is used. Otherwise readers fetch exactly their
+ * ranges, which earns a little for the next attempt. */
 #pragma once
 
 #include <stdbool.h>
@@ -38,13 +43,21 @@ bool read_cache_has(struct read_cache *cache,
                     const struct object_info *object,
                     uint64_t offset);
 
-/* Whether a small file at `offset` should be read through the cache. True if
- * its chunk is cached, or other files in that chunk were read recently. Files
- * that were written together are often read together, so a chunk that
- * has served many also causes read-ahead of the next. */
-bool read_cache_should_use(struct read_cache *cache,
-                           const struct object_info *object,
-                           uint64_t offset);
+/* What a read suggests about the rest of its chunk. */
+enum read_hint {
+    READ_ISOLATED,   /* nothing */
+    READ_SMALL_FILE, /* it begins a file, whose neighbours may be read too */
+    READ_SEQUENTIAL, /* the reader will probably go on in this chunk */
+};
+
+/* Record a read within one chunk. Returns whether it should go through the
+ * cache, because the chunk is there or is a good guess. A chunk that has served
+ * many small files also causes read-ahead of the next. */
+bool read_cache_admit(struct read_cache *cache,
+                      const struct object_info *object,
+                      uint64_t offset,
+                      size_t length,
+                      enum read_hint hint);
 
 /* Copy `length` bytes at `offset`, reading the chunk unless it is cached. The
  * range must be within one chunk. Errors: those of objio_read() */
@@ -68,10 +81,11 @@ void read_cache_unpin(struct read_chunk *chunk);
 uint64_t read_cache_ahead_max(struct read_cache *cache);
 
 /* Start reading the chunk at `offset` unless it is cached. Does nothing if
- * unused read-ahead chunks fill half of the cache. */
+ * unused read-ahead chunks fill half of the cache, or a guess lacks credit. */
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
-                         uint64_t offset);
+                         uint64_t offset,
+                         bool is_guess);
 
 struct read_cache_stats {
     uint64_t used;   /* bytes of chunks in the cache */

@@ -11,6 +11,9 @@
 /* Number of consecutive small reads that make a sequential stream. */
 #define RUN_MIN 3u
 
+/* A stream that has read this many windows wastes little when it ends. */
+#define PROVEN_WINDOWS 4u
+
 static bool belongs(const struct readahead_stream *stream,
                     uint64_t offset,
                     size_t length)
@@ -72,6 +75,7 @@ void readahead_record(struct readahead *readahead,
 
     memset(ret_advice, 0, sizeof *ret_advice);
     stream->next = MAX(stream->next, end);
+    stream->size += length;
     if (!is_sequential) {
         return;
     }
@@ -82,11 +86,9 @@ void readahead_record(struct readahead *readahead,
     if (stream->ahead - stream->next > stream->window / 2) {
         return;
     }
+    ret_advice->is_guess = stream->size < PROVEN_WINDOWS * stream->window;
     ret_advice->ahead_from = stream->ahead;
     ret_advice->ahead_to = stream->next + stream->window;
     stream->ahead = ret_advice->ahead_to;
-    if (stream->window < window_max) {
-        stream->window *= 2;
-    }
-    stream->window = MIN(stream->window, window_max);
+    stream->window = MIN(2 * stream->window, window_max);
 }

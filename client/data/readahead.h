@@ -16,6 +16,7 @@
 
 struct readahead_stream {
     uint64_t next;   /* end of the furthest read */
+    uint64_t size;   /* of all its reads */
     uint64_t ahead;  /* read ahead up to here */
     uint64_t window; /* read-ahead distance in bytes; 0: not yet sequential */
     unsigned run;    /* reads that continued the stream */
@@ -29,6 +30,7 @@ struct readahead {
 /* How to serve a read. */
 struct readahead_advice {
     bool is_sequential;  /* use the chunk cache */
+    bool is_guess;       /* the stream is too short to justify its window */
     uint64_t ahead_from; /* read this range ahead, when not empty */
     uint64_t ahead_to;
 };

@@ -14,7 +14,7 @@
 /* A shorter run of an object does not load its chunk even in a sequential read,
  * because most of the chunk might be wasted. It is read from a chunk that
  * read-ahead has loaded for many such runs (fetch_ahead()), or from which other
- * small files are read (read_cache_should_use()). */
+ * small files are read (read_cache_admit()). */
 #define RUN_MIN ((size_t)64 << 10)
 
 /* A shorter piece is cheaper to copy than to add to a view. */
@@ -30,8 +30,7 @@ struct read {
     size_t length;          /* cut at the end of the file */
     uint8_t *target;        /* borrowed */
     struct read_view *view; /* borrowed; NULL: everything goes to target */
-    bool use_cache;         /* the read is part of something sequential */
-    bool is_small;          /* it is all of the file, or the file is short */
+    struct readahead_advice advice;
     bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
@@ -39,12 +38,6 @@ struct read {
         *sources; /* owned, each counted: keeps this mount's objects alive */
     struct fetch_piece *ahead; /* owned: what to read ahead */
     size_t n_ahead;
-};
-
-/* A contiguous range of a file within one source. */
-struct run {
-    struct source *source; /* borrowed */
-    bool is_long;          /* worth reading whole chunks */
 };
 
 static struct fetch_piece *add_piece(struct read *read, struct source *source)
@@ -72,54 +65,47 @@ static bool get_info(const struct source *source, struct object_info *ret_info)
     return committed;
 }
 
-/* Whether to read a run through the chunk at `offset` of a committed object. */
-static bool should_use_cache(const struct read *read,
-                             const struct run *run,
-                             const struct object_info *object,
-                             uint64_t offset)
+static enum read_hint choose_hint_locked(const struct read *read,
+                                         const struct file_piece *range)
 {
-    struct read_cache *cache = read->file->store->cache;
+    uint64_t size = file_size_locked(read->file);
 
-    if (run->is_long) {
-        return read->use_cache;
+    if (range->run >= RUN_MIN) {
+        return READ_SEQUENTIAL;
     }
-    if (read->is_small && read->offset == 0) {
-        return read_cache_should_use(cache, object, offset);
-    }
-    return (read->use_cache || read->is_small) &&
-           read_cache_has(cache, object, offset);
+    return read->offset == 0 && (read->length == size || size < RUN_MIN)
+               ? READ_SMALL_FILE
+               : READ_ISOLATED;
 }
 
-/* Request `length` bytes of an object, in one piece or chunk by chunk. */
+/* Request `length` bytes of the range's object, chunk by chunk. */
 static int want_object(struct read *read,
-                       const struct run *run,
+                       const struct file_piece *range,
                        uint64_t offset,
                        size_t length,
                        uint8_t *target)
 {
-    struct source *source = run->source;
+    enum read_hint hint = choose_hint_locked(read, range);
     struct object_info info;
-    bool committed = get_info(source, &info);
+    bool may_cache = get_info(range->source, &info) &&
+                     (hint != READ_SEQUENTIAL || read->advice.is_sequential);
     uint64_t chunk = read_cache_chunk_size(&info);
 
+    info.may_be_deleted = !read->is_current;
     while (length > 0) {
-        struct fetch_piece *piece = add_piece(read, source);
-        bool use_cache =
-            committed && should_use_cache(read, run, &info, offset);
-        size_t n = length;
+        struct fetch_piece *piece = add_piece(read, range->source);
+        size_t n = MIN(length, chunk - offset % chunk);
 
         if (piece == NULL) {
             return -ENOMEM;
         }
-        if (use_cache && n > chunk - offset % chunk) {
-            n = (size_t)(chunk - offset % chunk);
-        }
         piece->object = info;
-        piece->object.may_be_deleted = !read->is_current;
         piece->offset = offset;
         piece->length = n;
         piece->target = target;
-        piece->use_cache = use_cache;
+        piece->use_cache =
+            may_cache &&
+            read_cache_admit(read->file->store->cache, &info, offset, n, hint);
         offset += n;
         target += n;
         length -= n;
@@ -129,16 +115,16 @@ static int want_object(struct read *read,
 
 /* Read from a source. Bytes that are in memory are copied immediately. */
 static int take_source(struct read *read,
-                       const struct run *run,
-                       uint64_t offset,
-                       size_t length,
+                       const struct file_piece *range,
                        uint8_t *target)
 {
-    struct log_object *log = run->source->log;
+    struct log_object *log = range->source->log;
+    uint64_t offset = range->source_offset;
+    size_t length = range->length;
     int rc = 0;
 
     if (log == NULL) {
-        return want_object(read, run, offset, length, target);
+        return want_object(read, range, offset, length, target);
     }
     while (rc == 0 && length > 0) {
         struct buf *buf;
@@ -150,7 +136,7 @@ static int take_source(struct read *read,
             memcpy(target, data, n);
             buf_unref(buf);
         } else {
-            rc = want_object(read, run, offset, n, target);
+            rc = want_object(read, range, offset, n, target);
         }
         offset += n;
         target += n;
@@ -173,11 +159,7 @@ static int resolve_locked(struct read *read)
                          read->offset + read->length, &piece);
         assert(!piece.is_unknown);
         if (piece.source != NULL) {
-            struct run run = { .source = piece.source,
-                               .is_long = piece.run >= RUN_MIN };
-
-            rc = take_source(read, &run, piece.source_offset, piece.length,
-                             target);
+            rc = take_source(read, &piece, target);
         } else if (piece.data != NULL) {
             memcpy(target, piece.data, piece.length);
         } else {
@@ -216,28 +198,19 @@ static void add_ahead(struct read *read, const struct file_piece *range)
     }
 }
 
-/* Find out how the file is read. Returns the range to read ahead. */
-static struct byte_range plan_locked(struct read *read)
-{
-    struct file *file = read->file;
-    uint64_t size = file_size_locked(file);
-    struct readahead_advice advice;
-
-    readahead_record(&file->readahead, read->offset, read->length,
-                     read_cache_ahead_max(file->store->cache), &advice);
-    read->use_cache = advice.is_sequential;
-    read->is_small = read->length == size || size < RUN_MIN;
-    return (struct byte_range){ advice.ahead_from, MIN(advice.ahead_to, size) };
-}
-
 /* Collect what to read ahead. If the read has needed the layout, more of it is
  * fetched for that. Returns whether the lock was released. */
-static bool collect_ahead_locked(struct read *read, struct byte_range ahead)
+static bool collect_ahead_locked(struct read *read)
 {
     struct file *file = read->file;
+    struct byte_range ahead;
     bool has_unlocked = false;
     int rc = 0;
 
+    readahead_record(&file->readahead, read->offset, read->length,
+                     read_cache_ahead_max(file->store->cache), &read->advice);
+    ahead.start = read->advice.ahead_from;
+    ahead.end = MIN(read->advice.ahead_to, file_size_locked(file));
     while (rc == 0 && ahead.start < ahead.end) {
         struct file_piece piece;
 
@@ -318,10 +291,8 @@ static int prepare(struct read *read, size_t length)
 
     (void)pthread_mutex_lock(&file->lock);
     rc = load_locked(read, length);
-    if (rc == 0 && read->length > 0) {
-        bool has_unlocked = collect_ahead_locked(read, plan_locked(read));
-
-        rc = has_unlocked ? load_locked(read, length) : 0;
+    if (rc == 0 && read->length > 0 && collect_ahead_locked(read)) {
+        rc = load_locked(read, length);
     }
     if (rc == 0) {
         rc = resolve_locked(read);
@@ -380,7 +351,8 @@ static int fetch(struct read *read)
     size_t n_left = 0;
     int rc;
 
-    fetch_ahead(store->cache, read->ahead, read->n_ahead);
+    fetch_ahead(store->cache, read->ahead, read->n_ahead,
+                read->advice.is_guess);
     read->n_ahead = 0;
     for (size_t i = 0; i < read->n_pieces; i++) {
         if (!lend(read, &read->pieces[i])) {

@@ -124,7 +124,7 @@ static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
 
         if (span.piece.use_cache) {
             read_cache_prefetch(store->cache, &span.piece.object,
-                                span.piece.offset);
+                                span.piece.offset, false);
         }
         cursor->ahead += span.length;
     }

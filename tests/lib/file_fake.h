@@ -96,6 +96,7 @@ struct file_fake_counts {
     uint64_t n_objects_committed;
     uint64_t n_layouts, n_set_sizes, n_clones;
     uint64_t n_puts, n_gets, n_block_syncs;
+    uint64_t got_size;      /* bytes that the gets have requested */
     uint64_t n_waiting_max; /* threads that waited out the delay at a time */
     uint64_t n_packs;       /* requests */
     uint64_t inline_size;   /* of all files, now */

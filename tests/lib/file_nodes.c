@@ -37,7 +37,7 @@ struct file_nodes {
     struct queue *queues;
     enum file_fake_mode modes[FAKE_FILE_NODES + 1]; /* by node id */
     uint64_t n_restarts[FAKE_FILE_NODES + 1];       /* likewise */
-    uint64_t n_puts, n_gets, n_block_syncs;
+    uint64_t n_puts, n_gets, n_block_syncs, got_size;
     int64_t delay_ms;
     uint64_t n_waiting, n_waiting_max; /* threads, for the delay */
     uint64_t n_errors; /* things that a good client does not do */
@@ -106,6 +106,7 @@ static int get_block(struct file_nodes *nodes, struct block_op *op)
     struct block *block = *find_block(nodes, &op->key, op->node);
 
     nodes->n_gets++;
+    nodes->got_size += op->length;
     if (nodes->discard) {
         op->result_length = op->length;
         return 0;
@@ -312,6 +313,7 @@ void file_nodes_count(struct file_nodes *nodes, struct file_fake_counts *counts)
     (void)pthread_mutex_lock(&nodes->lock);
     counts->n_puts += nodes->n_puts;
     counts->n_gets += nodes->n_gets;
+    counts->got_size += nodes->got_size;
     counts->n_block_syncs += nodes->n_block_syncs;
     counts->n_waiting_max = nodes->n_waiting_max;
     counts->n_errors += nodes->n_errors;

@@ -26,7 +26,8 @@ static void tear_down(void)
 /* Whether the chunk is worth reading for the n-th file in it. */
 static bool is_worth(unsigned n)
 {
-    return read_cache_should_use(cache, &object, n * FILE_SIZE);
+    return read_cache_admit(cache, &object, n * FILE_SIZE, FILE_SIZE,
+                            READ_SMALL_FILE);
 }
 
 START_TEST(chunk_is_worth_reading_for_the_third_file_in_it)

@@ -1,4 +1,5 @@
 /* How many transfers and copies it takes to read files. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/lib/file_fixture.h"
@@ -173,6 +174,67 @@ START_TEST(a_failed_read_leaves_its_view_empty)
 }
 END_TEST
 
+/* Six times the read cache. */
+#define SET_SIZE ((size_t)3 * (size_t)CACHE)
+
+/* Store the set as files of `size` bytes, which share objects if they are
+ * small. Returns their number. */
+static size_t make_set(size_t size)
+{
+    for (size_t i = 0; i < SET_SIZE / size; i++) {
+        struct file *file = create_file(INO + i);
+
+        ck_assert_int_eq(file_write(file, 0, size, bytes, false), 0);
+        ck_assert_int_eq(file_close(file), 0);
+        file_put(file);
+    }
+    ck_assert_int_eq(file_store_commit(file_fake_store(fake), UINT32_MAX), 0);
+    return SET_SIZE / size;
+}
+
+static void read_head(size_t index, size_t length)
+{
+    struct file *file = open_in(file_fake_second_store(fake), INO + index);
+
+    expect_range(file, 0, length);
+    file_put(file);
+}
+
+static void read_at_random(size_t n_files, size_t length)
+{
+    unsigned seed = 1;
+
+    for (size_t i = 0; i < SET_SIZE / length; i++) {
+        read_head((size_t)rand_r(&seed) % n_files, length);
+    }
+}
+
+START_TEST(random_reads_fetch_little_more_than_they_use)
+{
+    static const struct {
+        size_t size;
+        size_t length;
+    } sets[] = { { 30000, 30000 }, { 100000, 100000 }, { SIZE / 4, READ } };
+
+    read_at_random(make_set(sets[_i].size), sets[_i].length);
+    ck_assert_uint_le(counts_now().got_size, SET_SIZE / 2 * 3);
+}
+END_TEST
+
+START_TEST(a_scan_after_random_reads_gets_whole_blocks_again)
+{
+    size_t n = make_set(30000);
+    uint64_t n_gets;
+
+    read_at_random(n, 30000);
+    n_gets = counts_now().n_gets;
+    for (size_t i = 0; i < n; i++) {
+        read_head(i, 30000);
+    }
+    ck_assert_uint_le(counts_now().n_gets - n_gets, n / 3);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_read");
@@ -185,6 +247,9 @@ int main(void)
     tcase_add_test(tcase, overwritten_pages_take_one_get_for_each_object);
     tcase_add_test(tcase, scattered_pages_do_not_read_their_chunks_ahead);
     tcase_add_test(tcase, a_view_refers_to_the_chunks_that_were_read_ahead);
+    tcase_add_loop_test(tcase, random_reads_fetch_little_more_than_they_use, 0,
+                        3);
+    tcase_add_test(tcase, a_scan_after_random_reads_gets_whole_blocks_again);
     tcase = new_case(suite, "failure", setup_slow);
     tcase_add_test(tcase, a_failed_read_leaves_its_view_empty);
     return run_suite(suite);
