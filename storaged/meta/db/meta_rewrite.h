@@ -14,6 +14,8 @@ enum meta_rewrite_reason {
     META_REWRITE_CODING = 2,
     /* as META_REWRITE_FRAGMENTS, but only in the noted regions */
     META_REWRITE_REGIONS = 4,
+    /* never stored: the file is in use, so only its worst parts are merged */
+    META_REWRITE_SWEEP = 256,
 };
 
 /* An extent in an object that is shorter than this counts as a fragment of a

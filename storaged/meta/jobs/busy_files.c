@@ -4,10 +4,12 @@
 
 struct busy_file {
     struct hash_link link;
-    int64_t since_ms; /* start of the current period */
-    uint64_t size;    /* at that time */
-    uint64_t offset;  /* where the next compaction starts */
-    bool is_visited;  /* by the current scan */
+    int64_t since_ms;      /* start of the current period */
+    uint64_t size;         /* at that time */
+    uint64_t offset;       /* where the next compaction starts */
+    uint64_t sweep_offset; /* UINT64_MAX: no sweep is in progress */
+    uint64_t swept_mark;   /* of the note when the last sweep began */
+    bool is_visited;       /* by the current scan */
 };
 
 static struct busy_file *find(const struct busy_files *files, uint64_t ino)
@@ -27,6 +29,8 @@ static void add(struct busy_files *files,
     if (file != NULL) {
         *file = (struct busy_file){ .since_ms = now_ms,
                                     .size = note->size,
+                                    .sweep_offset = UINT64_MAX,
+                                    .swept_mark = UINT64_MAX,
                                     .is_visited = true };
         hash_table_insert(&files->by_ino, &file->link, hash_u64(note->ino));
     }
@@ -53,6 +57,10 @@ bool busy_files_visit(struct busy_files *files,
     if (now_ms - file->since_ms < period_ms) {
         return false;
     }
+    if (file->sweep_offset == UINT64_MAX && file->swept_mark != note->mark) {
+        file->sweep_offset = 0;
+        file->swept_mark = note->mark;
+    }
     has_grown = note->size > file->size;
     file->since_ms = now_ms;
     file->size = note->size;
@@ -69,6 +77,15 @@ void busy_files_advance(struct busy_files *files,
     if (file != NULL && note->size > META_FRAGMENT_MAX) {
         file->offset = note->size - META_FRAGMENT_MAX;
     }
+}
+
+uint64_t *busy_files_sweep(struct busy_files *files, uint64_t ino)
+{
+    struct busy_file *file = find(files, ino);
+
+    return file != NULL && file->sweep_offset != UINT64_MAX
+               ? &file->sweep_offset
+               : NULL;
 }
 
 void busy_files_end_scan(struct busy_files *files)

@@ -1,9 +1,10 @@
-/* Decides when to compact fragmented files that are never idle, such as logs.
+/* Decides when to compact fragmented files that are never idle, such as logs
+ * and disk images.
  *
- * Once per period, the part by which such a file has grown is due. A file that
- * is only overwritten is left until it is idle, because its copy would soon be
- * fragmented again. The state is this leader's own; a new leader starts at the
- * beginning of each file. Not thread-safe. */
+ * Once per period, the part by which such a file has grown is due. So is a
+ * *sweep* for heavily overwritten parts, if the file has gained fragments since
+ * the last one began. The state is this leader's own; a new leader starts at
+ * the beginning of each file. Not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -34,6 +35,11 @@ bool busy_files_visit(struct busy_files *files,
 /* Record that the due part of the file has been compacted. */
 void busy_files_advance(struct busy_files *files,
                         const struct meta_rewrite_item *note);
+
+/* The offset at which the sweep of a visited file continues, or NULL if none is
+ * due. The caller advances it, to UINT64_MAX at the end of the file. It is
+ * borrowed until the scan ends. */
+uint64_t *busy_files_sweep(struct busy_files *files, uint64_t ino);
 
 /* After a complete scan, forget the files that it has not visited. */
 void busy_files_end_scan(struct busy_files *files);

@@ -10,6 +10,10 @@
 /* Pieces of a file that are read at a time. */
 #define PORTION 128u
 
+/* The mean length below which a sweep merges fragments. A write adds two, so a
+ * sweep copies at most twice this much for each. */
+#define SWEEP_MEAN_MAX (64u << 10)
+
 /* ------------------------------------------------------------------ objects */
 
 static bool is_encrypted(const struct object_info *object)
@@ -118,16 +122,17 @@ int rewrite_plan_objects(struct meta_reader *reader,
 
 /* Pieces at the end of the plan that only holes or inline data separate. */
 struct run {
-    size_t begin;    /* in the plan */
-    size_t n_ranges; /* ranges of objects that a reader has to fetch */
-    uint64_t bytes;  /* in the pieces */
-    bool is_needed;  /* however short it is */
+    size_t begin;      /* in the plan */
+    size_t n_ranges;   /* ranges of objects that a reader has to fetch */
+    uint64_t bytes;    /* in the pieces */
+    bool is_needed;    /* however short it is */
+    uint64_t mean_max; /* bytes per range from which merging does not pay */
 };
 
 static bool is_worthwhile(const struct run *run)
 {
     return run->is_needed || (run->n_ranges >= REWRITE_FRAGMENTS_MIN &&
-                              run->bytes / run->n_ranges < META_FRAGMENT_MAX);
+                              run->bytes / run->n_ranges < run->mean_max);
 }
 
 /* Drop the run unless it is worthwhile, and begin a new one. */
@@ -137,7 +142,7 @@ static void end_run(struct rewrite_plan *plan, struct run *run)
         plan->n = run->begin;
         plan->bytes -= run->bytes;
     }
-    *run = (struct run){ .begin = plan->n };
+    *run = (struct run){ .begin = plan->n, .mean_max = run->mean_max };
 }
 
 static bool has_other_code(const struct meta_rewrite_item *note,
@@ -217,7 +222,9 @@ int rewrite_plan_file(struct meta_reader *reader,
                       struct rewrite_plan *ret_plan)
 {
     struct meta_piece pieces[PORTION];
-    struct run run = { 0 };
+    struct run run = { .mean_max = (note->why & META_REWRITE_SWEEP) != 0
+                                       ? SWEEP_MEAN_MAX
+                                       : META_FRAGMENT_MAX };
     bool is_full = false;
     size_t n = PORTION;
     int rc = 0;

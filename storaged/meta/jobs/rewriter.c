@@ -31,6 +31,9 @@
 /* The time that a step spends on sparse objects before files get their turn. */
 #define EMPTYING_MS 20000
 
+/* The time that a scan spends on the sweep of one file. */
+#define SWEEP_MS 20000
+
 /* After a failure. A copy that some nodes refuse leaves orphans on the others,
  * so the pause grows while that lasts. */
 #define BACK_OFF_MS     10000
@@ -346,24 +349,49 @@ static int rewrite_file(struct rewriter *rewriter,
     return rc != 0 ? rc : settle_note(rewriter, note);
 }
 
-/* Compact what a file in use has gained, if that is due. Its note stays. */
-static int rewrite_growth(struct rewriter *rewriter,
-                          const struct meta_rewrite_item *note)
+/* Continue the sweep of a file in use. A part that fails is left to the next.
+ */
+static int sweep(struct rewriter *rewriter,
+                 struct meta_rewrite_item note,
+                 uint64_t *offset)
 {
-    int64_t period_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
-    uint64_t offset;
-    int rc;
+    int64_t end_ms = clock_mono_ms() + SWEEP_MS;
+    int rc = 0;
 
-    if (period_ms == 0 ||
-        !busy_files_visit(&rewriter->busy, note, clock_mono_ms(), period_ms,
-                          &offset)) {
-        return 0;
-    }
-    rc = rewrite_range(rewriter, note, offset, note->size);
-    if (rc == 0) {
-        busy_files_advance(&rewriter->busy, note);
+    note.why |= META_REWRITE_SWEEP;
+    while (rc == 0 && *offset != UINT64_MAX && clock_mono_ms() < end_ms) {
+        rc = plan_file(rewriter, &note, offset);
+        if (rc == 0 && rewriter->plan->n > 0) {
+            rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
+        } else if (rc == 0) {
+            *offset = UINT64_MAX;
+        }
     }
     return rc;
+}
+
+/* Compact the parts of a file in use that are due. Its note stays. */
+static int rewrite_busy(struct rewriter *rewriter,
+                        const struct meta_rewrite_item *note)
+{
+    int64_t period_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
+    uint64_t *sweep_offset;
+    uint64_t offset;
+
+    if (period_ms == 0) {
+        return 0;
+    }
+    if (busy_files_visit(&rewriter->busy, note, clock_mono_ms(), period_ms,
+                         &offset)) {
+        int rc = rewrite_range(rewriter, note, offset, note->size);
+
+        if (rc != 0) {
+            return rc;
+        }
+        busy_files_advance(&rewriter->busy, note);
+    }
+    sweep_offset = busy_files_sweep(&rewriter->busy, note->ino);
+    return sweep_offset != NULL ? sweep(rewriter, *note, sweep_offset) : 0;
 }
 
 static int read_note(struct rewriter *rewriter,
@@ -390,7 +418,7 @@ static int process_note(struct rewriter *rewriter,
     }
     return (note->why & META_REWRITE_CODING) != 0 || is_quiet(rewriter, note)
                ? rewrite_file(rewriter, note)
-               : rewrite_growth(rewriter, note);
+               : rewrite_busy(rewriter, note);
 }
 
 /* Process the rewrite queue once. An unreadable file stays queued. */

@@ -9,7 +9,8 @@
  *   noted files      Files queued by meta_rewrite.h: they have many small
  *                    extents, or their policy has a different erasure code
  *                    than their objects. Small extents are merged once the
- *                    file has been unmodified for a while.
+ *                    file has been unmodified for a while, or as busy_files.h
+ *                    decides.
  *   inline data      Small files that have been unmodified for a while are
  *                    packed into shared objects (packer.h), and so are small
  *                    synced writes when their mount requests it.

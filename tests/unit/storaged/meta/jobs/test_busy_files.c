@@ -42,11 +42,29 @@ START_TEST(only_the_growth_is_due_once_per_period)
 }
 END_TEST
 
-START_TEST(a_file_that_is_only_overwritten_is_never_due)
+START_TEST(a_file_that_is_only_overwritten_has_no_growth_due)
 {
     for (int64_t now_ms = 0; now_ms < 5000; now_ms += PERIOD_MS) {
         ck_assert_uint_eq(scan(now_ms, MIB), NOT_DUE);
     }
+}
+END_TEST
+
+START_TEST(a_sweep_continues_and_is_repeated_only_for_new_fragments)
+{
+    (void)scan(0, MIB);
+    ck_assert_ptr_null(busy_files_sweep(&files, note.ino));
+    (void)scan(1000, MIB);
+    *busy_files_sweep(&files, note.ino) += 100;
+    (void)scan(2000, MIB);
+    ck_assert_uint_eq(*busy_files_sweep(&files, note.ino), 100);
+    *busy_files_sweep(&files, note.ino) = UINT64_MAX;
+    (void)scan(3000, MIB);
+    note.mark++;
+    (void)scan(3999, MIB);
+    ck_assert_ptr_null(busy_files_sweep(&files, note.ino));
+    (void)scan(4000, MIB);
+    ck_assert_uint_eq(*busy_files_sweep(&files, note.ino), 0);
 }
 END_TEST
 
@@ -75,9 +93,11 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, only_the_growth_is_due_once_per_period);
-    tcase_add_test(tcase, a_file_that_is_only_overwritten_is_never_due);
+    tcase_add_test(tcase, a_file_that_is_only_overwritten_has_no_growth_due);
     tcase_add_test(tcase, a_truncated_file_is_due_from_its_start);
     tcase_add_test(tcase, a_file_that_a_scan_omits_is_forgotten);
+    tcase_add_test(tcase,
+                   a_sweep_continues_and_is_repeated_only_for_new_fragments);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -329,6 +329,25 @@ START_TEST(a_log_is_compacted_while_it_grows)
 }
 END_TEST
 
+START_TEST(an_overwritten_image_is_compacted_while_it_is_in_use)
+{
+    struct object_id first = write_file(0, FILE_SIZE);
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    for (uint64_t at = 0; at < FILE_SIZE; at += 40000) {
+        (void)write_file(at, 4096);
+    }
+    grow_to(FILE_SIZE);
+    begin();
+    while (refers_to(&first)) {
+        grow_to(FILE_SIZE);
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_uint_eq(count_objects(), 1);
+    check_content();
+}
+END_TEST
+
 /* Also when others are not rewritten at all. */
 START_TEST(a_file_is_stored_anew_by_its_new_policy)
 {
@@ -532,6 +551,7 @@ int main(void)
     tcase_add_test(tcase, fragments_are_joined_across_holes);
     tcase_add_test(tcase, fragments_that_are_adjacent_in_their_object_stay);
     tcase_add_test(tcase, a_log_is_compacted_while_it_grows);
+    tcase_add_test(tcase, an_overwritten_image_is_compacted_while_it_is_in_use);
     tcase_add_loop_test(tcase, a_file_is_stored_anew_by_its_new_policy, 0, 2);
     tcase_add_test(tcase, what_is_written_meanwhile_is_kept);
     tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
