@@ -278,8 +278,10 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
 
 int fs_sync_file(struct fs_file *handle)
 {
-    int rc = leases_sync(handle->client->leases, &handle->error_seq);
+    int rc;
 
+    file_expect_sync(handle->file);
+    rc = leases_sync(handle->client->leases, &handle->error_seq);
     if (rc == 0) {
         rc = file_fsync(handle->file);
     }

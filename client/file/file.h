@@ -210,6 +210,11 @@ MUST_CHECK int file_close(struct file *file);
  * is committed only if no other client writes first. */
 void file_set_late(struct file *file);
 
+/* Call when fsync(2) begins, before it commits the data of closed files. A few
+ * pages of this file then go inline with that data. If such calls recur, closes
+ * keep that data small. */
+void file_expect_sync(struct file *file);
+
 /* fsync(2): flush the file and make all its data durable. */
 MUST_CHECK int file_fsync(struct file *file);
 

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -25,6 +26,13 @@
  */
 #define PAUSE_NS   250000000L
 #define PAUSES_MAX 120u
+
+/* An fsync waits for the *backlog*, the data of closed files. While fsyncs come
+ * at most SYNC_GAP_MS apart, a close commits a backlog that has reached either
+ * bound. */
+#define SYNC_GAP_MS       2000
+#define BACKLOG_SIZE_MAX  (768u << 10)
+#define BACKLOG_FILES_MAX 64u
 
 bool file_error_is_transient(int rc)
 {
@@ -192,6 +200,9 @@ static struct load add_load(struct file *file, const struct load *load)
     (void)pthread_mutex_lock(&file->lock);
     sum.n_extents += file->active.map.count + file->active.holes.count + 1;
     sum.inline_size += file->active.small_size;
+    if (file->syncs_until_ms > clock_mono_ms()) {
+        sum.inline_size += MIN(file->active.map.bytes, FILE_INLINE_WRITE_MAX);
+    }
     sum.policy = file->log_policy;
     (void)pthread_mutex_unlock(&file->lock);
     return sum;
@@ -439,6 +450,32 @@ int file_flush_keep_errors(struct file *file)
     return user_error(rc);
 }
 
+void file_expect_sync(struct file *file)
+{
+    struct file_store *store = file->store;
+    int64_t now_ms = clock_mono_ms();
+
+    file->syncs_until_ms = now_ms + SYNC_GAP_MS;
+    if (store->promised > file->promised || now_ms < store->eager_until_ms) {
+        if (now_ms - store->delayed_ms < SYNC_GAP_MS) {
+            store->eager_until_ms = now_ms + SYNC_GAP_MS;
+        }
+        store->delayed_ms = now_ms;
+    }
+}
+
+static void limit_backlog(struct file_store *store, uint32_t shard)
+{
+    if (clock_mono_ms() < store->eager_until_ms &&
+        (store->promised >= BACKLOG_SIZE_MAX ||
+         __atomic_load_n(&store->n_left, __ATOMIC_RELAXED) >=
+             BACKLOG_FILES_MAX)) {
+        int rc = file_store_commit(store, shard);
+
+        (void)rc; /* as in writeback, each file's next caller gets its error */
+    }
+}
+
 int file_close(struct file *file)
 {
     bool is_promised;
@@ -452,7 +489,11 @@ int file_close(struct file *file)
         rc = file_take_error_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
-    return is_promised ? rc : file_flush(file);
+    if (!is_promised) {
+        return file_flush(file);
+    }
+    limit_backlog(file->store, file_shard(file));
+    return rc;
 }
 
 int file_commit_deferred_attr(struct file *file)

@@ -79,6 +79,7 @@ struct file {
 
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;
+    _Atomic int64_t syncs_until_ms; /* another fsync is likely until then */
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
@@ -171,12 +172,14 @@ struct file_store {
     uint64_t n_cursors;         /* atomic: layout cursors that may cache */
     uint64_t n_extents_fetched; /* atomic */
     struct worker writeback;
-    struct log_limit flush_limit; /* for writeback failures */
-    struct log_limit sync_limit;  /* for background sync failures */
-    pthread_mutex_t lock;         /* guards all below */
-    TAILQ_HEAD(, file) dirty;     /* counted, oldest first */
-    struct policy_env *policies;  /* owned list; lives as long as the store */
-    struct hash_table files;      /* by inode number */
+    _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
+    _Atomic int64_t eager_until_ms; /* until then, closes limit their backlog */
+    struct log_limit flush_limit;   /* for writeback failures */
+    struct log_limit sync_limit;    /* for background sync failures */
+    pthread_mutex_t lock;           /* guards all below */
+    TAILQ_HEAD(, file) dirty;       /* counted, oldest first */
+    struct policy_env *policies;    /* owned list; lives as long as the store */
+    struct hash_table files;        /* by inode number */
 };
 
 /* file.c --------------------------------------------------------------------

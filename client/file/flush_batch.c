@@ -67,10 +67,14 @@ static void choose_basis_locked(const struct flush *flush,
 /* Whether the bytes are few enough to go inline, and all in memory. */
 static bool choose_inline_locked(const struct flush *flush, struct file *file)
 {
+    bool is_synced =
+        flush->how == FLUSH_INLINE ||
+        (flush->how == FLUSH_COMMIT && file->removed_at == OP_POSITION_NONE &&
+         file->syncs_until_ms > clock_mono_ms());
     const uint8_t *data;
     size_t length;
 
-    if ((flush->how != FLUSH_INLINE && flush->how != FLUSH_DEFER) ||
+    if ((!is_synced && flush->how != FLUSH_DEFER) ||
         file->flushing.n_objects != 1 ||
         !log_object_is_short(file->flushing.objects[0], &data, &length) ||
         length > FILE_INLINE_WRITE_MAX) {

@@ -27,6 +27,7 @@ unit_tests = {
   'client/file/test_file_compact.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_hard.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_read.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
+  'client/file/test_file_backlog.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_window.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_layout.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_model.c': ['lib/file_fake.c', 'lib/file_nodes.c', 'lib/file_shard.c'],

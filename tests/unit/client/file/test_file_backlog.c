@@ -1,0 +1,94 @@
+/* What an fsync costs while other programs of the mount write and close files.
+ */
+#include "tests/lib/file_fixture.h"
+#include "tests/run_suite.h"
+
+#define PAGE ((size_t)4 * KIB)
+
+static struct file *make_database(void)
+{
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(write_at(file, 0, MIB), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    return file;
+}
+
+static void unpack(unsigned number, size_t size)
+{
+    struct file *file = create_file(INO + number);
+
+    ck_assert_int_eq(write_at(file, 0, size), 0);
+    ck_assert_int_eq(file_close(file), 0);
+    file_put(file);
+}
+
+/* Commit everything, as an fsync does first. Returns the number of files. */
+static uint64_t commit_backlog(void)
+{
+    uint64_t before = counts_now().n_files_committed;
+
+    ck_assert_int_eq(file_store_commit(file_fake_store(fake), UINT32_MAX), 0);
+    return counts_now().n_files_committed - before;
+}
+
+START_TEST(a_synced_page_goes_inline_with_the_closed_files)
+{
+    struct file *database = make_database();
+    uint64_t n_commits;
+
+    unpack(1, 200000);
+    n_commits = counts_now().n_commits;
+    ck_assert_int_eq(write_at(database, 9 * PAGE, PAGE), 0);
+    file_expect_sync(database);
+    (void)commit_backlog();
+    ck_assert_int_eq(file_fsync(database), 0);
+    ck_assert_uint_eq(counts_now().n_commits, n_commits + 1);
+    ck_assert_uint_eq(counts_now().inline_size, PAGE);
+    ck_assert(reads_back(database, 9 * PAGE, PAGE));
+    file_put(database);
+}
+END_TEST
+
+START_TEST(recurring_syncs_keep_the_backlog_short)
+{
+    static const struct {
+        size_t size;
+        unsigned n_files;
+        unsigned n_left_max;
+    } copies[] = { { 200000, 6, 3 }, { 100, 100, 63 } };
+    struct file *database = make_database();
+
+    for (unsigned i = 1; i <= copies[_i].n_files; i++) {
+        file_expect_sync(database);
+        unpack(i, copies[_i].size);
+    }
+    ck_assert_uint_le(commit_backlog(), copies[_i].n_left_max);
+    file_put(database);
+}
+END_TEST
+
+START_TEST(a_single_sync_does_not_slow_a_copy_down)
+{
+    struct file *database = make_database();
+
+    unpack(1, 100);
+    file_expect_sync(database);
+    for (unsigned i = 2; i <= 100; i++) {
+        unpack(i, 100);
+    }
+    ck_assert_uint_eq(commit_backlog(), 100);
+    file_put(database);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("file_backlog");
+    TCase *tcase = new_case(suite, "backlog", setup_without_writeback);
+
+    tcase_add_test(tcase, a_synced_page_goes_inline_with_the_closed_files);
+    tcase_add_loop_test(tcase, recurring_syncs_keep_the_backlog_short, 0, 2);
+    tcase_add_test(tcase, a_single_sync_does_not_slow_a_copy_down);
+    return run_suite(suite);
+}
