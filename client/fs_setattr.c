@@ -29,7 +29,7 @@ static int64_t to_ns(struct timespec time)
 
 static int truncate_file(const struct fs_caller *caller,
                          struct inode *inode,
-                         uint64_t size)
+                         const struct fs_setattr *set)
 {
     struct file *file;
     int rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
@@ -38,7 +38,10 @@ static int truncate_file(const struct fs_caller *caller,
         rc = inode_open(inode, true, &file);
     }
     if (rc == 0) {
-        rc = fs_truncate_data(caller->client, inode, file, size);
+        rc = fs_truncate_data(caller->client, inode, file, set->size);
+        if (rc == 0 && set->file == NULL && inode_is_owned(inode)) {
+            rc = file_close(file); /* no close(2) follows */
+        }
         inode_close(inode);
     }
     return rc;
@@ -259,7 +262,7 @@ static int set_all(const struct fs_caller *caller,
                    Gabion__Attr *ret_attr)
 {
     if ((set->valid & FS_SET_SIZE) != 0) {
-        int rc = truncate_file(caller, inode, set->size);
+        int rc = truncate_file(caller, inode, set);
 
         if (rc != 0) {
             return rc;

@@ -1,5 +1,5 @@
 /* The pending data of closed files, and the invariants W1 to W3 of
- * docs/design/leases.md as they apply to file data.
+ * docs/design/write-back.md as they apply to file data.
  *
  * A close that does not commit *promises* the file's pending data. Promised
  * data has granted space at its shard, and stays in memory until it is
@@ -20,12 +20,13 @@ static uint64_t logged_bytes_locked(const struct file *file)
            pending_logged_bytes(&file->flushing);
 }
 
-/* The space that the generation needs if it is committed inline. */
+/* The space that the generation needs if it is committed inline. A truncation
+ * is a promise too, or it would be stuck with the data of a later write. */
 static uint64_t space_for(const struct pending *pending)
 {
     uint64_t bytes = pending->map.bytes + pending->small_size;
 
-    return bytes > 0 ? SESSION_PROMISE_BYTES + bytes : 0;
+    return pending_is_empty(pending) ? 0 : SESSION_PROMISE_BYTES + bytes;
 }
 
 /* Whether nothing but a lack of granted space can keep the pending data from

@@ -1,4 +1,5 @@
-/* The invariants of write-back (docs/design/leases.md), one case at a time. */
+/* The invariants of write-back (docs/design/write-back.md), one case at a time.
+ */
 #define FUSE_USE_VERSION 312 /* as fusefs/meson.build says */
 
 #include <errno.h>
@@ -113,6 +114,34 @@ START_TEST(closed_data_is_saved_although_nodes_fail_afterwards)
     ck_assert(file_store_has_closed(pair_client(writer)->files));
     pair_set_nodes(FAKE_FILE_NODES, failures[_i]);
     ck_assert(pair_has("new", 'n', 3 * MIB + 1));
+    pair_end();
+}
+END_TEST
+
+/* By ftruncate(2) and close(2), or by truncate(2). */
+START_TEST(a_truncation_is_saved_although_a_later_write_is_stuck)
+{
+    static const uint8_t data[LARGE];
+    struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 10 };
+    struct fs_attr attr;
+    struct fs_file *file;
+    uint64_t ino;
+
+    begin();
+    OK(pair_put(writer, "new", 'n', 0));
+    ino = ino_of(writer, "new");
+    OK(fs_open(CALLER(writer), ino, O_RDWR, &file));
+    set.file = _i == 0 ? file : NULL;
+    OK(fs_setattr(CALLER(writer), ino, &set, &attr));
+    if (_i == 0) {
+        OK(fs_flush(file, 0));
+    }
+    pair_set_nodes(FAKE_FILE_NODES, failures[0]);
+    OK(fs_write(CALLER(writer), file, 10, data, sizeof data));
+    OK(mount_sim_stat(other, "/d/new", &attr.stat));
+    ck_assert_int_ge(attr.stat.st_size, 10);
+    pair_set_nodes(FAKE_FILE_NODES, FAKE_OK);
+    OK(fs_close(file, NULL, NULL));
     pair_end();
 }
 END_TEST
@@ -561,6 +590,8 @@ int main(void)
                         0, 2);
     tcase_add_loop_test(
         tcase, closed_data_is_saved_although_nodes_fail_afterwards, 0, 2);
+    tcase_add_loop_test(
+        tcase, a_truncation_is_saved_although_a_later_write_is_stuck, 0, 2);
     tcase_add_test(tcase, a_close_commits_what_the_mount_no_longer_has);
     tcase_add_test(tcase, bytes_of_refused_objects_are_stored_again);
     tcase_add_test(tcase, a_file_whose_creation_was_lost_fails_every_call);
