@@ -241,6 +241,18 @@ static void find_newest(void *context)
     map_watch_sync(client->watch);
 }
 
+/* lease_renewer_config.recall */
+static void recall(void *client, uint32_t shard, uint64_t ino, uint32_t turn_ms)
+{
+    leases_recall(((struct client *)client)->leases, shard, ino, turn_ms);
+}
+
+/* lease_renewer_config.has_exclusive */
+static bool has_exclusive(void *client, uint32_t shard)
+{
+    return leases_any_from(((struct client *)client)->leases, shard);
+}
+
 static int open_metadata(struct client *client)
 {
     const struct client_config *settings = &client->config;
@@ -268,7 +280,10 @@ static int open_metadata(struct client *client)
         rc = inspect_queue_new(client->meta, &client->inspections);
     }
     if (rc == 0) {
-        rc = lease_renewer_new(client->meta, client->inodes, &client->renewer);
+        rc = lease_renewer_new(
+            &(struct lease_renewer_config){ client->meta, client->inodes,
+                                            recall, has_exclusive, client },
+            &client->renewer);
     }
     if (rc == 0) {
         rc = statfs_cache_new(client->rpc, client->map, client->meta,
@@ -542,6 +557,8 @@ static int open_leases(struct client *client)
                                           .files = client->files,
                                           .names = client->names,
                                           .root = client->root,
+                                          .feature_level =
+                                              client->map->feature_level,
                                           .writeback_ms =
                                               client->config.writeback_ms,
                                           .recalled = recalled,

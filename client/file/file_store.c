@@ -464,8 +464,9 @@ int file_store_new(const struct file_store_config *config,
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
     if (rc == 0) {
+        /* The pause lets a caller have a file whose commits keep timing out. */
         rc = worker_start(&store->writeback, "data-writeback", write_back,
-                          store, 0);
+                          store, 1);
     }
     if (rc != 0) {
         free_parts(store);

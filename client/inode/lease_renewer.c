@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
@@ -42,12 +43,11 @@ struct watch {
 };
 
 struct lease_renewer {
-    struct meta_client *meta;   /* borrowed */
-    struct inode_table *inodes; /* borrowed */
-    pthread_mutex_t lock;       /* guards all below; before the table's */
-    struct session *session;    /* borrowed; may be NULL */
-    unsigned n_users;      /* threads that use `session` without the lock */
-    pthread_cond_t unused; /* `n_users` has decreased */
+    struct lease_renewer_config config;
+    pthread_mutex_t lock;    /* guards all below; before the table's */
+    struct session *session; /* borrowed; may be NULL */
+    unsigned n_users;        /* threads that use `session` without the lock */
+    pthread_cond_t unused;   /* `n_users` has decreased */
     struct watch watches[SHARDS_MAX];
 };
 
@@ -55,15 +55,21 @@ struct lease_renewer {
 static void begin_term_locked(struct watch *watch, int64_t sent_ms)
 {
     watch->until_ms = sent_ms + SHARED_LEASE_TERM_MS - DRIFT_MS;
-    inode_table_renew(watch->renewer->inodes, watch->shard, watch->until_ms);
+    inode_table_renew(watch->renewer->config.inodes, watch->shard,
+                      watch->until_ms);
 }
 
 static void apply_recalls(const struct watch *watch,
                           const Gabion__RenewSharesReply *reply,
                           bool must_recall_all)
 {
-    struct inode_table *inodes = watch->renewer->inodes;
+    const struct lease_renewer_config *config = &watch->renewer->config;
+    struct inode_table *inodes = config->inodes;
 
+    for (size_t i = 0; i < reply->n_exclusive; i++) {
+        config->recall(config->context, watch->shard, reply->exclusive[i],
+                       reply->turn_ms);
+    }
     for (size_t i = 0; i < reply->n_ino; i++) {
         inode_recall(inodes, reply->ino[i]);
     }
@@ -75,30 +81,54 @@ static void apply_recalls(const struct watch *watch,
     }
 }
 
-/* The lock is dropped meanwhile. Errors: those of meta_client_renew_leases() */
-static int renew_locked(struct watch *watch)
+/* Have the shards that the reply names fetch their recalls. Returns whether one
+ * of them will take over the channel. */
+static bool wake_others_locked(struct lease_renewer *renewer,
+                               const Gabion__RenewSharesReply *reply)
+{
+    bool is_replaced = reply->is_replaced;
+
+    for (size_t i = 0; i < reply->n_other_shard; i++) {
+        struct watch *other =
+            &renewer->watches[reply->other_shard[i] % SHARDS_MAX];
+
+        is_replaced = is_replaced ||
+                      (other->session != 0 && other->state == STATE_ACTIVE);
+        worker_wake(&other->worker);
+    }
+    return is_replaced;
+}
+
+/* Returns the delay until the next renewal. The lock is dropped meanwhile. */
+static int64_t renew_locked(struct watch *watch)
 {
     struct lease_renewer *renewer = watch->renewer;
     Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
     bool must_recall_all = clock_mono_ms() < watch->recall_all_until_ms;
     int64_t sent_ms = clock_boot_ms();
     Gabion__RenewSharesReply *reply;
+    int64_t delay_ms = 0;
     int rc;
 
     request.shard = watch->shard;
     request.session = watch->session;
     request.acked = watch->acked;
+    request.is_channel = true;
     request.wait_ms =
         watch->until_ms - sent_ms > SHARED_LEASE_TERM_MS / 2 ? AWAIT_MS : 0;
     (void)pthread_mutex_unlock(&renewer->lock);
-    rc = meta_client_renew_leases(renewer->meta, &request, &reply);
-    if (rc == 0) {
-        apply_recalls(watch, reply, must_recall_all);
-    }
+    rc = meta_client_renew_leases(renewer->config.meta, &request, &reply);
     (void)pthread_mutex_lock(&renewer->lock);
     if (rc != 0) {
-        return rc;
+        return RETRY_MS;
     }
+    if (wake_others_locked(renewer, reply) && reply->is_renewed &&
+        !reply->is_all && reply->n_ino == 0) {
+        delay_ms = sent_ms + AWAIT_MS - clock_boot_ms();
+    }
+    (void)pthread_mutex_unlock(&renewer->lock);
+    apply_recalls(watch, reply, must_recall_all);
+    (void)pthread_mutex_lock(&renewer->lock);
     if (watch->session == request.session) {
         watch->acked = reply->number;
         if (reply->is_renewed) {
@@ -106,7 +136,7 @@ static int renew_locked(struct watch *watch)
         }
     }
     gabion__renew_shares_reply__free_unpacked(reply, NULL);
-    return 0;
+    return MAX(delay_ms, 0);
 }
 
 /* Drop the lock in order to call the session, whose own lock comes first. */
@@ -132,13 +162,15 @@ static bool suspend_locked(struct watch *watch)
 {
     struct lease_renewer *renewer = watch->renewer;
     struct session *session = begin_use_locked(renewer);
-    bool may_idle =
-        session != NULL && session_feature_level(session, watch->shard) >=
-                               FEATURE_LEVEL_WHOLE_FILES;
+    bool may_idle = session != NULL &&
+                    session_feature_level(session, watch->shard) >=
+                        FEATURE_LEVEL_WHOLE_FILES &&
+                    !renewer->config.has_exclusive(renewer->config.context,
+                                                   watch->shard); /* L6 */
 
     end_use(renewer);
     return may_idle && clock_mono_ms() >= watch->recall_all_until_ms &&
-           inode_table_suspend_term(renewer->inodes, watch->shard,
+           inode_table_suspend_term(renewer->config.inodes, watch->shard,
                                     LEASE_RENEWER_IDLE_MS, &watch->worker);
 }
 
@@ -174,7 +206,7 @@ static int64_t renew(void *context)
     if (watch->session != 0 && watch->state != wanted) {
         delay_ms = set_state_locked(watch, wanted) == 0 ? 0 : RETRY_MS;
     } else if (watch->session != 0 && wanted == STATE_ACTIVE) {
-        delay_ms = renew_locked(watch) == 0 ? 0 : RETRY_MS;
+        delay_ms = renew_locked(watch);
     }
     (void)pthread_mutex_unlock(&watch->renewer->lock);
     return delay_ms;
@@ -201,13 +233,13 @@ void lease_renewer_attach(struct lease_renewer *renewer,
     (void)pthread_mutex_lock(&renewer->lock);
     if (watch->until_ms != 0) { /* cached under an earlier session */
         (void)pthread_mutex_unlock(&renewer->lock);
-        inode_recall_all(renewer->inodes, shard);
+        inode_recall_all(renewer->config.inodes, shard);
         (void)pthread_mutex_lock(&renewer->lock);
     }
     watch->session = session;
     watch->state = STATE_ACTIVE;
     watch->acked = 0;
-    inode_table_use_term(renewer->inodes, shard);
+    inode_table_use_term(renewer->config.inodes, shard);
     begin_term_locked(watch, since_ms);
     if (!watch->is_running) {
         watch->is_running =
@@ -236,7 +268,7 @@ void lease_renewer_session_lost(struct lease_renewer *renewer)
     (void)pthread_mutex_lock(&renewer->lock);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         renewer->watches[i].session = 0;
-        inode_table_renew(renewer->inodes, i, 0);
+        inode_table_renew(renewer->config.inodes, i, 0);
     }
     (void)pthread_mutex_unlock(&renewer->lock);
 }
@@ -246,12 +278,11 @@ void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard)
     (void)pthread_mutex_lock(&renewer->lock);
     renewer->watches[shard].recall_all_until_ms =
         clock_mono_ms() + RECALL_ALL_MS;
-    inode_table_use_term(renewer->inodes, shard);
+    inode_table_use_term(renewer->config.inodes, shard);
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-int lease_renewer_new(struct meta_client *meta,
-                      struct inode_table *inodes,
+int lease_renewer_new(const struct lease_renewer_config *config,
                       struct lease_renewer **ret_renewer)
 {
     struct lease_renewer *renewer = calloc(1, sizeof *renewer);
@@ -259,15 +290,15 @@ int lease_renewer_new(struct meta_client *meta,
     if (renewer == NULL) {
         return -ENOMEM;
     }
-    renewer->meta = meta;
-    renewer->inodes = inodes;
+    renewer->config = *config;
     (void)pthread_mutex_init(&renewer->lock, NULL);
     clock_cond_init(&renewer->unused);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         renewer->watches[i] = (struct watch){ .renewer = renewer, .shard = i };
     }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
-        inode_table_set_shard(inodes, slot, meta_client_slot_shard(meta, slot));
+        inode_table_set_shard(config->inodes, slot,
+                              meta_client_slot_shard(config->meta, slot));
     }
     *ret_renewer = renewer;
     return 0;
@@ -283,7 +314,8 @@ void lease_renewer_free(struct lease_renewer *renewer)
     }
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         worker_stop(&renewer->watches[i].worker);
-        inode_table_use_term(renewer->inodes, i); /* forgets the worker */
+        inode_table_use_term(renewer->config.inodes,
+                             i); /* forgets the worker */
     }
     (void)pthread_cond_destroy(&renewer->unused);
     (void)pthread_mutex_destroy(&renewer->lock);

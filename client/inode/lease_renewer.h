@@ -1,13 +1,14 @@
-/* Renews a mount's shared leases (RenewSharesRequest in
- * metadata.proto). One thread per attached shard renews the lease term and
- * passes recalls to the inode table. Other mounts wait for that thread, so it
- * never waits for a call or lease of its own mount.
+/* Renews a mount's shared leases, and receives the recalls of all its leases
+ * (RenewSharesRequest in metadata.proto). Each attached shard has a thread, and
+ * each node holds the request of one of them as the recall channel. Other
+ * mounts wait for these threads, so they never wait for a call or lease of
+ * their own.
  *
- * When the mount has not used a shard for LEASE_RENEWER_IDLE_MS, the thread
- * ends the term, declares the session idle there, and sends nothing more. The
- * next use goes to the shard and makes the thread begin a new term, in which
- * the leases that have not been recalled meanwhile are valid again.
- * Thread-safe. */
+ * When the mount has not used a shard for LEASE_RENEWER_IDLE_MS, and has no
+ * exclusive lease from it, the thread ends the term, declares the session idle
+ * there, and sends nothing more. The next use goes to the shard and makes the
+ * thread begin a new term, in which the leases that have not been recalled
+ * meanwhile are valid again. Thread-safe. */
 #pragma once
 
 #include <stdint.h>
@@ -23,9 +24,22 @@
 
 struct lease_renewer;
 
-/* `meta` and `inodes` are borrowed. Errors: -ENOMEM */
-MUST_CHECK int lease_renewer_new(struct meta_client *meta,
-                                 struct inode_table *inodes,
+/* All borrowed. The callbacks must not block. */
+struct lease_renewer_config {
+    struct meta_client *meta;
+    struct inode_table *inodes;
+    /* The shard has recalled an exclusive lease: see RenewSharesReply. */
+    void (*recall)(void *context,
+                   uint32_t shard,
+                   uint64_t ino,
+                   uint32_t turn_ms);
+    /* Whether the mount has an exclusive lease from the shard. */
+    bool (*has_exclusive)(void *context, uint32_t shard);
+    void *context;
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int lease_renewer_new(const struct lease_renewer_config *config,
                                  struct lease_renewer **ret_renewer);
 
 /* Stop the threads: immediately if the session has been closed, otherwise

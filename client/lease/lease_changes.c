@@ -156,6 +156,7 @@ static int remove_locked(struct leases *leases,
     (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
     if (is_directory) {
         (void)leased_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
+        lease_table_remove(leases->table, victim.ino);
     }
     lease_count_entry(leases, parent, victim.type, -1, op.now_ns);
     *ret_file = S_ISREG(victim.type) ? victim.ino : 0;

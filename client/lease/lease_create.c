@@ -126,6 +126,10 @@ static int create_locked(struct leases *leases,
         (void)inode_disown(leases->config.inodes, body->ino);
         return rc;
     }
+    if (S_ISDIR(body->mode)) {
+        lease_table_add(leases->table, body->ino,
+                        meta_client_shard(leases->config.meta, body->ino));
+    }
     lease_count_entry(leases, body->parent, body->mode, 1, now_ns);
     return 0;
 }

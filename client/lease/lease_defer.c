@@ -223,4 +223,5 @@ void lease_count_entry(const struct leases *leases,
     const struct entry_change entry = { now_ns, change, S_ISDIR(type) };
 
     lease_edit(leases, directory, count_entry, &entry);
+    (void)lease_table_use(leases->table, directory, true);
 }

@@ -1,218 +1,195 @@
-/* Releasing leases. One worker per shard in use waits for recalls. Another
- * releases idle and spare leases, and the oldest directory leases when too many
- * names are cached. */
-#include <errno.h>
+/* Returning leases. Each shard that has recalled one gets a worker, so that an
+ * unreachable shard delays no other. Another worker returns idle leases, and
+ * those of directories while too many names are cached. */
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 
 #include "client/lease/leases_internal.h"
 
-/* Interval between checks for surplus leases, while there can be any. */
+/* Interval between checks for idle leases, while there can be any. */
 #define TRIM_MS 250
 
-/* How long a directory must be idle to be released along with a recalled one.
- */
-#define IDLE_MS 1000
+/* ---------------------------------------------------------------- returning */
 
-/* How long the shard holds a request for recalls, and the delay after a
- * failure. */
-#define AWAIT_MS 30000
-#define RETRY_MS 250
-
-/* --------------------------------------------------------------- releasing */
-
-/* leases_config.recalled for each inode, until one fails. */
-static int notify_recalled(const struct leases *leases,
-                           const uint64_t *inos,
-                           size_t n)
+/* Errors: those of session_submit() */
+static int give(struct leases *leases,
+                uint64_t *inos,
+                size_t n,
+                Gabion__LeaseKinds kinds)
 {
+    Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    body.ino = inos;
+    body.n_ino = n;
+    body.kinds = kinds;
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &body;
+    rc = session_submit(leases->config.session, inos[0], &op, &result);
+    session_result_clear(&result);
+    return rc;
+}
+
+/* From now on, calls go to the shard or wait for the next turn. Errors: those
+ * of leases_config.recalled */
+static int stop_using(struct leases *leases, const struct lease_batch *batch)
+{
+    const struct leases_config *config = &leases->config;
     int rc = 0;
 
-    for (size_t i = 0; i < n && rc == 0 && leases->config.recalled != NULL;
-         i++) {
-        rc = leases->config.recalled(leases->config.context, inos[i]);
+    for (size_t i = 0; i < batch->n_recalled; i++) {
+        lease_note_turn(leases, batch->leases[i]);
+    }
+    leased_dirs_lock(leases->dirs);
+    for (size_t i = 0; i < batch->n; i++) {
+        leases_forget_locked(leases, batch->leases[i]->ino);
+    }
+    leased_dirs_unlock(leases->dirs);
+    leases_await_disowned(leases, batch->shard);
+    for (size_t i = 0; i < batch->n_recalled && rc == 0; i++) {
+        struct lease *lease = batch->leases[i];
+
+        if (lease->kind == LEASE_DIRECTORY) {
+            inode_recall(config->inodes, lease->ino); /* now it is contended */
+        }
+        rc = config->recalled != NULL
+                 ? config->recalled(config->context, lease->ino)
+                 : 0;
+        lease->has_locks = lease->has_locks && rc != 0;
     }
     return rc;
 }
 
-int lease_release_locked(struct leases *leases,
-                         uint64_t *inos,
-                         size_t n,
-                         Gabion__LeaseKinds kinds)
+/* After an error the shard recalls the leases when it needs them. */
+static int release(struct leases *leases, const struct lease_batch *batch)
 {
-    uint32_t shard = meta_client_shard(leases->config.meta, inos[0]);
-    int rc = 0;
+    uint64_t inos[LEASE_BATCH_MAX] = { 0 };
+    int rc = stop_using(leases, batch);
 
-    for (size_t i = 0; i < n; i++) {
-        struct lease_grant unused;
-
-        (void)lease_spares_take(leases, inos[i], &unused);
-    }
-    leased_dirs_lock(leases->dirs);
-    for (size_t i = 0; i < n; i++) {
-        leases_forget_locked(leases, inos[i]);
-    }
-    leased_dirs_unlock(leases->dirs);
-    leases_await_disowned(leases, shard);
-    if (kinds == GABION__LEASE_KINDS__LEASES_ALL) {
-        rc = notify_recalled(leases, inos, n);
-    }
     if (rc == 0) {
-        rc = leases_flush_shard(leases, shard);
+        rc = leases_flush_shard(leases, batch->shard); /* L3 */
     }
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < batch->n; i++) {
+        inos[i] = batch->leases[i]->ino;
+        assert(!leases_has(leases, inos[i]) &&
+               !inode_has_file_lease(leases->config.inodes, inos[i])); /* L5 */
         inode_await_names(leases->config.inodes, inos[i]);
     }
-    return rc != 0 ? rc : lease_give(leases, inos, n, kinds);
-}
+    if (rc == 0) {
+        rc =
+            give(leases, inos, batch->n,
+                 batch->n_recalled > 0 ? GABION__LEASE_KINDS__LEASES_ALL
+                                       : GABION__LEASE_KINDS__LEASES_OF_INODES);
+    }
+    for (size_t i = 0; i < batch->n; i++) {
+        struct lease *lease = batch->leases[i];
 
-/* Release all leases on these inodes of one shard. */
-static int release(struct leases *leases, uint64_t *inos, size_t n)
-{
-    int rc;
-
-    (void)lease_exchange_lock(leases, inos[0], INT64_MAX);
-    rc = lease_release_locked(leases, inos, n, GABION__LEASE_KINDS__LEASES_ALL);
-    lease_exchange_unlock();
+        inode_put(lease->inode);
+        free(lease->grant);
+        *lease =
+            (struct lease){ .ino = lease->ino, .has_locks = lease->has_locks };
+        lease_settle(leases, lease);
+    }
     return rc;
 }
 
-/* Add the shard's spare and idle directories to `inos`. A mount that accesses
- * one directory often accesses the others next. */
-static size_t add_idle(struct leases *leases, uint64_t inos[LEASE_RELEASE_MAX])
+void leases_release_locks(struct leases *leases, uint64_t ino)
 {
-    const struct meta_client *meta = leases->config.meta;
-    uint32_t shard = meta_client_shard(meta, inos[0]);
-    int64_t before_ms = clock_mono_ms() - IDLE_MS;
-    uint64_t ino = 0;
-    size_t n = 1 + lease_spares_list(leases, shard, INT64_MAX, inos + 1);
+    struct lease *lease = lease_table_begin_return(leases->table, ino);
 
-    leased_dirs_lock(leases->dirs);
-    while (n < LEASE_RELEASE_MAX &&
-           (ino = leased_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
-        if (ino != inos[0] && meta_client_shard(meta, ino) == shard) {
-            inos[n++] = ino;
-        }
+    if (lease != NULL) {
+        (void)give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS);
+        lease->has_locks = false;
+        lease_settle(leases, lease);
     }
-    leased_dirs_unlock(leases->dirs);
-    return n;
 }
 
-static void recalled(struct leases *leases, uint64_t ino)
-{
-    uint64_t inos[LEASE_RELEASE_MAX] = { ino };
-    int rc;
+/* ------------------------------------------------------------------ recalls */
 
-    lease_back_off(leases, ino);
-    rc = release(leases, inos, add_idle(leases, inos));
+/* A worker_step. */
+static int64_t end_turns(void *context)
+{
+    const struct lease_returner *returner = context;
+    struct lease_batch batch;
+    int64_t next_ms = lease_table_collect_recalled(returner->leases->table,
+                                                   returner->shard, &batch);
+    uint64_t first = batch.n > 0 ? batch.leases[0]->ino : 0;
+    int rc = batch.n > 0 ? release(returner->leases, &batch) : 0;
+    int64_t delay_ms = next_ms - clock_mono_ms();
+
     if (rc != 0) {
         log_warn("cannot release a recalled lease, retrying ino=%#llx error=%s",
-                 (unsigned long long)ino, err_text(rc));
+                 (unsigned long long)first, err_text(rc));
     }
-    lease_files_recalled(leases, ino);
+    return next_ms == INT64_MAX ? WORKER_NO_TIMER : MAX(delay_ms, 0);
 }
 
-/* ----------------------------------------------------------------- recalls */
-
-/* A request for the recalls of one session from one shard. */
-struct recall_poll {
-    const struct lease_watch *watch; /* borrowed */
-    uint64_t session;
-};
-
-/* meta_poll.should_abort */
-static bool is_obsolete(void *context)
+/* Without a thread, the next repetition of the recall tries again. */
+static void wake_returner(struct leases *leases, uint32_t shard)
 {
-    const struct recall_poll *poll = context;
-
-    return worker_is_stopping(&poll->watch->worker) ||
-           session_number(poll->watch->leases->config.session) != poll->session;
-}
-
-/* A worker_step: wait for the recalls of one shard, and release those leases.
- */
-static int64_t await_recalls(void *context)
-{
-    const struct lease_watch *watch = context;
-    struct leases *leases = watch->leases;
-    Gabion__AwaitRecallReply *reply;
-    struct recall_poll request = { watch,
-                                   session_number(leases->config.session) };
-    const struct meta_poll poll = { AWAIT_MS, is_obsolete, &request };
-    int rc = meta_client_await_recall(leases->config.meta, watch->shard,
-                                      request.session, &poll, &reply);
-
-    if (rc != 0) {
-        return rc == -ECANCELED ? 0 : RETRY_MS;
-    }
-    for (size_t i = 0; i < reply->n_ino; i++) {
-        recalled(leases, reply->ino[i]);
-    }
-    gabion__await_recall_reply__free_unpacked(reply, NULL);
-    return 0;
-}
-
-bool lease_watch_shard(struct leases *leases, uint32_t shard)
-{
-    struct lease_watch *entry = &leases->watches[shard];
-    bool is_watching;
+    struct lease_returner *returner = &leases->returners[shard];
 
     (void)pthread_mutex_lock(&leases->lock);
-    if (!entry->is_running && !leases->is_stopping) {
-        entry->leases = leases;
-        entry->shard = shard;
-        entry->is_running = worker_start(&entry->worker, "lease-recall",
-                                         await_recalls, entry, 0) == 0;
+    if (!returner->is_running && !leases->is_stopping) {
+        returner->leases = leases;
+        returner->shard = shard;
+        returner->is_running = worker_start(&returner->worker, "lease-return",
+                                            end_turns, returner, 0) == 0;
     }
-    is_watching = entry->is_running && !leases->is_stopping;
+    worker_wake(&returner->worker);
     (void)pthread_mutex_unlock(&leases->lock);
-    return is_watching;
 }
 
-/* ---------------------------------------------------------------- trimming */
-
-/* Release the oldest leases until the number of names is within the limit. */
-static void make_room(struct leases *leases)
+void leases_recall(struct leases *leases,
+                   uint32_t shard,
+                   uint64_t ino,
+                   uint32_t turn_ms)
 {
-    for (;;) {
-        uint64_t oldest = 0;
-        int rc;
-
-        leased_dirs_lock(leases->dirs);
-        if (leased_dirs_total(leases->dirs) > LEASED_NAMES_MAX) {
-            oldest = leased_dirs_oldest(leases->dirs);
-        }
-        leased_dirs_unlock(leases->dirs);
-        if (oldest == 0) {
-            return;
-        }
-        rc = release(leases, &oldest, 1);
-        (void)rc; /* on failure the shard recalls it later */
+    if (leases != NULL) {
+        lease_table_recall(leases->table, ino, shard, turn_ms);
+        wake_returner(leases, shard);
     }
 }
 
-static void release_old_spares(struct leases *leases)
+void lease_settle(struct leases *leases, struct lease *lease)
 {
-    for (uint32_t i = 0; i < meta_client_n_shards(leases->config.meta); i++) {
-        uint64_t inos[LEASE_SPARES];
-        size_t n = lease_spares_list(leases, i, clock_mono_ms(), inos);
-        int rc = n > 0 ? release(leases, inos, n) : 0;
+    uint32_t shard = meta_client_shard(leases->config.meta, lease->ino);
 
-        (void)rc; /* on failure the shard recalls them later */
+    if (lease_table_settle(leases->table, lease)) {
+        wake_returner(leases, shard);
     }
+    lease_trim_schedule(leases);
 }
+
+bool leases_any_from(struct leases *leases, uint32_t shard)
+{
+    return leases != NULL && lease_table_count(leases->table, shard) > 0;
+}
+
+/* ----------------------------------------------------------------- trimming */
 
 /* A worker_step. */
 static int64_t trim(void *context)
 {
     struct leases *leases = context;
+    struct lease_batch batch;
+    bool needs_room;
+    bool has_more;
 
-    make_room(leases);
-    release_old_spares(leases);
-    return lease_files_trim(leases) || lease_spares_exist(leases)
-               ? TRIM_MS
-               : WORKER_NO_TIMER;
+    leased_dirs_lock(leases->dirs);
+    needs_room = leased_dirs_total(leases->dirs) > LEASED_NAMES_MAX;
+    leased_dirs_unlock(leases->dirs);
+    has_more = lease_table_collect_idle(leases->table, needs_room, &batch);
+    if (batch.n > 0 && release(leases, &batch) == 0) {
+        return 0;
+    }
+    return has_more ? TRIM_MS : WORKER_NO_TIMER;
 }
 
 void lease_trim_schedule(struct leases *leases)

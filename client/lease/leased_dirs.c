@@ -1,26 +1,20 @@
 #include "client/lease/leased_dirs.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <sys/queue.h>
 
-#include "common/clock.h"
 #include "common/hash_table.h"
 
 struct leased_dir {
     struct hash_link link; /* in leased_dirs.by_ino */
-    TAILQ_ENTRY(leased_dir) age_link;
     uint64_t ino;
-    int64_t used_ms; /* time of the last lookup */
 };
 
 struct leased_dirs {
     struct name_cache *names; /* borrowed */
     pthread_mutex_t lock; /* guards all that follows; see leased_dirs_lock() */
     struct hash_table by_ino;
-    TAILQ_HEAD(, leased_dir) by_age; /* owned, oldest first */
 };
 
 static struct leased_dir *find_dir(const struct leased_dirs *dirs, uint64_t ino)
@@ -46,9 +40,7 @@ int leased_dirs_add(struct leased_dirs *dirs,
         return -ENOMEM;
     }
     dir->ino = ino;
-    dir->used_ms = clock_mono_ms();
     hash_table_insert(&dirs->by_ino, &dir->link, hash_u64(ino));
-    TAILQ_INSERT_TAIL(&dirs->by_age, dir, age_link);
     return 0;
 }
 
@@ -64,7 +56,6 @@ bool leased_dirs_remove(struct leased_dirs *dirs,
     }
     name_cache_release(dirs->names, ino, gone, context);
     hash_table_remove(&dirs->by_ino, &dir->link);
-    TAILQ_REMOVE(&dirs->by_age, dir, age_link);
     free(dir);
     return true;
 }
@@ -78,28 +69,6 @@ void leased_dirs_clear(struct leased_dirs *dirs)
     name_cache_discard(dirs->names, NAME_CACHE_ALL);
 }
 
-uint64_t leased_dirs_oldest(const struct leased_dirs *dirs)
-{
-    return TAILQ_EMPTY(&dirs->by_age) ? 0 : TAILQ_FIRST(&dirs->by_age)->ino;
-}
-
-uint64_t leased_dirs_next_idle(const struct leased_dirs *dirs,
-                               uint64_t ino,
-                               int64_t before_ms)
-{
-    const struct leased_dir *dir = TAILQ_FIRST(&dirs->by_age);
-
-    if (ino != 0) {
-        dir = find_dir(dirs, ino);
-        assert(dir != NULL);
-        dir = TAILQ_NEXT(dir, age_link);
-    }
-    while (dir != NULL && dir->used_ms >= before_ms) {
-        dir = TAILQ_NEXT(dir, age_link);
-    }
-    return dir != NULL ? dir->ino : 0;
-}
-
 size_t leased_dirs_n_dirs(const struct leased_dirs *dirs)
 {
     return dirs->by_ino.n_entries;
@@ -108,16 +77,6 @@ size_t leased_dirs_n_dirs(const struct leased_dirs *dirs)
 bool leased_dirs_has(const struct leased_dirs *dirs, uint64_t ino)
 {
     return find_dir(dirs, ino) != NULL;
-}
-
-bool leased_dirs_use(const struct leased_dirs *dirs, uint64_t ino)
-{
-    struct leased_dir *dir = find_dir(dirs, ino);
-
-    if (dir != NULL) {
-        dir->used_ms = clock_mono_ms();
-    }
-    return dir != NULL;
 }
 
 size_t leased_dirs_total(const struct leased_dirs *dirs)
@@ -131,7 +90,7 @@ int leased_dirs_find(const struct leased_dirs *dirs,
                      struct name_target *ret_target)
 {
     struct name_query query = { .parent = parent, .name = name };
-    int rc = leased_dirs_use(dirs, parent)
+    int rc = leased_dirs_has(dirs, parent)
                  ? name_cache_find(dirs->names, &query)
                  : -EREMOTE;
 
@@ -151,7 +110,6 @@ int leased_dirs_new(struct name_cache *names, struct leased_dirs **ret_dirs)
         return -ENOMEM;
     }
     dirs->names = names;
-    TAILQ_INIT(&dirs->by_age);
     (void)pthread_mutex_init(&dirs->lock, NULL);
     *ret_dirs = dirs;
     return 0;

@@ -50,20 +50,7 @@ void leased_dirs_clear(struct leased_dirs *dirs);
 
 size_t leased_dirs_n_dirs(const struct leased_dirs *dirs);
 
-/* The directory that was added first; 0 if the table is empty. */
-uint64_t leased_dirs_oldest(const struct leased_dirs *dirs);
-
-/* The next directory after `ino`, in order of addition, that has
- * not been used since `before_ms` (clock_mono_ms()); 0 if there is none.
- * `ino` must be in the table, or 0 to start at the oldest. */
-uint64_t leased_dirs_next_idle(const struct leased_dirs *dirs,
-                               uint64_t ino,
-                               int64_t before_ms);
-
 bool leased_dirs_has(const struct leased_dirs *dirs, uint64_t ino);
-
-/* As leased_dirs_has(), and mark the directory as used. */
-bool leased_dirs_use(const struct leased_dirs *dirs, uint64_t ino);
 
 /* The number of directories and of their pinned names. */
 size_t leased_dirs_total(const struct leased_dirs *dirs);

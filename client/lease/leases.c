@@ -228,6 +228,15 @@ void leases_await_disowned(const struct leases *leases, uint32_t shard)
     }
 }
 
+bool lease_is_owned(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    bool is = inode != NULL && inode_is_owned(inode);
+
+    inode_put(inode);
+    return is;
+}
+
 bool leases_are_valid(const struct leases *leases)
 {
     return leases != NULL &&
@@ -255,9 +264,7 @@ int leases_find(struct leases *leases,
 void leases_note_lookup(struct leases *leases, uint64_t directory)
 {
     if (leases != NULL) {
-        leased_dirs_lock(leases->dirs);
-        (void)leased_dirs_use(leases->dirs, directory);
-        leased_dirs_unlock(leases->dirs);
+        (void)lease_table_use(leases->table, directory, false);
     }
 }
 
@@ -457,13 +464,12 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
         return -ENOMEM;
     }
     leases->config = *config;
-    TAILQ_INIT(&leases->files.by_use);
-    for (size_t i = 0; i < SHARDS_MAX; i++) {
-        (void)pthread_mutex_init(&leases->exchanges[i].mutex, NULL);
-    }
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
     rc = leased_dirs_new(config->names, &leases->dirs);
+    if (rc == 0) {
+        rc = lease_table_new(config->root, &leases->table);
+    }
     if (rc == 0) {
         rc = lease_trim_start(leases);
     }
@@ -484,7 +490,7 @@ static void each_worker(struct leases *leases,
 {
     call(&leases->trimmer);
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        call(&leases->watches[i].worker);
+        call(&leases->returners[i].worker);
     }
     call(&leases->writeback);
     call(&leases->fallback);
@@ -501,20 +507,16 @@ void leases_stop(struct leases *leases)
     (void)pthread_mutex_unlock(&leases->lock);
     /* No thread may begin new work while another is being joined. */
     each_worker(leases, worker_request_stop);
-    meta_client_check_polls(leases->config.meta);
     each_worker(leases, worker_stop);
 }
 
 void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
-        lease_files_close(leases);
+        lease_table_free(leases->table);
         leased_dirs_free(leases->dirs);
         (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);
-        for (size_t i = 0; i < SHARDS_MAX; i++) {
-            (void)pthread_mutex_destroy(&leases->exchanges[i].mutex);
-        }
         free(leases);
     }
 }

@@ -9,7 +9,8 @@
  *
  * Local changes reach the shards within about a second, with the data of the
  * affected files. They are sent immediately by leases_flush(), and when
- * another mount needs access (a *recall*), which also releases the lease.
+ * another mount needs access (a *recall*), which ends its turn. A function that
+ * takes a lease may wait for that of another mount.
  *
  * Thread-safe. `leases` may be NULL, except in leases_op_rejected(); nothing is
  * leased then. */
@@ -36,8 +37,9 @@ struct leases_config {
     struct inode_table *inodes;
     struct file_store *files;
     struct name_cache *names;
-    uint64_t root; /* inode of the mounted directory, which is not leased */
-    int64_t writeback_ms; /* maximum time that a change stays local */
+    uint64_t root;          /* inode of the mounted directory */
+    uint32_t feature_level; /* that the cluster has at least */
+    int64_t writeback_ms;   /* maximum time that a change stays local */
     /* Called before a recalled lease is released, to send any other local state
      * of the inode to the shard. On error the mount keeps the lease. May be
      * NULL. */
@@ -87,10 +89,10 @@ MUST_CHECK int leases_sync(struct leases *leases, uint64_t *seq);
  * change affects the inode. Call before querying that shard about the inode. */
 MUST_CHECK int leases_flush_inode(struct leases *leases, uint64_t ino);
 
-/* Lease the locks of a file (file_locks.h) if they are used often and no other
- * mount has requested one recently. `taken` is called once the lease is
- * granted, before it can be recalled. It receives the holding session and the
- * file's attributes, which were requested at `request_stamp`. */
+/* Lease the locks of a file (file_locks.h) if they are used often. `taken` is
+ * called once the lease is granted, before it can be recalled. It receives the
+ * holding session and the file's attributes, which were requested at
+ * `request_stamp`. */
 typedef void leases_lock_acquired(void *context,
                                   uint64_t session,
                                   inode_stamp request_stamp,
@@ -100,9 +102,19 @@ void leases_acquire_locks(struct leases *leases,
                           leases_lock_acquired *taken,
                           void *context);
 
+/* Call for each lock that is granted under that lease. */
+void leases_note_locking(struct leases *leases, uint64_t ino);
+
 /* Release the lease on the file's locks. If that fails, the lease is recalled
  * when another mount requests a lock. */
 void leases_release_locks(struct leases *leases, uint64_t ino);
+
+/* The callbacks of lease_renewer_config. */
+void leases_recall(struct leases *leases,
+                   uint32_t shard,
+                   uint64_t ino,
+                   uint32_t turn_ms);
+bool leases_any_from(struct leases *leases, uint32_t shard);
 
 /* The session_config.lost callback: drop all leases. */
 void leases_session_lost(struct leases *leases);
@@ -248,7 +260,8 @@ void leases_note_change(struct leases *leases, uint64_t directory);
 /* Call before the shard changes a name in the directory. Programs such as rsync
  * and `rm -r` work through one directory after another. So the directory is
  * leased in advance if it is open, or if a lease was just useful and none has
- * been recalled since. Returns whether the lease was taken. */
+ * been wasted since. So is one that mounts take in turns. Returns whether the
+ * lease was taken. */
 bool leases_acquire_early(struct leases *leases, uint64_t directory);
 
 /* Call before a directory is removed. For a short time, lease requests then

@@ -1,55 +1,33 @@
-/* Private to leases.c and lease_*.c. */
+/* Private to leases.c and lease_*.c. Times are those of clock_mono_ms(). */
 #pragma once
 
 #include <pthread.h>
-#include <sys/queue.h>
 
-#include "common/hash_table.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/validate.h"
 
+#include "client/lease/lease_table.h"
 #include "client/lease/leases.h"
 
-/* Size of the table of recently changed or recalled directories. */
+/* Size of the table of recently changed or recalled inodes. */
 #define LEASE_HISTORY_SLOTS 256u
 
+/* See lease_policy.c. */
 struct lease_history {
     uint64_t ino;
-    int64_t when_ms;   /* of the last change by the shard */
-    int64_t not_until; /* do not lease before this; clock_mono_ms() */
+    uint64_t run_length;
+    int64_t changed_ms;
+    int64_t contended_until_ms;
+    uint32_t n_skips; /* changes to make without the lease */
+    uint32_t n_skipped;
 };
 
-/* A lease as granted by its shard. */
-struct lease_grant {
-    Gabion__Attr attr;         /* of the inode, when granted */
-    inode_stamp request_stamp; /* taken before the request */
-    uint64_t session;          /* the holder */
-};
-
-/* Maximum number of leases that one message takes, and that one op releases. */
+/* Maximum number of leases that one message takes. */
 #define LEASE_REQUEST_MAX 256u
-#define LEASE_RELEASE_MAX 1024u
 
-/* How long an acquisition waits for the shard's exchange mutex. */
-#define LEASE_EXCHANGE_MS 50
-
-/* See lease_exchange_lock(). */
-struct lease_exchange {
-    pthread_mutex_t mutex;
-    uint64_t slots_version; /* of the routing by which its holder chose it */
-};
-
-#define LEASE_SPARES 64u
-
-struct lease_spare {
-    struct lease_grant grant; /* inode 0: the slot is free */
-    int64_t until_ms;         /* release time; clock_mono_ms() */
-};
-
-/* The thread that waits for one shard's recalls while leases from it are
- * held. */
-struct lease_watch {
+/* The thread that returns the leases that one shard has recalled. */
+struct lease_returner {
     struct leases *leases; /* borrowed */
     uint32_t shard;
     struct worker worker;
@@ -68,47 +46,33 @@ struct flush_state {
     uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
 };
 
-/* The file leases and their policy: see lease_files.c. Times are those of
- * clock_mono_ms(). */
-struct file_leases {
-    struct hash_table by_ino;                       /* owned */
-    TAILQ_HEAD(file_lease_list, file_lease) by_use; /* least recent first */
-    int64_t changed_ms;                             /* of the last change */
-    uint64_t n_changes;                             /* in the current run */
-    size_t credit; /* number of siblings that the next request may include */
-    int64_t paused_until_ms;
-};
-
 struct leases {
     struct leases_config config;
     struct log_limit refusals;
-    struct leased_dirs *dirs; /* owned */
+    struct lease_table *table; /* owned */
+    struct leased_dirs *dirs;  /* owned */
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
     bool was_clean;     /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
 
-    /* Held while a lease is acquired or released, from the first request to the
-     * last reply: a directory must not be leased again before its shard has
-     * processed the release. Taken before all other locks. */
-    struct lease_exchange
-        exchanges[SHARDS_MAX]; /* by shard; hold one at a time */
-
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping;
-    uint64_t error_seq;      /* highest session_n_lost() reported */
-    int64_t early_until_ms;  /* leases_acquire_early(); clock_mono_ms() */
-    int64_t spares_until_ms; /* leases_note_rmdir(); clock_mono_ms() */
-    struct lease_spare spares[LEASE_SPARES];
-    struct file_leases files;
+    uint64_t error_seq;          /* highest session_n_lost() reported */
+    int64_t early_until_ms;      /* leases_acquire_early(); clock_mono_ms() */
+    int credits[LEASE_FILE + 1]; /* see lease_ahead.c */
+    struct lease_history files;  /* of all files together */
     struct flush_state flush_state;
-    struct lease_watch watches[SHARDS_MAX];
+    struct lease_returner returners[SHARDS_MAX];
     struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
 };
 
 /* leases.c ------------------------------------------------------------------
  */
+
+/* inode_is_owned(), by number. */
+bool lease_is_owned(const struct leases *leases, uint64_t ino);
 
 /* Whether two inodes are stored in the same shard. */
 bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b);
@@ -189,106 +153,57 @@ bool lease_grant_is_valid(const struct leases *leases,
 MUST_CHECK int lease_names_load(struct leases *leases,
                                 const struct lease_grant *grant);
 
-/* lease_acquire.c ------------------------------------------------------------
- */
+/* lease_policy.c ---------------------------------------------------------- */
 
-/* Do not lease the inode for a while; test whether that is so. */
+/* Do not lease the inode for its next changes, after an error. */
 void lease_back_off(struct leases *leases, uint64_t ino);
-bool lease_is_avoided(struct leases *leases, uint64_t ino);
 
-/* Whether leases_acquire_early() would request the directory's lease. */
-bool lease_should_acquire_early(struct leases *leases, uint64_t directory);
+/* Record how useful the turn of a recalled lease has been. */
+void lease_note_turn(struct leases *leases, const struct lease *lease);
 
-/* lease_requests.c -----------------------------------------------------------
- */
+/* Whether either has happened recently. */
+bool lease_is_contended(struct leases *leases, uint64_t ino);
 
-/* Lock the exchange mutex of the inode's shard. Returns false if it is still
- * locked at `deadline_ms`, which may be 0 or INT64_MAX. If the inode moves to
- * another shard meanwhile, no lease is granted until the thread has unlocked.
- */
-bool lease_exchange_lock(struct leases *leases,
-                         uint64_t ino,
-                         int64_t deadline_ms);
-void lease_exchange_unlock(void);
+/* lease_take.c ------------------------------------------------------------ */
 
-/* Request leases on `n` inodes of one shard, at most LEASE_REQUEST_MAX. The
- * caller sets `attr.ino` of each grant. On success the first is granted, and
- * `attr.ino` is 0 in those that are not. They may have been granted even after
- * an error; the shard then recalls them.
- * Errors: -EAGAIN recalls cannot be received; -EPROTO; -ENOMEM; those of
- * session_submit() */
-MUST_CHECK int lease_request(struct leases *leases,
-                             struct lease_grant *grants,
-                             size_t n,
-                             bool is_file_lease);
+struct lease_wish {
+    uint64_t ino;
+    enum lease_kind kind;              /* LEASE_NOTHING: the file's locks */
+    bool is_alone;                     /* take no lease ahead */
+    leases_lock_acquired *locks_taken; /* for LEASE_NOTHING */
+    void *context;                     /* borrowed, for locks_taken */
+};
 
-/* Give leases of one shard back. They must have no local state.
- * Errors: those of session_submit() */
-MUST_CHECK int lease_give(struct leases *leases,
-                          uint64_t *inos,
-                          size_t n,
-                          Gabion__LeaseKinds kinds);
+/* Take the lease, waiting for this mount's turn if necessary.
+ * Errors: -EAGAIN a later change may try again; -EBUSY the shard refuses it;
+ * -ETIMEDOUT, -EPROTO, -ENOMEM; those of session_submit() */
+MUST_CHECK int lease_take(struct leases *leases,
+                          const struct lease_wish *wish,
+                          bool is_contended);
 
-/* lease_release.c ------------------------------------------------------------
- */
+/* lease_ahead.c ----------------------------------------------------------- */
 
-/* Release leases of one shard, whose exchange mutex is held. The local state is
- * dropped first, so that new requests go to the shard. Local changes are
- * flushed before other mounts get access.
- * Errors: those of leases_flush_shard() and lease_give() */
-MUST_CHECK int lease_release_locked(struct leases *leases,
-                                    uint64_t *inos,
-                                    size_t n,
-                                    Gabion__LeaseKinds kinds);
+/* Choose leases of the same kind and shard to request with the wanted one, and
+ * begin to take them. Returns their number. */
+size_t lease_ahead_choose(struct leases *leases,
+                          const struct lease_wish *wish,
+                          struct lease *ret_leases[LEASE_REQUEST_MAX - 1]);
 
-/* Start waiting for the shard's recalls. Returns false if that is
- * impossible. */
-bool lease_watch_shard(struct leases *leases, uint32_t shard);
+/* Add `change` to the credit, within its limits. Returns the result. */
+size_t lease_ahead_add_credit(struct leases *leases,
+                              enum lease_kind kind,
+                              int change);
+
+/* lease_release.c --------------------------------------------------------- */
+
+/* lease_table_settle(), and schedule the lease's return. */
+void lease_settle(struct leases *leases, struct lease *lease);
 
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_trim_start(struct leases *leases);
 
-/* Call after adding names, a spare lease or a file lease. The caller may hold
- * any lock. */
+/* Call after adding names or a lease. The caller may hold any lock. */
 void lease_trim_schedule(struct leases *leases);
-
-/* lease_files.c --------------------------------------------------------------
- */
-
-/* The inode has been recalled. If it had a file lease, release all file leases
- * of its shard: the other mount probably accesses those files next. */
-void lease_files_recalled(struct leases *leases, uint64_t ino);
-
-/* Release the file leases that are idle. Returns whether any are left. */
-bool lease_files_trim(struct leases *leases);
-
-/* Free the table. */
-void lease_files_close(struct leases *leases);
-
-/* lease_spares.c ------------------------------------------------------------
- */
-
-/* Choose directories of the same shard to lease in advance (*spares*) together
- * with this one. Returns their number. */
-size_t lease_spares_choose(struct leases *leases,
-                           uint64_t directory,
-                           uint64_t ret_inos[LEASE_SPARES]);
-
-/* Store a spare lease (put), or remove and return one (take; false if there is
- * none). The shard's `exchanges` mutex must be held. */
-void lease_spares_put(struct leases *leases, const struct lease_grant *grant);
-bool lease_spares_take(struct leases *leases,
-                       uint64_t ino,
-                       struct lease_grant *ret_grant);
-
-bool lease_spares_exist(struct leases *leases);
-
-/* List the shard's spare leases that are due for release at `now_ms`. Returns
- * their number. */
-size_t lease_spares_list(struct leases *leases,
-                         uint32_t shard,
-                         int64_t now_ms,
-                         uint64_t ret_inos[LEASE_SPARES]);
 
 /* lease_writeback.c ---------------------------------------------------------
  */

@@ -154,40 +154,6 @@ static void run_rpc(struct meta_caller *caller,
     }
 }
 
-/* An attempt of a long poll. */
-struct poll_attempt {
-    const struct meta_poll *poll;      /* borrowed */
-    struct shard_routes *routes;       /* borrowed */
-    const struct shard_target *target; /* borrowed */
-    int64_t timeout_ms;
-};
-
-/* rpc_should_abort */
-static bool is_poll_over(void *context)
-{
-    const struct poll_attempt *attempt = context;
-
-    return attempt->poll->should_abort(attempt->poll->context) ||
-           shard_routes_is_stuck(attempt->routes, attempt->target,
-                                 attempt->timeout_ms);
-}
-
-/* Returns false if the caller has cancelled the poll. */
-static bool run_poll(struct meta_caller *caller,
-                     const struct meta_poll *poll,
-                     const struct shard_target *target,
-                     int64_t timeout_ms,
-                     struct rpc_call *rpc)
-{
-    struct poll_attempt attempt = { poll, caller->routes, target,
-                                    timeout_ms + poll->wait_ms };
-
-    rpc->deadline_ms = target->picked_ms + attempt.timeout_ms;
-    rpc->rc = rpc_call_long_poll(caller->rpc, target->peer, rpc, is_poll_over,
-                                 &attempt);
-    return rpc->rc == 0 || !poll->should_abort(poll->context);
-}
-
 static int attempt(struct meta_caller *caller,
                    struct meta_call *call,
                    int64_t attempt_timeout_ms,
@@ -205,13 +171,7 @@ static int attempt(struct meta_caller *caller,
     shard_routes_pick(caller->routes, call->shard, target);
     call->attempts++;
     rpc = make_rpc(call, deadline_ms);
-    if (call->poll == NULL) {
-        run_rpc(caller, call, target, attempt_timeout_ms, &rpc);
-    } else if (!run_poll(caller, call->poll, target, attempt_timeout_ms,
-                         &rpc)) {
-        rpc_call_clear(&rpc);
-        return -ECANCELED;
-    }
+    run_rpc(caller, call, target, attempt_timeout_ms, &rpc);
     return conclude(caller, call, target, &rpc, &ret_outcome->reply,
                     &ret_outcome->at_once);
 }

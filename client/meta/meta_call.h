@@ -48,7 +48,6 @@ struct meta_call {
                             meta_caller */
     unsigned attempts;   /* result: how often the request was sent */
     bool is_held;        /* the leader usually delays its reply */
-    const struct meta_poll *poll; /* borrowed; NULL unless it is a long poll */
 };
 
 /* Whether an RPC's failure `rc` shows that the target is unresponsive. */

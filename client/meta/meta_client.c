@@ -13,10 +13,6 @@
 
 #include "client/meta/meta_client_internal.h"
 
-#define RECALL_MS                                               \
-    1500 /* how long a poll for recalls searches for the leader \
-          */
-
 /* Maximum number of attempts of a lookup whose inode is removed before its
  * attributes can be fetched. */
 #define LOOKUPS_MAX 10u
@@ -622,35 +618,18 @@ int meta_client_list_by_name(struct meta_client *client,
     return 0;
 }
 
-void meta_client_check_polls(struct meta_client *client)
+int meta_client_await_turn(struct meta_client *client, uint64_t ino)
 {
-    rpc_client_check_long_polls(client->caller.rpc);
-}
-
-int meta_client_await_recall(struct meta_client *client,
-                             uint32_t shard,
-                             uint64_t session,
-                             const struct meta_poll *poll,
-                             Gabion__AwaitRecallReply **ret_reply)
-{
-    Gabion__AwaitRecallRequest request = GABION__AWAIT_RECALL_REQUEST__INIT;
-    struct meta_call call = { .shard = shard,
-                              .method = "/gabion.Meta/AwaitRecall",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__await_recall_reply__descriptor,
-                              .deadline_ms = clock_mono_ms() + RECALL_MS,
-                              .poll = poll };
-    ProtobufCMessage *message;
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = shard;
-    request.session = session;
-    request.wait_ms = poll->wait_ms;
-    rc = meta_call_run(&client->caller, &call, &message);
+    request.ino = ino;
+    request.awaits_turn = true;
+    rc = read_shard(client, ino, "/gabion.Meta/GetAttr", &request.base,
+                    &gabion__attr_reply__descriptor, &reply);
     if (rc == 0) {
-        *ret_reply = (Gabion__AwaitRecallReply *)message;
+        gabion__attr_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }

@@ -176,25 +176,9 @@ MUST_CHECK int meta_client_find_lock(struct meta_client *client,
                                      const Gabion__LockFile *lock,
                                      Gabion__FindLockReply **ret_reply);
 
-/* A request that the leader holds for up to `wait_ms`. */
-struct meta_poll {
-    uint32_t wait_ms;
-    /* Returns true to cancel the request. It is called on any thread, at least
-     * every two seconds and after meta_client_check_polls(). */
-    bool (*should_abort)(void *context);
-    void *context; /* borrowed, for should_abort */
-};
-
-/* Call this after a change for which a meta_poll.should_abort returns true. */
-void meta_client_check_polls(struct meta_client *client);
-
-/* Wait until the shard recalls an exclusive lease that the session holds, or
- * the poll times out. Additional error: -ECANCELED */
-MUST_CHECK int meta_client_await_recall(struct meta_client *client,
-                                        uint32_t shard,
-                                        uint64_t session,
-                                        const struct meta_poll *poll,
-                                        Gabion__AwaitRecallReply **ret_reply);
+/* Wait until it is this session's turn to lease the inode.
+ * Additional error: -EBUSY work without the lease */
+MUST_CHECK int meta_client_await_turn(struct meta_client *client, uint64_t ino);
 
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
  * out after SHARED_LEASE_TERM_MS. */

@@ -432,7 +432,6 @@ static int replace_session(struct session *session, uint64_t lost)
     (void)pthread_mutex_lock(&session->lock);
     adopt_number_locked(session, number, since_ms);
     (void)pthread_mutex_unlock(&session->lock);
-    meta_client_check_polls(session->config.meta);
     session_notify_alive(session);
     return 0;
 }

@@ -221,6 +221,11 @@ static void end_beat(const struct session *session,
     if (reply->map_version != 0 && session->config.map_seen != NULL) {
         session->config.map_seen(session->config.context, reply->map_version);
     }
+    if (reply->has_recalls && session->config.reading != NULL) {
+        /* An idle session may hold a lease that it has failed to return. */
+        session->config.reading(session->config.context,
+                                (uint32_t)(shard - session->shards));
+    }
     process_orphans(session, shard, reply);
     gabion__heartbeat_reply__free_unpacked(reply, NULL);
 }

@@ -1,6 +1,6 @@
 /* *Promises*: changes for which a call has returned success before the shard
  * has them. These are the deferred ops, and the pending data of closed files.
- * This module keeps two invariants of docs/design/leases.md:
+ * This module keeps two invariants of docs/design/write-back.md:
  *
  * W1. A promise is made only within the space that its shard has granted.
  * W2. When a promise is broken, no later change destroys data.

@@ -2,9 +2,9 @@
  *
  * The leases that allowed deferring are lost too, and it is unknown which of
  * the ops that were sent the shard has applied. All are sent again under the
- * new session, as late ops (invariant W3 of docs/design/leases.md). Each names
- * the inodes and versions that it expects, so it cannot undo what other mounts
- * have done since, and an op that was already applied is recognized. */
+ * new session, as late ops (invariant W3 of docs/design/write-back.md). Each
+ * names the inodes and versions that it expects, so it cannot undo what other
+ * mounts have done since, and an op that was already applied is recognized. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

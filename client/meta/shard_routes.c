@@ -233,7 +233,6 @@ int shard_routes_set_map(struct shard_routes *routes,
     set_slots_locked(routes, map);
     (void)pthread_mutex_unlock(&routes->lock);
     clear_table(&old);
-    rpc_client_check_long_polls(routes->rpc);
     return 0;
 }
 
@@ -377,9 +376,6 @@ void shard_routes_replied(struct shard_routes *routes,
         index < route->n_replicas &&
         (route->leader_generation == target->leader_generation ||
          route->reason != REASON_ANSWER)) {
-        if (route->leader != index || route->reason != REASON_ANSWER) {
-            rpc_client_check_long_polls(routes->rpc); /* one may be stuck */
-        }
         believe(route, index, REASON_ANSWER);
     }
     (void)pthread_mutex_unlock(&routes->lock);

@@ -211,6 +211,9 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = txns_new(metadata);
     }
     if (rc == 0) {
+        rc = recall_channels_new(&metadata->channels);
+    }
+    if (rc == 0) {
         rc = room_new(metadata);
     }
     if (rc == 0) {
@@ -297,6 +300,7 @@ void metadata_free(struct metadata *metadata)
     instance_poll_free(metadata->instances);
     meta_space_free(metadata->room);
     txn_runner_free(metadata->txns);
+    recall_channels_free(metadata->channels);
     copy_source_free(metadata->copies);
     relay_free(metadata->relay);
     link_view_free(metadata->links);

@@ -39,16 +39,17 @@ struct metadata {
     /* `map` is a reference to the initial map; the strings point to the owned
      * copies below */
     struct metadata_config config;
-    char *dir;                  /* owned */
-    char *address;              /* owned; NULL: not given */
-    struct meta_router *router; /* owned */
-    struct raft_peers *peers;   /* owned */
-    struct read_check *reads;   /* owned */
-    struct link_view *links;    /* owned */
-    struct relay *relay;        /* owned */
-    struct copy_source *copies; /* owned */
-    struct txn_runner *txns;    /* owned */
-    struct meta_space *room;    /* owned */
+    char *dir;                        /* owned */
+    char *address;                    /* owned; NULL: not given */
+    struct meta_router *router;       /* owned */
+    struct raft_peers *peers;         /* owned */
+    struct read_check *reads;         /* owned */
+    struct link_view *links;          /* owned */
+    struct relay *relay;              /* owned */
+    struct copy_source *copies;       /* owned */
+    struct txn_runner *txns;          /* owned */
+    struct recall_channels *channels; /* owned */
+    struct meta_space *room;          /* owned */
 
     struct instance_poll *instances;   /* owned: shared by the healers */
     struct thread_pool *appliers;      /* owned */

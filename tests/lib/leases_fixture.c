@@ -5,6 +5,8 @@
 
 #include <check.h>
 
+#include "common/feature.h"
+
 struct meta_fake fake;
 static struct cluster_map *map;
 static struct rpc_client *rpc;
@@ -173,6 +175,7 @@ void set_up(void)
                                              .alive = alive,
                                              .lost = lost };
     struct leases_config leases_config = { .root = 1,
+                                           .feature_level = FEATURE_LEVEL_MAX,
                                            .writeback_ms = writeback_ms };
     struct name_cache_config names = { .flush = flush_deferred };
     struct errmsg msg = { "" };

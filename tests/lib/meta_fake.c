@@ -440,26 +440,6 @@ static void handle_read_dir(struct rpc_request *request, void *context)
     leave(node, request, &reply.base);
 }
 
-/* Not held when there is nothing to tell: an error makes the mount wait. */
-static void handle_await_recall(struct rpc_request *request, void *context)
-{
-    struct meta_fake_node *node = context;
-    struct meta_fake *fake = node->fake;
-    Gabion__AwaitRecallReply reply;
-    uint64_t ino;
-
-    if (enter(node, request) == NULL) {
-        return;
-    }
-    gabion__await_recall_reply__init(&reply);
-    ino = fake->recalled;
-    fake->recalled = 0;
-    reply.ino = &ino;
-    reply.n_ino = ino != 0;
-    reply.error = ino != 0 ? 0 : EBUSY;
-    leave(node, request, &reply.base);
-}
-
 static void handle_stats(struct rpc_request *request, void *context)
 {
     struct meta_fake_node *node = context;
@@ -535,8 +515,6 @@ void meta_fake_start(struct meta_fake *fake, uint32_t id)
           handle_lookup, node },
         { "/gabion.Meta/ReadDir", &gabion__read_dir_request__descriptor,
           handle_read_dir, node },
-        { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
-          handle_await_recall, node },
         { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
           handle_stats, node },
         { "/gabion.Cluster/GetMap", &gabion__get_map_request__descriptor,

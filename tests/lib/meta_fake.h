@@ -85,7 +85,6 @@ struct meta_fake {
     unsigned n_far_open;         /* times that it then has no name */
     struct cluster_map *offered; /* borrowed: for who has an older one; NULL */
     unsigned n_map_asked;        /* questions for it */
-    uint64_t recalled;           /* told once by AwaitRecall; 0: none */
     uint64_t grant;              /* in replies; ample at first */
     uint64_t leased_size;        /* names in a directory that is leased */
 };

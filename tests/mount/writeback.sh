@@ -1,5 +1,5 @@
 #!/bin/bash
-# The invariants of write-back (docs/design/leases.md) with real nodes: on full disks, with two nodes
+# The invariants of write-back (docs/design/write-back.md) with real nodes: on full disks, with two nodes
 # down, and after a pause with changes across shards. The simulations mount_promises and mount_tools
 # cover the timings.
 # shellcheck source=tests/mount/lib.sh

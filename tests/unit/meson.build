@@ -206,6 +206,8 @@ unit_tests = {
   'storaged/meta/service/test_meta_verdict.c': ['lib/service_fixture.c'],
   'storaged/meta/service/test_meta_service.c': ['lib/service_fixture.c'],
   'storaged/meta/service/test_meta_sessions.c': ['lib/service_fixture.c'],
+  'storaged/meta/session/test_lease_queue.c': [],
+  'storaged/meta/service/test_recall_channel.c': [],
   'storaged/meta/session/test_lease_waits.c': [],
   'storaged/meta/session/test_lease_rules.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
@@ -257,6 +259,7 @@ unit_tests = {
   '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_cross.c': mount_sim,
+  '../sim/mount/test_mount_turns.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_order.c': mount_sim,
   '../sim/mount/test_mount_sim.c': mount_sim,
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
@@ -301,6 +304,7 @@ wrapped = {
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms'],
   'raft_log_redo': ['fd_pread_all'],
+  'recall_channel': ['rpc_reply', 'rpc_request_message'],
   'redo_log': ['fd_pwrite_all', 'statx'],
   'replica_divergence': ['rpc_call_start'],
   'rpc_link': ['getaddrinfo'],
@@ -318,6 +322,7 @@ wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_nam
   'meta_client_peek_name', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
+wrapped += { 'mount_turns': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 wrapped += { 'mount_promises': wrapped['mount_sim'] }

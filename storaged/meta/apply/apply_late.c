@@ -1,5 +1,5 @@
 /* Conditions on *late* changes: those that a mount has made under a lease, and
- * sends after the lease has ended (invariant W3 of docs/design/leases.md).
+ * sends after the lease has ended (invariant W3 of docs/design/write-back.md).
  *
  * A late change states the versions of the inode that the mount saw. It must
  * fail if another client has changed the inode since. It must not fail because

@@ -8,11 +8,12 @@
  * released, when the directory is removed or the file freed, or with the
  * session. It is a column of the inode, which every op reads anyway. An op that
  * conflicts with a lease is rejected and retried, as for a transaction's lock,
- * while the leader recalls the lease (recall.h). */
+ * while the leader recalls the lease (lease_queue.h). */
 #include <errno.h>
 #include <sys/stat.h>
 
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_session_rows.h"
 
 int apply_check_lease(struct apply *apply, const struct meta_inode *inode)
@@ -35,7 +36,9 @@ static int check_free(const struct apply *apply,
     if (inode->lease == apply->op->session) {
         return 0;
     }
-    return inode->lease != 0 || op->is_wanted || inode->ino == META_ROOT_INO ||
+    return inode->lease != 0 || op->is_wanted ||
+                   (inode->ino == META_ROOT_INO &&
+                    meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS) ||
                    meta_inode_is_retained(inode)
                ? -EBUSY
                : 0;

@@ -300,6 +300,10 @@ int meta_read_attr(struct meta_reader *reader,
             rc = meta_reader_attr(reader, &reply->attr, &inode);
         }
     }
+    if (rc == 0 && request->awaits_turn) {
+        rc = meta_reader_check_lock_lease(reader, request->ino,
+                                          request->session);
+    }
     if (rc == 0 && request->n_also > 0) {
         rc = meta_reader_run_in(reader, request->snapshot, fill_also,
                                 check_also, request, reply);

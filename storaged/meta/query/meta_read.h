@@ -35,11 +35,14 @@ MUST_CHECK int meta_read_layout(struct meta_reader *reader,
 MUST_CHECK int meta_read_stats(struct meta_reader *reader,
                                Gabion__ShardStatsReply **ret_reply);
 
-/* A lease that has blocked a read, whose reply has the error EINPROGRESS. */
+/* A lease that has blocked a read or op, whose result has the error
+ * EINPROGRESS. */
 struct meta_lease_conflict {
     uint64_t ino;    /* 0: none */
     uint64_t holder; /* session */
-    uint64_t waiter; /* the session of a blocked op; 0 for a read */
+    uint64_t waiter; /* session; 0: unknown */
+    bool is_read;
+    bool is_woken; /* the release of the lease triggers the next attempt */
 };
 
 /* The lease that has blocked a read on this reader since the previous call. */

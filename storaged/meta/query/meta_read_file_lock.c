@@ -22,11 +22,9 @@ static Gabion__LockFile *lock_of_row(sqlite3_stmt *row,
     return lock;
 }
 
-/* Errors: -EINPROGRESS another session has leased the file's locks, remembered
- * for meta_reader_take_conflict() */
-static int check_lease(struct meta_reader *reader,
-                       uint64_t ino,
-                       uint64_t session)
+int meta_reader_check_lock_lease(struct meta_reader *reader,
+                                 uint64_t ino,
+                                 uint64_t session)
 {
     uint64_t holder;
     int rc = meta_reader_integer(reader, READ_FILE_LOCK_LEASE,
@@ -34,7 +32,8 @@ static int check_lease(struct meta_reader *reader,
                                  2, &holder);
 
     if (rc == 0) {
-        reader->leased = (struct meta_lease_conflict){ ino, holder, 0 };
+        reader->leased =
+            (struct meta_lease_conflict){ .ino = ino, .holder = holder };
         return -EINPROGRESS;
     }
     return rc == -ENOENT ? 0 : rc;
@@ -71,7 +70,8 @@ static int find(struct meta_reader *reader,
     int rc = meta_slots_check(&reader->slots, request->lock->ino);
 
     if (rc == 0) {
-        rc = check_lease(reader, request->lock->ino, request->session);
+        rc = meta_reader_check_lock_lease(reader, request->lock->ino,
+                                          request->session);
     }
     return rc != 0 ? rc : fill(reader, request, reply);
 }

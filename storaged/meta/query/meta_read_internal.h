@@ -247,6 +247,11 @@ MUST_CHECK int meta_reader_check_lease(struct meta_reader *reader,
                                        const struct meta_inode *inode,
                                        uint64_t session);
 
+/* As meta_reader_check_lease(), for the lease of the file's locks. */
+MUST_CHECK int meta_reader_check_lock_lease(struct meta_reader *reader,
+                                            uint64_t ino,
+                                            uint64_t session);
+
 /* Call meta_reader_epoch() before a read. meta_reader_saw_no_locks() then
  * returns true if no lock can have existed since that call. */
 uint64_t meta_reader_epoch(const struct meta_reader *reader);

@@ -157,18 +157,17 @@ int meta_read_slot_stats(struct meta_reader *reader,
 
 /* ------------------------------------------------------------------ leases */
 
-int meta_read_leases(struct meta_reader *reader,
-                     void (*found)(void *context,
-                                   const struct meta_lease_conflict *lease),
-                     void *context)
+#define ALL_LEASES                                                         \
+    "SELECT ino, lease FROM inode INDEXED BY inode_lease WHERE lease <> 0" \
+    " UNION ALL SELECT ino, session FROM file_lock WHERE kind = 2"
+
+static int list_leases(struct meta_reader *reader,
+                       const char *query,
+                       meta_lease_found *found,
+                       void *context)
 {
     sqlite3_stmt *rows = NULL;
-    int rc = prepare(reader,
-                     "SELECT ino, lease FROM inode INDEXED BY inode_lease"
-                     " WHERE lease <> 0 UNION ALL"
-                     " SELECT ino, session FROM file_lock WHERE kind = 2"
-                     " LIMIT 4096",
-                     &rows);
+    int rc = prepare(reader, query, &rows);
 
     while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
         found(context, &(struct meta_lease_conflict){
@@ -177,4 +176,20 @@ int meta_read_leases(struct meta_reader *reader,
     }
     (void)sqlite3_finalize(rows);
     return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_leases(struct meta_reader *reader,
+                     meta_lease_found *found,
+                     void *context)
+{
+    return list_leases(reader, ALL_LEASES " LIMIT 4096", found, context);
+}
+
+int meta_read_lease_holders(struct meta_reader *reader,
+                            meta_lease_found *found,
+                            void *context)
+{
+    return list_leases(
+        reader, "SELECT min(ino), lease FROM (" ALL_LEASES ") GROUP BY lease",
+        found, context);
 }

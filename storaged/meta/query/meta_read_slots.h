@@ -17,8 +17,14 @@ MUST_CHECK int meta_read_slot_stats(struct meta_reader *reader,
                                     bool by_slot,
                                     Gabion__ShardStatsReply *reply);
 
-/* Call `found` for up to 4096 of the shard's exclusive leases, of all kinds. */
-MUST_CHECK int meta_read_leases(
-    struct meta_reader *reader,
-    void (*found)(void *context, const struct meta_lease_conflict *lease),
-    void *context);
+typedef void meta_lease_found(void *context,
+                              const struct meta_lease_conflict *lease);
+
+/* Call `found` for up to 4096 of the shard's exclusive leases, of all kinds; or
+ * for one lease of each session that has any. */
+MUST_CHECK int meta_read_leases(struct meta_reader *reader,
+                                meta_lease_found *found,
+                                void *context);
+MUST_CHECK int meta_read_lease_holders(struct meta_reader *reader,
+                                       meta_lease_found *found,
+                                       void *context);

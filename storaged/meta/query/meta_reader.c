@@ -399,8 +399,8 @@ int meta_reader_check_lease(struct meta_reader *reader,
     if (!meta_reader_is_leased(inode, session)) {
         return 0;
     }
-    reader->leased =
-        (struct meta_lease_conflict){ inode->ino, inode->lease, 0 };
+    reader->leased = (struct meta_lease_conflict){ .ino = inode->ino,
+                                                   .holder = inode->lease };
     return -EINPROGRESS;
 }
 

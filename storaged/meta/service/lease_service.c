@@ -1,60 +1,37 @@
 #include "storaged/meta/service/lease_service.h"
 
+#include <assert.h>
 #include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
-#include <sys/queue.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/hash_table.h"
+#include "storaged/meta/service/lease_service_impl.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How often held requests are checked for timeouts. */
 #define TICK_MS 125
 
-/* A held request. With a reply it waits for its session's debts, otherwise for
- * a recall. */
-struct held {
-    LIST_ENTRY(held) in_list;
+/* A reply that waits for its session's debts. */
+struct held_reply {
+    LIST_ENTRY(held_reply) link;
+    struct rpc_request *rpc; /* owned */
+    ProtobufCMessage *reply; /* owned */
+    uint64_t session;
+    uint64_t ticket; /* for shared_leases_check() */
+};
+
+/* A RenewShares request that waits for the check of the leadership. */
+struct renewal {
+    struct shard_read read;
     struct lease_service *service; /* borrowed */
     struct rpc_request *rpc;       /* owned */
     uint64_t session;
-    ProtobufCMessage *reply; /* owned, or NULL */
-    uint64_t ticket;         /* with a reply: for shared_leases_check() */
-    struct shard_read read;  /* without: confirms the leadership */
-    bool is_renewed;         /* then: by shared_leases_renew() */
-    int64_t until_ms;        /* then: when it times out */
-    struct hash_link link;   /* then: in lease_service.by_session */
+    int64_t until_ms;
 };
 
-LIST_HEAD(held_list, held);
-
-struct lease_service {
-    struct shard *shard;                 /* borrowed */
-    struct shared_leases *shared_leases; /* borrowed */
-    struct txn_shard *timer;             /* borrowed */
-    pthread_mutex_t lock;     /* guards all below; before shared_leases' lock */
-    struct held_list replies; /* owned */
-    struct held_list renewals;    /* owned, at most one per session */
-    struct hash_table by_session; /* borrowed: the renewals */
-    struct txn_timer tick;
-    bool is_ticking; /* the timer has `tick` */
-};
-
-/* ---------------------------------------------------------------- replying */
-
-static void refuse(struct rpc_request *rpc,
-                   const ProtobufCMessageDescriptor *type,
-                   int rc)
-{
-    if (rc == -ESTALE) {
-        meta_reply_error(rpc, type, ESTALE,
-                         "the session is unknown to this shard's leader");
-    } else { /* the client retries */
-        meta_reply_not_leader(rpc, type, 0);
-    }
-}
+/* ------------------------------------------------------------ shared leases */
 
 /* `rc`: of shared_leases_check() */
 static void send_reply(struct rpc_request *rpc,
@@ -64,157 +41,67 @@ static void send_reply(struct rpc_request *rpc,
     if (rc == 0) {
         rpc_reply(rpc, reply, NULL, 0, 0);
     } else {
-        refuse(rpc, reply->descriptor, rc);
+        recall_channel_refuse(rpc, reply->descriptor, rc);
     }
 }
 
-static bool try_reply(struct held *held)
+/* Send the reply and free it, if it is due. Sending does not block. */
+static void try_reply_locked(struct lease_service *service,
+                             struct held_reply *held)
 {
-    int rc = shared_leases_check(held->service->shared_leases, held->session,
+    int rc = shared_leases_check(service->source.shared_leases, held->session,
                                  &held->ticket);
 
     if (rc != -EAGAIN) {
         send_reply(held->rpc, held->reply, rc);
         protobuf_c_message_free_unpacked(held->reply, NULL);
-    }
-    return rc != -EAGAIN;
-}
-
-static bool try_renewal(const struct held *held)
-{
-    Gabion__RenewSharesReply reply;
-    struct shared_leases_recalled recalled;
-    int rc = shared_leases_list_recalled(held->service->shared_leases,
-                                         held->session, &recalled);
-
-    if (rc != 0) {
-        refuse(held->rpc, &gabion__renew_shares_reply__descriptor, rc);
-        return true;
-    }
-    if (!recalled.is_all && recalled.n_inos == 0 &&
-        clock_mono_ms() < held->until_ms) {
-        return false;
-    }
-    gabion__renew_shares_reply__init(&reply);
-    reply.number = recalled.number;
-    reply.is_all = recalled.is_all;
-    reply.ino = recalled.inos;
-    reply.n_ino = recalled.n_inos;
-    reply.is_renewed = held->is_renewed;
-    rpc_reply(held->rpc, &reply.base, NULL, 0, 0);
-    return true;
-}
-
-/* Reply to the request and free it, if it is due. Sending does not block. */
-static void try_held_locked(struct held *held)
-{
-    bool is_renewal = held->reply == NULL;
-
-    if (is_renewal ? try_renewal(held) : try_reply(held)) {
-        if (is_renewal) {
-            hash_table_remove(&held->service->by_session, &held->link);
-        }
-        LIST_REMOVE(held, in_list);
+        LIST_REMOVE(held, link);
         free(held);
     }
 }
 
-static void try_all_locked(struct held_list *list)
-{
-    struct held *next = LIST_FIRST(list);
-
-    while (next != NULL) {
-        struct held *held = next;
-
-        next = LIST_NEXT(held, in_list);
-        try_held_locked(held);
-    }
-}
-
-static struct held *find_renewal_locked(const struct lease_service *service,
-                                        uint64_t session)
-{
-    return HASH_ENTRY(hash_table_find(&service->by_session, hash_u64(session)),
-                      struct held, link);
-}
-
-/* Runs after each commit, so it visits only the renewals that have news. */
+/* Runs after each commit, so it visits only the channels that have news. */
 static void flush_locked(struct lease_service *service)
 {
+    struct held_reply *next = LIST_FIRST(&service->replies);
     uint64_t session;
-    int rc;
 
-    while ((rc = shared_leases_take_news(service->shared_leases, &session)) ==
+    while (shared_leases_take_news(service->source.shared_leases, &session) ==
            0) {
-        struct held *held = find_renewal_locked(service, session);
+        recall_channel_notify(&service->source, session);
+    }
+    while (next != NULL) {
+        struct held_reply *held = next;
 
-        if (held != NULL) {
-            try_held_locked(held);
-        }
+        next = LIST_NEXT(held, link);
+        try_reply_locked(service, held);
     }
-    if (rc == -EREMCHG) {
-        try_all_locked(&service->renewals);
-    }
-    try_all_locked(&service->replies);
+}
+
+static void flush(struct lease_service *service)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    flush_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
 }
 
 static void keep_ticking_locked(struct lease_service *service)
 {
-    if (!service->is_ticking &&
-        (!LIST_EMPTY(&service->replies) || !LIST_EMPTY(&service->renewals))) {
+    if (!service->is_ticking && (recall_channel_expire(&service->source) ||
+                                 !LIST_EMPTY(&service->replies))) {
         service->is_ticking = true;
         txn_shard_schedule(service->timer, &service->tick, TICK_MS);
     }
 }
 
-void lease_service_flush(struct lease_service *service)
-{
-    (void)pthread_mutex_lock(&service->lock);
-    flush_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
-}
-
-static void tick(struct txn_timer *later)
+static void tick(struct txn_timer *timer)
 {
     struct lease_service *service =
-        CONTAINER_OF(later, struct lease_service, tick);
+        CONTAINER_OF(timer, struct lease_service, tick);
 
     (void)pthread_mutex_lock(&service->lock);
     service->is_ticking = false;
-    try_all_locked(&service->renewals);
     flush_locked(service);
-    keep_ticking_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
-}
-
-/* ----------------------------------------------------------------- holding */
-
-/* A session has one RenewShares request waiting; a new one ends the previous
- * one. */
-static void add_renewal_locked(struct lease_service *service, struct held *held)
-{
-    struct held *previous = find_renewal_locked(service, held->session);
-
-    if (previous != NULL) {
-        previous->until_ms = 0;
-        try_held_locked(previous);
-    }
-    hash_table_insert(&service->by_session, &held->link,
-                      hash_u64(held->session));
-    LIST_INSERT_HEAD(&service->renewals, held, in_list);
-}
-
-static void hold(struct held *held)
-{
-    struct lease_service *service = held->service;
-
-    (void)pthread_mutex_lock(&service->lock);
-    if (held->reply != NULL) {
-        LIST_INSERT_HEAD(&service->replies, held, in_list);
-    } else {
-        add_renewal_locked(service, held);
-    }
-    try_held_locked(held);
     keep_ticking_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
@@ -225,10 +112,10 @@ void lease_service_reply(struct lease_service *service,
                          const ProtobufCMessage *reply)
 {
     uint64_t ticket = 0;
-    int rc = session != 0
-                 ? shared_leases_check(service->shared_leases, session, &ticket)
-                 : 0;
-    struct held *held = rc == -EAGAIN ? malloc(sizeof *held) : NULL;
+    int rc = session != 0 ? shared_leases_check(service->source.shared_leases,
+                                                session, &ticket)
+                          : 0;
+    struct held_reply *held = rc == -EAGAIN ? malloc(sizeof *held) : NULL;
     ProtobufCMessage *copy = held != NULL ? meta_reply_copy(reply) : NULL;
 
     if (copy == NULL) {
@@ -236,68 +123,155 @@ void lease_service_reply(struct lease_service *service,
         send_reply(rpc, reply, rc);
         return;
     }
-    *held = (struct held){ .service = service,
-                           .rpc = rpc,
-                           .session = session,
-                           .reply = copy,
-                           .ticket = ticket };
-    hold(held);
+    *held = (struct held_reply){
+        .rpc = rpc, .session = session, .reply = copy, .ticket = ticket
+    };
+    (void)pthread_mutex_lock(&service->lock);
+    LIST_INSERT_HEAD(&service->replies, held, link);
+    try_reply_locked(service, held);
+    keep_ticking_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
 }
 
 /* A deposed leader must not renew leases, because its successor waits for only
  * one lease term. */
 static void renew_if_leading(struct shard_read *read, int rc)
 {
-    struct held *held = CONTAINER_OF(read, struct held, read);
+    struct renewal *renewal = CONTAINER_OF(read, struct renewal, read);
+    struct lease_service *service = renewal->service;
 
-    if (rc != 0) {
-        refuse(held->rpc, &gabion__renew_shares_reply__descriptor, rc);
-        free(held);
-        return;
+    (void)pthread_mutex_lock(&service->lock);
+    if (rc != 0 || !service->is_leading) {
+        recall_channel_refuse(renewal->rpc,
+                              &gabion__renew_shares_reply__descriptor, rc);
+    } else {
+        recall_channel_hold(&service->source, renewal->rpc,
+                            shared_leases_renew(service->source.shared_leases,
+                                                renewal->session),
+                            renewal->until_ms);
+        keep_ticking_locked(service);
     }
-    held->is_renewed =
-        shared_leases_renew(held->service->shared_leases, held->session);
-    hold(held);
+    (void)pthread_mutex_unlock(&service->lock);
+    free(renewal);
 }
 
 void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
 {
     const Gabion__RenewSharesRequest *request =
         (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
-    uint32_t wait_ms = request->wait_ms < SHARED_LEASE_TERM_MS
-                           ? request->wait_ms
-                           : SHARED_LEASE_TERM_MS;
-    struct held *held = malloc(sizeof *held);
+    struct renewal *renewal = malloc(sizeof *renewal);
 
-    shared_leases_acknowledge(service->shared_leases, request->session,
+    shared_leases_acknowledge(service->source.shared_leases, request->session,
                               request->acked);
-    lease_service_flush(service);
-    if (held == NULL) {
-        refuse(rpc, &gabion__renew_shares_reply__descriptor, -ENOMEM);
+    flush(service);
+    if (renewal == NULL) {
+        recall_channel_refuse(rpc, &gabion__renew_shares_reply__descriptor,
+                              -ENOMEM);
         return;
     }
-    *held = (struct held){ .service = service,
-                           .rpc = rpc,
-                           .session = request->session,
-                           .read.ready = renew_if_leading,
-                           .until_ms = clock_mono_ms() + wait_ms };
-    shard_read(service->shard, &held->read);
+    *renewal = (struct renewal){
+        .read.ready = renew_if_leading,
+        .service = service,
+        .rpc = rpc,
+        .session = request->session,
+        .until_ms =
+            clock_mono_ms() + MIN(request->wait_ms, SHARED_LEASE_TERM_MS),
+    };
+    shard_read(service->shard, &renewal->read);
 }
 
-/* --------------------------------------------------------------- lifecycle */
+/* --------------------------------------------------------- exclusive leases */
+
+void lease_service_notify(struct lease_service *service, uint64_t session)
+{
+    if (lease_queue_has_recalls(service->source.queue, session)) {
+        recall_channel_notify(&service->source, session);
+        legacy_recall_notify(&service->legacy, session);
+    }
+}
+
+void lease_service_block(struct lease_service *service,
+                         const struct meta_lease_conflict *conflict)
+{
+    lease_queue_block(service->source.queue, conflict);
+    lease_service_notify(service, conflict->holder);
+}
+
+int lease_service_await_turn(struct lease_service *service,
+                             const Gabion__GetAttrRequest *request,
+                             uint64_t holder,
+                             int64_t *pause_ms)
+{
+    int rc = lease_queue_await_turn(service->source.queue, request->ino,
+                                    request->session, holder, pause_ms);
+
+    lease_service_notify(service, holder);
+    return rc;
+}
+
+void lease_service_await_recall(struct lease_service *service,
+                                struct rpc_request *rpc)
+{
+    legacy_recall_serve(&service->legacy, service->timer, rpc);
+}
+
+struct lease_queue *lease_service_queue(struct lease_service *service)
+{
+    return service->source.queue;
+}
+
+/* ---------------------------------------------------------------- lifecycle */
+
+void lease_service_applied(struct lease_service *service,
+                           const Gabion__Batch *batch)
+{
+    bool has_new_turn = false;
+
+    shared_leases_commit(service->source.shared_leases);
+    for (size_t i = 0; i < batch->n_op; i++) {
+        has_new_turn |=
+            lease_queue_applied(service->source.queue, batch->op[i]);
+    }
+    flush(service);
+    if (has_new_turn) {
+        txn_shard_wake(service->timer);
+    }
+}
+
+void lease_service_lead(struct lease_service *service, bool leads)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    if (!leads) {
+        shared_leases_resign(service->source.shared_leases);
+    }
+    lease_queue_lead(service->source.queue, leads);
+    legacy_recall_lead(&service->legacy, leads);
+    if (service->is_leading && !leads) {
+        recall_channel_notify_all(&service->source);
+    }
+    service->is_leading = leads;
+    flush_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
+}
 
 int lease_service_new(struct shard *shard,
                       struct shared_leases *shared_leases,
+                      struct recall_channels *channels,
                       struct lease_service **ret_service)
 {
     struct lease_service *service = calloc(1, sizeof *service);
 
-    if (service == NULL) {
+    if (service == NULL ||
+        lease_queue_new(clock_mono_ms, &service->source.queue) != 0) {
+        free(service);
         return -ENOMEM;
     }
     service->shard = shard;
-    service->shared_leases = shared_leases;
+    service->source.channels = channels;
+    service->source.shard = shard_number(shard);
+    service->source.shared_leases = shared_leases;
     service->tick.run = tick;
+    legacy_recall_init(&service->legacy, service->source.queue);
     (void)pthread_mutex_init(&service->lock, NULL);
     *ret_service = service;
     return 0;
@@ -312,7 +286,10 @@ void lease_service_set_timer(struct lease_service *service,
 void lease_service_free(struct lease_service *service)
 {
     if (service != NULL) {
-        hash_table_close(&service->by_session);
+        assert(LIST_EMPTY(&service->source.held) &&
+               LIST_EMPTY(&service->replies));
+        legacy_recall_close(&service->legacy);
+        lease_queue_free(service->source.queue);
         (void)pthread_mutex_destroy(&service->lock);
         free(service);
     }

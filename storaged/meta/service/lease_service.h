@@ -1,25 +1,27 @@
-/* Holds the requests that wait because of shared leases (shared_leases.h):
- * "RenewShares" requests, which wait for the next recall, and requests whose
- * reply is delayed until older leases end. Thread-safe; nothing blocks. */
+/* The RPC side of a shard's leases, shared (shared_leases.h) and exclusive
+ * (lease_queue.h). It sends their recalls (recall_channel.h), and holds the
+ * replies that must wait for them. Thread-safe; nothing blocks. */
 #pragma once
 
 #include <stdint.h>
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/meta/service/recall_channel.h"
 #include "storaged/meta/session/shared_leases.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
 
 struct lease_service;
 
-/* `shard` and `shared_leases` are borrowed. Errors: -ENOMEM */
+/* All arguments are borrowed. Errors: -ENOMEM */
 MUST_CHECK int lease_service_new(struct shard *shard,
                                  struct shared_leases *shared_leases,
+                                 struct recall_channels *channels,
                                  struct lease_service **ret_service);
 
 /* Set the timer, which is borrowed, before the first request. Remove it from
- * its runner only after shared_leases_resign() and lease_service_flush(). */
+ * its runner only after the loss of the leadership. */
 void lease_service_set_timer(struct lease_service *service,
                              struct txn_shard *timer);
 
@@ -39,6 +41,25 @@ void lease_service_reply(struct lease_service *service,
                          struct rpc_request *rpc,
                          const ProtobufCMessage *reply);
 
-/* Call after the shared leases have changed: replies to the requests that no
- * longer need to wait. */
-void lease_service_flush(struct lease_service *service);
+/* The replica has gained the leadership, after shared_leases_lead(), or has
+ * lost it. After a loss all held requests fail with EREMCHG. */
+void lease_service_lead(struct lease_service *service, bool leads);
+
+/* Call after each committed entry. */
+void lease_service_applied(struct lease_service *service,
+                           const Gabion__Batch *batch);
+
+/* As lease_queue_block() and lease_queue_await_turn(), and send the recall. */
+void lease_service_block(struct lease_service *service,
+                         const struct meta_lease_conflict *conflict);
+MUST_CHECK int lease_service_await_turn(struct lease_service *service,
+                                        const Gabion__GetAttrRequest *request,
+                                        uint64_t holder,
+                                        int64_t *pause_ms);
+
+/* Serve and consume an AwaitRecall request of a live session. */
+void lease_service_await_recall(struct lease_service *service,
+                                struct rpc_request *rpc);
+
+/* Borrowed. */
+struct lease_queue *lease_service_queue(struct lease_service *service);

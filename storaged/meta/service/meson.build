@@ -14,6 +14,8 @@ storaged_sources += files(
   'meta_router.c',
   'meta_service.c',
   'meta_submit.c',
-  'recall.c',
+  'recall_channel.c',
+  'legacy_recall.c',
+  'lease_flush.c',
   'lease_service.c',
 )

@@ -41,6 +41,9 @@ void meta_service_heartbeat(struct meta_service *service,
     };
 
     meta_heartbeat_run(&target, heartbeat);
+    heartbeat->reply.has_recalls =
+        lease_queue_has_recalls(lease_service_queue(service->lease_service),
+                                heartbeat->request->session);
     reaper_wake(service->reaper);
 }
 
@@ -82,7 +85,7 @@ static void serve_recall(struct meta_service *service, struct rpc_request *rpc)
 
     if (admits(service, request->session, rpc,
                &gabion__await_recall_reply__descriptor)) {
-        recall_serve(service->recall, meta_submit_txns(service->submit), rpc);
+        lease_service_await_recall(service->lease_service, rpc);
     }
 }
 

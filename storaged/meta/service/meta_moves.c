@@ -7,9 +7,9 @@
 #include "common/log.h"
 #include "storaged/meta/query/meta_read_slots.h"
 
-static void recall_lease(void *recall, const struct meta_lease_conflict *lease)
+static void recall_lease(void *leases, const struct meta_lease_conflict *lease)
 {
-    recall_report_conflict(recall, lease);
+    lease_service_block(leases, lease);
 }
 
 /* The sessions may have any of the imported inodes open. */
@@ -29,7 +29,7 @@ static int add_sessions(struct meta_reader *reader, struct sessions *sessions)
 
 void meta_moves_applied(struct shard *shard,
                         struct sessions *sessions,
-                        struct recall *recall,
+                        struct lease_service *leases,
                         const Gabion__MoveSlots *op)
 {
     bool is_freeze = op->action == GABION__SLOT_ACTION__SLOTS_FREEZE;
@@ -42,7 +42,7 @@ void meta_moves_applied(struct shard *shard,
     }
     rc = shard_reader_take(shard, &reader);
     if (rc == 0) {
-        rc = is_freeze ? meta_read_leases(reader, recall_lease, recall)
+        rc = is_freeze ? meta_read_leases(reader, recall_lease, leases)
                        : add_sessions(reader, sessions);
         shard_reader_release(shard, reader);
     }

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/service/recall.h"
+#include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 
@@ -13,5 +13,5 @@
  * the timeouts of the adopted sessions. */
 void meta_moves_applied(struct shard *shard,
                         struct sessions *sessions,
-                        struct recall *recall,
+                        struct lease_service *leases,
                         const Gabion__MoveSlots *op);

@@ -16,6 +16,7 @@
 #include "storaged/meta/query/meta_read_find.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_whole.h"
+#include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/catalog.h"
@@ -356,19 +357,46 @@ struct pending {
 };
 
 /* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
-static int run(struct meta_reads *reads,
-               const struct call *call,
-               struct rpc_request *rpc,
-               union reply *ret_reply)
+static int run(const struct pending *pending,
+               union reply *ret_reply,
+               struct meta_lease_conflict *ret_conflict)
 {
+    struct shard *shard = pending->reads->shard;
     struct meta_reader *reader;
-    int rc = shard_reader_take(reads->shard, &reader);
+    int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = call->read(reader, rpc_request_message(rpc), ret_reply);
-        shard_reader_release(reads->shard, reader);
+        rc = pending->call->read(reader, rpc_request_message(pending->rpc),
+                                 ret_reply);
+        *ret_conflict = meta_reader_take_conflict(reader);
+        shard_reader_release(shard, reader);
     }
     return rc;
+}
+
+/* Put the read in the queue of the lease that blocks it, or whose turn it
+ * awaits. The queue then sets the error of the reply. */
+static void enqueue(struct pending *pending,
+                    struct meta_lease_conflict *conflict,
+                    union reply reply)
+{
+    struct lease_service *leases = pending->reads->lease_service;
+    const Gabion__GetAttrRequest *request =
+        (const void *)rpc_request_message(pending->rpc);
+
+    if (pending->call->read == read_attr && request->awaits_turn) {
+        if (clock_mono_ms() >= pending->deadline_ms) {
+            reply.attr->error = EBUSY;
+        } else if (reply.attr->error == 0 || conflict->ino != 0) {
+            reply.attr->error = -lease_service_await_turn(
+                leases, request, conflict->holder, &pending->pause_ms);
+        }
+    } else if (conflict->ino != 0) {
+        conflict->waiter = meta_mounts_session(pending->rpc);
+        conflict->is_read = true;
+        conflict->is_woken = true;
+        lease_service_block(leases, conflict);
+    }
 }
 
 static void reply_failure(const struct meta_method *method,
@@ -426,6 +454,7 @@ static void read_ready(struct shard_read *read, int rc)
     struct meta_reads *reads = pending->reads;
     const struct call *call = pending->call;
     uint64_t commit_seq = shared_leases_commit_seq(reads->shared_leases);
+    struct meta_lease_conflict conflict;
     union reply reply = { NULL };
 
     if (rc != 0) {
@@ -434,7 +463,10 @@ static void read_ready(struct shard_read *read, int rc)
         free(pending);
         return;
     }
-    rc = run(reads, call, pending->rpc, &reply);
+    rc = run(pending, &reply, &conflict);
+    if (rc == 0) {
+        enqueue(pending, &conflict, reply);
+    }
     if (rc == 0 && meta_reply_get_error(reply.message) == EINPROGRESS) {
         protobuf_c_message_free_unpacked(reply.message, NULL);
         if (clock_mono_ms() < pending->deadline_ms) {

@@ -41,7 +41,7 @@ static void leased(void *context, const struct meta_lease_conflict *leased)
 {
     struct meta_service *service = context;
 
-    recall_report_conflict(service->recall, leased);
+    lease_service_block(service->lease_service, leased);
 }
 
 /* Runs after each entry, and wakes the jobs that it may have created work for.
@@ -50,13 +50,10 @@ static void applied(void *context, const Gabion__Batch *batch)
 {
     struct meta_service *service = context;
 
-    shared_leases_commit(service->shared_leases);
-    lease_service_flush(service->lease_service);
+    lease_service_applied(service->lease_service, batch);
     for (size_t i = 0; i < batch->n_op; i++) {
         switch (batch->op[i]->body_case) {
-        case GABION__OP__BODY_GIVE_LEASES:
-            txn_shard_wake(meta_submit_txns(service->submit));
-            break;
+
         case GABION__OP__BODY_CLOSE_SESSION:
         case GABION__OP__BODY_TXN_FINISH:
             if (serves(service)) {
@@ -92,7 +89,8 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_MOVE_SLOTS:
             if (serves(service)) {
                 meta_moves_applied(service->shard, service->sessions,
-                                   service->recall, batch->op[i]->move_slots);
+                                   service->lease_service,
+                                   batch->op[i]->move_slots);
             }
             garbage_wake(service->garbage); /* only loans may be left */
             break;
@@ -155,7 +153,7 @@ static void begin_step(struct pool_task *task)
         begin_to_serve(service);
         return;
     }
-    recall_lead(service->recall, true);
+    lease_service_lead(service->lease_service, true);
     meta_submit_lead(service->submit, true);
     __atomic_store_n(&service->serves, leads, __ATOMIC_RELEASE);
     log_info("this node now leads metadata shard=%" PRIu32 " term=%" PRIu64,
@@ -175,9 +173,7 @@ static void led(void *context, bool leads, uint64_t term)
     __atomic_store_n(&service->serves, 0, __ATOMIC_RELEASE);
     __atomic_store_n(&service->leads, leads ? term : 0, __ATOMIC_RELEASE);
     meta_submit_lead(service->submit, false);
-    recall_lead(service->recall, false);
-    shared_leases_resign(service->shared_leases);
-    lease_service_flush(service->lease_service);
+    lease_service_lead(service->lease_service, false);
     meta_pause_end(service->pause);
     if (!leads) {
         sessions_clear(service->sessions);
@@ -262,9 +258,9 @@ static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,         config->time,          service->sessions,
-        service->admission,     config->txns,          service->recall,
-        service->shared_leases, service->lease_service
+        service->shard,        config->time, service->sessions,
+        service->admission,    config->txns, service->shared_leases,
+        service->lease_service
     };
 
     return meta_submit_new(&submit, &service->submit);
@@ -284,11 +280,8 @@ static int parts_new(struct meta_service *service,
     }
     if (rc == 0) {
         session_loader_connect(service->sessions, service->shared_leases);
-        rc = recall_new(&service->recall);
-    }
-    if (rc == 0) {
         rc = lease_service_new(service->shard, service->shared_leases,
-                               &service->lease_service);
+                               config->channels, &service->lease_service);
     }
     if (rc == 0) {
         rc = submit_new(service, config);
@@ -382,7 +375,6 @@ void meta_service_free(struct meta_service *service)
     reaper_free(service->reaper);
     meta_submit_free(service->submit);
     meta_pause_free(service->pause);
-    recall_free(service->recall);
     meta_reads_free(service->reads);
     lease_service_free(service->lease_service);
     shard_free(service->shard);
@@ -439,8 +431,7 @@ static void stop_rest(struct meta_service *service)
 {
     __atomic_store_n(&service->leads, 0, __ATOMIC_RELEASE);
     pool_task_cancel(&service->begin_task);
-    shared_leases_resign(service->shared_leases);
-    lease_service_flush(service->lease_service);
+    lease_service_lead(service->lease_service, false);
     meta_submit_free(service->submit);
     service->submit = NULL;
 }

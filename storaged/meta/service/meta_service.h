@@ -31,6 +31,7 @@
 #include "proto/cluster_map.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/jobs/object_copier.h"
+#include "storaged/meta/service/recall_channel.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
@@ -52,10 +53,11 @@ struct meta_service_config {
     int64_t expiry_ms; /* session timeout; 0: META_EXPIRY_MS */
     /* bytes kept free on the filesystem for ops that free space */
     uint64_t reserve;
-    struct txn_runner *txns;         /* borrowed: runs cross-shard ops */
-    struct rpc_client *rpc;          /* borrowed: to delete garbage on nodes */
-    struct instance_poll *instances; /* borrowed: for the healer */
-    struct cluster_map *map;         /* reference-counted */
+    struct txn_runner *txns;          /* borrowed: runs cross-shard ops */
+    struct recall_channels *channels; /* borrowed */
+    struct rpc_client *rpc;           /* borrowed: to delete garbage on nodes */
+    struct instance_poll *instances;  /* borrowed: for the healer */
+    struct cluster_map *map;          /* reference-counted */
     struct object_copier *copier; /* borrowed: for the rewriter; may be NULL */
     struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
     struct agreed_time *time;     /* borrowed; NULL: the local clock */

@@ -16,7 +16,6 @@
 #include "storaged/meta/service/meta_reads.h"
 #include "storaged/meta/service/meta_service.h"
 #include "storaged/meta/service/meta_submit.h"
-#include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/snapshot/snapshotter.h"
 
@@ -28,7 +27,6 @@ struct meta_service {
     int64_t expiry_ms;
     struct shard *shard;                 /* owned */
     struct sessions *sessions;           /* owned */
-    struct recall *recall;               /* owned */
     struct shared_leases *shared_leases; /* owned */
     struct lease_service *lease_service; /* owned */
     struct meta_submit *submit;          /* owned */

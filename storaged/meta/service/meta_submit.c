@@ -339,20 +339,18 @@ static void submit_done(struct shard_request *request)
 /* ------------------------------------------------------------------ serving */
 
 /* Set the fields that the leader decides: each op waits for the previous one,
- * a contended lease is not granted, retention follows the agreed time, and a
+ * leases are granted in turn, retention follows the agreed time, and a
  * deadlock between leases ends. */
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
-    recall_break_deadlock(submit->config.recall, request->op, request->n_op);
+    lease_queue_decide(lease_service_queue(submit->config.lease_service),
+                       request->op, request->n_op);
     for (size_t i = 0; i < request->n_op; i++) {
         Gabion__Op *op = request->op[i];
 
         op->follows = i > 0;
-        if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
-            op->take_lease->is_wanted =
-                recall_is_contended(submit->config.recall, op->take_lease->ino);
-        } else if (op->body_case == GABION__OP__BODY_SET_RETENTION) {
+        if (op->body_case == GABION__OP__BODY_SET_RETENTION) {
             op->set_retention->agreed_ms =
                 retention_expiry_now_ms(submit->config.time);
         }

@@ -16,7 +16,6 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/service/meta_admission.h"
-#include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
@@ -30,7 +29,6 @@ struct meta_submit_config {
     struct sessions *sessions;
     struct meta_admission *admission;
     struct txn_runner *txns;
-    struct recall *recall; /* tracks directories that must not be leased now */
     struct shared_leases *shared_leases;
     struct lease_service *lease_service; /* replies are sent through it */
 };

@@ -3,6 +3,7 @@ storaged_sources += files(
   'session_loader.c',
   'sessions.c',
   'lease_debts.c',
+  'lease_queue.c',
   'lease_quota.c',
   'lease_rules.c',
   'lease_waits.c',

@@ -237,7 +237,7 @@ static bool is_released(const struct share *share)
 static void add_news_locked(struct shared_leases *shared_leases,
                             struct holder *holder)
 {
-    if (!holder->is_listed &&
+    if (!holder->is_listed && !holder->is_idle &&
         ARRAY_GROW(&shared_leases->news, shared_leases->n_news) == 0) {
         shared_leases->news[shared_leases->n_news++] = holder->session;
         holder->is_listed = true;

@@ -1,5 +1,5 @@
 /* The disk space that a shard's leader has granted to mounts for the changes
- * that they defer (invariant W1 of docs/design/leases.md).
+ * that they defer (invariant W1 of docs/design/write-back.md).
  *
  * A grant limits how many bytes a mount may have deferred at a time. Each
  * heartbeat or Submit reply replaces it. The shard accepts granted ops even if

@@ -242,14 +242,21 @@ static bool wants_keeping(struct shard *shard)
 }
 
 /* Report the leases that have blocked ops. */
-static void tell_leased(struct shard *shard,
-                        const Gabion__Batch *batch,
-                        const struct apply_results *results)
+static void report_conflicts(struct shard *shard,
+                             const Gabion__Batch *batch,
+                             const struct apply_results *results)
 {
     for (size_t i = 0; i < results->n; i++) {
         const Gabion__OpResult *result = results->results[i];
-        struct meta_lease_conflict leased = { result->leased, result->holder,
-                                              batch->op[i]->session };
+        const Gabion__Op *op = batch->op[i];
+        const struct meta_lease_conflict leased = {
+            .ino = result->leased,
+            .holder = result->holder,
+            .waiter = op->session,
+            .is_woken = op->session != 0 &&
+                        op->body_case != GABION__OP__BODY_TXN_BEGIN &&
+                        op->body_case != GABION__OP__BODY_TXN_APPLY,
+        };
 
         if (leased.ino != 0 && shard->config.leased != NULL) {
             shard->config.leased(shard->config.context, &leased);
@@ -271,7 +278,7 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
         if (shard->config.applied != NULL) {
             shard->config.applied(shard->config.context, applied[i].batch);
         }
-        tell_leased(shard, applied[i].batch, &applied[i].results);
+        report_conflicts(shard, applied[i].batch, &applied[i].results);
         shard_end_applied(shard, applied[i].entry.index, applied[i].entry.term,
                           applied[i].results.results);
     }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "fusefs/ops/ops.h"
 #include "proto/cluster_client.h"
 #include "proto/link_faults.h"
@@ -100,6 +101,7 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
     assert(map != NULL);
     map->id = 1;
     map->version = 1;
+    map->feature_level = FEATURE_LEVEL_MAX;
     map->policy = (struct objio_policy){ 4, 2, 262144, 5, false, false };
     map->n_assigned = 6;
     map->n_shards = shards_of_map;

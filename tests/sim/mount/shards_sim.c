@@ -15,7 +15,6 @@
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/names/meta_read_names.h"
 #include "storaged/meta/session/lease_rules.h"
-#include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/results_sim.h"
 #include "tests/sim/mount/shares_sim.h"
@@ -27,13 +26,11 @@
 #define CLUSTER      77u
 #define SESSIONS_MAX 64u
 #define HELD_MAX     64u
-#define WANTED_MAX   256u
 #define LATE_MAX     16u
 #define NS_PER_MS    INT64_C(1000000)
 
-/* As the product's: see sessions.h, recall.h and meta_reads.c. */
+/* As the product's: see sessions.h and meta_reads.c. */
 #define EXPIRY_MS    15000
-#define REST_MS      3000
 #define LOCK_WAIT_MS 2000
 
 /* A session at one shard. */
@@ -53,14 +50,6 @@ struct known_session {
     struct place places[SHARDS_SIM_MAX];
 };
 
-/* A lease that others have met. */
-struct wanted {
-    uint64_t ino;
-    uint64_t holder;
-    int64_t met_ns;
-    bool is_told;
-};
-
 /* A Submit that its mount does not wait for any longer. */
 struct late {
     uint32_t shard;
@@ -77,9 +66,6 @@ static struct {
     uint64_t terms[SHARDS_SIM_MAX]; /* go up when a leader dies */
     struct known_session sessions[SESSIONS_MAX];
     size_t n_sessions;
-    struct wanted wanted[WANTED_MAX];
-    size_t n_wanted;
-    struct lease_waits waits;
     struct late late[LATE_MAX];
     size_t n_late;
     unsigned lost; /* of 1024 answers */
@@ -136,7 +122,7 @@ static Gabion__OpResult *apply(Gabion__Op *op)
                  : apply_entry(service.db, ++service.index, &batch, &results);
     rc = rc != 0 ? rc : meta_db_commit(service.db);
     assert(rc == 0);
-    shares_sim_commit();
+    shares_sim_commit(op);
     result = meta_reply_copy(&results.results[0]->base);
     apply_results_free(&results);
     return result;
@@ -239,40 +225,6 @@ static Gabion__OpResult *submit_one(uint32_t shard, const Gabion__Op *op)
     return result;
 }
 
-/* ----------------------------------------------------------------- recalls */
-
-static struct wanted *find_wanted(uint64_t ino)
-{
-    for (size_t i = 0; i < service.n_wanted; i++) {
-        if (service.wanted[i].ino == ino) {
-            return &service.wanted[i];
-        }
-    }
-    return NULL;
-}
-
-static void meet(uint64_t ino, uint64_t holder)
-{
-    struct wanted *wanted = find_wanted(ino);
-
-    if (wanted == NULL) {
-        wanted = service.n_wanted < WANTED_MAX
-                     ? &service.wanted[service.n_wanted++]
-                     : &service.wanted[thread_sim_random(WANTED_MAX)];
-    }
-    *wanted = (struct wanted){ .ino = ino,
-                               .holder = holder,
-                               .met_ns = thread_sim_now_ns() };
-}
-
-static bool is_wanted(uint64_t ino)
-{
-    const struct wanted *wanted = find_wanted(ino);
-
-    return wanted != NULL &&
-           thread_sim_now_ns() - wanted->met_ns < REST_MS * NS_PER_MS;
-}
-
 /* ----------------------------------------------------------------- serving */
 
 /* A leader at work: it is gone when another term has come. */
@@ -288,15 +240,22 @@ static bool leads(const struct leader *leader)
            thread_sim_now_ns() >= service.down_until_ns[leader->shard];
 }
 
-/* Errors: -EREMCHG */
+/* Wait until the next entry at most, as if that woke the request. `conflict` is
+ * reported if it has an inode. Errors: -EREMCHG */
 static int wait_for_lease(const struct leader *leader,
-                          uint64_t ino,
-                          uint64_t holder)
+                          const struct meta_lease_conflict *conflict)
 {
-    if (ino != 0) {
-        meet(ino, holder);
+    uint64_t index = service.index;
+
+    thread_sim_stay(true);
+    if (conflict->ino != 0) {
+        lease_queue_block(shares_sim_queue(shard_of(conflict->ino)), conflict);
     }
-    thread_sim_sleep_ms(2 + (int64_t)thread_sim_random(30));
+    thread_sim_stay(false);
+    for (uint64_t n = 1 + thread_sim_random(15);
+         n > 0 && service.index == index; n--) {
+        thread_sim_sleep_ms(2);
+    }
     return leads(leader) && thread_sim_now_ns() < leader->until_ns ? 0
                                                                    : -EREMCHG;
 }
@@ -306,28 +265,30 @@ static int submit(const struct leader *leader,
                   ProtobufCMessage **ret_reply)
 {
     Gabion__SubmitReply *reply = calloc(1, sizeof *reply);
-    uint64_t overrides =
-        lease_waits_break(&service.waits, request->op[0]->session,
-                          thread_sim_now_ns() / NS_PER_MS);
     int rc = 0;
 
     assert(reply != NULL);
     gabion__submit_reply__init(reply);
     reply->grant = space_sim_grant(request->wants_grant);
     reply->result = calloc(request->n_op + 1, sizeof *reply->result);
+    thread_sim_stay(true);
+    lease_queue_decide(shares_sim_queue(leader->shard), request->op,
+                       request->n_op);
+    thread_sim_stay(false);
     while (rc == 0 && reply->n_result < request->n_op) {
         Gabion__Op *op = request->op[reply->n_result];
         Gabion__OpResult *result;
 
-        if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
-            op->take_lease->is_wanted = is_wanted(op->take_lease->ino);
-        }
-        op->overrides = overrides;
         result = submit_one(leader->shard, op);
         if (result->error == EINPROGRESS) {
-            lease_waits_add(&service.waits, op->session, result->holder,
-                            thread_sim_now_ns() / NS_PER_MS);
-            rc = wait_for_lease(leader, result->leased, result->holder);
+            const struct meta_lease_conflict conflict = {
+                .ino = result->leased,
+                .holder = result->holder,
+                .waiter = op->session,
+                .is_woken = shard_of(result->leased) == leader->shard
+            };
+
+            rc = wait_for_lease(leader, &conflict);
             gabion__op_result__free_unpacked(result, NULL);
         } else {
             reply->result[reply->n_result++] = result;
@@ -373,6 +334,8 @@ static int beat(uint32_t shard,
     reply->grant = space_sim_grant(request->wants_grant);
     reply->orphan = calloc(HELD_MAX, sizeof *reply->orphan);
     thread_sim_stay(true);
+    reply->has_recalls =
+        lease_queue_has_recalls(shares_sim_queue(shard), request->session);
     (void)!meta_read_orphans(service.reader, request->orphans_seen, HELD_MAX,
                              orphans, &n);
     thread_sim_stay(false);
@@ -389,38 +352,6 @@ static int beat(uint32_t shard,
     }
     *ret_reply = &reply->base;
     return 0;
-}
-
-static int await_recall(const struct leader *leader,
-                        const struct meta_call *call,
-                        ProtobufCMessage **ret_reply)
-{
-    const Gabion__AwaitRecallRequest *request = (const void *)call->request;
-    int64_t until_ns = thread_sim_now_ns() + request->wait_ms * NS_PER_MS;
-    Gabion__AwaitRecallReply *reply = calloc(1, sizeof *reply);
-
-    assert(reply != NULL);
-    gabion__await_recall_reply__init(reply);
-    reply->ino = calloc(WANTED_MAX, sizeof *reply->ino);
-    while (leads(leader)) {
-        for (size_t i = 0; i < service.n_wanted; i++) {
-            struct wanted *wanted = &service.wanted[i];
-
-            if (!wanted->is_told && wanted->holder == request->session &&
-                shard_of(wanted->ino) == leader->shard) {
-                reply->ino[reply->n_ino++] = wanted->ino;
-                wanted->is_told = true;
-            }
-        }
-        if (reply->n_ino > 0 || thread_sim_now_ns() >= until_ns ||
-            call->poll->should_abort(call->poll->context)) {
-            *ret_reply = &reply->base;
-            return 0;
-        }
-        thread_sim_sleep_ms(5);
-    }
-    gabion__await_recall_reply__free_unpacked(reply, NULL);
-    return -EREMCHG;
 }
 
 /* Errors: -ENOSYS it is none of them; those of the reads */
@@ -450,6 +381,28 @@ static int error_of(const ProtobufCMessage *reply)
     return ((const Gabion__AttrReply *)reply)->error;
 }
 
+/* As enqueue() of meta_reads.c. Clears a conflict that it has reported. */
+static void await_turn(const struct leader *leader,
+                       const Gabion__GetAttrRequest *request,
+                       Gabion__AttrReply *reply,
+                       struct meta_lease_conflict *conflict)
+{
+    int64_t pause_ms = 50;
+
+    if (request->base.descriptor != &gabion__get_attr_request__descriptor ||
+        !request->awaits_turn) {
+        return;
+    }
+    if (thread_sim_now_ns() + pause_ms * NS_PER_MS >= leader->until_ns) {
+        reply->error = EBUSY;
+    } else if (reply->error == 0 || conflict->ino != 0) {
+        reply->error = -lease_queue_await_turn(shares_sim_queue(leader->shard),
+                                               request->ino, request->session,
+                                               conflict->holder, &pause_ms);
+    }
+    conflict->ino = 0;
+}
+
 static int read_it(const struct leader *leader,
                    const struct meta_call *call,
                    ProtobufCMessage **ret_reply)
@@ -466,6 +419,11 @@ static int read_it(const struct leader *leader,
             lease_rules_read(shares_sim_of(leader->shard), SHARED_LEASES_NOW,
                              call->request, *ret_reply);
         leased = meta_reader_take_conflict(service.reader);
+        leased.waiter = session;
+        leased.is_read = true;
+        leased.is_woken = true;
+        await_turn(leader, (const void *)call->request, (void *)*ret_reply,
+                   &leased);
         thread_sim_stay(false);
         rc = shares_sim_await(leader->shard, session);
         rc = rc != 0 ? rc : -error_of(*ret_reply);
@@ -475,7 +433,7 @@ static int read_it(const struct leader *leader,
         if (rc != -EINPROGRESS) {
             return rc;
         }
-        rc = wait_for_lease(leader, leased.ino, leased.holder);
+        rc = wait_for_lease(leader, &leased);
         if (rc != 0) {
             return rc;
         }
@@ -502,9 +460,6 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
     }
     if (strcmp(call->method, "/gabion.Meta/Heartbeat") == 0) {
         return beat(call->shard, request, ret_reply);
-    }
-    if (strcmp(call->method, "/gabion.Meta/AwaitRecall") == 0) {
-        return await_recall(&leader, call, ret_reply);
     }
     if (strcmp(call->method, "/gabion.Meta/RenewShares") == 0) {
         return shares_sim_renew(request, ret_reply);
@@ -675,6 +630,7 @@ static void hand_shares_over(uint32_t shard)
     thread_sim_stay(true);
     rc = shared_leases_lead(shares_sim_of(shard), service.terms[shard] + 1,
                             sessions, n);
+    lease_queue_lead(shares_sim_queue(shard), true);
     thread_sim_stay(false);
     assert(rc == 0);
 }
@@ -684,13 +640,6 @@ void shards_sim_kill(uint32_t shard, int64_t ms)
     service.terms[shard]++;
     service.down_until_ns[shard] = thread_sim_now_ns() + ms * NS_PER_MS;
     hand_shares_over(shard);
-    for (size_t i = 0; i < service.n_wanted;) {
-        if (shard_of(service.wanted[i].ino) == shard) {
-            service.wanted[i] = service.wanted[--service.n_wanted];
-        } else {
-            i++;
-        }
-    }
 }
 
 void shards_sim_refuse_objects(const struct object_id *last)

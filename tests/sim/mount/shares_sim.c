@@ -13,6 +13,7 @@
 #define LOOK_MS 20
 
 static struct shared_leases *shared_leases[SHARDS_SIM_MAX];
+static struct lease_queue *queues[SHARDS_SIM_MAX];
 static uint32_t n_shares;
 
 static struct shared_leases *of_inode(uint64_t ino)
@@ -56,7 +57,9 @@ void shares_sim_open(struct meta_db *db, uint32_t n_shards)
         int rc = shared_leases_new(clock_mono_ms, &shared_leases[i]);
 
         rc = rc != 0 ? rc : shared_leases_lead(shared_leases[i], 1, NULL, 0);
+        rc = rc != 0 ? rc : lease_queue_new(clock_mono_ms, &queues[i]);
         assert(rc == 0);
+        lease_queue_lead(queues[i], true);
     }
     meta_db_observe(db, &(struct meta_observer){ .reads = op_reads,
                                                  .changes = op_changes,
@@ -67,6 +70,7 @@ void shares_sim_close(void)
 {
     for (uint32_t i = 0; i < n_shares; i++) {
         shared_leases_free(shared_leases[i]);
+        lease_queue_free(queues[i]);
     }
 }
 
@@ -75,10 +79,16 @@ struct shared_leases *shares_sim_of(uint32_t shard)
     return shared_leases[shard];
 }
 
-void shares_sim_commit(void)
+struct lease_queue *shares_sim_queue(uint32_t shard)
+{
+    return queues[shard];
+}
+
+void shares_sim_commit(const Gabion__Op *op)
 {
     for (uint32_t i = 0; i < n_shares; i++) {
         shared_leases_commit(shared_leases[i]);
+        (void)lease_queue_applied(queues[i], op);
     }
 }
 
@@ -107,6 +117,7 @@ int shares_sim_renew(const Gabion__RenewSharesRequest *request,
     int64_t until_ms = clock_mono_ms() + request->wait_ms;
     Gabion__RenewSharesReply reply;
     struct shared_leases_recalled recalled;
+    struct lease_recalls exclusive;
     int rc;
 
     gabion__renew_shares_reply__init(&reply);
@@ -116,13 +127,19 @@ int shares_sim_renew(const Gabion__RenewSharesRequest *request,
     while ((rc = shared_leases_list_recalled(own, request->session,
                                              &recalled)) == 0 &&
            !recalled.is_all && recalled.n_inos == 0 &&
+           !lease_queue_has_recalls(queues[request->shard], request->session) &&
            clock_mono_ms() < until_ms) {
         thread_sim_stay(false);
         thread_sim_sleep_ms(LOOK_MS);
         thread_sim_stay(true);
     }
+    lease_queue_take_recalls(queues[request->shard], request->session,
+                             &exclusive);
     thread_sim_stay(false);
     if (rc == 0) {
+        reply.exclusive = exclusive.inos;
+        reply.n_exclusive = exclusive.n_inos;
+        reply.turn_ms = exclusive.turn_ms;
         reply.number = recalled.number;
         reply.is_all = recalled.is_all;
         reply.ino = recalled.inos;

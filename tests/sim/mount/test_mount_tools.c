@@ -47,7 +47,7 @@ enum fault {
     N_FAULTS
 };
 
-/* A bug that breaks one invariant of docs/design/leases.md. */
+/* A bug that breaks one invariant of docs/design/write-back.md. */
 enum plant {
     PLANT_W1,
     PLANT_W2,

@@ -66,8 +66,7 @@ static uint64_t count_calls(const struct fs_caller *caller, const char *method)
 
 static uint64_t count_polls(const struct fs_caller *caller)
 {
-    return count_calls(caller, "RenewShares") +
-           count_calls(caller, "AwaitRecall") + count_calls(caller, "GetMap");
+    return count_calls(caller, "RenewShares") + count_calls(caller, "GetMap");
 }
 
 static uint64_t count_heartbeats(const struct fs_caller *caller)
@@ -161,6 +160,7 @@ START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
     expect_file(&b, "kept", "kept");
     file = open_file(&b, find(&b, "held"), O_RDONLY);
     await_idle(&b);
+    ck_assert_uint_eq(leases_count(b.client->leases), 0);
     await_fewer_heartbeats(&b);
 
     unknown = make_file("unknown", "unknown");
@@ -170,7 +170,7 @@ START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
     fs_forget(a.client, unknown, 1);
     await_freed(unknown);
     OK(fs_link(a.client, changed, dir, "link", &entry));
-    OK(fs_lookup(a.client, find(&a, "dir0"), "f", &entry)); /* a recall */
+    OK(fs_lookup(a.client, find(&a, "dir0"), "f", &entry));
 
     ck_assert_uint_eq(stat_of(&b, changed).st_nlink, 2);
     expect_text(file, "held");

@@ -187,9 +187,7 @@ START_TEST(what_is_given_back_is_not_taken_meanwhile)
     ck_assert(leases_has(leases, DIR) && leases_has(leases, OTHER));
     wait_idle();
     when_committing = work_in_dir;
-    (void)pthread_mutex_lock(&fake.lock);
-    fake.recalled = OTHER;
-    (void)pthread_mutex_unlock(&fake.lock);
+    leases_recall(leases, 0, OTHER, 0);
     for (bool is_given = false; !is_given;) {
         const struct meta_fake_shard *shard = &fake.shards[0];
 
@@ -354,9 +352,9 @@ START_TEST(a_lease_that_may_have_been_taken_can_be_recalled)
     ck_assert(!leases_has(leases, DIR));
     (void)pthread_mutex_lock(&fake.lock);
     fake.op_error = 0;
-    fake.recalled = DIR;
     n_before = shard->n_ops;
     (void)pthread_mutex_unlock(&fake.lock);
+    leases_recall(leases, 0, DIR, 0);
     while (!is_given) {
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);

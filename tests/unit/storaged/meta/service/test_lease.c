@@ -8,7 +8,6 @@
 
 #include "common/clock.h"
 #include "proto/ino.h"
-#include "storaged/meta/service/recall.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/session/session_limits.h"
 #include "tests/lib/metadata_mounts.h"
@@ -332,23 +331,34 @@ START_TEST(a_lease_is_recalled_by_the_next_leader)
 }
 END_TEST
 
-START_TEST(what_is_wanted_is_not_leased_for_a_while)
+static int await_turn(void)
 {
-    int64_t end_ms;
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    int error;
+
+    request.cluster = WORLD_CLUSTER;
+    request.session = other.session;
+    request.ino = dir;
+    request.awaits_turn = true;
+    reply = ask("/gabion.Meta/GetAttr", &request.base,
+                &gabion__attr_reply__descriptor);
+    error = reply->error;
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return error;
+}
+
+START_TEST(a_turn_comes_only_when_the_holder_releases_its_lease)
+{
     struct waiter waiter;
 
     start(1, 1, 0);
-    waiter_start(&waiter, create_file);
+    waiter_start(&waiter, await_turn);
     await_recall_of_dir();
+    ck_assert(!is_done(&waiter));
     ck_assert_int_eq(give(&holder, &dir, 1), 0);
     ck_assert_int_eq(waiter_join(&waiter), 0);
-    ck_assert_int_eq(take(&holder, dir), EBUSY);
-    ck_assert_int_eq(take(&other, dir), EBUSY);
-    end_ms = clock_mono_ms() + RECALL_COOLDOWN_MS + PATIENCE_MS;
-    while (take(&other, dir) != 0) {
-        ck_assert_int_lt(clock_mono_ms(), end_ms);
-        pause_ms(50);
-    }
+    ck_assert_int_eq(take(&other, dir), 0);
     ck_assert_int_eq(take(&holder, dir), EBUSY);
 }
 END_TEST
@@ -581,7 +591,7 @@ START_TEST(sessions_that_fight_for_a_directory_all_get_on)
                                         &fighters[i]),
                          0);
     }
-    pause_ms(3 * RECALL_COOLDOWN_MS);
+    pause_ms(9000);
     __atomic_store_n(&is_over, true, __ATOMIC_SEQ_CST);
     for (unsigned i = 0; i < 4; i++) {
         ck_assert_int_eq(pthread_join(fighters[i / 2].threads[i % 2], NULL), 0);
@@ -691,7 +701,7 @@ int main(void)
                         0, N_WANTS);
     tcase_add_loop_test(tcase, a_lease_is_recalled_by_the_next_leader, 0,
                         N_WANTS);
-    tcase_add_test(tcase, what_is_wanted_is_not_leased_for_a_while);
+    tcase_add_test(tcase, a_turn_comes_only_when_the_holder_releases_its_lease);
     tcase_add_test(tcase, a_session_that_is_not_there_hears_nothing);
     tcase_add_test(tcase, those_who_wait_side_by_side_all_go_on);
     tcase_add_loop_test(

@@ -1,0 +1,313 @@
+/* When to take a lease. One pays off during a *run* of changes. Under
+ * contention it does so only if a turn has enough of them. After a turn that
+ * did not, or a failed request, the shard makes the next few changes. */
+#include <errno.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/hash_table.h"
+
+#include "client/lease/leases_internal.h"
+
+/* Changes belong to one run while they are less than this apart. */
+#define RUN_MS 2000
+
+/* The change of a run at which the lease is taken. The runs of files span all
+ * files. Other mounts need the mounted directory for every path. */
+#define RUN_MIN     2u
+#define RUN_FILES   3u
+#define RUN_ROOT    16u
+#define RUN_ROOT_MS 250
+
+/* The changes that make a turn useful; and how many changes do without the
+ * lease otherwise, which doubles with each failure. */
+#define USEFUL_CHANGES 8u
+#define SKIPS_MIN      2u
+#define SKIPS_MAX      64u
+
+/* Changes of the credit for taking leases ahead. */
+#define CREDIT_USED  2
+#define CREDIT_RESET (-(int)LEASE_REQUEST_MAX)
+
+/* An inode is contended for this long after a recall or a failure. */
+#define CONTENDED_MS 10000
+
+/* Number of slots in which an inode's record may be. Directories that a program
+ * changes in turn must not evict each other. */
+#define HISTORY_WAYS 4u
+
+/* ------------------------------------------------------------------ history */
+
+static int64_t relevant_until(const struct lease_history *seen)
+{
+    return MAX(seen->changed_ms, seen->contended_until_ms);
+}
+
+/* The inode's record. If there is none, one is added, or NULL is returned. */
+static struct lease_history *find_locked(struct leases *leases,
+                                         uint64_t ino,
+                                         bool adds)
+{
+    struct lease_history *oldest = NULL;
+
+    for (uint64_t i = 0; i < HISTORY_WAYS; i++) {
+        struct lease_history *seen =
+            &leases->seen[(hash_u64(ino) + i) % LEASE_HISTORY_SLOTS];
+
+        if (seen->ino == ino) {
+            return seen;
+        }
+        if (oldest == NULL || relevant_until(seen) < relevant_until(oldest)) {
+            oldest = seen;
+        }
+    }
+    if (!adds) {
+        return NULL;
+    }
+    *oldest = (struct lease_history){ .ino = ino };
+    return oldest;
+}
+
+enum contention {
+    UNCONTENDED,
+    IN_TURNS,
+    SKIPPED /* the shard is to make this change */
+};
+
+/* `counts`: this is the one call for a change. */
+static enum contention get_contention(struct leases *leases,
+                                      uint64_t ino,
+                                      bool counts)
+{
+    enum contention contention = UNCONTENDED;
+    struct lease_history *seen;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    seen = find_locked(leases, ino, false);
+    if (leases->is_stopping) {
+        contention = SKIPPED;
+    } else if (seen != NULL && clock_mono_ms() < seen->contended_until_ms) {
+        contention = seen->n_skipped < seen->n_skips ? SKIPPED : IN_TURNS;
+        seen->n_skipped += counts && contention == SKIPPED;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return contention;
+}
+
+bool lease_is_contended(struct leases *leases, uint64_t ino)
+{
+    return get_contention(leases, ino, false) != UNCONTENDED;
+}
+
+/* `n_skips` is the minimum; 0 ends the skipping. */
+static void set_contended(struct leases *leases, uint64_t ino, uint32_t n_skips)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct lease_history *seen;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    seen = find_locked(leases, ino, true);
+    seen->n_skips = n_skips > 0 && now_ms < seen->contended_until_ms
+                        ? MIN(MAX(2 * seen->n_skips, n_skips), SKIPS_MAX)
+                        : n_skips;
+    seen->n_skipped = 0;
+    seen->contended_until_ms = now_ms + CONTENDED_MS;
+    leases->early_until_ms = n_skips > 0 ? 0 : leases->early_until_ms;
+    (void)pthread_mutex_unlock(&leases->lock);
+}
+
+void lease_back_off(struct leases *leases, uint64_t ino)
+{
+    set_contended(leases, ino, SKIPS_MAX);
+}
+
+void lease_note_turn(struct leases *leases, const struct lease *lease)
+{
+    if (lease->kind == LEASE_FILE || lease->kind == LEASE_UNUSED) {
+        (void)lease_ahead_add_credit(
+            leases, lease->kind == LEASE_FILE ? LEASE_FILE : LEASE_DIRECTORY,
+            CREDIT_RESET);
+    }
+    if (lease->kind != LEASE_NOTHING || lease->has_locks) {
+        set_contended(
+            leases, lease->ino,
+            lease_table_count_changes(lease) < USEFUL_CHANGES ? SKIPS_MIN : 0);
+    }
+}
+
+/* Count a change of the inode, or with 0 of any file. Returns the length of its
+ * run. */
+static uint64_t extend_run(struct leases *leases, uint64_t ino)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t gap_ms = ino == leases->config.root ? RUN_ROOT_MS : RUN_MS;
+    struct lease_history *seen;
+    uint64_t length;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    seen = ino != 0 ? find_locked(leases, ino, true) : &leases->files;
+    length = now_ms - seen->changed_ms < gap_ms ? seen->run_length + 1 : 1;
+    seen->run_length = length;
+    seen->changed_ms = now_ms;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return length;
+}
+
+/* Returns whether the wish is fulfilled. */
+static bool take(struct leases *leases,
+                 const struct lease_wish *wish,
+                 enum contention contention)
+{
+    int rc = contention != SKIPPED
+                 ? lease_take(leases, wish, contention == IN_TURNS)
+                 : -EAGAIN;
+
+    if (rc != 0 && rc != -EAGAIN) {
+        set_contended(leases, wish->ino, rc == -EBUSY ? SKIPS_MIN : SKIPS_MAX);
+    }
+    return rc == 0;
+}
+
+/* -------------------------------------------------------------- directories */
+
+/* Whether a directory has just been leased, and no lease wasted since. */
+static bool is_in_walk(struct leases *leases)
+{
+    bool is;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    is = clock_mono_ms() < leases->early_until_ms;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return is;
+}
+
+static bool take_directory(struct leases *leases,
+                           uint64_t directory,
+                           enum contention contention)
+{
+    const struct lease_wish wish = { .ino = directory,
+                                     .kind = LEASE_DIRECTORY };
+    bool is_new = !leases_has(leases, directory);
+    bool is_taken;
+
+    if (!is_in_walk(leases)) {
+        (void)lease_ahead_add_credit(leases, LEASE_DIRECTORY, CREDIT_RESET);
+    }
+    is_taken = take(leases, &wish, contention);
+    if (is_taken && contention == UNCONTENDED) {
+        (void)lease_ahead_add_credit(leases, LEASE_DIRECTORY,
+                                     is_new ? CREDIT_USED : 0);
+        (void)pthread_mutex_lock(&leases->lock);
+        leases->early_until_ms = clock_mono_ms() + RUN_MS;
+        (void)pthread_mutex_unlock(&leases->lock);
+    }
+    return is_taken;
+}
+
+/* A turn must not begin before the program is ready for its next change. */
+void leases_note_change(struct leases *leases, uint64_t directory)
+{
+    if (leases != NULL &&
+        get_contention(leases, directory, true) == UNCONTENDED &&
+        extend_run(leases, directory) >=
+            (directory == leases->config.root ? RUN_ROOT : RUN_MIN)) {
+        (void)take_directory(leases, directory, UNCONTENDED);
+    }
+}
+
+static bool expects_run(struct leases *leases, uint64_t directory)
+{
+    struct inode *inode = inode_find(leases->config.inodes, directory);
+    bool is_open = inode != NULL && inode_n_open(inode) > 0;
+
+    inode_put(inode);
+    return (is_open || is_in_walk(leases)) && directory != leases->config.root;
+}
+
+bool leases_acquire_early(struct leases *leases, uint64_t directory)
+{
+    enum contention contention;
+
+    if (!leases_are_valid(leases) || leases_has(leases, directory)) {
+        return false;
+    }
+    contention = get_contention(leases, directory, false);
+    return (contention != UNCONTENDED || expects_run(leases, directory)) &&
+           take_directory(leases, directory, contention);
+}
+
+void leases_note_new(struct leases *leases, uint64_t directory)
+{
+    const struct lease_wish wish = { .ino = directory,
+                                     .kind = LEASE_DIRECTORY,
+                                     .is_alone = true };
+
+    if (leases != NULL) {
+        (void)take(leases, &wish, get_contention(leases, directory, false));
+    }
+}
+
+/* -------------------------------------------------------------------- files */
+
+/* Whether the inode is known, and of a type that has file leases. */
+static bool is_file(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    uint32_t mode = inode != NULL ? inode_mode(inode) : 0;
+
+    inode_put(inode);
+    return mode != 0 && !S_ISDIR(mode);
+}
+
+bool leases_cover_files(struct leases *leases, uint64_t ino)
+{
+    return leases != NULL &&
+           session_feature_level(leases->config.session,
+                                 meta_client_shard(leases->config.meta, ino)) >=
+               FEATURE_LEVEL_WHOLE_FILES;
+}
+
+bool leases_acquire_inode(struct leases *leases, uint64_t ino)
+{
+    const struct lease_wish wish = { .ino = ino, .kind = LEASE_FILE };
+    uint64_t run_length;
+
+    if (!leases_are_valid(leases)) {
+        return false;
+    }
+    run_length = extend_run(leases, 0);
+    if (run_length == 1) {
+        (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_RESET);
+    }
+    if (!lease_is_owned(leases, ino) &&
+        (run_length < RUN_FILES || !leases_cover_files(leases, ino) ||
+         !is_file(leases, ino) ||
+         !take(leases, &wish, get_contention(leases, ino, true)))) {
+        return false;
+    }
+    if (lease_table_use(leases->table, ino, true)) {
+        (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_USED);
+    }
+    return true;
+}
+
+void leases_acquire_locks(struct leases *leases,
+                          uint64_t ino,
+                          leases_lock_acquired *taken,
+                          void *context)
+{
+    const struct lease_wish wish = {
+        .ino = ino, .is_alone = true, .locks_taken = taken, .context = context
+    };
+
+    if (extend_run(leases, ino) >= RUN_MIN) {
+        (void)take(leases, &wish, get_contention(leases, ino, true));
+    }
+}
+
+void leases_note_locking(struct leases *leases, uint64_t ino)
+{
+    (void)lease_table_use(leases->table, ino, true);
+}

@@ -1,0 +1,489 @@
+#include "client/lease/lease_table.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/queue.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/hash_table.h"
+#include "common/state_machine.h"
+#include "proto/validate.h"
+
+/* A turn ends early when its lease has not been used for this long. */
+#define PAUSE_MS 10
+
+/* A lease is returned when it has not been used for this long, so that a mount
+ * that dies blocks little. The leases of directories also keep the cache of
+ * their files valid, so they stay longer while the mount uses any lease. */
+#define IDLE_BRIEF_MS     2500
+#define IDLE_MOUNT_MS     10000
+#define IDLE_DIRECTORY_MS 30000
+
+/* Leases that are this close to being idle go with one that is, and directories
+ * that have not been used for this long go with a recalled lease. */
+#define SLACK_MS 1000
+
+/* Number of leases, of all shards, that one batch considers. */
+#define SCAN_MAX 8192u
+
+enum state {
+    NONE,
+    TAKING,
+    HELD,
+    RECALLED,
+    RETURNING
+};
+
+#define SETTLED (STATE_BIT(NONE) | STATE_BIT(HELD) | STATE_BIT(RECALLED))
+#define BUSY    (STATE_BIT(TAKING) | STATE_BIT(RETURNING))
+
+static const struct state_machine machine = {
+    "lease",
+    {
+        [NONE] = { "none",
+                   STATE_BIT(TAKING) | STATE_BIT(HELD) | STATE_BIT(RECALLED) },
+        [TAKING] = { "taking", SETTLED },
+        [HELD] = { "held", BUSY | STATE_BIT(RECALLED) | STATE_BIT(NONE) },
+        [RECALLED] = { "recalled", BUSY },
+        [RETURNING] = { "returning", SETTLED },
+    },
+};
+
+TAILQ_HEAD(entry_list, entry);
+
+struct entry {
+    struct lease lease;
+    struct hash_link link;
+    TAILQ_ENTRY(entry) in_list;
+    struct entry_list *list; /* borrowed; NULL: it is in none */
+    state_id state;
+    uint32_t shard;
+    uint32_t turn_ms;   /* 0: it has not been recalled */
+    int64_t granted_ms; /* 0: not yet */
+    int64_t used_ms;
+    uint64_t n_changes;
+};
+
+struct lease_table {
+    uint64_t root;
+    pthread_mutex_t lock; /* guards all below */
+    pthread_cond_t settled;
+    struct hash_table entries; /* owned, by inode */
+    int64_t used_ms;           /* of any lease */
+    /* Held leases, least recently used first. One of locks alone lasts until
+     * its file is closed, and is in neither list. */
+    struct entry_list directories;
+    struct entry_list brief;
+    struct entry_list recalled[SHARDS_MAX];
+    size_t n_entries[SHARDS_MAX];
+};
+
+/* ------------------------------------------------------------------ entries */
+
+static struct entry *find_locked(const struct lease_table *table, uint64_t ino)
+{
+    return HASH_ENTRY(hash_table_find(&table->entries, hash_u64(ino)),
+                      struct entry, link);
+}
+
+/* Find or add the entry. Returns
+ * NULL when out of memory; the shard then recalls a lease when it needs it. */
+static struct entry *get_locked(struct lease_table *table,
+                                uint64_t ino,
+                                uint32_t shard)
+{
+    struct entry *entry = find_locked(table, ino);
+
+    assert(shard < SHARDS_MAX);
+    if (entry != NULL) {
+        table->n_entries[entry->shard]--; /* the inode may have moved */
+    } else {
+        entry = calloc(1, sizeof *entry);
+        if (entry == NULL) {
+            return NULL;
+        }
+        entry->lease.ino = ino;
+        hash_table_insert(&table->entries, &entry->link, hash_u64(ino));
+    }
+    entry->shard = shard;
+    table->n_entries[shard]++;
+    return entry;
+}
+
+static void append(struct entry *entry, struct entry_list *list)
+{
+    if (entry->list != NULL) {
+        TAILQ_REMOVE(entry->list, entry, in_list);
+    }
+    entry->list = list;
+    if (list != NULL) {
+        TAILQ_INSERT_TAIL(list, entry, in_list);
+    }
+}
+
+/* NONE frees the entry. */
+static void move_locked(struct lease_table *table,
+                        struct entry *entry,
+                        enum state state)
+{
+    struct entry_list *list = NULL;
+
+    state_move(&machine, &entry->state, state);
+    if (state == RECALLED) {
+        list = &table->recalled[entry->shard];
+    } else if (state == HELD && entry->lease.kind != LEASE_NOTHING) {
+        list = entry->lease.kind == LEASE_DIRECTORY ? &table->directories
+                                                    : &table->brief;
+    }
+    append(entry, list);
+    if (state == NONE) {
+        assert(entry->lease.inode == NULL && entry->lease.grant == NULL);
+        hash_table_remove(&table->entries, &entry->link);
+        table->n_entries[entry->shard]--;
+        free(entry);
+    }
+}
+
+static void touch_locked(struct lease_table *table, struct entry *entry)
+{
+    table->used_ms = clock_mono_ms();
+    entry->used_ms = table->used_ms;
+    entry->granted_ms =
+        entry->granted_ms != 0 ? entry->granted_ms : entry->used_ms;
+}
+
+static int64_t turn_end_ms(const struct entry *entry)
+{
+    assert(entry->state == RECALLED);
+    return MIN(entry->granted_ms + entry->turn_ms, entry->used_ms + PAUSE_MS);
+}
+
+/* -------------------------------------------------------------- transitions */
+
+/* `entry` may be NULL. */
+static bool can_take(const struct entry *entry, int64_t deadline_ms)
+{
+    return entry == NULL ||
+           (deadline_ms != 0 &&
+            (entry->state == HELD || (entry->state == RECALLED &&
+                                      clock_mono_ms() < turn_end_ms(entry))));
+}
+
+static bool await_locked(struct lease_table *table,
+                         uint64_t ino,
+                         int64_t deadline_ms)
+{
+    while (!can_take(find_locked(table, ino), deadline_ms)) {
+        if (deadline_ms == 0 ||
+            !clock_cond_wait(&table->settled, &table->lock, deadline_ms)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool lease_table_await_return(struct lease_table *table,
+                              uint64_t ino,
+                              int64_t deadline_ms)
+{
+    bool has;
+
+    (void)pthread_mutex_lock(&table->lock);
+    has = !await_locked(table, ino, deadline_ms) ||
+          find_locked(table, ino) != NULL;
+    (void)pthread_mutex_unlock(&table->lock);
+    return has;
+}
+
+struct lease *lease_table_begin_take(struct lease_table *table,
+                                     uint64_t ino,
+                                     uint32_t shard,
+                                     int64_t deadline_ms)
+{
+    struct entry *entry = NULL;
+
+    (void)pthread_mutex_lock(&table->lock);
+    if (await_locked(table, ino, deadline_ms)) {
+        entry = get_locked(table, ino, shard);
+    }
+    if (entry != NULL) {
+        move_locked(table, entry, TAKING);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&table->lock);
+    while ((entry = find_locked(table, ino)) != NULL &&
+           state_is_in(entry->state, BUSY)) {
+        (void)pthread_cond_wait(&table->settled, &table->lock);
+    }
+    if (entry != NULL) {
+        move_locked(table, entry, RETURNING);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+bool lease_table_settle(struct lease_table *table, struct lease *lease)
+{
+    struct entry *entry = CONTAINER_OF(lease, struct entry, lease);
+    enum state state = NONE;
+
+    (void)pthread_mutex_lock(&table->lock);
+    assert(state_is_in(entry->state, BUSY)); /* L5 */
+    if (lease->kind != LEASE_NOTHING || lease->has_locks) {
+        state = entry->turn_ms != 0 ? RECALLED : HELD;
+        touch_locked(table, entry);
+    }
+    move_locked(table, entry, state);
+    (void)pthread_cond_broadcast(&table->settled);
+    (void)pthread_mutex_unlock(&table->lock);
+    return state == RECALLED;
+}
+
+void lease_table_add(struct lease_table *table, uint64_t ino, uint32_t shard)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&table->lock);
+    entry = get_locked(table, ino, shard);
+    if (entry != NULL && entry->state == NONE) {
+        entry->lease.kind = LEASE_DIRECTORY;
+        touch_locked(table, entry);
+        move_locked(table, entry, HELD);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void lease_table_remove(struct lease_table *table, uint64_t ino)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&table->lock);
+    entry = find_locked(table, ino);
+    if (entry != NULL && entry->list == &table->directories) {
+        move_locked(table, entry, NONE);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+/* Every path leads through the root, so lookups there do not keep its lease. */
+bool lease_table_use(struct lease_table *table, uint64_t ino, bool is_change)
+{
+    struct entry *entry;
+    bool is_first = false;
+
+    (void)pthread_mutex_lock(&table->lock);
+    entry = is_change || ino != table->root ? find_locked(table, ino) : NULL;
+    if (entry != NULL && state_is_in(entry->state, SETTLED)) {
+        touch_locked(table, entry);
+        append(entry, entry->list);
+        is_first = is_change && entry->n_changes++ == 0 &&
+                   entry->lease.kind == LEASE_FILE;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_first;
+}
+
+void lease_table_recall(struct lease_table *table,
+                        uint64_t ino,
+                        uint32_t shard,
+                        uint32_t turn_ms)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&table->lock);
+    entry = get_locked(table, ino, shard);
+    if (entry != NULL) {
+        entry->turn_ms = MAX(turn_ms, 1);
+        if (entry->state == NONE || entry->state == HELD) {
+            move_locked(table, entry, RECALLED);
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+/* ------------------------------------------------------------------ batches */
+
+/* If the return fails, the shard repeats its recall. */
+static void collect_locked(struct lease_table *table,
+                           struct entry *entry,
+                           struct lease_batch *batch)
+{
+    assert(batch->n < LEASE_BATCH_MAX);
+    move_locked(table, entry, RETURNING);
+    entry->turn_ms = 0;
+    batch->leases[batch->n++] = &entry->lease;
+}
+
+/* Add the list's leases that have not been used after `until_ms`. A recall must
+ * not end the leases of other files' locks. */
+static void collect_unused_locked(struct lease_table *table,
+                                  struct entry_list *list,
+                                  int64_t until_ms,
+                                  struct lease_batch *batch)
+{
+    struct entry *next = TAILQ_FIRST(list);
+
+    for (unsigned i = 0; i < SCAN_MAX && batch->n < LEASE_BATCH_MAX &&
+                         next != NULL && next->used_ms <= until_ms;
+         i++) {
+        struct entry *entry = next;
+
+        next = TAILQ_NEXT(entry, in_list);
+        if (entry->shard == batch->shard &&
+            (batch->n_recalled == 0 || !entry->lease.has_locks)) {
+            collect_locked(table, entry, batch);
+        }
+    }
+}
+
+int64_t lease_table_collect_recalled(struct lease_table *table,
+                                     uint32_t shard,
+                                     struct lease_batch *ret_batch)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t next_ms = INT64_MAX;
+    bool has_kind[LEASE_UNUSED + 1] = { false };
+    struct entry *next;
+
+    ret_batch->shard = shard;
+    ret_batch->n = 0;
+    (void)pthread_mutex_lock(&table->lock);
+    next = TAILQ_FIRST(&table->recalled[shard]);
+    while (next != NULL) {
+        struct entry *entry = next;
+
+        next = TAILQ_NEXT(entry, in_list);
+        if (turn_end_ms(entry) <= now_ms && ret_batch->n < LEASE_BATCH_MAX) {
+            has_kind[entry->lease.kind] = true;
+            collect_locked(table, entry, ret_batch);
+        } else {
+            next_ms = MIN(next_ms, turn_end_ms(entry));
+        }
+    }
+    ret_batch->n_recalled = ret_batch->n;
+    if (has_kind[LEASE_FILE] || has_kind[LEASE_UNUSED]) {
+        collect_unused_locked(table, &table->brief, now_ms - PAUSE_MS,
+                              ret_batch);
+    }
+    if (has_kind[LEASE_DIRECTORY]) {
+        collect_unused_locked(table, &table->directories, now_ms - SLACK_MS,
+                              ret_batch);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return next_ms;
+}
+
+/* Begin an empty batch with `first`, if that is held and has not been used
+ * after `until_ms`. `first` may be NULL. Returns whether it has begun. */
+static bool begin_batch_locked(struct lease_table *table,
+                               struct entry *first,
+                               int64_t until_ms,
+                               struct lease_batch *batch)
+{
+    if (batch->n > 0 || first == NULL || first->state != HELD ||
+        first->used_ms > until_ms) {
+        return false;
+    }
+    batch->shard = first->shard;
+    collect_locked(table, first, batch);
+    return true;
+}
+
+bool lease_table_collect_idle(struct lease_table *table,
+                              bool needs_room,
+                              struct lease_batch *ret_batch)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t until_ms = now_ms - IDLE_BRIEF_MS;
+    bool has_more;
+
+    ret_batch->n = 0;
+    ret_batch->n_recalled = 0;
+    (void)pthread_mutex_lock(&table->lock);
+    if (begin_batch_locked(table, TAILQ_FIRST(&table->brief), until_ms,
+                           ret_batch)) {
+        collect_unused_locked(table, &table->brief, until_ms + SLACK_MS,
+                              ret_batch);
+    }
+    (void)begin_batch_locked(table, find_locked(table, table->root), until_ms,
+                             ret_batch);
+    until_ms =
+        now_ms -
+        (now_ms - table->used_ms < IDLE_MOUNT_MS ? IDLE_DIRECTORY_MS : 0);
+    if (begin_batch_locked(table, TAILQ_FIRST(&table->directories),
+                           needs_room ? INT64_MAX : until_ms, ret_batch)) {
+        collect_unused_locked(table, &table->directories, until_ms + SLACK_MS,
+                              ret_batch);
+    }
+    has_more = !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
+    (void)pthread_mutex_unlock(&table->lock);
+    return has_more;
+}
+
+uint64_t lease_table_count_changes(const struct lease *lease)
+{
+    const struct entry *entry = (const struct entry *)lease;
+
+    return entry->n_changes;
+}
+
+size_t lease_table_count(struct lease_table *table, uint32_t shard)
+{
+    size_t n;
+
+    (void)pthread_mutex_lock(&table->lock);
+    n = table->n_entries[shard];
+    (void)pthread_mutex_unlock(&table->lock);
+    return n;
+}
+
+/* ---------------------------------------------------------------- lifecycle */
+
+int lease_table_new(uint64_t root, struct lease_table **ret_table)
+{
+    struct lease_table *table = calloc(1, sizeof *table);
+
+    if (table == NULL) {
+        return -ENOMEM;
+    }
+    table->root = root;
+    TAILQ_INIT(&table->directories);
+    TAILQ_INIT(&table->brief);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        TAILQ_INIT(&table->recalled[i]);
+    }
+    (void)pthread_mutex_init(&table->lock, NULL);
+    clock_cond_init(&table->settled);
+    *ret_table = table;
+    return 0;
+}
+
+void lease_table_free(struct lease_table *table)
+{
+    if (table == NULL) {
+        return;
+    }
+    HASH_TABLE_FOR_EACH (link, &table->entries) {
+        struct entry *entry = HASH_ENTRY(link, struct entry, link);
+
+        hash_table_remove(&table->entries, link);
+        inode_put(entry->lease.inode);
+        free(entry->lease.grant);
+        free(entry);
+    }
+    hash_table_close(&table->entries);
+    (void)pthread_cond_destroy(&table->settled);
+    (void)pthread_mutex_destroy(&table->lock);
+    free(table);
+}

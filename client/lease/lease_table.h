@@ -1,0 +1,115 @@
+/* The exclusive leases of this mount, of all kinds, and their states
+ * (docs/design/leases.md):
+ *
+ *     none ──► taking ──► held ──► recalled ──► returning ──► none
+ *
+ * A thread that moves a lease to "taking" or "returning" has it to itself until
+ * lease_table_settle(). Requests for one inode therefore never cross, and those
+ * for different inodes never wait for each other.
+ *
+ * In-memory only. Thread-safe; its lock is taken after all others. Times are
+ * those of clock_mono_ms(). */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
+
+#include "client/inode/inode.h"
+
+/* What a lease covers, apart from the locks of a file. */
+enum lease_kind {
+    LEASE_NOTHING,
+    LEASE_DIRECTORY,
+    LEASE_FILE,
+    LEASE_UNUSED /* the shard may have granted it, but it has no local state */
+};
+
+/* A lease as granted by its shard. */
+struct lease_grant {
+    Gabion__Attr attr;         /* of the inode, when granted */
+    inode_stamp request_stamp; /* taken before the request */
+    uint64_t session;          /* the holder */
+};
+
+/* The part of a lease that belongs to the thread that takes or returns it. */
+struct lease {
+    uint64_t ino;
+    enum lease_kind kind;
+    bool has_locks;
+    struct inode *inode; /* counted, so that a file stays owned; or NULL */
+    struct lease_grant *grant; /* owned: of a directory leased ahead; or NULL */
+};
+
+struct lease_table;
+
+/* `root` is the mounted directory. Errors: -ENOMEM */
+MUST_CHECK int lease_table_new(uint64_t root, struct lease_table **ret_table);
+void lease_table_free(struct lease_table *table); /* NULL is allowed */
+
+/* Begin to take a lease on the inode, after waiting for a request in progress
+ * or for the return that is due. Returns NULL at `deadline_ms` or when out of
+ * memory. With a deadline of 0, the inode must have no lease at all. */
+struct lease *lease_table_begin_take(struct lease_table *table,
+                                     uint64_t ino,
+                                     uint32_t shard,
+                                     int64_t deadline_ms);
+
+/* Wait as lease_table_begin_take() does. Returns whether the inode still has a
+ * lease then, in any state. */
+bool lease_table_await_return(struct lease_table *table,
+                              uint64_t ino,
+                              int64_t deadline_ms);
+
+/* Begin to return the inode's lease. Returns NULL if it has none. */
+struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino);
+
+/* End either. The lease is freed if it covers nothing. Returns whether it has
+ * been recalled meanwhile. */
+bool lease_table_settle(struct lease_table *table, struct lease *lease);
+
+/* A deferred op creates the directory with a lease, or removes it. */
+void lease_table_add(struct lease_table *table, uint64_t ino, uint32_t shard);
+void lease_table_remove(struct lease_table *table, uint64_t ino);
+
+/* Record a lookup or a change under the inode's lease, if it has one. Returns
+ * whether that is the first change under a file lease. */
+bool lease_table_use(struct lease_table *table, uint64_t ino, bool is_change);
+
+/* The shard has recalled the lease, of which there may be no record. */
+void lease_table_recall(struct lease_table *table,
+                        uint64_t ino,
+                        uint32_t shard,
+                        uint32_t turn_ms);
+
+#define LEASE_BATCH_MAX 1024u
+
+/* Leases of one shard, which the caller must return and settle. */
+struct lease_batch {
+    uint32_t shard;
+    size_t n;
+    size_t n_recalled; /* the first ones */
+    struct lease *leases[LEASE_BATCH_MAX];
+};
+
+/* Collect the shard's recalled leases whose turn is over, and idle ones that
+ * the other mount probably needs next. Returns when the next turn may end, or
+ * INT64_MAX. */
+int64_t lease_table_collect_recalled(struct lease_table *table,
+                                     uint32_t shard,
+                                     struct lease_batch *ret_batch);
+
+/* Collect idle leases; if `needs_room`, at least the least recently used
+ * directory. Returns whether any others can become idle. */
+bool lease_table_collect_idle(struct lease_table *table,
+                              bool needs_room,
+                              struct lease_batch *ret_batch);
+
+/* The number of changes made under a lease that the caller is returning. */
+uint64_t lease_table_count_changes(const struct lease *lease);
+
+/* The number of leases from the shard, in any state. */
+size_t lease_table_count(struct lease_table *table, uint32_t shard);

@@ -1,0 +1,255 @@
+/* Taking leases of any kind: waiting for this mount's turn, the request, and
+ * the local state that a grant allows. */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+
+#include "client/lease/leases_internal.h"
+
+/* How long a call waits for another request of this mount for the inode. */
+#define SETTLE_MS 1000
+
+/* One message of TakeLease ops: the wanted lease, and those taken ahead. */
+struct request {
+    size_t n;
+    struct lease *leases[LEASE_REQUEST_MAX];
+    Gabion__TakeLease bodies[LEASE_REQUEST_MAX];
+    Gabion__Op ops[LEASE_REQUEST_MAX];
+};
+
+/* ---------------------------------------------------------------- accepting */
+
+/* Nothing revalidates the cached data of an owned inode, so do it now. */
+static void revalidate(const struct leases *leases, const Gabion__Attr *attr)
+{
+    struct file *file = file_find(leases->config.files, attr->ino);
+
+    if (file != NULL) {
+        file_revalidate(
+            file, &(struct file_attr){ .size = attr->size,
+                                       .allocated = attr->allocated,
+                                       .mtime_ns = attr->mtime_ns,
+                                       .data_version = attr->data_version });
+        file_put(file);
+    }
+}
+
+/* Errors: -EAGAIN the grant is no longer valid; -ENOMEM */
+static int own_file(struct leases *leases,
+                    struct lease *lease,
+                    const struct lease_grant *grant)
+{
+    int rc = lease->inode == NULL
+                 ? inode_get(leases->config.inodes, lease->ino, &lease->inode)
+                 : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    revalidate(leases, &grant->attr);
+    leased_dirs_lock(leases->dirs);
+    rc = lease_grant_is_valid(leases, grant) ? 0 : -EAGAIN;
+    if (rc == 0) {
+        inode_own_leased(lease->inode, &grant->attr);
+    }
+    leased_dirs_unlock(leases->dirs);
+    return rc;
+}
+
+/* A directory that is leased ahead has no local state until it is needed.
+ * Errors: those of own_file() and lease_names_load() */
+static int accept_grant(struct leases *leases,
+                        const struct lease_wish *wish,
+                        struct lease *lease,
+                        const struct lease_grant *grant)
+{
+    int rc;
+
+    assert(grant->attr.ino == lease->ino);
+    if (wish->kind == LEASE_NOTHING) {
+        lease->has_locks = true;
+        wish->locks_taken(wish->context, grant->session, grant->request_stamp,
+                          &grant->attr);
+        return 0;
+    }
+    if (wish->kind == LEASE_DIRECTORY && lease->ino != wish->ino) {
+        lease->grant = malloc(sizeof *lease->grant);
+        if (lease->grant != NULL) {
+            *lease->grant = *grant;
+        }
+        return 0;
+    }
+    rc = wish->kind == LEASE_FILE ? own_file(leases, lease, grant)
+                                  : lease_names_load(leases, grant);
+    lease->kind = rc == 0 ? wish->kind : LEASE_UNUSED;
+    return rc;
+}
+
+/* --------------------------------------------------------------- requesting */
+
+/* If an inode moves to another shard meanwhile, no lease is granted. */
+static void fill_request(struct leases *leases,
+                         const struct lease_wish *wish,
+                         struct request *request)
+{
+    uint64_t slots_version = meta_client_slots_version(leases->config.meta);
+
+    request->n = 1 + lease_ahead_choose(leases, wish, request->leases + 1);
+    for (size_t i = 0; i < request->n; i++) {
+        gabion__take_lease__init(&request->bodies[i]);
+        request->bodies[i].ino = request->leases[i]->ino;
+        request->bodies[i].is_file_lease = wish->kind == LEASE_FILE;
+        gabion__op__init(&request->ops[i]);
+        request->ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        request->ops[i].slots_version = slots_version + 1;
+        request->ops[i].take_lease = &request->bodies[i];
+    }
+}
+
+/* Whether the reply grants its lease number `index`, on the inode `ino`. If so,
+ * set the attributes of `grant`. `reply` may be NULL. */
+static bool is_granted(const Gabion__SubmitReply *reply,
+                       size_t index,
+                       uint64_t ino,
+                       struct lease_grant *grant)
+{
+    const Gabion__OpResult *result =
+        reply != NULL && index < reply->n_result ? reply->result[index] : NULL;
+
+    if (result == NULL || result->error != 0 || result->n_attr == 0 ||
+        result->attr[0]->ino != ino) {
+        return false;
+    }
+    grant->attr = *result->attr[0];
+    grant->attr.base.n_unknown_fields = 0;
+    grant->attr.base.unknown_fields = NULL;
+    return true;
+}
+
+/* Errors: -EBUSY, -EPROTO; those of session_submit() and accept_grant() */
+static int send_request(struct leases *leases,
+                        const struct lease_wish *wish,
+                        struct request *request)
+{
+    struct lease_grant grant = { .request_stamp =
+                                     inode_table_now(leases->config.inodes) };
+    struct session_result result;
+    int rc = session_submit_batch(leases->config.session, wish->ino,
+                                  request->ops, request->n, &result);
+
+    grant.session = request->ops[0].session;
+    for (size_t i = 1; i < request->n; i++) {
+        struct lease *lease = request->leases[i];
+
+        lease->kind = LEASE_UNUSED;
+        if (is_granted(result.reply, i, lease->ino, &grant)) {
+            (void)accept_grant(leases, wish, lease, &grant);
+        }
+        lease_settle(leases, lease);
+    }
+    if (rc == 0) {
+        rc = is_granted(result.reply, 0, wish->ino, &grant)
+                 ? accept_grant(leases, wish, request->leases[0], &grant)
+                 : -EPROTO;
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
+/* Errors: -ENOMEM; those of leases_flush_inode() and send_request() */
+static int request_lease(struct leases *leases,
+                         const struct lease_wish *wish,
+                         struct lease *lease)
+{
+    struct request *request = malloc(sizeof *request);
+    int rc = request != NULL ? leases_flush_inode(leases, wish->ino) : -ENOMEM;
+
+    if (rc == 0) {
+        request->leases[0] = lease;
+        fill_request(leases, wish, request);
+        rc = send_request(leases, wish, request);
+        if (rc != 0 && rc != -EBUSY && lease->kind == LEASE_NOTHING) {
+            lease->kind = LEASE_UNUSED;
+        }
+    }
+    free(request);
+    return rc;
+}
+
+/* ------------------------------------------------------------------- taking */
+
+/* Whether the wish is fulfilled. If the kernel has forgotten the inode of a
+ * directory, the rest of its local state is dropped too. */
+static bool is_ready(struct leases *leases, const struct lease_wish *wish)
+{
+    bool is = wish->kind != LEASE_NOTHING && lease_is_owned(leases, wish->ino);
+
+    if (wish->kind == LEASE_DIRECTORY) {
+        leased_dirs_lock(leases->dirs);
+        is = is && leased_dirs_has(leases->dirs, wish->ino);
+        if (!is) {
+            leases_forget_locked(leases, wish->ino);
+        }
+        leased_dirs_unlock(leases->dirs);
+    }
+    return is;
+}
+
+/* Errors: -ETIMEDOUT; those of request_lease() */
+static int try_take(struct leases *leases, const struct lease_wish *wish)
+{
+    uint32_t shard = meta_client_shard(leases->config.meta, wish->ino);
+    struct lease *lease = lease_table_begin_take(
+        leases->table, wish->ino, shard, clock_mono_ms() + SETTLE_MS);
+    int rc = 0;
+
+    if (lease == NULL) {
+        return -ETIMEDOUT;
+    }
+    inode_table_use_term(leases->config.inodes, shard); /* L6 */
+    if (!is_ready(leases, wish)) {
+        rc = lease->grant != NULL && lease_grant_is_valid(leases, lease->grant)
+                 ? accept_grant(leases, wish, lease, lease->grant)
+                 : request_lease(leases, wish, lease);
+    }
+    free(lease->grant);
+    lease->grant = NULL;
+    lease_settle(leases, lease);
+    return rc;
+}
+
+/* Errors: those of meta_client_await_turn() and try_take() */
+static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
+{
+    int rc = 0;
+
+    if (!lease_table_await_return(leases->table, wish->ino,
+                                  clock_mono_ms() + SETTLE_MS)) {
+        rc = meta_client_await_turn(leases->config.meta, wish->ino);
+    }
+    return rc != 0 ? rc : try_take(leases, wish);
+}
+
+/* Nodes of earlier releases would not send the recalls. */
+static bool is_supported(const struct leases *leases)
+{
+    return leases->config.feature_level >= FEATURE_LEVEL_GRANTS ||
+           session_feature_level(leases->config.session, 0) >=
+               FEATURE_LEVEL_GRANTS;
+}
+
+int lease_take(struct leases *leases,
+               const struct lease_wish *wish,
+               bool is_contended)
+{
+    int rc;
+
+    if (!is_supported(leases)) {
+        return -EAGAIN;
+    }
+    rc = is_contended ? -EBUSY : try_take(leases, wish);
+    return rc == -EBUSY ? take_in_turn(leases, wish) : rc;
+}

@@ -1,0 +1,106 @@
+/* Mounts of all releases flush a shard before they release a recalled lease,
+ * even one that they do not hold. Each holder is therefore sent the recall of a
+ * *probe*: an unused inode number with the slot and realm of one of its leases.
+ */
+#include "storaged/meta/service/lease_flush.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/container.h"
+#include "proto/ino.h"
+#include "storaged/meta/query/meta_read_slots.h"
+#include "storaged/meta/service/lease_service_impl.h"
+
+/* The interval of checks, besides those after each release. */
+#define CHECK_MS 20
+
+struct flush {
+    struct txn_timer timer;
+    struct lease_service *service; /* borrowed */
+    int64_t deadline_ms;
+    lease_flush_done *done;
+    void *context;      /* borrowed, for done */
+    uint64_t *sessions; /* owned: those that have not replied */
+    uint64_t *probes;   /* owned: of each of them */
+    size_t n;
+    uint32_t next_probe; /* random at first: an earlier release may be late */
+    int rc;
+};
+
+static void add_holder(void *context, const struct meta_lease_conflict *lease)
+{
+    struct flush *flush = context;
+    const struct meta_lease_conflict probe = {
+        .ino = (lease->ino | ino_sequence(UINT64_MAX)) - flush->next_probe++,
+        .holder = lease->holder,
+    };
+
+    if (ARRAY_GROW(&flush->sessions, flush->n) != 0 ||
+        ARRAY_GROW(&flush->probes, flush->n) != 0) {
+        flush->rc = -ENOMEM;
+        return;
+    }
+    flush->sessions[flush->n] = probe.holder;
+    flush->probes[flush->n++] = probe.ino;
+    lease_service_block(flush->service, &probe);
+}
+
+static void check(struct txn_timer *timer)
+{
+    struct flush *flush = CONTAINER_OF(timer, struct flush, timer);
+    struct lease_service *service = flush->service;
+    size_t n = 0;
+
+    for (size_t i = 0; i < flush->n && flush->rc == 0; i++) {
+        int rc =
+            lease_queue_check_released(service->source.queue, flush->probes[i]);
+
+        if (rc == -EINPROGRESS) {
+            lease_service_notify(service, flush->sessions[i]);
+            flush->sessions[n] = flush->sessions[i];
+            flush->probes[n++] = flush->probes[i];
+        } else {
+            flush->rc = rc;
+        }
+    }
+    flush->n = n;
+    if (flush->rc == 0 && n > 0 && clock_mono_ms() < flush->deadline_ms) {
+        txn_shard_schedule(service->timer, timer, CHECK_MS);
+        return;
+    }
+    flush->done(flush->context, flush->rc, flush->sessions, n);
+    free(flush->sessions);
+    free(flush->probes);
+    free(flush);
+}
+
+void lease_flush_start(struct lease_service *service,
+                       int64_t timeout_ms,
+                       lease_flush_done *done,
+                       void *context)
+{
+    struct flush *flush = malloc(sizeof *flush);
+    struct meta_reader *reader;
+    int rc;
+
+    if (flush == NULL) {
+        done(context, -ENOMEM, NULL, 0);
+        return;
+    }
+    *flush = (struct flush){ .timer = { .run = check, .is_woken = true },
+                             .service = service,
+                             .deadline_ms = clock_mono_ms() + timeout_ms,
+                             .done = done,
+                             .context = context,
+                             .next_probe = arc4random() };
+    rc = shard_reader_take(service->shard, &reader);
+    if (rc == 0) {
+        rc = meta_read_lease_holders(reader, add_holder, flush);
+        shard_reader_release(service->shard, reader);
+    }
+    flush->rc = rc != 0 ? rc : flush->rc;
+    check(&flush->timer);
+}

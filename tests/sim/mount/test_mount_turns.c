@@ -1,0 +1,169 @@
+/* Mounts that work in one directory take its lease in turns
+ * (docs/design/leases.md). Each seed is one run. */
+#define FUSE_USE_VERSION 312 /* as fusefs/meson.build says */
+
+#include <pthread.h>
+#include <stdio.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "tests/run_suite.h"
+#include "tests/sim/mount/pair_sim.h"
+#include "tests/sim/mount/shards_sim.h"
+#include "tests/sim/mount/thread_sim.h"
+
+#include "client/client.h"
+
+#define MOUNTS_MAX 8u
+#define N_FILES    200u
+
+#define OK(call) ck_assert_int_eq((call), 0)
+
+struct creator {
+    struct mount_sim *mount;
+    pthread_t thread;
+    char tag;
+    unsigned n_files;
+};
+
+static struct creator creators[MOUNTS_MAX];
+static unsigned n_creators;
+static unsigned n_messages;
+
+__typeof__(meta_client_submit) __real_meta_client_submit,
+    __wrap_meta_client_submit;
+
+int __wrap_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply)
+{
+    n_messages++;
+    return __real_meta_client_submit(client, submission, ret_reply);
+}
+
+static void name_file(const struct creator *creator, unsigned i, char name[16])
+{
+    (void)snprintf(name, 16, "%c%u", creator->tag, i);
+}
+
+static void *create_files(void *context)
+{
+    struct creator *creator = context;
+
+    for (; creator->n_files < N_FILES; creator->n_files++) {
+        char name[16];
+
+        name_file(creator, creator->n_files, name);
+        OK(pair_put(creator->mount, name, creator->tag, 10));
+        thread_sim_sleep_ms(creator->n_files % 2);
+    }
+    for (unsigned i = 0; i < n_creators; i++) {
+        ck_assert_msg(creators[i].n_files > 0, "L4: a mount has starved");
+    }
+    return NULL;
+}
+
+static void start(uint64_t seed, unsigned n, const char *path)
+{
+    pair_begin(seed, 1);
+    n_creators = n;
+    for (unsigned i = 0; i < n; i++) {
+        creators[i] = (struct creator){ .mount = mount_sim_new(true, 1),
+                                        .tag = (char)('a' + i) };
+        OK(mount_sim_chdir(creators[i].mount, path));
+    }
+    pair_wait_s(1);
+    n_messages = 0;
+    for (unsigned i = 0; i < n; i++) {
+        OK(pthread_create(&creators[i].thread, NULL, create_files,
+                          &creators[i]));
+    }
+}
+
+/* Without leases, each file takes two messages. */
+static void finish(void)
+{
+    struct stat stat;
+
+    for (unsigned i = 0; i < n_creators; i++) {
+        OK(pthread_join(creators[i].thread, NULL));
+    }
+    ck_assert_uint_lt(n_messages, n_creators * N_FILES / 2);
+    for (unsigned i = 0; i < n_creators; i++) {
+        char name[16];
+
+        name_file(&creators[i], N_FILES - 1, name);
+        OK(mount_sim_stat(creators[(i + 1) % n_creators].mount, name, &stat));
+        ck_assert_int_eq(stat.st_size, 10);
+    }
+    for (unsigned i = 0; i < n_creators; i++) {
+        OK(mount_sim_free(creators[i].mount));
+    }
+    pair_end();
+}
+
+START_TEST(contending_writers_keep_deferring)
+{
+    start((uint64_t)_i, _i % 2 == 0 ? 2 : MOUNTS_MAX, "/d");
+    if (_i >= 2) {
+        thread_sim_sleep_ms(300);
+        shards_sim_kill(0, 100);
+    }
+    finish();
+}
+END_TEST
+
+START_TEST(a_watcher_sees_each_file_and_the_writer_keeps_deferring)
+{
+    start((uint64_t)_i, 1, "/d");
+    while (creators[0].n_files < N_FILES) {
+        char name[16];
+
+        thread_sim_sleep_ms(20);
+        if (creators[0].n_files > 0) {
+            name_file(&creators[0], creators[0].n_files - 1, name);
+            ck_assert(pair_has(name, 'a', 10)); /* L3 */
+        }
+    }
+    finish();
+}
+END_TEST
+
+START_TEST(the_mounted_directory_is_leased_like_any_other)
+{
+    start(1, 1, "/");
+    finish();
+}
+END_TEST
+
+START_TEST(an_idle_mount_that_dies_blocks_nobody)
+{
+    int64_t since_ms;
+
+    pair_begin(1, 2);
+    OK(pair_put(writer, "file", 'a', 10));
+    pair_wait_s(15);
+    pair_set_paused(true);
+    since_ms = clock_mono_ms(); /* simulated */
+    ck_assert(pair_has("file", 'a', 10));
+    ck_assert_int_lt(clock_mono_ms() - since_ms, 1000);
+    pair_set_paused(false);
+    pair_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("mount_turns");
+    TCase *tcase = tcase_create("turns");
+
+    tcase_add_loop_test(tcase, contending_writers_keep_deferring, 0, 4);
+    tcase_add_loop_test(
+        tcase, a_watcher_sees_each_file_and_the_writer_keeps_deferring, 0, 3);
+    tcase_add_test(tcase, the_mounted_directory_is_leased_like_any_other);
+    tcase_add_test(tcase, an_idle_mount_that_dies_blocks_nobody);
+    tcase_set_timeout(tcase, 120);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
