@@ -510,7 +510,9 @@ static int find_root(struct client *client, struct errmsg *msg)
     client->is_read_only = restrictions.is_read_only;
     client->is_squashed = restrictions.is_squashed;
     client->root_depth = restrictions.depth;
-    while (rc == 0 && rest != NULL && *rest != '\0') {
+    rc = fs_snapshots_init(client, ino, path, msg);
+    while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
+           *rest != '\0') {
         const char *name = strsep(&rest, "/");
         Gabion__Attr attr;
 
@@ -521,7 +523,7 @@ static int find_root(struct client *client, struct errmsg *msg)
         ino = rc == 0 ? attr.ino : ino;
         client->root_depth++;
     }
-    if (rc != 0) {
+    if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
                    client->config.subdir, err_text(rc));
     }
@@ -673,7 +675,7 @@ int fs_connect(const struct client_config *config,
 
 uint64_t fs_root(const struct client *client)
 {
-    return client->root;
+    return client->snapshot_root != 0 ? client->snapshot_root : client->root;
 }
 
 bool fs_is_read_only(const struct client *client)
@@ -782,6 +784,7 @@ int fs_disconnect(struct client *client)
     file_locks_free(client->locks);
     inode_table_free(client->inodes);
     file_store_free(client->files);
+    fs_snapshots_free(client->snapshots);
     objio_free(client->objio);
     block_client_free(client->blocks);
     statfs_cache_free(client->statfs);

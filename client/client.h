@@ -1,6 +1,6 @@
 /* The components of a client: cluster connection, session, caches and file
- * layer. Only the implementations of client/fs.h and client/fs_whole.h see
- * them. */
+ * layer. Only the library sees them, and transfer/apply/, which submits its own
+ * ops. */
 #pragma once
 
 #include <stdbool.h>
@@ -61,6 +61,8 @@ struct client {
     struct statfs_cache *statfs;
     struct mount_keys *keys;
     struct policies *policies;
+    struct fs_snapshots *snapshots;
+    uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
     struct file_locks *locks;
     struct fs_appends *appends;
     struct atime_writer *atimes; /* NULL: access times are not updated */

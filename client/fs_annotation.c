@@ -29,6 +29,17 @@ bool fs_shows_annotation(const struct fs_caller *caller,
     return attr->has_annotation && may_access(caller, attr->ino);
 }
 
+static struct portable_inode describe(const Gabion__InodeInfo *info)
+{
+    return (struct portable_inode){
+        .bytes = { info->attr->ino, info->content_version },
+        .size = info->attr->size,
+        .is_directory = S_ISDIR(info->attr->mode),
+        .is_encrypted = policy_is_encrypted(info->attr->policy),
+        .annotation = info->annotation,
+    };
+}
+
 static int inspect(struct client *client, struct subject *subject)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
@@ -44,13 +55,7 @@ static int inspect(struct client *client, struct subject *subject)
     if (info->error != 0) {
         return -info->error;
     }
-    subject->state = (struct portable_inode){
-        .bytes = { query.ino, info->content_version },
-        .size = info->attr->size,
-        .is_directory = S_ISDIR(info->attr->mode),
-        .is_encrypted = policy_is_encrypted(info->attr->policy),
-        .annotation = info->annotation,
-    };
+    subject->state = describe(info);
     if (subject->file != NULL) {
         const struct file_attr data = fs_data_attr(info->attr);
 
@@ -117,6 +122,19 @@ static int read_file(void *file, uint64_t offset, void *data, size_t size)
     int rc = file_read(file, offset, size, data, &length);
 
     return rc == 0 && length < size ? -EAGAIN : rc;
+}
+
+int fs_export_annotation(const Gabion__InodeInfo *info,
+                         struct file *file,
+                         ProtobufCBinaryData *ret_value)
+{
+    struct portable_inode inode;
+
+    if (info->error != 0) {
+        return -info->error;
+    }
+    inode = describe(info);
+    return portable_export(&inode, read_file, file, ret_value);
 }
 
 int fs_get_annotation(const struct fs_caller *caller,

@@ -135,7 +135,7 @@ static struct timespec to_timespec(int64_t ns)
     return time;
 }
 
-static void fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
+void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
 {
     memset(ret_stat, 0, sizeof *ret_stat);
     ret_stat->st_mode = attr->mode;
@@ -205,7 +205,7 @@ void fs_fill_attr(const struct client *client,
     /* Data that was pending when `attr` was requested may have been committed
      * since. The reply to that commit has the current attributes. */
     inode_later_attr(inode, &latest);
-    fill_stat(&latest, &ret_attr->stat);
+    fs_fill_stat(&latest, &ret_attr->stat);
     ret_attr->stat.st_ino = fs_st_ino(client, latest.ino);
     overlay_atime(inode, &latest, &ret_attr->stat);
     if (file != NULL) {

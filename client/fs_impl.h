@@ -51,6 +51,9 @@ static inline int fs_stale_if_missing(int rc)
 /* The inode number that applications see, in st_ino and d_ino. */
 ino_t fs_st_ino(const struct client *client, uint64_t ino);
 
+/* Convert the attributes, except for the inode number. */
+void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat);
+
 /* Extract the attributes that describe the file's data. */
 struct file_attr fs_data_attr(const Gabion__Attr *attr);
 
@@ -186,6 +189,9 @@ MUST_CHECK int fs_chmod(const struct fs_caller *caller,
                         mode_t mode);
 
 /* -------------------------------------------------------------- fs_xattr.c */
+
+/* Whether listxattr(2) shows a stored name to the caller. */
+bool fs_lists_xattr(const struct fs_caller *caller, const char *name);
 
 /* Errors: -ENODATA the inode has no such extended attribute */
 MUST_CHECK int fs_find_xattr(struct client *client,
@@ -325,6 +331,8 @@ MUST_CHECK int fs_wal_check_lock(const struct fs_file *handle,
 
 /* ------------------------------------------------------------- fs_policy.c */
 
+#define FS_XATTR_POLICY "gabion.policy"
+
 /* Test for the extended attributes of the storage policy, set one and get one.
  */
 bool fs_is_policy_xattr(const char *name);
@@ -357,6 +365,11 @@ MUST_CHECK int fs_get_annotation(const struct fs_caller *caller,
                                  uint64_t ino,
                                  ProtobufCBinaryData *ret_value);
 
+/* Compute that value for an inspected inode, whose data `file` has. */
+MUST_CHECK int fs_export_annotation(const Gabion__InodeInfo *info,
+                                    struct file *file,
+                                    ProtobufCBinaryData *ret_value);
+
 /* Set it, with the flags of setxattr(2). Errors: -EPERM the caller is not root,
  * or the inode is retained; -EINVAL, -EEXIST, -ENODATA; -EAGAIN a gateway has
  * changed the annotation meanwhile; those of fs_encrypt() */
@@ -374,3 +387,13 @@ void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
 void fs_cache_invalidate_data(const struct client *client,
                               uint64_t ino,
                               uint64_t offset);
+
+/* ------------------------------------------------ snapshot/snapshot_node.c */
+
+/* Set `client->snapshots`. If a snapshot is to be mounted, find `path` below
+ * the directory `start` in it. Errors: those of snapshot_find_path() */
+MUST_CHECK int fs_snapshots_init(struct client *client,
+                                 uint64_t start,
+                                 const char *path,
+                                 struct errmsg *msg);
+void fs_snapshots_free(struct fs_snapshots *all); /* NULL is allowed */

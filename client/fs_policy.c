@@ -5,7 +5,6 @@
 
 #include "client/fs_impl.h"
 
-#define POLICY_XATTR  "gabion.policy"
 #define REFUSAL_XATTR "gabion.policy.refusal"
 
 /* metadata.proto's SetAttr.valid */
@@ -13,7 +12,8 @@
 
 bool fs_is_policy_xattr(const char *name)
 {
-    return strcmp(name, POLICY_XATTR) == 0 || strcmp(name, REFUSAL_XATTR) == 0;
+    return strcmp(name, FS_XATTR_POLICY) == 0 ||
+           strcmp(name, REFUSAL_XATTR) == 0;
 }
 
 static int submit(struct client *client, struct inode *inode, uint32_t policy)
@@ -85,7 +85,7 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
     struct inode *inode;
     int rc;
 
-    if (strcmp(name, POLICY_XATTR) != 0) {
+    if (strcmp(name, FS_XATTR_POLICY) != 0) {
         return -EOPNOTSUPP;
     }
     if (size >= sizeof text || memchr(value, '\0', size) != NULL) {

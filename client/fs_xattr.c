@@ -390,12 +390,17 @@ struct listing {
 
 /* Only the superuser sees "trusted." names. An older mount may have stored the
  * annotation's name as that of an ordinary xattr. */
+bool fs_lists_xattr(const struct fs_caller *caller, const char *name)
+{
+    return !has_prefix(name, "trusted.") ||
+           (fs_is_privileged(caller) && !is_annotation(name));
+}
+
 static void add_name(void *context, const char *name)
 {
     const struct listing *listing = context;
 
-    if (!has_prefix(name, "trusted.") ||
-        (fs_is_privileged(listing->caller) && !is_annotation(name))) {
+    if (fs_lists_xattr(listing->caller, name)) {
         output_add(listing->output, name, strlen(name) + 1);
     }
 }

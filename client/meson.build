@@ -29,6 +29,7 @@ subdir('name')
 subdir('lease')
 subdir('lock')
 subdir('whole')
+subdir('snapshot')
 
 client_lib = static_library('client', client_sources, dependencies: proto)
 client = declare_dependency(link_with: client_lib, dependencies: proto)

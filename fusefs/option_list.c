@@ -10,6 +10,8 @@
 #include "common/config.h"
 #include "common/metrics_http.h"
 #include "common/suggestion.h"
+#include "proto/validate.h"
+#include "proto/wire.h"
 
 #define MINUTE_MS        60000
 #define TIMEOUT_MIN_MS   1000
@@ -59,6 +61,17 @@ static int set_path(void *field, const char *value, struct errmsg *msg)
     }
     free(dir);
     return rc;
+}
+
+static int set_name(void *field, const char *value, struct errmsg *msg)
+{
+    const ProtobufCBinaryData name = wire_text(value);
+
+    if (validate_name(&name, NULL) != 0) {
+        errmsg_set(msg, "'%s' is not a valid name of a directory", value);
+        return -EINVAL;
+    }
+    return set_text(field, value, msg);
 }
 
 static int set_duration(void *field, const char *value, struct errmsg *msg)
@@ -270,6 +283,8 @@ static const struct option_spec {
     { "negative_timeout", FORM_VALUE, set_duration, FIELD(negative_ms) },
     { "legacy_inode_numbers", FORM_EITHER, set_bool,
       FIELD(legacy_inode_numbers) },
+    { "snapshot", FORM_VALUE, set_name, FIELD(snapshot) },
+    { "snapdir", FORM_VALUE, set_name, FIELD(snapdir) },
     { "log_level", FORM_VALUE, set_log_level, FIELD(log_level) },
     { "log_file", FORM_VALUE, set_text, FIELD(log_file) },
     { "pid_file", FORM_VALUE, set_text, FIELD(pid_file) },

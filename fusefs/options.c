@@ -44,6 +44,7 @@ CLIENT_OPTION(attr_timeout)
 CLIENT_OPTION(entry_timeout)
 CLIENT_OPTION(negative_timeout)
 CLIENT_OPTION(legacy_inode_numbers)
+CLIENT_OPTION(snapdir)
 CLIENT_OPTION(log_level)
 CLIENT_OPTION(log_file)
 CLIENT_OPTION(metrics)
@@ -61,6 +62,7 @@ static const struct config_key config_keys[] = {
     { "client", "entry_timeout", set_entry_timeout },
     { "client", "negative_timeout", set_negative_timeout },
     { "client", "legacy_inode_numbers", set_legacy_inode_numbers },
+    { "client", "snapdir", set_snapdir },
     { "client", "log_level", set_log_level },
     { "client", "log_file", set_log_file },
     { "client", "metrics", set_metrics },
@@ -264,17 +266,24 @@ void options_clear(struct options *options)
     free(options->pid_file);
     free(options->identity);
     free(options->metrics);
+    free(options->snapshot);
+    free(options->snapdir);
     free(options->mount_flags);
     memset(options, 0, sizeof *options);
 }
 
 struct client_config options_client_config(const struct options *options)
 {
+    const char *snapdir =
+        options->snapdir != NULL ? options->snapdir : ".snapshots";
+
     return (struct client_config){
         .seeds = options->seeds,
         .n_seeds = options->n_seeds,
         .subdir = options->subdir,
         .identity = options->identity,
+        .snapshot = options->snapshot,
+        .snapdir = strcmp(snapdir, "none") != 0 ? snapdir : NULL,
         .timeout_ms = options->timeout_ms,
         .hard = options->hard,
         .leases = options->leases,

@@ -31,6 +31,8 @@ struct options {
     char *pid_file;    /* owned: where the process id goes, or NULL */
     char *identity;    /* owned: absolute path of the identity file, or NULL */
     char *metrics;     /* owned: address to serve metrics on, or NULL */
+    char *snapshot;    /* owned: the one to mount, or NULL */
+    char *snapdir;     /* owned: where snapshots appear; NULL: the default */
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
 

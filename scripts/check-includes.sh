@@ -6,16 +6,18 @@ cd "$(dirname "$0")/.."
 bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
-# Each program builds on the shared folders and on no other program.
+# Each program builds on the shared folders and on no other program, except that
+# gabion-transfer has the command line of gabion.
 shared=(common common/{config,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time,snapshot})
-library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock} client client/whole)
+library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock} client client/{whole,snapshot})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
-    storaged/meta/{history,db,copy,slots,catalog,apply,query,names,check,shard,session,txn,heal,jobs,planner,snapshot,service}
+    storaged/meta/{history,db,copy,slots,catalog,apply,query,names,changes,check,shard,session,txn,heal,jobs,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)
+transfer=(transfer/{diff,apply} transfer)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'
@@ -53,9 +55,10 @@ layers "${shared[@]}" "${library[@]}" "${mount[@]}"
 layers "${shared[@]}" "${library[@]}" "${gateway[@]}"
 layers "${shared[@]}" "${node[@]}"
 layers "${shared[@]}" "${tool[@]}"
+layers "${shared[@]}" "${library[@]}" "${tool[@]}" "${transfer[@]}"
 complain "$(sources | grep -v '^tests/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
-        "${gateway[@]}" "${node[@]}" "${tool[@]}")" || true)" \
+        "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}")" || true)" \
     "add this folder to the order in $0"
 complain "$(sources | grep -v '^tests/' | grep '\.c$' | xargs dirname | sort | uniq -c | awk '$1 > 20')" \
     'more than 20 C files: split the folder by duty'

@@ -36,6 +36,8 @@ struct client_config {
     size_t n_seeds;
     const char *subdir;   /* borrowed: "" or a relative path */
     const char *identity; /* borrowed: absolute path, or NULL */
+    const char *snapshot; /* borrowed: the one to mount, or NULL */
+    const char *snapdir;  /* borrowed: such as ".snapshots"; NULL: none */
     int64_t timeout_ms;   /* after which a call fails */
     bool hard;            /* calls wait until interrupted instead */
     bool leases;          /* take exclusive leases of directories */

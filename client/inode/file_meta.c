@@ -9,6 +9,7 @@
 
 #include "client/inode/file_meta_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"
 #include "client/meta/session_promise.h"
 
@@ -258,10 +259,15 @@ static int get_layout(struct file_meta *base,
                       struct layout *ret_layout)
 {
     struct file_meta_rpc *meta = of(base);
-    Gabion__GetLayoutReply *reply =
-        offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
-    int rc = reply == NULL ? ask_layout(meta, ino, offset, limit, &reply) : 0;
+    Gabion__GetLayoutReply *reply;
+    int rc;
 
+    if (fs_is_snapshot(ino)) {
+        return meta->get_snapshot_layout(meta->context, ino, offset, limit,
+                                         ret_layout);
+    }
+    reply = offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
+    rc = reply == NULL ? ask_layout(meta, ino, offset, limit, &reply) : 0;
     return rc != 0 ? rc : file_meta_take_layout(meta, ino, reply, ret_layout);
 }
 

@@ -18,6 +18,13 @@ struct file_meta_rpc {
     struct inode_table *inodes; /* NULL: nothing is cached */
     struct layout_cache *ahead;
     struct key_ring *keys; /* for inline data; NULL: no encryption */
+    /* file_meta.get_layout for the ids of client/inode/snapshot_id.h. */
+    int (*get_snapshot_layout)(void *context,
+                               uint64_t id,
+                               uint64_t offset,
+                               uint32_t limit,
+                               struct layout *ret_layout);
+    void *context; /* borrowed */
 };
 
 /* All borrowed, for as long as the file layer lives. */

@@ -178,6 +178,30 @@ static int read_shard(struct meta_client *client,
     return rc;
 }
 
+int meta_client_read(struct meta_client *client,
+                     uint64_t ino,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     const ProtobufCMessageDescriptor *reply_type,
+                     void **ret_reply)
+{
+    return read_shard(client, ino, method, request, reply_type, ret_reply);
+}
+
+int meta_client_call(struct meta_client *client,
+                     uint32_t shard,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     const ProtobufCMessageDescriptor *reply_type,
+                     void **ret_reply)
+{
+    const struct meta_call call = { .shard = shard,
+                                    .method = method,
+                                    .reply_type = reply_type };
+
+    return read_once(client, 0, call, request, ret_reply);
+}
+
 /* Free an invalid reply. Returns -EPROTO. */
 static int reject(void *reply)
 {

@@ -94,6 +94,22 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
  * messages that the caller frees with
  * protobuf_c_message_free_unpacked(&reply->base, NULL). */
 
+/* Send any read to the shard of an inode, or to a given shard, which may fail
+ * with -EBADSLT. They set the request's cluster, shard and session. The caller
+ * validates the reply. */
+MUST_CHECK int meta_client_read(struct meta_client *client,
+                                uint64_t ino,
+                                const char *method,
+                                ProtobufCMessage *request,
+                                const ProtobufCMessageDescriptor *reply_type,
+                                void **ret_reply);
+MUST_CHECK int meta_client_call(struct meta_client *client,
+                                uint32_t shard,
+                                const char *method,
+                                ProtobufCMessage *request,
+                                const ProtobufCMessageDescriptor *reply_type,
+                                void **ret_reply);
+
 /* Look up a name. The attributes come from the inode's own shard, which may
  * differ from the parent's. Additional error: -EIO the name refers to an inode
  * that does not exist */

@@ -8,5 +8,6 @@ fusefs_sources += files(
   'ops_file.c',
   'ops_lock.c',
   'ops_name.c',
+  'ops_snapshot.c',
   'ops_xattr.c',
 )

@@ -14,6 +14,7 @@
 #include "fusefs/ops/channel.h"
 
 #include "client/fs_cache.h"
+#include "client/fs_snapshot.h"
 
 /* The user data of the FUSE session. */
 struct ops_context {
@@ -76,6 +77,26 @@ struct fuse_entry_param ops_entry(const struct client *client,
 /* Reply with 0 or a negative errno of client/fs.h, which is mapped to one that
  * applications expect. */
 void ops_reply_error(fuse_req_t req, int rc);
+
+/* Whether the node is one of client/fs_snapshot.h. */
+bool ops_is_snapshot(fuse_req_t req, fuse_ino_t node);
+
+/* If it is, reply with `rc` and return true. */
+bool ops_end_in_snapshot(fuse_req_t req, fuse_ino_t node, int rc);
+
+/* OPEN and OPENDIR of such a node, after ops_begin(), and their handle. */
+void ops_snapshot_open(fuse_req_t req, uint64_t id, struct fuse_file_info *fi);
+void ops_snapshot_opendir(fuse_req_t req,
+                          uint64_t id,
+                          struct fuse_file_info *fi);
+
+static inline void *ops_snapshot_handle(const struct fuse_file_info *fi)
+{
+    return (void *)(uintptr_t)fi->fh;
+}
+
+/* Drop references to a live inode or to one of a snapshot. */
+void ops_forget_ino(struct client *client, uint64_t ino, uint64_t n);
 
 /* The members of ops_table, each with the type that libfuse gives it. */
 #define OPS_TYPE(member) __typeof__(*ops_table.member)

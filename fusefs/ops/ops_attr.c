@@ -1,4 +1,6 @@
 /* GETATTR, SETATTR and STATFS. */
+#include <errno.h>
+
 #include "fusefs/ops/ops.h"
 
 _Static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
@@ -29,6 +31,10 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     uint64_t ino = ops_ino(client, node);
     struct fs_attr attr;
 
+    if (fs_is_snapshot(ino)) {
+        reply_attr(req, fs_snapshot_getattr(client, ino, &attr), &attr);
+        return;
+    }
     if (fi == NULL) {
         fs_cache_note_getattr(client, (uint32_t)fuse_req_ctx(req)->pid);
         reply_attr(req, fs_getattr(client, ino, &attr), &attr);
@@ -80,6 +86,9 @@ void ops_setattr(fuse_req_t req,
                  .file = truncates && fi != NULL ? ops_handle(fi) : NULL },
     };
 
+    if (ops_end_in_snapshot(req, node, -EROFS)) {
+        return;
+    }
     if (truncates || (to_set & FUSE_SET_ATTR_MTIME) == 0) {
         serve_setattr(&request);
         return;

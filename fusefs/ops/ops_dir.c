@@ -14,8 +14,13 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     struct client *client = ops_begin(req);
     struct fs_cache_mode mode;
     struct fs_dir *dir;
-    int rc = fs_opendir(client, ops_ino(client, node), &dir);
+    int rc;
 
+    if (ops_is_snapshot(req, node)) {
+        ops_snapshot_opendir(req, ops_ino(client, node), fi);
+        return;
+    }
+    rc = fs_opendir(client, ops_ino(client, node), &dir);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
@@ -31,8 +36,11 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 
 void ops_releasedir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
-    (void)node;
     (void)ops_begin(req);
+    if (ops_end_in_snapshot(req, node, 0)) {
+        fs_snapshot_closedir(ops_snapshot_handle(fi));
+        return;
+    }
     ops_reply_error(req, 0);
     fs_closedir(dir_of(fi));
 }
@@ -42,10 +50,10 @@ void ops_fsyncdir(fuse_req_t req,
                   int datasync,
                   struct fuse_file_info *fi)
 {
-    (void)node;
     (void)datasync;
     (void)ops_begin(req);
-    ops_reply_error(req, fs_fsyncdir(dir_of(fi)));
+    ops_reply_error(req,
+                    ops_is_snapshot(req, node) ? 0 : fs_fsyncdir(dir_of(fi)));
 }
 
 /* The reply to READDIR or READDIRPLUS, while it is being filled. */
@@ -89,6 +97,7 @@ static bool add_entry(void *context, const struct fs_dirent *dirent)
 }
 
 static void list(fuse_req_t req,
+                 fuse_ino_t node,
                  size_t size,
                  off_t offset,
                  struct fuse_file_info *fi,
@@ -106,14 +115,18 @@ static void list(fuse_req_t req,
 
     if (listing.data != NULL && listing.referenced != NULL) {
         rc =
-            fs_readdir(dir_of(fi), (uint64_t)offset, plus, add_entry, &listing);
+            ops_is_snapshot(req, node)
+                ? fs_snapshot_readdir(ops_snapshot_handle(fi), (uint64_t)offset,
+                                      plus, add_entry, &listing)
+                : fs_readdir(dir_of(fi), (uint64_t)offset, plus, add_entry,
+                             &listing);
     }
     if (rc != 0) {
         ops_reply_error(req, rc);
     } else if (fuse_reply_buf(ops_end(req), listing.data, listing.length) !=
                0) {
         for (size_t i = 0; i < listing.n_referenced; i++) {
-            fs_forget(listing.client, listing.referenced[i], 1);
+            ops_forget_ino(listing.client, listing.referenced[i], 1);
         }
     }
     free(listing.referenced);
@@ -126,8 +139,7 @@ void ops_readdir(fuse_req_t req,
                  off_t offset,
                  struct fuse_file_info *fi)
 {
-    (void)node;
-    list(req, size, offset, fi, false);
+    list(req, node, size, offset, fi, false);
 }
 
 void ops_readdirplus(fuse_req_t req,
@@ -136,6 +148,5 @@ void ops_readdirplus(fuse_req_t req,
                      off_t offset,
                      struct fuse_file_info *fi)
 {
-    (void)node;
-    list(req, size, offset, fi, true);
+    list(req, node, size, offset, fi, true);
 }

@@ -32,8 +32,13 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_file *file;
-    int rc = fs_open(&caller, ops_ino(caller.client, node), fi->flags, &file);
+    int rc;
 
+    if (ops_is_snapshot(req, node)) {
+        ops_snapshot_open(req, ops_ino(caller.client, node), fi);
+        return;
+    }
+    rc = fs_open(&caller, ops_ino(caller.client, node), fi->flags, &file);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
@@ -56,8 +61,10 @@ void ops_create(fuse_req_t req,
     const struct fs_caller caller = ops_begin_caller(req);
     struct fuse_entry_param entry;
     struct fs_created created;
-    int rc = fs_create(&caller, ops_ino(caller.client, parent), name, mode,
-                       fi->flags, &created);
+    int rc = ops_is_snapshot(req, parent)
+                 ? -EROFS
+                 : fs_create(&caller, ops_ino(caller.client, parent), name,
+                             mode, fi->flags, &created);
 
     if (rc != 0) {
         bool must_look_up = rc == -EEXIST && (fi->flags & O_EXCL) == 0;
@@ -102,12 +109,15 @@ void ops_read(fuse_req_t req,
     const struct fs_io io = decode_io(fi, size, offset);
     struct read_view view = { .n_iov = 0 };
     char *data = malloc(size);
-    int rc;
+    int rc = -ENOMEM;
 
-    (void)node;
     (void)ops_begin(req);
-    rc = data != NULL ? fs_cache_read(ops_handle(fi), &io, data, &view)
-                      : -ENOMEM;
+    if (data != NULL) {
+        rc = ops_is_snapshot(req, node)
+                 ? file_read_view(ops_snapshot_handle(fi), io.offset, size,
+                                  (uint8_t *)data, &view)
+                 : fs_cache_read(ops_handle(fi), &io, data, &view);
+    }
     if (rc != 0) {
         ops_reply_error(req, rc);
     } else {
@@ -183,9 +193,11 @@ void ops_lseek(fuse_req_t req,
     uint64_t found;
     int rc;
 
-    (void)node;
     (void)ops_begin(req);
-    rc = fs_seek(ops_handle(fi), (uint64_t)offset, whence, &found);
+    rc = ops_is_snapshot(req, node)
+             ? file_seek(ops_snapshot_handle(fi), (uint64_t)offset, whence,
+                         &found)
+             : fs_seek(ops_handle(fi), (uint64_t)offset, whence, &found);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
@@ -208,9 +220,10 @@ void ops_copy_file_range(fuse_req_t req,
     uint64_t copied = length < COPY_MAX ? length : COPY_MAX;
     int rc = -EINVAL;
 
-    (void)node_in;
     (void)node_out;
-    if (flags == 0) {
+    if (ops_is_snapshot(req, node_in)) {
+        rc = -EXDEV; /* the kernel then copies the bytes */
+    } else if (flags == 0) {
         rc = fs_copy_range(&caller, ops_handle(fi_in), (uint64_t)offset_in,
                            ops_handle(fi_out), (uint64_t)offset_out, &copied);
     }
@@ -225,9 +238,10 @@ void ops_copy_file_range(fuse_req_t req,
 
 void ops_flush(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
-    (void)node;
     (void)ops_begin(req);
-    ops_reply_error(req, fs_flush(ops_handle(fi), fi->lock_owner));
+    ops_reply_error(req, ops_is_snapshot(req, node)
+                             ? 0
+                             : fs_flush(ops_handle(fi), fi->lock_owner));
 }
 
 void ops_fsync(fuse_req_t req,
@@ -235,10 +249,10 @@ void ops_fsync(fuse_req_t req,
                int datasync,
                struct fuse_file_info *fi)
 {
-    (void)node;
     (void)datasync;
     (void)ops_begin(req);
-    ops_reply_error(req, fs_fsync(ops_handle(fi)));
+    ops_reply_error(req,
+                    ops_is_snapshot(req, node) ? 0 : fs_fsync(ops_handle(fi)));
 }
 
 /* An fs_done_cb. Mapped pages are written between the last close(2) and the
@@ -251,7 +265,10 @@ static void reply_released(void *req, int rc)
 
 void ops_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
-    (void)node;
     (void)ops_begin(req);
+    if (ops_end_in_snapshot(req, node, 0)) {
+        file_put(ops_snapshot_handle(fi));
+        return;
+    }
     (void)fs_close(ops_handle(fi), reply_released, req);
 }

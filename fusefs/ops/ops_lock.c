@@ -25,7 +25,9 @@ static void reply_locked(void *req, int rc)
     }
 }
 
+/* Nothing changes a snapshot, so all locks in it are granted. */
 static void set_lock(fuse_req_t req,
+                     fuse_ino_t node,
                      const struct fuse_file_info *fi,
                      const struct fs_lock *lock,
                      bool may_wait)
@@ -34,6 +36,9 @@ static void set_lock(fuse_req_t req,
                                         ? ops_begin_lock_wait(req)
                                         : ops_begin_caller(req);
 
+    if (ops_end_in_snapshot(req, node, 0)) {
+        return;
+    }
     fs_setlk(&caller, ops_handle(fi), lock, may_wait, reply_locked);
     ops_leave();
 }
@@ -46,8 +51,7 @@ void ops_setlk(fuse_req_t req,
 {
     const struct fs_lock lock = decode(fi, flock);
 
-    (void)node;
-    set_lock(req, fi, &lock, sleep != 0);
+    set_lock(req, node, fi, &lock, sleep != 0);
 }
 
 void ops_flock(fuse_req_t req,
@@ -60,13 +64,12 @@ void ops_flock(fuse_req_t req,
                             .owner = fi->lock_owner,
                             .pid = fuse_req_ctx(req)->pid };
 
-    (void)node;
     if ((operation & LOCK_EX) != 0) {
         lock.type = F_WRLCK;
     } else if ((operation & LOCK_SH) != 0) {
         lock.type = F_RDLCK;
     }
-    set_lock(req, fi, &lock, (operation & LOCK_NB) == 0);
+    set_lock(req, node, fi, &lock, (operation & LOCK_NB) == 0);
 }
 
 void ops_getlk(fuse_req_t req,
@@ -75,13 +78,14 @@ void ops_getlk(fuse_req_t req,
                struct flock *flock)
 {
     const struct fs_lock lock = decode(fi, flock);
-    struct fs_lock conflict;
+    struct fs_lock conflict = { .type = F_UNLCK };
     struct flock reply = { .l_whence = SEEK_SET };
     int rc;
 
-    (void)node;
     (void)ops_begin(req);
-    rc = fs_getlk(ops_handle(fi), &lock, &conflict);
+    rc = ops_is_snapshot(req, node)
+             ? 0
+             : fs_getlk(ops_handle(fi), &lock, &conflict);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;

@@ -16,7 +16,7 @@ static void reply_entry(fuse_req_t req, int rc, const struct fs_entry *entry)
     }
     param = ops_entry(client, entry);
     if (fuse_reply_entry(ops_end(req), &param) != 0) {
-        fs_forget(client, ops_ino(client, param.ino), 1);
+        ops_forget_ino(client, ops_ino(client, param.ino), 1);
     }
 }
 
@@ -28,11 +28,17 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     bool is_alias = false;
     /* A node id from open_by_handle_at(2) may be any number, such as the inode
      * number of the root, whose only valid id is 1. */
-    int rc = ops_node(client, ino) == parent
-                 ? fs_cache_lookup(client, (uint32_t)fuse_req_ctx(req)->pid,
-                                   ino, name, &entry, &is_alias)
-                 : -ESTALE;
+    int rc = ops_node(client, ino) == parent ? 0 : -ESTALE;
 
+    if (rc == 0) {
+        rc = fs_is_snapshot(ino)
+                 ? -ENOENT
+                 : fs_cache_lookup(client, (uint32_t)fuse_req_ctx(req)->pid,
+                                   ino, name, &entry, &is_alias);
+    }
+    if (rc == -ENOENT && (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {
+        rc = fs_snapshot_lookup(client, ino, name, &entry);
+    }
     if (rc == -ENOENT && entry.cache_ms != 0) {
         const struct fuse_entry_param negative = { .entry_timeout = ops_seconds(
                                                        entry.cache_ms) };
@@ -50,7 +56,7 @@ void ops_forget(fuse_req_t req, fuse_ino_t node, uint64_t n)
 {
     struct client *client = ops_context(req)->client;
 
-    fs_forget(client, ops_ino(client, node), n);
+    ops_forget_ino(client, ops_ino(client, node), n);
     fuse_reply_none(req);
 }
 
@@ -61,7 +67,8 @@ void ops_forget_multi(fuse_req_t req,
     struct client *client = ops_context(req)->client;
 
     for (size_t i = 0; i < n; i++) {
-        fs_forget(client, ops_ino(client, forgets[i].ino), forgets[i].nlookup);
+        ops_forget_ino(client, ops_ino(client, forgets[i].ino),
+                       forgets[i].nlookup);
     }
     fuse_reply_none(req);
 }
@@ -74,8 +81,10 @@ void ops_mknod(fuse_req_t req,
 {
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_entry entry;
-    int rc = fs_mknod(&caller, ops_ino(caller.client, parent), name, mode, rdev,
-                      &entry);
+    int rc = ops_is_snapshot(req, parent)
+                 ? -EROFS
+                 : fs_mknod(&caller, ops_ino(caller.client, parent), name, mode,
+                            rdev, &entry);
 
     reply_entry(req, rc, &entry);
 }
@@ -84,8 +93,10 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_entry entry;
-    int rc =
-        fs_mkdir(&caller, ops_ino(caller.client, parent), name, mode, &entry);
+    int rc = ops_is_snapshot(req, parent)
+                 ? -EROFS
+                 : fs_mkdir(&caller, ops_ino(caller.client, parent), name, mode,
+                            &entry);
 
     reply_entry(req, rc, &entry);
 }
@@ -97,8 +108,10 @@ void ops_symlink(fuse_req_t req,
 {
     const struct fs_caller caller = ops_begin_caller(req);
     struct fs_entry entry;
-    int rc = fs_symlink(&caller, ops_ino(caller.client, parent), name, target,
-                        &entry);
+    int rc = ops_is_snapshot(req, parent)
+                 ? -EROFS
+                 : fs_symlink(&caller, ops_ino(caller.client, parent), name,
+                              target, &entry);
 
     reply_entry(req, rc, &entry);
 }
@@ -107,7 +120,8 @@ void ops_readlink(fuse_req_t req, fuse_ino_t node)
 {
     struct client *client = ops_begin(req);
     char target[PATH_MAX + 1];
-    int rc = fs_readlink(client, ops_ino(client, node), target);
+    int rc = (ops_is_snapshot(req, node) ? fs_snapshot_readlink : fs_readlink)(
+        client, ops_ino(client, node), target);
 
     if (rc != 0) {
         ops_reply_error(req, rc);
@@ -123,8 +137,14 @@ void ops_link(fuse_req_t req,
 {
     struct client *client = ops_begin(req);
     struct fs_entry entry;
-    int rc = fs_link(client, ops_ino(client, node), ops_ino(client, new_parent),
-                     new_name, &entry);
+    int rc;
+
+    if (ops_end_in_snapshot(req, new_parent, -EROFS) ||
+        ops_end_in_snapshot(req, node, -EXDEV)) {
+        return;
+    }
+    rc = fs_link(client, ops_ino(client, node), ops_ino(client, new_parent),
+                 new_name, &entry);
 
     /* The kernel accepts these attributes even if they have been invalidated in
      * the meantime, so it must not cache them. */
@@ -136,14 +156,19 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client *client = ops_begin(req);
 
-    ops_reply_error(req, fs_unlink(client, ops_ino(client, parent), name));
+    ops_reply_error(req,
+                    ops_is_snapshot(req, parent)
+                        ? -EROFS
+                        : fs_unlink(client, ops_ino(client, parent), name));
 }
 
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client *client = ops_begin(req);
 
-    ops_reply_error(req, fs_rmdir(client, ops_ino(client, parent), name));
+    ops_reply_error(req, ops_is_snapshot(req, parent)
+                             ? -EROFS
+                             : fs_rmdir(client, ops_ino(client, parent), name));
 }
 
 void ops_rename(fuse_req_t req,
@@ -154,8 +179,11 @@ void ops_rename(fuse_req_t req,
                 unsigned flags)
 {
     const struct fs_caller caller = ops_begin_caller(req);
-    int rc = fs_rename(&caller, ops_ino(caller.client, parent), name,
-                       ops_ino(caller.client, new_parent), new_name, flags);
+    int rc =
+        ops_is_snapshot(req, parent) || ops_is_snapshot(req, new_parent)
+            ? -EROFS
+            : fs_rename(&caller, ops_ino(caller.client, parent), name,
+                        ops_ino(caller.client, new_parent), new_name, flags);
 
     ops_reply_error(req, rc);
 }

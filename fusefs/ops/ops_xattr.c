@@ -17,7 +17,9 @@ void ops_setxattr(fuse_req_t req,
     const struct fs_caller caller = ops_begin_caller(req);
     uint64_t ino = ops_ino(caller.client, node);
 
-    ops_reply_error(req, fs_setxattr(&caller, ino, name, value, size, flags));
+    ops_reply_error(req, fs_is_snapshot(ino) ? -EROFS
+                                             : fs_setxattr(&caller, ino, name,
+                                                           value, size, flags));
 }
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
@@ -25,7 +27,8 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
     const struct fs_caller caller = ops_begin_caller(req);
     uint64_t ino = ops_ino(caller.client, node);
 
-    ops_reply_error(req, fs_removexattr(&caller, ino, name));
+    ops_reply_error(
+        req, fs_is_snapshot(ino) ? -EROFS : fs_removexattr(&caller, ino, name));
 }
 
 /* Reply with the error `rc`; with the length if `size` is 0; or with the value.
@@ -70,6 +73,7 @@ void ops_getxattr(fuse_req_t req,
                   size_t size)
 {
     const struct fs_caller caller = ops_begin_caller(req);
+    uint64_t ino = ops_ino(caller.client, node);
     char value[XATTR_SIZE_MAX];
     size_t length = 0;
     int rc;
@@ -78,18 +82,24 @@ void ops_getxattr(fuse_req_t req,
         flush_for_unmount(req, caller.client, size);
         return;
     }
-    rc = fs_getxattr(&caller, ops_ino(caller.client, node), name, value,
-                     size < sizeof value ? size : sizeof value, &length);
+    rc = fs_is_snapshot(ino)
+             ? fs_snapshot_getxattr(&caller, ino, name, value, &length)
+             : fs_getxattr(&caller, ino, name, value,
+                           size < sizeof value ? size : sizeof value, &length);
     reply_value(req, rc, value, length, size);
 }
 
 void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
 {
     const struct fs_caller caller = ops_begin_caller(req);
+    uint64_t ino = ops_ino(caller.client, node);
     char list[XATTR_LIST_MAX];
     size_t length = 0;
-    int rc = fs_listxattr(&caller, ops_ino(caller.client, node), list,
-                          size < sizeof list ? size : sizeof list, &length);
+    int rc =
+        fs_is_snapshot(ino)
+            ? fs_snapshot_getxattr(&caller, ino, NULL, list, &length)
+            : fs_listxattr(&caller, ino, list,
+                           size < sizeof list ? size : sizeof list, &length);
 
     reply_value(req, rc, list, length, size);
 }

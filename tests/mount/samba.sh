@@ -1,6 +1,6 @@
 #!/bin/bash
 # The share of docs/samba.md re-exports a mount: smbclient and a second mount see each
-# other's changes, and locks hold between them.
+# other's changes, locks hold between them, and snapshots are Previous Versions.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 1
@@ -32,7 +32,7 @@ mkdir "$smb"
     printf 'load printers = no\ndisable spoolss = yes\nlog file = %s\n' "$smb/log"
     printf "%s = $smb\n" "private dir" {lock,state,cache,pid}" directory"
     printf 'ncalrpc dir = %s\n' "$smb/rpc"
-    sed -n '/^    \[office\]/,/^$/p' "$top/docs/samba.md" | sed "s,/mnt/gabion,$mnt,"
+    sed -n '/^    \[office\]/,/^$/p; /^    vfs objects/,/^$/p' "$top/docs/samba.md" | sed "s,/mnt/gabion,$mnt,"
 } >"$smb/smb.conf"
 printf 'secret\nsecret\n' | smbpasswd -c "$smb/smb.conf" -s -a $user >/dev/null
 # Its children end with it, and it signals its whole process group.
@@ -63,6 +63,14 @@ wait_until 60 test -s "$work/locked" || fail "another mount gets no lock"
 kill "${loads[1]}"
 unset 'loads[1]'
 wait_until 60 smb "get reports/final $work/back" || fail "the lock is not released: $(cat "$work/said")"
+
+# Previous Versions
+gabion snapshot create "$mnt/office" >/dev/null
+echo latest >"$other/reports/final"
+must "allinfo reports/final"
+version=$(grep -m1 '^@GMT-' "$work/said") || fail "SMB lists no previous version: $(cat "$work/said")"
+must "get $version/reports/final $work/back"
+[ "$(cat "$work/back")" = changed ] || fail "the previous version has other bytes"
 
 must "setmode reports/final -h; del reports/final; rmdir reports"
 [ -z "$(ls -A "$other")" ] || fail "what SMB has deleted is still there"

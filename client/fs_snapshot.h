@@ -1,0 +1,66 @@
+/* Reading snapshots through a mount (docs/design/reading-snapshots.md).
+ *
+ * The inodes of snapshots, and the directories that list snapshots, have *ids*
+ * for which fs_is_snapshot() holds. A front end passes them to these functions
+ * instead of those of client/fs.h, whose conventions apply, and refuses all
+ * changes. An id is valid while it is referenced.
+ *
+ * Errors: also -ESTALE the snapshot has been deleted */
+#pragma once
+
+#include <linux/limits.h>
+
+#include "client/file/file_read.h"
+#include "client/fs.h"
+#include "client/inode/snapshot_id.h"
+
+struct fs_snapshot_dir; /* an open directory */
+
+/* Whether a missing name in a live directory leads to its snapshots. */
+bool fs_is_snapdir(const struct client *client, const char *name);
+
+/* `parent` is an id or, for a name of fs_is_snapdir(), a live directory. */
+MUST_CHECK int fs_snapshot_lookup(struct client *client,
+                                  uint64_t parent,
+                                  const char *name,
+                                  struct fs_entry *ret_entry);
+
+/* Get a reference to an inode by the numbers that the cluster uses. */
+MUST_CHECK int fs_snapshot_get(struct client *client,
+                               uint64_t snapshot,
+                               uint64_t ino,
+                               struct fs_entry *ret_entry);
+void fs_snapshot_forget(struct client *client, uint64_t id, uint64_t n);
+
+MUST_CHECK int fs_snapshot_getattr(struct client *client,
+                                   uint64_t id,
+                                   struct fs_attr *ret_attr);
+MUST_CHECK int fs_snapshot_readlink(struct client *client,
+                                    uint64_t id,
+                                    char ret_target[PATH_MAX + 1]);
+
+/* getxattr(2) or, if `name` is NULL, listxattr(2). */
+MUST_CHECK int fs_snapshot_getxattr(const struct fs_caller *caller,
+                                    uint64_t id,
+                                    const char *name,
+                                    char ret_value[XATTR_SIZE_MAX],
+                                    size_t *ret_length);
+
+/* `*ret_is_constant`: the front end may cache the listing. One thread at a time
+ * uses an open directory. */
+MUST_CHECK int fs_snapshot_opendir(struct client *client,
+                                   uint64_t id,
+                                   struct fs_snapshot_dir **ret_dir,
+                                   bool *ret_is_constant);
+void fs_snapshot_closedir(struct fs_snapshot_dir *dir);
+MUST_CHECK int fs_snapshot_readdir(struct fs_snapshot_dir *dir,
+                                   uint64_t offset,
+                                   bool with_attr,
+                                   fs_dirent_cb *add,
+                                   void *context);
+
+/* Open a regular file for file_read(), file_read_view() and file_seek(). The id
+ * must stay referenced until file_put(). */
+MUST_CHECK int fs_snapshot_open(struct client *client,
+                                uint64_t id,
+                                struct file **ret_file);

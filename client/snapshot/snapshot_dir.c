@@ -1,0 +1,303 @@
+/* Lookups and listings, in snapshots and in the directories that list them. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/feature.h"
+#include "proto/wire.h"
+
+#include "client/snapshot/snapshot_impl.h"
+
+/* No lease covers the catalog. The name of a snapshot is cached only so long
+ * that a run of calls with full paths does not need an RPC for each. */
+#define SNAPDIR_CACHE_MS 1000
+#define NAME_CACHE_MS    10
+
+/* An entry's offset is its cookie, or a snapshot's number, plus this. */
+#define N_DOTS 2u
+
+struct fs_snapshot_dir {
+    struct client *client; /* borrowed */
+    uint64_t id;
+    struct snapshot_node node;
+    Gabion__ReadDirReply *page; /* owned; may be NULL */
+    uint64_t page_after;        /* the cookie that precedes it */
+};
+
+/* ----------------------------------------------------------------- lookups */
+
+bool fs_is_snapdir(const struct client *client, const char *name)
+{
+    struct cluster_map *map;
+    bool has_snapshots;
+
+    if (client->config.snapdir == NULL ||
+        strcmp(name, client->config.snapdir) != 0) {
+        return false;
+    }
+    map = map_watch_newest(client->watch);
+    has_snapshots = map->feature_level >= FEATURE_LEVEL_HISTORY;
+    cluster_map_unref(map);
+    return has_snapshots;
+}
+
+/* The directory exists if it would list a snapshot, and has the time of the
+ * newest one. */
+static int find_snapdir(struct client *client, struct snapshot_node *node)
+{
+    struct snapshot_catalog *catalog;
+    int rc = snapshot_catalog_get(client, true, &catalog);
+
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? -ENOENT : rc;
+    }
+    rc = -ENOENT;
+    for (size_t i = catalog->list->n_snapshot; rc == -ENOENT && i-- > 0;) {
+        const Gabion__Snapshot *snapshot = catalog->list->snapshot[i];
+        int64_t ns = (int64_t)((uint64_t)snapshot->created_ms * 1000000);
+        unsigned depth;
+
+        rc = snapshot_find_depth(client->meta, snapshot, node->top, &depth);
+        node->inode.attr = (Gabion__Attr){ .ino = node->top,
+                                           .mode = S_IFDIR | 0555,
+                                           .nlink = 1,
+                                           .atime_ns = ns,
+                                           .mtime_ns = ns,
+                                           .ctime_ns = ns };
+    }
+    snapshot_catalog_unref(catalog);
+    return rc;
+}
+
+/* An old catalog does no harm, because a shard confirms what is found in it. */
+static int find_snapshot(struct client *client,
+                         const char *name,
+                         struct snapshot_node *node)
+{
+    int rc = -ENOENT;
+
+    for (int must_fetch = 0; rc == -ENOENT && must_fetch <= 1; must_fetch++) {
+        struct snapshot_catalog *catalog;
+
+        rc = snapshot_catalog_get(client, must_fetch, &catalog);
+        if (rc == 0) {
+            rc = snapshot_find_name(client->meta, catalog->list, node->top,
+                                    name, &node->inode);
+            snapshot_catalog_unref(catalog);
+        }
+    }
+    return rc;
+}
+
+static int find_child(struct client *client,
+                      uint64_t parent,
+                      ProtobufCBinaryData name,
+                      struct snapshot_node *node)
+{
+    struct snapshot_cache *cache = &client->snapshots->cache;
+    int rc = 0;
+
+    if (!snapshot_cache_child(cache, name, &node->inode)) {
+        rc = snapshot_node_missed(client, parent);
+        if (rc == 0 && !snapshot_cache_child(cache, name, &node->inode)) {
+            rc = snapshot_find_child(client->meta, name, &node->inode);
+        }
+    }
+    node->found_in = parent;
+    return rc == 0 && node->inode.attr.data_version == 0
+               ? snapshot_cache_attr(cache, &node->inode)
+               : rc;
+}
+
+int fs_snapshot_lookup(struct client *client,
+                       uint64_t parent,
+                       const char *name,
+                       struct fs_entry *ret_entry)
+{
+    struct snapshot_node node = { .top = parent };
+    int64_t cache_ms = SNAPSHOT_CACHE_MS;
+    int rc;
+
+    if (!fs_is_snapshot(parent)) {
+        rc = find_snapdir(client, &node);
+        cache_ms = rc == 0 ? SNAPDIR_CACHE_MS : 0;
+    } else if (snapshot_node_get(client, parent, &node) != 0 ||
+               strcmp(name, "..") == 0) {
+        rc = -ESTALE; /* of a file handle that the kernel has forgotten */
+    } else if (fs_check_name(name) != 0) {
+        rc = fs_is_dots(name) ? 0 : fs_check_name(name);
+    } else if (node.inode.snapshot == 0) {
+        rc = find_snapshot(client, name, &node);
+        cache_ms = rc == 0 ? NAME_CACHE_MS : 0;
+    } else {
+        rc = find_child(client, parent, wire_text(name), &node);
+    }
+    if (rc == 0) {
+        rc = snapshot_node_grant(client, &node, ret_entry);
+    }
+    ret_entry->cache_ms = cache_ms;
+    return rc;
+}
+
+/* ---------------------------------------------------------------- listings */
+
+int fs_snapshot_opendir(struct client *client,
+                        uint64_t id,
+                        struct fs_snapshot_dir **ret_dir,
+                        bool *ret_is_constant)
+{
+    struct fs_snapshot_dir *dir = calloc(1, sizeof *dir);
+    int rc = dir != NULL ? snapshot_node_get(client, id, &dir->node) : -ENOMEM;
+
+    if (rc != 0) {
+        free(dir);
+        return rc;
+    }
+    dir->client = client;
+    dir->id = id;
+    *ret_is_constant = dir->node.inode.snapshot != 0;
+    *ret_dir = dir;
+    return 0;
+}
+
+void fs_snapshot_closedir(struct fs_snapshot_dir *dir)
+{
+    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
+    free(dir);
+}
+
+/* Errors: -ENOENT the snapshot does not contain the directory, or a nearer one
+ * has its name */
+static int check_listed(const struct fs_snapshot_dir *dir,
+                        const Gabion__ListSnapshotsReply *list,
+                        const Gabion__Snapshot *snapshot)
+{
+    struct meta_client *meta = dir->client->meta;
+    struct snapshot_inode nearest;
+    size_t n_named = 0;
+    unsigned depth;
+    int rc = snapshot_find_depth(meta, snapshot, dir->node.top, &depth);
+
+    for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
+        n_named += strcmp(list->snapshot[i]->name, snapshot->name) == 0;
+    }
+    if (n_named <= 1) {
+        return rc;
+    }
+    rc =
+        snapshot_find_name(meta, list, dir->node.top, snapshot->name, &nearest);
+    return rc == 0 && nearest.snapshot != snapshot->number ? -ENOENT : rc;
+}
+
+static int list_snapshots(const struct fs_snapshot_dir *dir,
+                          uint64_t after,
+                          fs_dirent_cb *add,
+                          void *context)
+{
+    struct snapshot_catalog *catalog;
+    int rc = snapshot_catalog_get(dir->client, after == 0, &catalog);
+    bool has_room = true;
+
+    for (size_t i = 0; rc == 0 && has_room && i < catalog->list->n_snapshot;
+         i++) {
+        const Gabion__Snapshot *snapshot = catalog->list->snapshot[i];
+        struct fs_dirent dirent = { .name = snapshot->name,
+                                    .mode = S_IFDIR,
+                                    .offset = snapshot->number + N_DOTS };
+
+        rc = snapshot->number > after
+                 ? check_listed(dir, catalog->list, snapshot)
+                 : -ENOENT;
+        if (rc == 0) {
+            dirent.st_ino =
+                snapshot_st_ino(dir->client, snapshot->number, dir->node.top);
+            has_room = add(context, &dirent);
+        }
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    snapshot_catalog_unref(catalog);
+    return rc;
+}
+
+static int load_page(struct fs_snapshot_dir *dir, uint64_t after)
+{
+    const Gabion__ReadDirReply *page = dir->page;
+
+    if (page != NULL && after >= dir->page_after &&
+        (page->end || after < page->entry[page->n_entry - 1]->cookie)) {
+        return 0;
+    }
+    gabion__read_dir_reply__free_unpacked(dir->page, NULL);
+    dir->page = NULL;
+    dir->page_after = after;
+    return snapshot_cache_list(&dir->client->snapshots->cache, &dir->node.inode,
+                               after, &dir->page);
+}
+
+/* Returns the result of `add`. */
+static bool list_entry(const struct fs_snapshot_dir *dir,
+                       const Gabion__DirEntry *found,
+                       bool with_attr,
+                       fs_dirent_cb *add,
+                       void *context)
+{
+    uint64_t snapshot = dir->node.inode.snapshot;
+    char name[NAME_LENGTH_MAX + 1] = "";
+    struct fs_entry entry = { 0 };
+    struct fs_dirent dirent = {
+        .name = memcpy(name, found->name.data, found->name.len),
+        .st_ino = snapshot_st_ino(dir->client, snapshot, found->ino),
+        .mode = found->mode,
+        .offset = found->cookie + N_DOTS,
+    };
+
+    if (with_attr && found->attr != NULL && found->attr->data_version != 0) {
+        const struct snapshot_node node = { .inode = { snapshot, *found->attr },
+                                            .top = dir->node.top,
+                                            .found_in = dir->id };
+
+        dirent.entry = snapshot_node_grant(dir->client, &node, &entry) == 0
+                           ? &entry
+                           : NULL;
+    }
+    if (add(context, &dirent)) {
+        return true;
+    }
+    fs_snapshot_forget(dir->client, entry.ino, 1);
+    return false;
+}
+
+int fs_snapshot_readdir(struct fs_snapshot_dir *dir,
+                        uint64_t offset,
+                        bool with_attr,
+                        fs_dirent_cb *add,
+                        void *context)
+{
+    const struct snapshot_inode *inode = &dir->node.inode;
+    int rc;
+
+    for (; offset < N_DOTS; offset++) {
+        const struct fs_dirent dot = {
+            .name = offset == 0 ? "." : "..",
+            .st_ino = snapshot_st_ino(dir->client, inode->snapshot,
+                                      offset == 0 ? inode->attr.ino
+                                                  : inode->attr.parent),
+            .mode = S_IFDIR,
+            .offset = offset + 1,
+        };
+
+        if (!add(context, &dot)) {
+            return 0;
+        }
+    }
+    if (inode->snapshot == 0) {
+        return list_snapshots(dir, offset - N_DOTS, add, context);
+    }
+    rc = inode->attr.size > 0 ? load_page(dir, offset - N_DOTS) : 0;
+    for (size_t i = 0; dir->page != NULL && i < dir->page->n_entry; i++) {
+        if (dir->page->entry[i]->cookie + N_DOTS > offset &&
+            !list_entry(dir, dir->page->entry[i], with_attr, add, context)) {
+            break;
+        }
+    }
+    return rc;
+}

@@ -1,0 +1,299 @@
+#include "client/snapshot/snapshot_find.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#define ROOT_INO 1u
+
+/* A depth that no valid tree reaches. */
+#define DEPTH_MAX 1000000u
+
+/* Move the snapshots of `page` to the end of `list`, and free the page. */
+static int append_page(Gabion__ListSnapshotsReply *list,
+                       Gabion__ListSnapshotsReply *page)
+{
+    Gabion__Snapshot **all =
+        reallocarray(list->snapshot, list->n_snapshot + page->n_snapshot + 1,
+                     sizeof(Gabion__Snapshot *));
+
+    if (all != NULL) {
+        for (size_t i = 0; i < page->n_snapshot; i++) {
+            all[list->n_snapshot++] = page->snapshot[i];
+        }
+        list->snapshot = all;
+        list->next = page->next;
+        page->n_snapshot = 0;
+    }
+    gabion__list_snapshots_reply__free_unpacked(page, NULL);
+    return all != NULL ? 0 : -ENOMEM;
+}
+
+int snapshot_find_all(struct meta_client *meta,
+                      Gabion__ListSnapshotsReply **ret_list)
+{
+    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
+    Gabion__ListSnapshotsReply *list = NULL;
+
+    do {
+        void *page;
+        int rc = meta_client_call(
+            meta, 0, "/gabion.Meta/ListSnapshots", &request.base,
+            &gabion__list_snapshots_reply__descriptor, &page);
+
+        if (rc == 0 && list != NULL) {
+            rc = append_page(list, page);
+        }
+        if (rc != 0) {
+            gabion__list_snapshots_reply__free_unpacked(list, NULL);
+            return rc;
+        }
+        list = list != NULL ? list : page;
+        request.after = list->next;
+    } while (request.after != 0);
+    *ret_list = list;
+    return 0;
+}
+
+/* Send a request about `attr->ino`, and replace `*attr` by that of the reply.
+ */
+static int read_attr(struct meta_client *meta,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     Gabion__Attr *attr)
+{
+    const Gabion__Attr *found;
+    void *reply;
+    int rc = meta_client_read(meta, attr->ino, method, request,
+                              &gabion__attr_reply__descriptor, &reply);
+
+    if (rc != 0) {
+        return rc;
+    }
+    found = ((Gabion__AttrReply *)reply)->attr;
+    if (found != NULL) {
+        *attr = *found;
+        attr->base.n_unknown_fields = 0;
+    } else {
+        rc = -EPROTO;
+    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+
+    request.snapshot = inode->snapshot;
+    request.ino = inode->attr.ino;
+    return read_attr(meta, "/gabion.Meta/GetAttr", &request.base, &inode->attr);
+}
+
+int snapshot_find_child(struct meta_client *meta,
+                        ProtobufCBinaryData name,
+                        struct snapshot_inode *inode)
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    int rc;
+
+    request.snapshot = inode->snapshot;
+    request.parent = inode->attr.ino;
+    request.name = name;
+    rc = read_attr(meta, "/gabion.Meta/Lookup", &request.base, &inode->attr);
+    return rc == -EXDEV ? -ENOENT : rc;
+}
+
+int snapshot_find_target(struct meta_client *meta,
+                         const struct snapshot_inode *inode,
+                         char ret_target[PATH_MAX + 1])
+{
+    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
+    ProtobufCBinaryData target;
+    void *reply;
+    int rc;
+
+    request.snapshot = inode->snapshot;
+    request.ino = inode->attr.ino;
+    rc = meta_client_read(meta, request.ino, "/gabion.Meta/ReadLink",
+                          &request.base, &gabion__read_link_reply__descriptor,
+                          &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    target = ((Gabion__ReadLinkReply *)reply)->target;
+    if (target.len > 0 && target.len <= SYMLINK_LENGTH_MAX) {
+        *(char *)mempcpy(ret_target, target.data, target.len) = '\0';
+    } else {
+        rc = -EPROTO;
+    }
+    gabion__read_link_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* A snapshot covers no other realms than those below its directory. So the
+ * climb never leaves a realm, which a confined client could not. */
+int snapshot_find_depth(struct meta_client *meta,
+                        const Gabion__Snapshot *snapshot,
+                        uint64_t directory,
+                        unsigned *ret_depth)
+{
+    uint32_t realm = ino_realm(snapshot->directory);
+
+    for (*ret_depth = 0; directory != snapshot->directory; ++*ret_depth) {
+        struct snapshot_inode inode = { snapshot->number,
+                                        { .ino = directory } };
+        int rc = directory != ROOT_INO && *ret_depth < DEPTH_MAX
+                     ? snapshot_find_attr(meta, &inode)
+                     : -ENOENT;
+
+        if (rc != 0) {
+            return rc == -EXDEV || rc == -ESTALE ? -ENOENT : rc;
+        }
+        if (ino_realm(directory) != realm) {
+            *ret_depth = DEPTH_MAX;
+            return 0;
+        }
+        directory = inode.attr.parent;
+        if (ino_realm(directory) != realm) {
+            return -ENOENT;
+        }
+    }
+    return 0;
+}
+
+int snapshot_find_name(struct meta_client *meta,
+                       const Gabion__ListSnapshotsReply *list,
+                       uint64_t directory,
+                       const char *name,
+                       struct snapshot_inode *ret_inode)
+{
+    unsigned nearest = UINT_MAX;
+    int rc;
+
+    for (size_t i = 0; i < list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = list->snapshot[i];
+        unsigned depth;
+
+        rc = strcmp(snapshot->name, name) == 0
+                 ? snapshot_find_depth(meta, snapshot, directory, &depth)
+                 : -ENOENT;
+        if (rc != 0 && rc != -ENOENT) {
+            return rc;
+        }
+        if (rc == 0 && depth <= nearest) {
+            nearest = depth;
+            *ret_inode = (struct snapshot_inode){ snapshot->number,
+                                                  { .ino = directory } };
+        }
+    }
+    rc = nearest != UINT_MAX ? snapshot_find_attr(meta, ret_inode) : -ENOENT;
+    return rc == -ESTALE || rc == -EXDEV ? -ENOENT : rc;
+}
+
+/* ------------------------------------------------------------------- paths */
+
+/* Split off the first name of a path that is not empty. */
+static ProtobufCBinaryData take_name(const char **path)
+{
+    const char *name = *path + (**path == '/');
+
+    *path = strchrnul(name, '/');
+    return wire_bytes(name, (size_t)(*path - name));
+}
+
+/* The snapshot `name` of the directory `ino`, or else the newest one of a
+ * directory that had the path "/" + `path`, or NULL. */
+static const Gabion__Snapshot *match(const Gabion__ListSnapshotsReply *list,
+                                     const char *name,
+                                     uint64_t ino,
+                                     ProtobufCBinaryData path)
+{
+    const Gabion__Snapshot *found = NULL;
+
+    for (size_t i = 0; i < list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = list->snapshot[i];
+
+        if (strcmp(snapshot->name, name) != 0) {
+            continue;
+        }
+        if (snapshot->directory == ino) {
+            return snapshot;
+        }
+        if (strlen(snapshot->path) == path.len + 1 &&
+            memcmp(snapshot->path + 1, path.data, path.len) == 0) {
+            found = snapshot;
+        }
+    }
+    return found;
+}
+
+/* Find the last directory on `*path` that has the snapshot, and advance `*path`
+ * past it. Errors: -ESRCH there is none */
+static int find_top(struct meta_client *meta,
+                    uint64_t start,
+                    const char **path,
+                    const char *name,
+                    struct snapshot_inode *ret_top)
+{
+    struct snapshot_inode live = { .attr.ino = start };
+    Gabion__ListSnapshotsReply *list = NULL;
+    const char *whole = *path;
+    const char *rest = whole;
+    int rc = snapshot_find_all(meta, &list);
+
+    *ret_top = (struct snapshot_inode){ 0 };
+    while (rc == 0) {
+        const Gabion__Snapshot *found =
+            match(list, name, live.attr.ino,
+                  wire_bytes(whole, (size_t)(rest - whole)));
+        ProtobufCBinaryData next;
+
+        if (found != NULL) {
+            ret_top->snapshot = found->number;
+            ret_top->attr.ino = found->directory;
+            *path = rest;
+        }
+        if (*rest == '\0') {
+            break;
+        }
+        next = take_name(&rest);
+        rc = live.attr.ino != 0 ? snapshot_find_child(meta, next, &live) : 0;
+        if (rc == -ENOENT || rc == -ENOTDIR) {
+            live.attr.ino = 0;
+            rc = 0;
+        }
+    }
+    gabion__list_snapshots_reply__free_unpacked(list, NULL);
+    return rc == 0 && ret_top->snapshot == 0 ? -ESRCH : rc;
+}
+
+int snapshot_find_path(struct meta_client *meta,
+                       uint64_t start,
+                       const char *path,
+                       const char *name,
+                       struct snapshot_inode *ret_inode,
+                       struct errmsg *msg)
+{
+    const char *rest = path;
+    int rc = find_top(meta, start, &rest, name, ret_inode);
+
+    if (rc == -ESRCH || rc == -EOPNOTSUPP) {
+        errmsg_set(msg, "/%s has no snapshot '%s'", path, name);
+        return -ENOENT;
+    }
+    while (rc == 0 && *rest != '\0') {
+        rc = snapshot_find_child(meta, take_name(&rest), ret_inode);
+    }
+    if (rc == 0) {
+        rc = snapshot_find_attr(meta, ret_inode);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot find /%s in the snapshot '%s': %s", path, name,
+                   err_text(rc));
+    }
+    return rc;
+}

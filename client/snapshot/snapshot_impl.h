@@ -1,0 +1,68 @@
+/* What the files that implement client/fs_snapshot.h share. */
+#pragma once
+
+#include "client/fs_impl.h"
+#include "client/fs_snapshot.h"
+#include "client/snapshot/snapshot_cache.h"
+
+/* How long a front end may cache what never changes. */
+#define SNAPSHOT_CACHE_MS 3600000
+
+/* What an id stands for. */
+struct snapshot_node {
+    /* With snapshot 0: the directory that lists the snapshots of `top`. */
+    struct snapshot_inode inode;
+    /* The live directory through which it was reached. The kernel allows a
+     * directory only one path. */
+    uint64_t top;
+    uint64_t found_in; /* id of a directory with its name; may be invalid */
+};
+
+/* The list of all snapshots at one moment. */
+struct snapshot_catalog {
+    Gabion__ListSnapshotsReply *list; /* owned */
+    unsigned n_refs;                  /* atomic */
+};
+
+struct fs_snapshots {
+    struct snapshot_cache cache;
+    pthread_mutex_t lock;    /* guards what follows */
+    struct hash_table by_id; /* owns the nodes */
+    struct hash_table by_inode;
+    struct hash_table tags; /* owned: see snapshot_st_ino() */
+    uint64_t last_id;
+    struct snapshot_catalog *catalog; /* counted; NULL: not fetched yet */
+};
+
+/* --------------------------------------------------------- snapshot_node.c */
+
+/* Errors: -ESTALE the id is not referenced */
+MUST_CHECK int snapshot_node_get(struct client *client,
+                                 uint64_t id,
+                                 struct snapshot_node *ret_node);
+
+/* Add a reference to the node, which gets an id unless it has one. */
+MUST_CHECK int snapshot_node_grant(struct client *client,
+                                   const struct snapshot_node *node,
+                                   struct fs_entry *ret_entry);
+
+/* Count a cache miss in a directory. Some misses fetch its next page. */
+MUST_CHECK int snapshot_node_missed(struct client *client, uint64_t id);
+
+/* The inode number that programs see; 0 when out of memory. */
+ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino);
+
+/* Get a reference to the catalog that was fetched last, or to a new one. */
+MUST_CHECK int snapshot_catalog_get(struct client *client,
+                                    bool must_fetch,
+                                    struct snapshot_catalog **ret_catalog);
+void snapshot_catalog_unref(struct snapshot_catalog *catalog); /* or NULL */
+
+/* --------------------------------------------------------- snapshot_file.c */
+
+/* file_meta_rpc.get_snapshot_layout */
+MUST_CHECK int snapshot_file_layout(void *context,
+                                    uint64_t id,
+                                    uint64_t offset,
+                                    uint32_t limit,
+                                    struct layout *ret_layout);

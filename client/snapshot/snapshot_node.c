@@ -1,0 +1,346 @@
+/* What a client remembers of snapshots: the inodes that the front end has
+ * referenced, the numbers that programs see for them, and the catalog. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/snapshot/snapshot_impl.h"
+
+/* The entries may use this fraction of cache_size, in addition to it. */
+#define CACHE_PART 8u
+
+/* A page of a directory costs about as much as this many lookups. */
+#define MISSES_PER_PAGE 16u
+
+/* A *range* is the inode numbers that differ only in this many low bits. */
+#define RANGE_BITS 24u
+
+struct referenced {
+    struct hash_link by_id;
+    struct hash_link by_inode;
+    uint64_t id;
+    uint64_t n_refs;
+    struct snapshot_node node;
+    uint64_t next_page; /* the cookie after which to prefetch */
+    unsigned n_misses;
+};
+
+/* A short number for a range in a snapshot. */
+struct tag {
+    struct hash_link link; /* by the number */
+    uint64_t snapshot;
+    uint64_t range;
+};
+
+static int make_tables(struct client *client)
+{
+    struct fs_snapshots *all = calloc(1, sizeof *all);
+
+    if (all == NULL) {
+        return -ENOMEM;
+    }
+    snapshot_cache_init(&all->cache, client->meta,
+                        client->config.cache_size / CACHE_PART);
+    (void)pthread_mutex_init(&all->lock, NULL);
+    /* A file handle of an earlier mount must not match an id of this one. */
+    all->last_id = ino_in_realm(hash_u64(session_number(client->session)) >>
+                                    (64 - INO_SPARE_BITS),
+                                INO_REALM_RESERVED);
+    client->snapshots = all;
+    client->file_meta.get_snapshot_layout = snapshot_file_layout;
+    client->file_meta.context = client;
+    return 0;
+}
+
+int fs_snapshots_init(struct client *client,
+                      uint64_t start,
+                      const char *path,
+                      struct errmsg *msg)
+{
+    struct snapshot_node root = { 0 };
+    struct fs_entry entry = { 0 };
+    int rc = make_tables(client);
+
+    if (rc != 0 || client->config.snapshot == NULL) {
+        return rc;
+    }
+    rc = snapshot_find_path(client->meta, start, path, client->config.snapshot,
+                            &root.inode, msg);
+    if (rc == 0) {
+        rc = S_ISDIR(root.inode.attr.mode)
+                 ? snapshot_node_grant(client, &root, &entry)
+                 : -ENOTDIR;
+    }
+    client->snapshot_root = entry.ino;
+    client->is_read_only = true;
+    return rc;
+}
+
+void fs_snapshots_free(struct fs_snapshots *all)
+{
+    if (all == NULL) {
+        return;
+    }
+    HASH_TABLE_FOR_EACH (link, &all->by_id) {
+        free(HASH_ENTRY(link, struct referenced, by_id));
+    }
+    HASH_TABLE_FOR_EACH (link, &all->tags) {
+        free(HASH_ENTRY(link, struct tag, link));
+    }
+    hash_table_close(&all->by_id);
+    hash_table_close(&all->by_inode);
+    hash_table_close(&all->tags);
+    snapshot_catalog_unref(all->catalog);
+    snapshot_cache_close(&all->cache);
+    (void)pthread_mutex_destroy(&all->lock);
+    free(all);
+}
+
+/* ------------------------------------------------------------------ st_ino */
+
+/* A snapshot and an inode number do not fit into the spare numbers, so a tag
+ * replaces all but the low bits. It is the first free one from a hash on, and
+ * thus nearly always the same on all mounts. */
+ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
+{
+    struct fs_snapshots *all = client->snapshots;
+    uint64_t range = ino >> RANGE_BITS;
+    uint64_t number = hash_u64(hash_u64(snapshot) ^ range);
+    struct tag *tag;
+
+    if (client->config.snapshot != NULL) {
+        return fs_st_ino(client, ino);
+    }
+    (void)pthread_mutex_lock(&all->lock);
+    do {
+        number = (number + 1) % (1u << (INO_SPARE_BITS - RANGE_BITS));
+        tag = HASH_ENTRY(hash_table_find(&all->tags, hash_u64(number)),
+                         struct tag, link);
+    } while (tag != NULL && (tag->snapshot != snapshot || tag->range != range));
+    if (tag == NULL && (tag = malloc(sizeof *tag)) != NULL) {
+        *tag = (struct tag){ .snapshot = snapshot, .range = range };
+        hash_table_insert(&all->tags, &tag->link, hash_u64(number));
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    return tag != NULL ? ino_spare_st_ino(number << RANGE_BITS |
+                                          ino % (1u << RANGE_BITS))
+                       : 0;
+}
+
+static int compare_number(const void *key, const void *member)
+{
+    uint64_t a = *(const uint64_t *)key;
+    uint64_t b = (*(const Gabion__Snapshot *const *)member)->number;
+
+    return (a > b) - (a < b);
+}
+
+/* Free the tags of deleted snapshots. */
+static void prune_tags_locked(struct fs_snapshots *all,
+                              const Gabion__ListSnapshotsReply *list)
+{
+    HASH_TABLE_FOR_EACH (link, &all->tags) {
+        struct tag *tag = HASH_ENTRY(link, struct tag, link);
+
+        if (tag->snapshot != 0 && list->n_snapshot > 0 &&
+            bsearch(&tag->snapshot, list->snapshot, list->n_snapshot,
+                    sizeof(Gabion__Snapshot *), compare_number) == NULL) {
+            hash_table_remove(&all->tags, link);
+            free(tag);
+        }
+    }
+}
+
+/* ----------------------------------------------------------------- catalog */
+
+void snapshot_catalog_unref(struct snapshot_catalog *catalog)
+{
+    if (catalog != NULL &&
+        __atomic_sub_fetch(&catalog->n_refs, 1, __ATOMIC_ACQ_REL) == 0) {
+        gabion__list_snapshots_reply__free_unpacked(catalog->list, NULL);
+        free(catalog);
+    }
+}
+
+int snapshot_catalog_get(struct client *client,
+                         bool must_fetch,
+                         struct snapshot_catalog **ret_catalog)
+{
+    struct fs_snapshots *all = client->snapshots;
+    struct snapshot_catalog *catalog;
+    int rc;
+
+    (void)pthread_mutex_lock(&all->lock);
+    *ret_catalog = must_fetch ? NULL : all->catalog;
+    if (*ret_catalog != NULL) {
+        (void)__atomic_add_fetch(&all->catalog->n_refs, 1, __ATOMIC_RELAXED);
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    if (*ret_catalog != NULL) {
+        return 0;
+    }
+    catalog = calloc(1, sizeof *catalog);
+    rc = catalog != NULL ? snapshot_find_all(client->meta, &catalog->list)
+                         : -ENOMEM;
+    if (rc != 0) {
+        free(catalog);
+        return rc;
+    }
+    catalog->n_refs = 2;
+    (void)pthread_mutex_lock(&all->lock);
+    if (all->catalog != NULL &&
+        all->catalog->list->version < catalog->list->version) {
+        prune_tags_locked(all, catalog->list);
+    }
+    snapshot_catalog_unref(all->catalog);
+    all->catalog = catalog;
+    (void)pthread_mutex_unlock(&all->lock);
+    *ret_catalog = catalog;
+    return 0;
+}
+
+/* ------------------------------------------------------------------- nodes */
+
+static struct referenced *find_locked(const struct fs_snapshots *all,
+                                      uint64_t id)
+{
+    return HASH_ENTRY(hash_table_find(&all->by_id, hash_u64(id)),
+                      struct referenced, by_id);
+}
+
+int snapshot_node_get(struct client *client,
+                      uint64_t id,
+                      struct snapshot_node *ret_node)
+{
+    const struct referenced *found;
+
+    (void)pthread_mutex_lock(&client->snapshots->lock);
+    found = find_locked(client->snapshots, id);
+    if (found != NULL) {
+        *ret_node = found->node;
+    }
+    (void)pthread_mutex_unlock(&client->snapshots->lock);
+    return found != NULL ? 0 : -ESTALE;
+}
+
+/* Returns the id, or 0 when out of memory. */
+static uint64_t reference_locked(struct fs_snapshots *all,
+                                 const struct snapshot_node *node)
+{
+    const uint64_t key[] = { node->inode.snapshot, node->inode.attr.ino };
+    uint64_t hash = hash_buffer(node->top, key, sizeof key);
+    struct referenced *found;
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &all->by_inode, hash) {
+        found = HASH_ENTRY(link, struct referenced, by_inode);
+        if (found->node.inode.snapshot == node->inode.snapshot &&
+            found->node.inode.attr.ino == node->inode.attr.ino &&
+            found->node.top == node->top) {
+            found->node = *node;
+            found->n_refs++;
+            return found->id;
+        }
+    }
+    found = malloc(sizeof *found);
+    if (found == NULL) {
+        return 0;
+    }
+    *found =
+        (struct referenced){ .id = ++all->last_id, .n_refs = 1, .node = *node };
+    hash_table_insert(&all->by_id, &found->by_id, hash_u64(found->id));
+    hash_table_insert(&all->by_inode, &found->by_inode, hash);
+    return found->id;
+}
+
+static int fill_attr(struct client *client,
+                     const struct snapshot_inode *inode,
+                     struct fs_attr *ret_attr)
+{
+    fs_fill_stat(&inode->attr, &ret_attr->stat);
+    ret_attr->stat.st_ino =
+        snapshot_st_ino(client, inode->snapshot, inode->attr.ino);
+    ret_attr->cache_ms = SNAPSHOT_CACHE_MS;
+    return ret_attr->stat.st_ino != 0 ? 0 : -ENOMEM;
+}
+
+int snapshot_node_grant(struct client *client,
+                        const struct snapshot_node *node,
+                        struct fs_entry *ret_entry)
+{
+    int rc = fill_attr(client, &node->inode, &ret_entry->attr);
+
+    (void)pthread_mutex_lock(&client->snapshots->lock);
+    ret_entry->ino = rc == 0 ? reference_locked(client->snapshots, node) : 0;
+    (void)pthread_mutex_unlock(&client->snapshots->lock);
+    ret_entry->cache_ms = SNAPSHOT_CACHE_MS;
+    return ret_entry->ino != 0 ? 0 : -ENOMEM;
+}
+
+int fs_snapshot_get(struct client *client,
+                    uint64_t snapshot,
+                    uint64_t ino,
+                    struct fs_entry *ret_entry)
+{
+    struct snapshot_node node = { .inode = { snapshot, { .ino = ino } } };
+    int rc = snapshot_find_attr(client->meta, &node.inode);
+
+    return rc != 0 ? rc : snapshot_node_grant(client, &node, ret_entry);
+}
+
+void fs_snapshot_forget(struct client *client, uint64_t id, uint64_t n)
+{
+    struct fs_snapshots *all = client->snapshots;
+    struct referenced *found;
+
+    (void)pthread_mutex_lock(&all->lock);
+    found = id != client->snapshot_root ? find_locked(all, id) : NULL;
+    if (found != NULL && (found->n_refs -= MIN(n, found->n_refs)) == 0) {
+        hash_table_remove(&all->by_id, &found->by_id);
+        hash_table_remove(&all->by_inode, &found->by_inode);
+        free(found);
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+}
+
+int fs_snapshot_getattr(struct client *client,
+                        uint64_t id,
+                        struct fs_attr *ret_attr)
+{
+    struct snapshot_node node;
+    int rc = snapshot_node_get(client, id, &node);
+
+    return rc != 0 ? rc : fill_attr(client, &node.inode, ret_attr);
+}
+
+/* The first miss may be a path that only passes through the directory. */
+int snapshot_node_missed(struct client *client, uint64_t id)
+{
+    struct fs_snapshots *all = client->snapshots;
+    struct referenced copy = { 0 };
+    struct referenced *found;
+    Gabion__ReadDirReply *page;
+    int rc;
+
+    (void)pthread_mutex_lock(&all->lock);
+    found = find_locked(all, id);
+    if (found != NULL && found->n_misses++ % MISSES_PER_PAGE == 1) {
+        copy = *found;
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    if (copy.node.inode.attr.size == 0) {
+        return 0;
+    }
+    rc = snapshot_cache_list(&all->cache, &copy.node.inode, copy.next_page,
+                             &page);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&all->lock);
+    found = find_locked(all, id);
+    if (found != NULL) {
+        found->next_page =
+            page->end ? 0 : page->entry[page->n_entry - 1]->cookie;
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    gabion__read_dir_reply__free_unpacked(page, NULL);
+    return 0;
+}

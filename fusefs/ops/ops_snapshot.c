@@ -1,0 +1,65 @@
+/* Requests for the inodes of snapshots, where they differ from those for live
+ * ones. The handle of an open file is a `struct file`. */
+#include <errno.h>
+#include <fcntl.h>
+
+#include "fusefs/ops/ops.h"
+
+bool ops_is_snapshot(fuse_req_t req, fuse_ino_t node)
+{
+    return fs_is_snapshot(ops_ino(ops_context(req)->client, node));
+}
+
+bool ops_end_in_snapshot(fuse_req_t req, fuse_ino_t node, int rc)
+{
+    if (!ops_is_snapshot(req, node)) {
+        return false;
+    }
+    ops_reply_error(req, rc);
+    return true;
+}
+
+void ops_forget_ino(struct client *client, uint64_t ino, uint64_t n)
+{
+    (fs_is_snapshot(ino) ? fs_snapshot_forget : fs_forget)(client, ino, n);
+}
+
+void ops_snapshot_open(fuse_req_t req, uint64_t id, struct fuse_file_info *fi)
+{
+    struct file *file;
+    int rc = (fi->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY
+                 ? fs_snapshot_open(ops_context(req)->client, id, &file)
+                 : -EROFS;
+
+    if (rc != 0) {
+        ops_reply_error(req, rc);
+        return;
+    }
+    fi->fh = (uint64_t)(uintptr_t)file;
+    fi->keep_cache = true;
+    fi->noflush = true;
+    if (fuse_reply_open(ops_end(req), fi) != 0) {
+        file_put(file);
+    }
+}
+
+void ops_snapshot_opendir(fuse_req_t req,
+                          uint64_t id,
+                          struct fuse_file_info *fi)
+{
+    struct fs_snapshot_dir *dir;
+    bool is_constant;
+    int rc =
+        fs_snapshot_opendir(ops_context(req)->client, id, &dir, &is_constant);
+
+    if (rc != 0) {
+        ops_reply_error(req, rc);
+        return;
+    }
+    fi->fh = (uint64_t)(uintptr_t)dir;
+    fi->cache_readdir = is_constant;
+    fi->keep_cache = is_constant;
+    if (fuse_reply_open(ops_end(req), fi) != 0) {
+        fs_snapshot_closedir(dir);
+    }
+}
