@@ -8,11 +8,16 @@
 #include "proto/cluster_client.h"
 #include "proto/ino.h"
 #include "proto/leader_call.h"
+#include "proto/snapshot/snapshot_client.h"
 
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000
 
 #define MAP_POLL_NS 50000000
+#define PROBE_MS    1000
+
+/* Longer than the session of a dead mount lasts. */
+#define LEASE_MS 30000
 
 int shard_call(struct rpc_client *rpc,
                const struct cluster_map *map,
@@ -49,6 +54,31 @@ int shard_call(struct rpc_client *rpc,
     return rc;
 }
 
+/* Whether the shard serves a read that no lease can block. */
+static bool has_leader(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       uint32_t shard)
+{
+    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
+    const struct leader_call call = {
+        .rpc = rpc,
+        .map = map,
+        .shard = shard,
+        .method = SNAPSHOT_LIST_METHOD,
+        .request = &request.base,
+        .reply_type = &gabion__list_snapshots_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + PROBE_MS
+    };
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    leader_call_address(&request.base, map, shard);
+    request.after = INT64_MAX;
+    rc = leader_call_run(&call, &reply);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc == 0;
+}
+
 int inode_call(struct rpc_client *rpc,
                const struct cluster_map *map,
                const struct inode_spec *spec,
@@ -58,8 +88,8 @@ int inode_call(struct rpc_client *rpc,
     const struct cluster_query query = { .nodes = map->nodes,
                                          .n_seeds = map->n_nodes,
                                          .cluster = map->id,
-                                         .deadline_ms = clock_mono_ms() +
-                                                        CALL_TIMEOUT_MS };
+                                         .deadline_ms =
+                                             clock_mono_ms() + LEASE_MS };
     const struct timespec rest = { .tv_nsec = MAP_POLL_NS };
     struct cluster_map *newer = NULL;
 
@@ -71,8 +101,14 @@ int inode_call(struct rpc_client *rpc,
 
         leader_call_address(spec->request, map, call.shard);
         rc = shard_call(rpc, map, &call, ret_reply, msg);
+        if (rc == -EHOSTUNREACH && has_leader(rpc, map, call.shard)) {
+            errmsg_set(msg,
+                       "a mount does not return its lease: see gabion mounts");
+            rc = -ETIMEDOUT;
+        }
         cluster_map_unref(newer);
-        if (rc != -EBADSLT || clock_mono_ms() >= query.deadline_ms) {
+        if ((rc != -EBADSLT && rc != -ETIMEDOUT) ||
+            clock_mono_ms() >= query.deadline_ms) {
             return rc;
         }
         (void)nanosleep(&rest, NULL);

@@ -33,7 +33,8 @@ struct inode_spec {
 };
 
 /* Like shard_call(), to the shard of an inode, also if its slot has moved since
- * `map`. */
+ * `map`. It waits until the lease of a dead mount has expired. Errors: also
+ * -ETIMEDOUT */
 MUST_CHECK int inode_call(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct inode_spec *spec,
