@@ -9,7 +9,7 @@ mount_tests = {
   'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
   'node_memory': 45, 'compressed': 35, 'redundancy': 30, 'certificates': 30, 'full_status': 15,
   'backup_holds': 60, 'links': 70, 'writeback': 40, 'clocks': 40, 'clock_certificates': 40,
-  'snapshot_commands': 30,
+  'snapshot_commands': 25, 'snapshot_cut': 10,
   'orphans': 40, 'dashboard': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35,
   'clones': 35, 'cross_shard': 30, 'loss': 30, 'controller': 30, 'rewrite': 30, 'applications': 30,
   'everyday_inodes': 30, 'everyday': 30, 'disks': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,

@@ -184,7 +184,7 @@ static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
         garbage_hold_packs(service->garbage, request->hold_garbage_ms);
         meta_reply_error(rpc, &gabion__pause_reply__descriptor, 0, NULL);
     } else if (serves(service)) {
-        meta_pause_serve(service->pause, rpc);
+        meta_pause_serve(service->pause, service->lease_service, rpc);
     } else {
         reply_not_leader(service, rpc, &gabion__pause_reply__descriptor);
     }

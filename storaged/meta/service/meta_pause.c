@@ -4,12 +4,15 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/snapshot/cluster_pause.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_txn.h"
+#include "storaged/meta/service/lease_flush.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 struct meta_pause {
@@ -31,6 +34,9 @@ struct question {
     struct shard_read read;
     struct meta_pause *pause; /* borrowed */
     struct rpc_request *rpc;  /* owned */
+    uint64_t
+        late[CLUSTER_PAUSE_LATE_MAX]; /* sessions that a flush has missed */
+    size_t n_late;
 };
 
 /* `request` may be NULL here. */
@@ -121,6 +127,9 @@ static int begin(struct meta_pause *pause, const Gabion__PauseRequest *request)
 /* The reply's error code, once the leadership is confirmed. */
 static int judge(struct meta_pause *pause, const Gabion__PauseRequest *request)
 {
+    if (request->ms == 0 && request->flush_ms > 0) {
+        return 0;
+    }
     if (request->ms == 0) {
         return -meta_pause_end_with(pause, request->pause, NULL);
     }
@@ -161,8 +170,10 @@ static int reply_with(struct rpc_request *rpc,
 }
 
 /* Errors, after which nothing is sent: -EREMCHG, -EIO, -EBADMSG, -ENOMEM */
-static int reply_as_leader(struct meta_pause *pause, struct rpc_request *rpc)
+static int reply_as_leader(struct question *question)
 {
+    struct meta_pause *pause = question->pause;
+    struct rpc_request *rpc = question->rpc;
     const Gabion__PauseRequest *request =
         (const Gabion__PauseRequest *)rpc_request_message(rpc);
     struct txn_records records = { 0 };
@@ -173,6 +184,8 @@ static int reply_as_leader(struct meta_pause *pause, struct rpc_request *rpc)
     reply.error = judge(pause, request);
     reply.leader = shard_leader_node(pause->shard);
     reply.applied = shard_applied(pause->shard);
+    reply.late_session = question->late;
+    reply.n_late_session = question->n_late;
     if (reply.error == 0 && request->ms > 0) {
         struct meta_reader *reader;
 
@@ -195,14 +208,32 @@ static void answer(struct shard_read *read, int rc)
     struct question *question = CONTAINER_OF(read, struct question, read);
     struct shard *shard = question->pause->shard;
 
-    if (rc != 0 || reply_as_leader(question->pause, question->rpc) != 0) {
+    if (rc != 0 || reply_as_leader(question) != 0) {
         meta_reply_not_leader(question->rpc, &gabion__pause_reply__descriptor,
                               shard_leader_node(shard));
     }
     free(question);
 }
 
-void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc)
+/* lease_flush_done */
+static void flushed(void *context, int rc, const uint64_t *late, size_t n)
+{
+    struct question *question = context;
+
+    if (rc != 0) {
+        answer(&question->read, rc);
+        return;
+    }
+    question->n_late = MIN(n, CLUSTER_PAUSE_LATE_MAX);
+    for (size_t i = 0; i < question->n_late; i++) {
+        question->late[i] = late[i];
+    }
+    shard_read(question->pause->shard, &question->read);
+}
+
+void meta_pause_serve(struct meta_pause *pause,
+                      struct lease_service *leases,
+                      struct rpc_request *rpc)
 {
     const Gabion__PauseRequest *request =
         (const Gabion__PauseRequest *)rpc_request_message(rpc);
@@ -225,7 +256,12 @@ void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc)
     question->pause = pause;
     question->rpc = rpc;
     question->read.ready = answer;
-    shard_read(pause->shard, &question->read);
+    if (request->ms == 0 && request->flush_ms > 0) {
+        lease_flush_start(leases, MIN(request->flush_ms, META_PAUSE_MS_MAX),
+                          flushed, question);
+    } else {
+        shard_read(pause->shard, &question->read);
+    }
 }
 
 int meta_pause_new(struct shard *shard,

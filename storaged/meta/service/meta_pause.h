@@ -8,6 +8,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
 
@@ -30,7 +31,9 @@ void meta_pause_end(struct meta_pause *pause);
 
 /* Serve and consume a PauseRequest while this replica is the leader. Any
  * thread. */
-void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc);
+void meta_pause_serve(struct meta_pause *pause,
+                      struct lease_service *leases,
+                      struct rpc_request *rpc);
 
 /* End the pause `id` by shard_resume_with(). Any thread.
  * Errors: -ESTALE it has already ended, and the request is not submitted */
