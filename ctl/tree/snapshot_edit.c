@@ -69,6 +69,26 @@ static int take_name(struct edit *edit, const char *what, struct errmsg *msg)
     return snapshot_check_name(what, name, msg);
 }
 
+/* The newest snapshot `name` of a removed directory with this path, or NULL.
+ * One whose directory was only renamed must not be deleted under its old path.
+ */
+static const Gabion__Snapshot *find_orphaned(const struct edit *edit,
+                                             const char *name)
+{
+    for (size_t i = edit->list->n_snapshot; i-- > 0;) {
+        const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
+        char current[PATH_MAX];
+
+        if (strcmp(snapshot->name, name) == 0 &&
+            strcmp(snapshot->path, edit->directory.path) == 0 &&
+            tree_path_of(edit->call->rpc, edit->call->map, snapshot->directory,
+                         NULL, current, NULL) == -ENOENT) {
+            return snapshot;
+        }
+    }
+    return NULL;
+}
+
 /* Find the snapshot that the first operand names. */
 static int find(struct edit *edit, struct errmsg *msg)
 {
@@ -90,8 +110,11 @@ static int find(struct edit *edit, struct errmsg *msg)
     if (rc != 0 && rc != -ENOTDIR) { /* a file may have replaced an ancestor */
         return rc;
     }
-    edit->found = snapshot_list_find(edit->list, edit->directory.ino,
-                                     edit->directory.path, at + 1);
+    edit->found =
+        snapshot_list_find(edit->list, edit->directory.ino, NULL, at + 1);
+    if (edit->found == NULL) {
+        edit->found = find_orphaned(edit, at + 1);
+    }
     if (edit->found == NULL) {
         errmsg_set(
             msg, "snapshot '%s' of %s does not exist: see gabion snapshot list",

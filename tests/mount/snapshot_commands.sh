@@ -78,6 +78,7 @@ gabion snapshot lock /@locked --until "$(date -ud '+3 days' +%F)"
 gabion snapshot lock /a@one --for 1s
 mv "$mnt/a" "$mnt/renamed"
 expect_listed /renamed 's["name"]' one
+expect_error "does not exist" gabion snapshot delete /a@one
 wait_until 60 gabion snapshot delete /renamed@one || fail "the lock does not end"
 
 echo "clients"
@@ -110,8 +111,8 @@ for i in $(seq "$n_snapshots"); do
     gabion snapshot create /d "$i" >"$work/load.$i" 2>&1 &
     loads+=($!)
 done
-until grep -qs . "$work"/load.*; do sleep 0.01; done
 leader=$(leader_of 0)
+wait_until 120 grep -qs . "$work"/load.* || fail "no command ends"
 cluster kill "$leader"
 cluster start "$leader"
 end_loads

@@ -215,6 +215,7 @@ unit_tests = {
   'storaged/meta/session/test_shared_leases.c': [],
   'storaged/meta/session/test_space_grants.c': [],
   'storaged/meta/shard/test_shard.c': ['lib/shard_world.c'],
+  'storaged/meta/snapshot/test_catalog.c': ['lib/shard_world.c'],
   'storaged/meta/shard/test_shard_repair.c': ['lib/file_damage.c', 'lib/metadata_mounts.c',
     'lib/metadata_world.c', 'lib/cut_links.c'],
   'storaged/meta/shard/test_shard_store.c': ['lib/shard_world.c'],
