@@ -154,7 +154,7 @@ unit_tests = {
     'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_file_lock.c': ['lib/lock_model.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_lease.c': ['lib/meta_fixture.c'],
-  'storaged/meta/apply/test_apply_slots.c': ['lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_slots.c': ['lib/meta_fixture.c', 'lib/view_digest.c'],
   'storaged/meta/history/test_history.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c', 'lib/view_digest.c'],
   'storaged/meta/history/test_history_model.c': ['lib/apply_world.c', 'lib/meta_fixture.c',

@@ -13,11 +13,13 @@
 #include "proto/ino.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_tables.h"
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "tests/lib/meta_fixture.h"
+#include "tests/lib/view_digest.h"
 #include "tests/run_suite.h"
 
 #define SLOT      5u
@@ -313,7 +315,9 @@ static uint64_t add_large_file(const char *name)
     ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 32, 100), 0);
     ck_assert_int_eq(meta_fixture_write(first, ino, UINT64_C(1) << 33, 100), 0);
     (void)snprintf(sql, sizeof sql,
-                   "INSERT INTO cut VALUES (%" PRIu64 ", 9000, 8000, 0)", ino);
+                   "INSERT INTO cut(ino, end, start) VALUES (%" PRIu64
+                   ", 9000, 8000)",
+                   ino);
     ck_assert_int_eq(meta_sql_exec(&first->db->writer, sql), 0);
     ck_assert_int_eq(annotate(first, ino), 0);
     return ino;
@@ -620,6 +624,64 @@ START_TEST(objects_stay_live_over_further_moves_and_back)
 }
 END_TEST
 
+static uint64_t digest_slot(struct meta_fixture *f, uint64_t snapshot)
+{
+    const struct digest_view view = { f->reader, snapshot, NULL };
+    uint64_t sum = 0;
+
+    for (uint64_t ino = directory; ino < first->next_ino; ino++) {
+        sum += view_digest(&view, ino);
+    }
+    return sum;
+}
+
+/* The target lists only snapshot 2, which the source has dropped. Until the
+ * last chunk, no snapshot of its list sees the rows that it imports. */
+START_TEST(a_new_shard_serves_exactly_the_snapshots_of_the_source)
+{
+    struct meta_fixture *target = &shards[1];
+    uint64_t expected = digest_slot(first, 1);
+
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(
+            meta_fixture_history(&shards[i], HISTORY_OP(BEGIN_EPOCH), 2), 0);
+    }
+    for (unsigned i = 0; i < 30; i++) {
+        change(i);
+    }
+    ck_assert_int_eq(meta_fixture_history(first, HISTORY_OP(DROP), 2), 0);
+    begin_move(0, 1);
+    run_until(0, PHASE(DRAINING));
+    ck_assert_int_eq(history_prune_enqueue(&target->db->history, 0, 9), 0);
+    meta_fixture_prune(target);
+    run_until(0, PHASE(IDLE));
+    meta_fixture_prune(target);
+    target->session = first->session;
+    ck_assert_int_eq(meta_fixture_unlink(target, directory, "large", false), 0);
+    ck_assert_uint_eq(digest_slot(target, 1), expected);
+    ck_assert_int_eq(meta_fixture_history(target, HISTORY_OP(LOCK), 2), ESTALE);
+}
+END_TEST
+
+START_TEST(a_source_of_level_2_hands_its_rows_to_a_newer_target)
+{
+    uint64_t ino;
+
+    meta_fixture_close(first);
+    meta_fixture_open(first);
+    meta_fixture_migrate(first, FEATURE_LEVEL_WHOLE_FILES);
+    first->next_ino = ino_make(SLOT, first->next_ino);
+    directory = meta_fixture_directory(first, META_ROOT_INO, "directory");
+    ino = add_large_file("large");
+    (void)meta_fixture_symlink(first, directory, "link");
+    move(0, 1);
+    ck_assert_int_eq(get_attr_error(&shards[1], ino), 0);
+    ck_assert_int_eq(
+        meta_fixture_history(&shards[1], HISTORY_OP(BEGIN_EPOCH), 1), 0);
+    ck_assert_uint_eq(digest_slot(&shards[1], 1), digest_slot(&shards[1], 0));
+}
+END_TEST
+
 START_TEST(slot_is_served_by_at_most_one_shard)
 {
     struct meta_findings findings;
@@ -810,6 +872,9 @@ int main(void)
     tcase_add_test(tcase, retention_is_ended_only_by_the_shard_that_serves_it);
     tcase_add_test(tcase, move_ends_although_rows_change_after_the_last_chunk);
     tcase_add_test(tcase, objects_stay_live_over_further_moves_and_back);
+    tcase_add_test(tcase,
+                   a_new_shard_serves_exactly_the_snapshots_of_the_source);
+    tcase_add_test(tcase, a_source_of_level_2_hands_its_rows_to_a_newer_target);
     tcase_add_test(tcase, slot_is_served_by_at_most_one_shard);
     tcase_add_test(tcase, retry_gets_its_first_result_after_moves);
     tcase_add_loop_test(tcase, freeze_waits_for_leases_and_none_is_granted, 0,
