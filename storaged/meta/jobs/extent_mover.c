@@ -70,6 +70,7 @@ static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
 
         gabion__moved_piece__init(moved);
         moved->ino = piece->ino;
+        moved->died = piece->died;
         moved->offset = piece->offset;
         moved->length = piece->length;
         moved->old = add_old(moves, &piece->object.id);
@@ -91,6 +92,7 @@ static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
 
         gabion__packed_extent__init(packed);
         packed->ino = piece->ino;
+        packed->died = piece->died;
         packed->offset = piece->offset;
         packed->length = piece->length;
         packed->data_version = piece->data_version;

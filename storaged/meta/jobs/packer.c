@@ -28,8 +28,8 @@ struct window {
     struct meta_inline_item *items; /* owned */
     size_t n;
     size_t capacity;
-    uint64_t ino; /* the scan has passed this extent */
-    uint64_t offset;
+    struct meta_inline_item passed; /* by the scan */
+    bool is_old; /* it scans the extents that only snapshots have */
     bool is_last;
 };
 
@@ -92,8 +92,11 @@ static int read_portion(const struct packer_scan *scan, struct window *window)
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_inline_items(reader, window->ino, window->offset,
-                                    PORTION, items, &n);
+        rc = window->is_old ? meta_read_old_inline_items(
+                                  reader, &window->passed, PORTION, items, &n)
+                            : meta_read_inline_items(reader, window->passed.ino,
+                                                     window->passed.offset,
+                                                     PORTION, items, &n);
         shard_reader_release(shard, reader);
     }
     if (rc == 0 && n > 0) {
@@ -103,8 +106,7 @@ static int read_portion(const struct packer_scan *scan, struct window *window)
         if (is_ready(scan, &items[i])) {
             window->items[window->n++] = items[i];
         }
-        window->ino = items[i].ino;
-        window->offset = items[i].offset;
+        window->passed = items[i];
     }
     window->is_last = n < PORTION;
     return rc;
@@ -134,6 +136,7 @@ static int compare_items(const void *left, const void *right)
     const struct meta_inline_item *a = left;
     const struct meta_inline_item *b = right;
     const uint64_t keys[][2] = { { group_of(a), group_of(b) },
+                                 { a->died, b->died },
                                  { a->directory, b->directory },
                                  { a->ino, b->ino },
                                  { a->offset, b->offset } };
@@ -159,7 +162,9 @@ static int read_item(const struct packer_scan *scan,
     int rc = 0;
 
     if (!item->is_in_row && (rc = shard_reader_take(shard, &reader)) == 0) {
-        rc = meta_read_inline_bytes(reader, item->ino, item->offset, &bytes);
+        rc = item->died != 0 ? meta_read_old_inline_bytes(reader, item, &bytes)
+                             : meta_read_inline_bytes(reader, item->ino,
+                                                      item->offset, &bytes);
         shard_reader_release(shard, reader);
         rc = rc == 0 && bytes.len != item->length ? -ENOENT : rc;
     }
@@ -186,6 +191,7 @@ static int add_item(const struct packer_scan *scan,
             (struct meta_piece){ .ino = item->ino,
                                  .offset = item->offset,
                                  .length = item->length,
+                                 .died = item->died,
                                  .data = pack + plan->bytes,
                                  .data_version = item->data_version };
         plan->bytes += item->length;
@@ -277,9 +283,9 @@ static int pack_window(const struct packer_scan *scan, struct window *window)
     return rc;
 }
 
-int packer_run(const struct packer_scan *scan)
+static int pack_all(const struct packer_scan *scan, bool is_old)
 {
-    struct window window = { 0 };
+    struct window window = { .is_old = is_old };
     int rc = 0;
 
     while (rc == 0 && !window.is_last) {
@@ -290,6 +296,13 @@ int packer_run(const struct packer_scan *scan)
     }
     free(window.items);
     return rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+int packer_run(const struct packer_scan *scan)
+{
+    int rc = pack_all(scan, false);
+
+    return rc != 0 ? rc : pack_all(scan, true);
 }
 
 /* ---------------------------------------------------------- requested files */

@@ -84,6 +84,9 @@ static int compare(const void *left, const void *right)
     const struct meta_piece *a = left;
     const struct meta_piece *b = right;
 
+    if (a->died != b->died) {
+        return a->died < b->died ? -1 : 1;
+    }
     return a->ino != b->ino ? (a->ino > b->ino) - (a->ino < b->ino)
                             : (a->offset > b->offset) - (a->offset < b->offset);
 }

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -164,6 +165,31 @@ static int plan_objects(struct rewriter *rewriter,
     return rc;
 }
 
+/* Carry out the plan. Its old extents come last and get an object of their own,
+ * so deleting their snapshots leaves no dead bytes among live ones. */
+static int move_apart(struct rewriter *rewriter, bool makes_room)
+{
+    struct rewrite_plan *plan = rewriter->plan;
+    size_t n_left = plan->n;
+    int rc = 0;
+
+    while (rc == 0 && n_left > 0) {
+        bool is_old = plan->pieces[0].died != 0;
+
+        plan->n = 0;
+        plan->bytes = 0;
+        while (plan->n < n_left &&
+               (plan->pieces[plan->n].died != 0) == is_old) {
+            plan->bytes += plan->pieces[plan->n++].length;
+        }
+        rc = extent_mover_run(&rewriter->mover, plan, makes_room);
+        n_left -= plan->n;
+        memmove(plan->pieces, &plan->pieces[plan->n],
+                n_left * sizeof plan->pieces[0]);
+    }
+    return rc;
+}
+
 /* Empty these objects. If a group is unreadable or does not fit, they are
  * retried one by one, and an unreadable one is skipped. */
 static int empty_these(struct rewriter *rewriter,
@@ -184,9 +210,7 @@ static int empty_these(struct rewriter *rewriter,
         if (rc != 0) {
             return rc;
         }
-        rc = rewriter->plan->n > 0
-                 ? extent_mover_run(&rewriter->mover, rewriter->plan, !is_held)
-                 : 0;
+        rc = move_apart(rewriter, !is_held);
         if ((rc == -EIO || rc == -ENOSPC) && n_planned > 1) {
             n_together = 1;
             rc = 0;

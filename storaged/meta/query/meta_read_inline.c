@@ -105,6 +105,61 @@ int meta_read_inline_bytes(struct meta_reader *reader,
     return rc;
 }
 
+int meta_read_old_inline_items(struct meta_reader *reader,
+                               const struct meta_inline_item *after,
+                               size_t limit,
+                               struct meta_inline_item *ret_items,
+                               size_t *ret_n)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_n = 0;
+    if (rc == 0) {
+        rc = meta_sql_query(
+            &reader->sql,
+            "SELECT ino, offset, length, serial, object_offset, 0, coalesce("
+            "(SELECT policy FROM old_inode WHERE ino = e.ino AND died >= e.died"
+            " ORDER BY died), (SELECT policy FROM inode WHERE ino = e.ino)),"
+            " 0, 0, died FROM old_extent e INDEXED BY old_extent_inline"
+            " WHERE session = 0 AND length > 64" /* META_INLINE_IN_ROW_MAX */
+            " AND (ino, died, offset) > (?1, ?2, ?3) ORDER BY ino, died, "
+            "offset",
+            (int64_t[]){ (int64_t)after->ino, (int64_t)after->died,
+                         (int64_t)after->offset },
+            3, &rows);
+    }
+    while (rc == 0 && *ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_items[*ret_n] = to_item(rows);
+        ret_items[(*ret_n)++].died = (uint64_t)sqlite3_column_int64(rows, 9);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_old_inline_bytes(struct meta_reader *reader,
+                               const struct meta_inline_item *item,
+                               ProtobufCBinaryData *ret_bytes)
+{
+    sqlite3_stmt *row = NULL;
+    int rc =
+        meta_sql_query(&reader->sql,
+                       "SELECT data FROM old_extent WHERE ino = ?1 AND offset "
+                       "= ?2 AND died = ?3",
+                       (int64_t[]){ (int64_t)item->ino, (int64_t)item->offset,
+                                    (int64_t)item->died },
+                       3, &row);
+
+    if (rc == 0) {
+        rc = meta_sql_row(row);
+    }
+    if (rc == 0) {
+        rc = meta_reader_copy_bytes(ret_bytes, row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
 int meta_read_inline_is_upgrading(struct meta_reader *reader,
                                   bool *ret_is_upgrading)
 {

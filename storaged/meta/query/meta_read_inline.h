@@ -20,6 +20,7 @@ struct meta_inline_item {
     uint64_t ino;
     uint64_t offset;
     uint64_t length;
+    uint64_t died; /* of an old extent (history.h); else 0 */
     struct inline_position position;
     uint64_t data_version;
     uint64_t directory; /* meta_inode.parent */
@@ -54,6 +55,20 @@ MUST_CHECK int meta_read_inline_bytes(struct meta_reader *reader,
                                       uint64_t ino,
                                       uint64_t offset,
                                       ProtobufCBinaryData *ret_bytes);
+
+/* List the old inline extents that are worth packing and follow `after`. Each
+ * has the policy that its file had at the time, and no other state of the file.
+ */
+MUST_CHECK int meta_read_old_inline_items(struct meta_reader *reader,
+                                          const struct meta_inline_item *after,
+                                          size_t limit,
+                                          struct meta_inline_item *ret_items,
+                                          size_t *ret_n);
+
+/* meta_read_inline_bytes() for an item of that list. */
+MUST_CHECK int meta_read_old_inline_bytes(struct meta_reader *reader,
+                                          const struct meta_inline_item *item,
+                                          ProtobufCBinaryData *ret_bytes);
 
 /* Whether meta_inline_upgrade() has steps left. */
 MUST_CHECK int meta_read_inline_is_upgrading(struct meta_reader *reader,

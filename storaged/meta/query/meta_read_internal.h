@@ -84,6 +84,7 @@ enum reader_statement {
     /* Prepared by meta_reader_prepare_holds(). */
     READ_HOLDS = READ_WHOLE_STATEMENTS,
     READ_IS_COVERED,
+    READ_ALL_ON_OBJECT,
     READ_RETENTION,
     READ_RETENTION_END,
     READ_USED_OBJECTS,

@@ -43,6 +43,9 @@ static struct meta_piece to_piece(sqlite3_stmt *row)
                     .unit = (uint32_t)sqlite3_column_int64(row, 9),
                     .missing = (uint32_t)sqlite3_column_int64(row, 10) },
         .live = (uint64_t)sqlite3_column_int64(row, 11),
+        .died = sqlite3_column_count(row) > 12
+                    ? (uint64_t)sqlite3_column_int64(row, 12)
+                    : 0,
     };
 }
 
@@ -67,12 +70,18 @@ int meta_read_on_object(struct meta_reader *reader,
                         struct meta_piece *ret_pieces,
                         size_t *ret_n)
 {
-    return read_pieces(meta_reader_statement(reader, READ_ON_OBJECT,
-                                             (int64_t[]){ (int64_t)id->session,
-                                                          (int64_t)id->serial,
-                                                          (int64_t)limit },
-                                             3),
-                       limit, ret_pieces, ret_n);
+    const int64_t values[] = { (int64_t)id->session, (int64_t)id->serial,
+                               (int64_t)limit };
+    int rc = meta_reader_prepare_holds(reader);
+
+    *ret_n = 0;
+    if (rc != 0 && rc != -EOPNOTSUPP) {
+        return rc;
+    }
+    return read_pieces(
+        meta_reader_statement(
+            reader, rc == 0 ? READ_ALL_ON_OBJECT : READ_ON_OBJECT, values, 3),
+        limit, ret_pieces, ret_n);
 }
 
 int meta_read_pieces(struct meta_reader *reader,

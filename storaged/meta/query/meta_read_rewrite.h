@@ -18,6 +18,7 @@ struct meta_piece {
     uint64_t offset; /* in the file */
     uint64_t length;
     uint64_t object_offset;
+    uint64_t died;             /* of an old extent (history.h); else 0 */
     uint64_t live;             /* live bytes of the object, over all files */
     struct object_info object; /* id.session 0: inline */
     /* Inline pieces in a plan: the decrypted bytes, borrowed, and the file's
@@ -34,10 +35,10 @@ MUST_CHECK int meta_read_sparse(struct meta_reader *reader,
                                 struct object_id *ret_ids,
                                 size_t *ret_n);
 
-/* List the live pieces of an object, in no particular order. The list is empty
- * if the object is no longer sparse; each clone counts separately toward the
- * live bytes. The pieces therefore total less than OBJECT_SIZE_MAX / 2
- * bytes. */
+/* List the pieces of an object that files or snapshots have, in no particular
+ * order. The list is empty if the object is no longer sparse; each clone counts
+ * separately toward the live bytes. The pieces therefore total less than
+ * OBJECT_SIZE_MAX / 2 bytes. */
 MUST_CHECK int meta_read_on_object(struct meta_reader *reader,
                                    const struct object_id *id,
                                    size_t limit,

@@ -10,8 +10,10 @@
 #include "common/clock.h"
 #include "common/object/objio.h"
 #include "common/object/policy.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/history/history_list.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
@@ -27,6 +29,7 @@ static struct block_fake *fake;
 static struct objio *objio;
 static struct mount mount;
 static uint32_t feature_level; /* after restart() */
+static uint64_t snapshot;      /* that is read */
 static uint64_t files[N_FILES];
 static uint8_t contents[N_FILES][FILE_SIZE];
 static void (*_Atomic while_copying)(void); /* runs once */
@@ -51,7 +54,9 @@ static uint64_t get_load(void *context)
     return 0;
 }
 
-static void restart(uint32_t rewrite_after_s)
+/* `change` may be NULL. */
+static void restart_with(uint32_t rewrite_after_s,
+                         const Gabion__ChangeHistory *change)
 {
     struct errmsg msg = { "" };
     struct meta_shard_id id;
@@ -63,10 +68,17 @@ static void restart(uint32_t rewrite_after_s)
     ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
     ck_assert_int_eq(meta_db_begin(db), 0);
     ck_assert_int_eq(meta_migrate(db, feature_level), 0);
+    ck_assert(change == NULL ||
+              history_list_change(&db->history, change, NULL) == 0);
     ck_assert_int_eq(meta_db_commit(db), 0);
     meta_db_close(db);
     fixture.map->rewrite_after_s = rewrite_after_s;
     fixture_start();
+}
+
+static void restart(uint32_t rewrite_after_s)
+{
+    restart_with(rewrite_after_s, NULL);
 }
 
 static void setup(void)
@@ -74,6 +86,7 @@ static void setup(void)
     struct objio_config config = { .timeout_ms = 300 };
     struct object_copier_config copier = { .load = get_load };
 
+    snapshot = 0;
     while_copying = NULL;
     feature_level = FEATURE_LEVEL_WHOLE_FILES;
     fixture_setup();
@@ -160,6 +173,7 @@ static struct place get_place(size_t i)
     request.cluster = FIXTURE_CLUSTER;
     request.ino = files[i];
     request.limit = 1;
+    request.snapshot = snapshot;
     reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
                          &gabion__get_layout_reply__descriptor);
     ck_assert_int_eq(reply->error, 0);
@@ -460,6 +474,92 @@ START_TEST(a_dead_pack_stays_while_a_backup_holds_it)
 }
 END_TEST
 
+static void change_history(Gabion__HistoryAction action, uint64_t number)
+{
+    Gabion__ShardSnapshot listed = GABION__SHARD_SNAPSHOT__INIT;
+    Gabion__ChangeHistory change = GABION__CHANGE_HISTORY__INIT;
+
+    /* The catalog lacks the snapshot, so only a lock keeps it. */
+    change.agreed_ms = listed.locked_until_ms = INT64_MAX;
+    listed.number = number;
+    change.action = action;
+    change.snapshot = &listed;
+    restart_with(0, &change);
+}
+
+static void wait_until_deleted(const struct object_id *id)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (times_deleted(id) == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+
+/* Overwrite the files, but keep their old `contents`. */
+static void overwrite_unseen(void)
+{
+    uint8_t kept[FILE_SIZE];
+
+    for (size_t i = 0; i < N_FILES; i++) {
+        memcpy(kept, contents[i], FILE_SIZE);
+        write_file(i, FILE_SIZE, 0);
+        memcpy(contents[i], kept, FILE_SIZE);
+    }
+}
+
+/* The pack has three generations, and becomes sparse without two of them. */
+START_TEST(the_data_of_snapshots_is_packed_compacted_and_freed)
+{
+    struct object_id pack;
+
+    feature_level = FEATURE_LEVEL_HISTORY;
+    restart(0);
+    write_files();
+    for (uint64_t number = 1; number <= 3; number++) {
+        change_history(GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH, number);
+        overwrite_unseen();
+    }
+    snapshot = 1;
+    restart(1);
+    check_packed_contents();
+    pack = get_place(0).object.id;
+    change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 3);
+    change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 2);
+    restart(1);
+    wait_until_deleted(&pack);
+    check_packed_contents();
+    ck_assert_uint_eq(fixture_stats().snapshot_size, sizeof contents);
+    pack = get_place(0).object.id;
+    change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 1);
+    wait_until_deleted(&pack);
+}
+END_TEST
+
+START_TEST(a_full_node_stops_the_history_from_growing_and_prunes_it)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    struct op_box box;
+
+    feature_level = FEATURE_LEVEL_HISTORY;
+    files[0] = mount_create(&mount, "file");
+    write_file(0, FILE_SIZE, 0);
+    change_history(GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH, 1);
+    write_file(0, FILE_SIZE, 0);
+    fixture.reserve = INT64_MAX;
+    restart(0);
+    op_unlink(&box, mount.session, ++mount.sequence, "file");
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), -ENOSPC);
+    ck_assert_uint_eq(fixture_stats().snapshot_size, FILE_SIZE);
+    change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 1);
+    while (fixture_stats().snapshot_size > 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    mount_unlink(&mount, "file");
+    fixture.reserve = 0;
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("packer");
@@ -479,6 +579,9 @@ int main(void)
     tcase_add_test(tcase, a_pack_that_lacks_a_block_is_not_used);
     tcase_add_test(tcase, packed_files_share_an_object_under_a_new_policy);
     tcase_add_test(tcase, a_dead_pack_stays_while_a_backup_holds_it);
+    tcase_add_test(tcase, the_data_of_snapshots_is_packed_compacted_and_freed);
+    tcase_add_test(tcase,
+                   a_full_node_stops_the_history_from_growing_and_prunes_it);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -3,6 +3,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "tests/lib/whole_fixture.h"
@@ -51,7 +52,7 @@ static void teardown_unchecked(void)
 }
 
 /* Look up a name in the root. Returns the number of leases granted. */
-static int inspect(uint64_t session, const char *name)
+static int inspect_in(uint64_t snapshot, uint64_t session, const char *name)
 {
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
@@ -62,6 +63,7 @@ static int inspect(uint64_t session, const char *name)
     query.ino = ROOT;
     query.name = meta_fixture_bytes(name);
     request.session = session;
+    request.snapshot = snapshot;
     request.query = &queries;
     request.n_query = 1;
     shared_leases_commit(leases);
@@ -71,6 +73,11 @@ static int inspect(uint64_t session, const char *name)
     n = reply->info[0]->is_parent_shared + reply->info[0]->attr->is_shared;
     gabion__inspect_reply__free_unpacked(reply, NULL);
     return n;
+}
+
+static int inspect(uint64_t session, const char *name)
+{
+    return inspect_in(0, session, name);
 }
 
 static void list_root(uint64_t session)
@@ -152,6 +159,15 @@ START_TEST(the_reply_to_a_freeze_waits_for_all_leases)
 }
 END_TEST
 
+START_TEST(reading_a_snapshot_grants_no_lease)
+{
+    meta_fixture_migrate(&f, FEATURE_LEVEL_HISTORY);
+    ck_assert_int_eq(meta_fixture_history(&f, HISTORY_OP(BEGIN_EPOCH), 1), 0);
+    ck_assert_int_eq(inspect_in(1, READER, "d"), 0);
+    ck_assert_int_eq(inspect(READER, "d"), 2);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease_rules");
@@ -159,6 +175,7 @@ int main(void)
 
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase, reading_a_snapshot_grants_no_lease);
     tcase_add_test(tcase, files_are_read_and_published_without_leases);
     tcase_add_test(tcase, an_annotation_recalls_the_lease_on_its_directory);
     tcase_add_test(tcase, publishing_recalls_the_lease_on_the_replaced_file);
