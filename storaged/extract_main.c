@@ -18,7 +18,8 @@ enum {
 
 /* clang-format off */
 static const char usage[] =
-    "gabion extract --to OUT [--only PATH]... [--keys FILE] DIR...\n"
+    "gabion extract --to OUT [--only PATH]... [--keys FILE]\n"
+"               [--snapshot PATH@NAME] DIR...\n"
 "\n"
 "Copy files out of the nodes' data directories when the cluster cannot run any\n"
 "more. This is the last resort. Each DIR is a data directory (`data` in\n"
@@ -47,6 +48,10 @@ static const char usage[] =
 "        the Gabion filesystem. May be repeated\n"
 "  --keys FILE\n"
 "        the key file for encrypted data (`keys` in storaged.conf)\n"
+"  --snapshot PATH@NAME\n"
+"        extract this snapshot instead of the current files. PATH is where its\n"
+"        directory was when it was taken; that directory becomes OUT, and the\n"
+"        root for --only. If there is no such snapshot, all are listed\n"
 "  --help\n"
 "        show this help\n"
 "\n"
@@ -99,6 +104,7 @@ static int parse(int argc,
         { "to", required_argument, NULL, 't' },
         { "only", required_argument, NULL, 'o' },
         { "keys", required_argument, NULL, 'k' },
+        { "snapshot", required_argument, NULL, 's' },
         { 0 },
     };
     struct command_line line;
@@ -116,6 +122,9 @@ static int parse(int argc,
             break;
         case 'k':
             options->keys = line.value;
+            break;
+        case 's':
+            options->snapshot = line.value;
             break;
         case 'o':
             status = add_only(options, only, line.value);

@@ -9,8 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/terminal/path_print.h"
+#include "proto/snapshot/snapshot_client.h"
 #include "storaged/extract/extract_keys.h"
 #include "storaged/extract/tree_copy.h"
+#include "storaged/meta/catalog/catalog_table.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/superblock.h"
@@ -180,6 +184,63 @@ static int describe_shard(struct extract *extract,
     return 0;
 }
 
+/* Whether `text` is the snapshot's DIR@NAME. */
+static bool is_called(const Gabion__Snapshot *snapshot, const char *text)
+{
+    size_t length = strlen(snapshot->path);
+
+    return strncmp(text, snapshot->path, length) == 0 && text[length] == '@' &&
+           strcmp(&text[length + 1], snapshot->name) == 0;
+}
+
+/* Choose the newest snapshot of that name. Errors: -ENOENT, and all are listed
+ */
+static int choose_snapshot(struct extract *extract,
+                           const Gabion__ListSnapshotsReply *list)
+{
+    for (size_t i = list->n_snapshot; i-- > 0;) {
+        if (is_called(list->snapshot[i], extract->options->snapshot)) {
+            extract->copy.data.snapshot = list->snapshot[i]->number;
+            extract->copy.top = list->snapshot[i]->directory;
+            return 0;
+        }
+    }
+    for (size_t i = 0; i < list->n_snapshot; i++) {
+        (void)fputs("snapshot ", extract->report);
+        path_print(list->snapshot[i]->path, extract->report);
+        (void)fputc('@', extract->report);
+        path_print(list->snapshot[i]->name, extract->report);
+        (void)fputc('\n', extract->report);
+    }
+    errmsg_set(extract->msg, "there is no snapshot %s",
+               extract->options->snapshot);
+    return -ENOENT;
+}
+
+static int find_snapshot(struct extract *extract)
+{
+    struct meta_db *db = extract->shards.shards[0].db;
+    Gabion__ListSnapshotsReply *list = malloc(sizeof *list);
+    int rc = db != NULL ? 0 : -ENOENT;
+
+    if (list == NULL) {
+        return -ENOMEM;
+    }
+    gabion__list_snapshots_reply__init(list);
+    if (rc == 0 && meta_db_feature_level(db) >= FEATURE_LEVEL_HISTORY) {
+        rc = catalog_table_read(&db->writer, false, 0, INT32_MAX, list);
+    }
+    if (rc == 0) {
+        rc = choose_snapshot(extract, list);
+    } else {
+        errmsg_set(extract->msg,
+                   "cannot read the list of snapshots from shard 0: %s",
+                   err_text(rc));
+    }
+    snapshot_list_free(list);
+    return rc;
+}
+
 static int describe_shards(struct extract *extract)
 {
     int rc = 0;
@@ -252,6 +313,9 @@ static int run(struct extract *extract)
     if (rc == 0) {
         rc = describe_shards(extract);
     }
+    if (rc == 0 && extract->options->snapshot != NULL) {
+        rc = find_snapshot(extract);
+    }
     return rc == 0 ? copy_tree(extract) : rc;
 }
 
@@ -265,7 +329,7 @@ static bool is_older_than_blocks(const struct extract *extract)
         n_blocks += block_source_count(extract->sources[i]);
     }
     return n_blocks > 0 && extract->copy.n_files == 0 &&
-           extract->options->n_only == 0;
+           extract->options->n_only == 0 && extract->options->snapshot == NULL;
 }
 
 static void print_summary(const struct extract *extract)

@@ -14,6 +14,7 @@ struct extract_options {
     size_t n_dirs;
     char *const *only; /* borrowed: paths from the root; none: everything */
     size_t n_only;
+    const char *snapshot; /* borrowed: DIR@NAME, or NULL for the live files */
     const char *keys; /* borrowed: a file with the keys of encrypted files, or
                          NULL */
     const char *to;   /* borrowed: an empty directory, created if missing */

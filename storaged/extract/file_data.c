@@ -158,6 +158,7 @@ int file_data_copy(const struct file_data *data,
 
     *ret_outcome = (struct file_outcome){ 0 };
     request.ino = attr->ino;
+    request.snapshot = data->snapshot;
     request.limit = EXTENTS;
     while (rc == 0 && !is_end) {
         Gabion__GetLayoutReply *layout;

@@ -17,6 +17,7 @@ struct file_data {
     struct source_io *io;
     struct key_ring *keys; /* of `objio`, or NULL */
     uint8_t *buf;          /* FILE_DATA_STEP bytes */
+    uint64_t snapshot;     /* to read; 0: the live files */
 };
 
 #define FILE_DATA_STEP (4u << 20)

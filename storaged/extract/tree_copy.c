@@ -83,11 +83,11 @@ static struct timespec to_time(int64_t ns)
 /* Copy an extended attribute. Errors: -EOPNOTSUPP and others: the target
  * rejects it */
 static int copy_xattr(struct meta_reader *reader,
-                      uint64_t ino,
+                      const Gabion__GetXattrRequest *listing,
                       const ProtobufCBinaryData *name,
                       int fd)
 {
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrRequest request = *listing;
     char text[NAME_LENGTH_MAX + 1] = "";
     Gabion__GetXattrReply *reply;
     int rc;
@@ -96,7 +96,6 @@ static int copy_xattr(struct meta_reader *reader,
         return -EBADMSG;
     }
     memcpy(text, name->data, name->len);
-    request.ino = ino;
     request.name = *name;
     rc = meta_read_xattr(reader, &request, &reply);
     if (rc != 0) {
@@ -112,19 +111,23 @@ static int copy_xattr(struct meta_reader *reader,
 
 /* Copy all extended attributes that the target accepts. Returns the first
  * error. */
-static int copy_xattrs(struct meta_reader *reader, uint64_t ino, int fd)
+static int copy_xattrs(const struct tree_copy *copy,
+                       struct meta_reader *reader,
+                       uint64_t ino,
+                       int fd)
 {
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply;
     int rc;
 
+    request.snapshot = copy->data.snapshot;
     request.ino = ino;
     rc = meta_read_xattr(reader, &request, &reply);
     if (rc != 0) {
         return source_error(rc);
     }
     for (size_t i = 0; i < reply->n_name; i++) {
-        int one_rc = copy_xattr(reader, ino, &reply->name[i], fd);
+        int one_rc = copy_xattr(reader, &request, &reply->name[i], fd);
 
         rc = rc != 0 ? rc : one_rc;
     }
@@ -148,7 +151,7 @@ static void set_attributes(struct tree_copy *copy,
                                    attr->gid, AT_SYMLINK_NOFOLLOW) != 0;
 
     if (fd >= 0 && attr->has_xattrs && reader != NULL &&
-        copy_xattrs(reader, attr->ino, fd) != 0) {
+        copy_xattrs(copy, reader, attr->ino, fd) != 0) {
         is_rejected = true;
     }
     if (!S_ISLNK(attr->mode) &&
@@ -267,6 +270,7 @@ static int copy_symlink(struct tree_copy *copy,
     Gabion__ReadLinkReply *reply;
     int rc;
 
+    request.snapshot = copy->data.snapshot;
     request.ino = attr->ino;
     rc = meta_read_link(reader, &request, &reply);
     if (rc != 0) {
@@ -387,6 +391,7 @@ static int get_attr(struct tree_copy *copy,
     if (reader == NULL) {
         return -ENOENT;
     }
+    request.snapshot = copy->data.snapshot;
     request.ino = entry->ino;
     rc = meta_read_attr(reader, &request, ret_reply);
     if (rc == 0) {
@@ -404,7 +409,9 @@ static int copy_entry(struct tree_copy *copy,
     struct errmsg words;
     int rc = get_attr(copy, entry, &attr, &reply);
 
-    if (rc == -ENOENT) {
+    if (reply != NULL && reply->error == EXDEV) { /* not in the snapshot */
+        rc = mkdirat(place->dir, place->name, 0700) == 0 ? 0 : -errno;
+    } else if (rc == -ENOENT) {
         report_missing(copy, place->path,
                        shard_copies_reader(copy->shards, entry->ino) == NULL
                            ? "its metadata shard is in none of the directories"
@@ -462,6 +469,7 @@ static int copy_names(struct tree_copy *copy,
     bool is_end = false;
     int rc = 0;
 
+    request.snapshot = copy->data.snapshot;
     request.ino = ino;
     request.limit = ENTRIES;
     request.plus = true;
@@ -535,6 +543,7 @@ static Gabion__AttrReply *find_attr(struct tree_copy *copy, uint64_t ino)
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
     Gabion__AttrReply *reply;
 
+    request.snapshot = copy->data.snapshot;
     request.ino = ino;
     if (reader == NULL || meta_read_attr(reader, &request, &reply) != 0) {
         return NULL;
@@ -637,21 +646,25 @@ static int copy_all_lost(struct tree_copy *copy)
 /* Copy everything that is reachable from the root. */
 static int copy_root(struct tree_copy *copy)
 {
-    Gabion__AttrReply *reply = find_attr(copy, META_ROOT_INO);
+    uint64_t top = copy->data.snapshot != 0 ? copy->top : META_ROOT_INO;
+    Gabion__AttrReply *reply = find_attr(copy, top);
     int rc;
 
     if (reply == NULL) {
-        report_missing(
-            copy, "/",
-            "the metadata of shard 0, which has the root, is in none of the "
-            "directories");
+        report_missing(copy, "/",
+                       copy->data.snapshot != 0
+                           ? "none of the directories has this snapshot of its "
+                             "metadata shard"
+                           : "the metadata of shard 0, which has the root, is "
+                             "in none of the "
+                             "directories");
         return 0;
     }
     copy->times[0] = to_time(reply->attr->atime_ns);
     copy->times[1] = to_time(reply->attr->mtime_ns);
-    rc = ino_paths_add(&copy->seen, META_ROOT_INO, "/");
+    rc = ino_paths_add(&copy->seen, top, "/");
     if (rc == 0) {
-        rc = copy_names(copy, META_ROOT_INO, copy->to, "");
+        rc = copy_names(copy, top, copy->to, "");
     }
     if (rc == 0) {
         set_attributes(copy, &(struct place){ copy->to, ".", "/" }, reply->attr,
@@ -672,7 +685,9 @@ int tree_copy_run(struct tree_copy *copy)
             report_missing(copy, copy->only[i], "no such file or directory");
         }
     }
-    return rc == 0 && copy->n_only == 0 ? copy_all_lost(copy) : rc;
+    return rc == 0 && copy->n_only == 0 && copy->data.snapshot == 0
+               ? copy_all_lost(copy)
+               : rc;
 }
 
 void tree_copy_close(struct tree_copy *copy)

@@ -22,6 +22,8 @@
 struct tree_copy {
     const struct shard_copies *shards;
     struct file_data data;
+    uint64_t
+        top; /* with `data.snapshot`: its directory, which acts as the root */
     /* paths like "/a/b": copy only these subtrees; with n_only 0, copy
      * everything */
     char *const *only;

@@ -9,6 +9,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "storaged/extract/tree_copy.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -176,6 +177,27 @@ START_TEST(file_is_copied_to_a_target_without_owners)
 }
 END_TEST
 
+START_TEST(a_snapshot_is_copied_as_it_was)
+{
+    meta_fixture_migrate(&fixture, FEATURE_LEVEL_HISTORY);
+    copy.top = meta_fixture_directory(&fixture, META_ROOT_INO, "top");
+    copy.data.snapshot = 1;
+    make_torn("torn");
+    (void)meta_fixture_rename(&fixture, META_ROOT_INO, "torn", copy.top, "old",
+                              0);
+    (void)meta_fixture_symlink(&fixture, copy.top, "link");
+    ck_assert_int_eq(meta_fixture_history(&fixture, HISTORY_OP(BEGIN_EPOCH), 1),
+                     0);
+    ck_assert_int_eq(meta_fixture_unlink(&fixture, copy.top, "old", false), 0);
+    ck_assert_int_eq(meta_fixture_unlink(&fixture, copy.top, "link", false), 0);
+    (void)meta_fixture_directory(&fixture, copy.top, "new");
+    run();
+    ck_assert_uint_eq(copy.bytes, 10);
+    take_away("old.partial");
+    take_away("link");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("tree_copy");
@@ -186,6 +208,7 @@ int main(void)
     tcase_add_test(tcase, what_is_left_of_a_file_never_bears_its_name);
     tcase_add_test(tcase, long_and_odd_paths_are_told_whole);
     tcase_add_test(tcase, file_is_copied_to_a_target_without_owners);
+    tcase_add_test(tcase, a_snapshot_is_copied_as_it_was);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
