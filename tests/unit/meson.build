@@ -270,7 +270,7 @@ unit_tests = {
     'sim/shard/shard_sim_raft.c', 'sim/shard/shard_sim_host.c', 'sim/shard/shard_sim_node.c',
     'sim/shard/shard_sim_txn.c', 'sim/shard/shard_sim_client.c', 'sim/shard/shard_sim_ops.c',
     'sim/shard/shard_sim_check.c', 'sim/shard/shard_sim_judge.c', 'sim/shard/shard_sim_reads.c',
-    'sim/shard/shard_sim_stated.c', 'sim/shard/shard_sim_moves.c',
+    'sim/shard/shard_sim_stated.c', 'sim/shard/shard_sim_moves.c', 'sim/shard/shard_sim_snapshots.c',
     'sim/shard/shard_sim_plants.c', 'sim/shard/shard_sim_whole.c', 'sim/raft/raft_read_quorum.c',
     'lib/meta_model.c', 'lib/meta_model_bytes.c', 'lib/meta_model_leases.c',
     'lib/meta_model_whole.c', 'lib/model_errors.c'],

@@ -257,6 +257,9 @@ static void happen(struct sim_world *world, const struct sim_event *event)
     case EV_PLAN:
         sim_moves_plan(world);
         break;
+    case EV_SNAPSHOT:
+        sim_snapshots_step(world);
+        break;
     case EV_NEMESIS:
         sim_nemesis(world);
         break;
@@ -364,6 +367,7 @@ static void open_world(struct sim_world *world)
     world->now_ns = SIM_CREATED_NS;
     sim_check_init(world);
     sim_moves_init(world);
+    sim_snapshots_init(world);
     for (uint32_t i = 1; i <= world->options.n_nodes; i++) {
         struct sim_node *node = &world->node[i];
 
@@ -394,6 +398,7 @@ static void close_world(struct sim_world *world)
     }
     sim_client_free(world);
     sim_check_free(world);
+    sim_snapshots_free(world);
     free(world->heap);
 }
 
@@ -409,6 +414,7 @@ void sim_run(const struct sim_options *options, struct sim_result *ret_result)
     open_world(world);
     run(world);
     if (!sim_is_over(world)) {
+        sim_snapshots_check(world);
         sim_check_end(world);
     }
     close_world(world);

@@ -53,6 +53,8 @@
 #define SIM_PLANT_LOST_CHANGES 1024u /* moving slots log no changes */
 #define SIM_PLANT_NO_FREEZE    2048u /* frozen slots are still served */
 
+#define SIM_PLANT_NO_FINISH_WAIT 4096u /* a snapshot splits a transaction */
+
 /* Bugs of the transaction coordinator (shard_sim_plants.c). */
 #define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
 #define TXN_PLANT_NO_MOVES_LOCK 2u /* move directories without the lock */
@@ -75,7 +77,8 @@ struct sim_options {
      * whole-file ops, or requests whose ops state their inodes. */
     bool has_whole_ops;
     bool has_stated_ops;
-    bool has_moves; /* slots move; needs several shards that migrate */
+    bool has_moves;     /* slots move; needs several shards that migrate */
+    bool has_snapshots; /* of the filesystem; needs the same */
 };
 
 struct sim_result {
@@ -94,6 +97,7 @@ struct sim_result {
     uint64_t n_moves;        /* of slots, completed */
     uint64_t n_replays;      /* chunks of a move with rows that had changed */
     uint64_t n_loans;        /* objects that other shards use in the end */
+    uint64_t n_epochs;       /* snapshots of the filesystem that were checked */
     uint64_t n_leaders;
     uint64_t n_overlaps; /* of them, elected while another still led */
     uint64_t n_crashes;

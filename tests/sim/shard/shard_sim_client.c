@@ -619,7 +619,9 @@ static bool migrate(struct sim_world *world)
         if (leader != NULL && sim_one_in(world, 2)) {
             sim_draft_init(world, &draft, 0, 0);
             gabion__migrate__init(&draft.body.migrate);
-            draft.body.migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+            draft.body.migrate.feature_level = world->options.has_snapshots
+                                                   ? FEATURE_LEVEL_HISTORY
+                                                   : FEATURE_LEVEL_WHOLE_FILES;
             draft.op.body_case = GABION__OP__BODY_MIGRATE;
             draft.op.migrate = &draft.body.migrate;
             submit_own(leader, &draft);

@@ -49,6 +49,7 @@ enum sim_kind {
     EV_PATIENCE, /* a client asks again */
     EV_REAP,     /* somebody looks for orphans */
     EV_PLAN,     /* slots move, and maps spread */
+    EV_SNAPSHOT, /* the filesystem gets or loses one */
     EV_NEMESIS,
 };
 
@@ -259,6 +260,7 @@ struct sim_world {
     struct sim_map map;                  /* the newest */
     const struct sim_map *client_map;    /* borrowed: of the client that acts */
     struct sim_checker *checker;         /* owned */
+    struct sim_snapshots *snapshots;     /* owned */
 };
 
 /* The world that runs, for the functions that replace the product's. */
@@ -366,6 +368,12 @@ uint32_t sim_map_shard(struct sim_world *world,
 unsigned sim_random_slot(struct sim_world *world);
 /* A new inode number in the slot; 0: none is reserved at its shard. */
 uint64_t sim_take_ino(struct sim_client *client, unsigned slot);
+
+/* shard_sim_snapshots.c */
+void sim_snapshots_init(struct sim_world *world);
+void sim_snapshots_step(struct sim_world *world);
+void sim_snapshots_check(struct sim_world *world);
+void sim_snapshots_free(struct sim_world *world);
 
 /* The checker: shard_sim_check.c, */
 void sim_check_init(struct sim_world *world);

@@ -75,6 +75,7 @@ static void add(struct sim_result *sum, const struct sim_result *result)
     sum->n_moves += result->n_moves;
     sum->n_replays += result->n_replays;
     sum->n_loans += result->n_loans;
+    sum->n_epochs += result->n_epochs;
     sum->n_leaders += result->n_leaders;
     sum->n_overlaps += result->n_overlaps;
     sum->n_crashes += result->n_crashes;
@@ -96,8 +97,8 @@ static void print(const struct sim_result *sum, uint64_t n)
         sum->n_leaders, sum->n_overlaps, sum->n_crashes, sum->n_snapshots,
         sum->n_installs, sum->n_published, sum->n_batches, sum->n_long_batches);
     printf("%" PRIu64 " moves of slots, %" PRIu64 " chunks of changes, %" PRIu64
-           " borrowed objects\n",
-           sum->n_moves, sum->n_replays, sum->n_loans);
+           " borrowed objects, %" PRIu64 " snapshots of the filesystem\n",
+           sum->n_moves, sum->n_replays, sum->n_loans, sum->n_epochs);
 }
 
 START_TEST(seed_replays_exactly)
@@ -124,8 +125,8 @@ static void add_moves(struct sim_options *options)
 }
 
 /* At the lowest feature level; with whole-file ops; with ops that state their
- * inodes; and with moves of slots. The last two run only the seeds with several
- * shards. */
+ * inodes; with moves of slots; and with snapshots too. The last three run only
+ * the seeds with several shards. */
 START_TEST(no_seed_violates_anything)
 {
     uint64_t n = number_from("SHARD_SIM_SEEDS", _i >= 2 ? 6 : 12);
@@ -142,7 +143,8 @@ START_TEST(no_seed_violates_anything)
 
         options.has_whole_ops = _i == 1;
         options.has_stated_ops = _i == 2;
-        if (_i == 3) {
+        options.has_snapshots = _i == 4;
+        if (_i >= 3) {
             add_moves(&options);
         }
         options.batch_ms = (unsigned)(options.seed % 3) * 20;
@@ -160,10 +162,11 @@ START_TEST(no_seed_violates_anything)
     print(&sum, done);
     ck_assert_uint_gt(sum.n_answers, 0);
     ck_assert_uint_gt(sum.n_reads, 0);
-    ck_assert_int_eq(sum.n_published > 0, _i == 1 || _i == 3);
+    ck_assert_int_eq(sum.n_epochs > 0, _i == 4);
+    ck_assert_int_eq(sum.n_published > 0, _i == 1 || _i >= 3);
     ck_assert_int_eq(sum.n_long_batches > 0, _i >= 2);
     ck_assert_int_eq(sum.n_moves > 0 && sum.n_replays > 0 && sum.n_loans > 0,
-                     _i == 3);
+                     _i >= 3);
 }
 END_TEST
 
@@ -193,6 +196,8 @@ static const struct {
     { "failed ops of a batch that are finished", 0, TXN_PLANT_WHOLE_BATCH, 2 },
     { "changes that a move does not copy", SIM_PLANT_LOST_CHANGES, 0, 2 },
     { "slots that change while frozen", SIM_PLANT_NO_FREEZE, 0, 2 },
+    { "a snapshot that does not wait for transactions",
+      SIM_PLANT_NO_FINISH_WAIT, 0, 2 },
 };
 
 START_TEST(planted_bug_is_caught)
@@ -209,6 +214,7 @@ START_TEST(planted_bug_is_caught)
         options.has_stated_ops =
             options.coordinator_plants == TXN_PLANT_WHOLE_BATCH;
         if (options.plants >= SIM_PLANT_LOST_CHANGES && options.n_shards > 1) {
+            options.has_snapshots = options.plants == SIM_PLANT_NO_FINISH_WAIT;
             add_moves(&options);
         }
         sim_run(&options, &result);
@@ -240,6 +246,8 @@ int main(void)
     tcase_add_loop_test(seeds, no_seed_violates_anything, 0, 3);
     tcase_add_loop_test(add_case(suite, "moves"), no_seed_violates_anything, 3,
                         4);
+    tcase_add_loop_test(add_case(suite, "snapshots"), no_seed_violates_anything,
+                        4, 5);
     tcase_add_loop_test(add_case(suite, "plants"), planted_bug_is_caught, 0,
                         sizeof plants / sizeof plants[0]);
     return run_suite(suite);
