@@ -117,8 +117,8 @@ static bool adds_history(const Gabion__Op *op)
 /* While snapshots exist, even removals grow the database. They may use a part
  * of the reserve. The rest remains for deleting a snapshot, which needs no
  * admission. */
-static int take_history(struct meta_admission *admission,
-                        const Gabion__SubmitRequest *request)
+static uint64_t room_for_history(const struct meta_admission *admission,
+                                 const Gabion__SubmitRequest *request)
 {
     const struct meta_db *db = shard_hold(admission->config.shard);
     bool has_snapshots = db != NULL && meta_db_has_snapshots(db);
@@ -132,7 +132,7 @@ static int take_history(struct meta_admission *admission,
             bytes += HISTORY_BYTES;
         }
     }
-    return bytes > 0 ? space_take(&admission->space, bytes, true) : 0;
+    return bytes;
 }
 
 /* Granted ops may use the reserve. A confined client is not trusted to stay
@@ -153,6 +153,7 @@ int meta_admission_take(struct meta_admission *admission,
 {
     const struct meta_admission_config *config = &admission->config;
     static struct log_limit limit;
+    uint64_t kept = room_for_history(admission, request);
     uint64_t granted = 0;
     uint64_t bytes = 0;
     uint64_t dropped;
@@ -163,8 +164,8 @@ int meta_admission_take(struct meta_admission *admission,
             room_for(request->op[i]);
     }
     rc = bytes > 0 ? space_take(&admission->space, bytes, false) : 0;
-    if (rc == 0) {
-        rc = take_history(admission, request);
+    if (rc == 0 && kept > 0) {
+        rc = space_take(&admission->space, kept, true);
     }
     if (rc == 0 && granted > 0) {
         rc = take_granted(&admission->space, request->op[0]->session, granted);
@@ -175,7 +176,7 @@ int meta_admission_take(struct meta_admission *admission,
     }
     if (rc == -ENOSPC && config->resign != NULL &&
         config->resign(config->resign_context, shard_number(config->shard),
-                       bytes + granted)) {
+                       bytes + kept + granted)) {
         return -EREMCHG;
     }
     return rc;
