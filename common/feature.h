@@ -23,6 +23,9 @@
 /* Shards enforce the retention of files, for S3 object lock. */
 #define FEATURE_LEVEL_RETENTION FEATURE_LEVEL_GRANTS
 
+/* Inodes record their names, and shards keep usage sums and quotas. */
+#define FEATURE_LEVEL_USAGE FEATURE_LEVEL_GRANTS
+
 /* Attributes indicate annotations; files are published with ACL and policy. */
 #define FEATURE_LEVEL_SHARED_OBJECTS FEATURE_LEVEL_GRANTS
 

@@ -105,6 +105,9 @@ int leader_call_run(const struct leader_call *call,
             return -ECANCELED;
         }
         rc = ask(call, node, &leader, ret_reply);
+        if (call->replier != NULL) {
+            *call->replier = rc == 0 ? node : 0;
+        }
         if (rc == 0 || rc == -ENOMEM || rc == -EACCES) {
             return rc;
         }

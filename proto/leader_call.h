@@ -21,6 +21,7 @@ struct leader_call {
     int64_t deadline_ms; /* clock_mono_ms() */
     int64_t attempt_ms;  /* the timeout at each node; 0: a second */
     uint32_t first_node; /* the presumed leader, or 0 */
+    uint32_t *replier; /* may be NULL; set to the node that has replied, or 0 */
 
     /* Called before each attempt; returns true to cancel the call. May be NULL.
      */

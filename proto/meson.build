@@ -1,7 +1,8 @@
 protoc_c = find_program('protoc-c')
 
 generated = []
-foreach p : ['annotation', 'block', 'changes', 'cluster', 'metadata', 'raft', 'snapshot']
+foreach p : ['annotation', 'block', 'changes', 'cluster', 'metadata', 'raft', 'snapshot',
+             'usage']
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',
     output: [p + '.pb-c.c', p + '.pb-c.h'],
@@ -44,6 +45,8 @@ proto_sources = files(
   'time/agreed_time.c',
   'time/clock_poll.c',
   'time/clock_vote.c',
+  'usage/quota.c',
+  'usage/usage_client.c',
   'validate/validate.c',
   'validate/validate_find.c',
   'validate/validate_loan.c',

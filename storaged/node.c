@@ -60,7 +60,7 @@
 #define LOG_PAGES_MIN  256u
 #define LOG_PAGES_MAX  16384u
 #define STOP_GRACE_MS  5000
-#define METHODS_MAX    80u
+#define METHODS_MAX    96u
 
 /* In order of creation; released in reverse. */
 struct node {

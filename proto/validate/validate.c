@@ -634,6 +634,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_CHANGE_CATALOG:
     case GABION__OP__BODY_END_RETENTION:
     case GABION__OP__BODY_LEAP:
+    case GABION__OP__BODY_CHANGE_USAGE:
     case GABION__OP__BODY_MIGRATE:
         return 0;
     case GABION__OP__BODY_RESERVE_INODES:

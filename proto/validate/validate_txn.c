@@ -69,6 +69,13 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_errno(step->mismatch, msg);
     }
+    if (rc == 0) {
+        rc = REQUIRE(step->gained_parent <= INT64_MAX &&
+                         step->gained_name.len <= NAME_LENGTH_MAX &&
+                         step->lost_parent <= INT64_MAX &&
+                         step->lost_name.len <= NAME_LENGTH_MAX,
+                     msg, "transaction step has an invalid directory entry");
+    }
     if (rc == 0 && step->kind == TXN_STEP_NAME) {
         rc = validate_name_step(step, msg);
     }

@@ -9,6 +9,7 @@
 #include "proto/root_only.h"
 #include "proto/session_number.h"
 #include "proto/snapshot.pb-c.h"
+#include "storaged/access/authorize_usage.h"
 
 #define NOBODY   65534u
 #define ROOT_INO 1u
@@ -721,6 +722,9 @@ static const struct {
     { &gabion__await_recall_request__descriptor, check_await },
     { &gabion__renew_shares_request__descriptor, check_renew_shares },
     { &gabion__shard_stats_request__descriptor, check_nothing },
+    { &gabion__allowance_request__descriptor, authorize_allowance },
+    { &gabion__ancestors_request__descriptor, authorize_ancestors },
+    { &gabion__usage_request__descriptor, authorize_usage },
     { &gabion__node_stats_request__descriptor, check_nothing },
     { &gabion__get_map_request__descriptor, check_nothing },
     { &gabion__admit_policy_request__descriptor, check_admit_policy },

@@ -5,6 +5,7 @@
 
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/usage.pb-c.h"
 
 /* Delaying these ops would block other clients or expire the session. */
 static bool is_free(const Gabion__Op *op)
@@ -70,6 +71,8 @@ static bool is_query(const ProtobufCMessageDescriptor *type)
         { &gabion__lookup_request__descriptor },
         { &gabion__get_attr_request__descriptor },
         { &gabion__read_dir_request__descriptor },
+        { &gabion__ancestors_request__descriptor },
+        { &gabion__usage_request__descriptor },
         { &gabion__pack_file_request__descriptor },
         { &gabion__read_link_request__descriptor },
         { &gabion__get_xattr_request__descriptor },

@@ -19,7 +19,7 @@
 #include "storaged/replicas/leader_balance.h"
 #include "storaged/replicas/metadata.h"
 
-#define METADATA_METHODS_MAX 64u
+#define METADATA_METHODS_MAX 80u
 
 /* The replica of one shard. metadata_open() and metadata_close() modify it;
  * between them, only the replica_manager thread does. */

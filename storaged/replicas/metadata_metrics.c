@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "common/metrics.h"
+#include "storaged/meta/accounting/quota_metrics.h"
+#include "storaged/meta/accounting/usage_service.h"
 #include "storaged/replicas/metadata_internal.h"
 
 /* A replica, for one page. */
@@ -23,6 +25,7 @@ struct figures {
 struct page_figures {
     struct figures replicas[META_SHARDS_MAX];
     size_t n;
+    Gabion__ListQuotasReply *quotas; /* owned; NULL unless it leads shard 0 */
 };
 
 /* A uint64_t somewhere in a struct. */
@@ -59,6 +62,9 @@ static const struct column shard_columns[] = {
       OF_SHARD(kept_size) },
     { "gabion_shard_sessions", "Mount sessions open on the shard",
       OF_SHARD(n_sessions) },
+    { "gabion_shard_snapshot_bytes",
+      "Overwritten and deleted file data that snapshots keep",
+      OF_SHARD(snapshot_size) },
     { "gabion_shard_leases", "Exclusive leases held by mounts",
       OF_SHARD(n_leases) },
     { "gabion_shard_repair_objects",
@@ -91,6 +97,9 @@ static void collect(void *context, struct meta_service *service)
     if (view.is_leader &&
         meta_service_get_stats(service, &figures->stats) != 0) {
         figures->stats = NULL;
+    }
+    if (all->quotas == NULL) {
+        all->quotas = usage_service_figures(meta_service_usage(service));
     }
     all->n++;
 }
@@ -172,6 +181,8 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
     for (size_t i = 0; i < all.n; i++) {
         gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats, NULL);
     }
+    quota_metrics_write(all.quotas, page);
+    gabion__list_quotas_reply__free_unpacked(all.quotas, NULL);
     if (raft != NULL) {
         metric_write_calls(
             page, "gabion_raft_log_sync_seconds",

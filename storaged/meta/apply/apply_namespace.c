@@ -10,6 +10,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/usage/parents.h"
 
 #define FLAG_NOREPLACE 1u
 #define FLAG_EXCHANGE  2u
@@ -198,7 +199,10 @@ static int create_new(struct apply *apply,
         meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
         inode.parent = parent->ino;
     }
-    rc = meta_inode_insert(apply->db, &inode);
+    rc = parents_add(apply->db, &inode, parent->ino, &op->name);
+    if (rc == 0) {
+        rc = meta_inode_insert(apply->db, &inode);
+    }
     if (rc == 0) {
         rc = apply_write_acl(apply, inode.ino, &acl);
     }
@@ -280,7 +284,10 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     }
     inode.nlink++;
     inode.ctime_ns = apply->op->now_ns;
-    rc = meta_inode_put(apply->db, &inode);
+    rc = parents_add(apply->db, &inode, op->parent, &op->name);
+    if (rc == 0) {
+        rc = meta_inode_put(apply->db, &inode);
+    }
     if (rc == 0) {
         rc = add_name(apply, &parent, &op->name, &inode);
     }
@@ -328,10 +335,15 @@ int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
     return rc != 0 ? rc : apply_release(apply, inode);
 }
 
-static int drop_link(struct apply *apply, struct meta_inode *inode)
+static int drop_link(struct apply *apply,
+                     struct meta_inode *inode,
+                     const struct meta_dentry *dentry)
 {
+    int rc;
+
     apply_drop_link(apply, inode);
-    return apply_put_dropped(apply, inode);
+    rc = parents_drop(apply->db, inode, dentry->parent, &dentry->name);
+    return rc != 0 ? rc : apply_put_dropped(apply, inode);
 }
 
 /* Check that a directory is empty. That is undecided while a transaction adds
@@ -389,7 +401,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
         rc = meta_inode_put(apply->db, &parent);
     }
     if (rc == 0) {
-        rc = drop_link(apply, &victim);
+        rc = drop_link(apply, &victim, &dentry);
     }
     return rc != 0 ? rc : add_attrs(apply, &victim, &parent);
 }
@@ -531,15 +543,18 @@ static int check_rename(struct apply *apply,
                : check_replace(apply, &from->inode, &to->inode);
 }
 
-/* Update an inode that has moved to `directory`. */
-static void move_inode(const struct apply *apply,
-                       struct meta_inode *inode,
-                       const struct meta_inode *directory)
+/* Update the inode of `from`, which gets the name of `to`. */
+static int move_inode(const struct apply *apply,
+                      struct rename_end *from,
+                      const struct rename_end *to)
 {
-    inode->ctime_ns = apply->op->now_ns;
-    if (meta_inode_is_directory(inode)) {
-        inode->parent = directory->ino;
+    from->inode.ctime_ns = apply->op->now_ns;
+    if (meta_inode_is_directory(&from->inode)) {
+        from->inode.parent = to->directory->ino;
     }
+    return parents_move(apply->db, &from->inode,
+                        (struct entry_name){ from->directory->ino, from->name },
+                        (struct entry_name){ to->directory->ino, to->name });
 }
 
 /* Point the existing dentry to the inode, keeping its readdir cookie. */
@@ -564,9 +579,10 @@ static int exchange(struct apply *apply,
     apply_count_entry(apply, from->directory, to_is_directory, 1);
     apply_count_entry(apply, to->directory, to_is_directory, -1);
     apply_count_entry(apply, to->directory, from_is_directory, 1);
-    move_inode(apply, &from->inode, to->directory);
-    move_inode(apply, &to->inode, from->directory);
-    rc = repoint(apply, to, &from->inode);
+    rc = move_inode(apply, to, from);
+    if (rc == 0) {
+        rc = repoint(apply, to, &from->inode);
+    }
     if (rc == 0) {
         rc = repoint(apply, from, &to->inode);
     }
@@ -582,7 +598,6 @@ static int replace(struct apply *apply,
 
     apply_count_entry(apply, from->directory, is_directory, -1);
     apply_count_entry(apply, to->directory, is_directory, 1);
-    move_inode(apply, &from->inode, to->directory);
     rc = meta_dentry_delete(apply->db, &from->dentry);
     if (rc != 0) {
         return rc;
@@ -600,7 +615,7 @@ static int replace(struct apply *apply,
     apply_count_entry(apply, to->directory, meta_inode_is_directory(&to->inode),
                       -1);
     rc = repoint(apply, to, &from->inode);
-    return rc != 0 ? rc : drop_link(apply, &to->inode);
+    return rc != 0 ? rc : drop_link(apply, &to->inode, &to->dentry);
 }
 
 static int rename_ends(struct apply *apply,
@@ -618,6 +633,9 @@ static int rename_ends(struct apply *apply,
     if (!same) {
         rc = flags == FLAG_EXCHANGE ? exchange(apply, from, to)
                                     : replace(apply, from, to);
+        if (rc == 0) {
+            rc = move_inode(apply, from, to);
+        }
         if (rc == 0) {
             rc = meta_inode_put(apply->db, &from->inode);
         }

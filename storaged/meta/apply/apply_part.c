@@ -7,6 +7,7 @@
 
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/usage/parents.h"
 
 /* An inode that steps change: in memory until all have been gone through. */
 struct work_inode {
@@ -225,7 +226,10 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
     *inode = (struct work_inode){ .inode = inode_of_attr(step->inode),
                                   .inserted = step->inode,
                                   .is_changed = true };
-    return 0;
+    return meta_inode_is_directory(&inode->inode)
+               ? parents_add(work->apply->db, &inode->inode,
+                             inode->inode.parent, NULL)
+               : 0;
 }
 
 static int do_link(struct work *work, const Gabion__TxnStep *step)
@@ -243,7 +247,10 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
         inode->inode.ctime_ns = work->apply->op->now_ns;
         inode->is_changed = true;
     }
-    return rc;
+    return rc == 0 && work->is_execution
+               ? parents_add(work->apply->db, &inode->inode,
+                             step->gained_parent, &step->gained_name)
+               : rc;
 }
 
 /* Whether the directory is empty, the entry that leaves it with this very
@@ -276,11 +283,17 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
     apply_drop_link(work->apply, &inode->inode);
     inode->is_changed = true;
     inode->is_dropped = true;
-    return 0;
+    return work->is_execution
+               ? parents_drop(work->apply->db, &inode->inode, step->lost_parent,
+                              &step->lost_name)
+               : 0;
 }
 
 static int do_move(struct work *work, const Gabion__TxnStep *step)
 {
+    const struct entry_name lost = { step->lost_parent, &step->lost_name };
+    const struct entry_name gained = { step->gained_parent,
+                                       &step->gained_name };
     struct work_inode *inode;
     int rc = get_target(work, step->ino, &inode);
 
@@ -295,7 +308,9 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
         inode->inode.parent = step->parent;
     }
     inode->is_changed = true;
-    return 0;
+    return work->is_execution
+               ? parents_move(work->apply->db, &inode->inode, lost, gained)
+               : 0;
 }
 
 /* Add the new file of a Publish. An earlier step must have named it, in the

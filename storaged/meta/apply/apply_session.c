@@ -30,6 +30,7 @@
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/meta/history/history_list.h"
+#include "storaged/meta/usage/usage_shares.h"
 
 #define RESERVE_MAX 1048576u
 
@@ -289,7 +290,9 @@ int apply_reserve_inodes(struct apply *apply, const Gabion__ReserveInodes *op)
 
 int apply_leap(struct apply *apply, const Gabion__Leap *op)
 {
-    return meta_leap(apply->db, op->by, op->seed);
+    int rc = meta_leap(apply->db, op->by, op->seed);
+
+    return rc != 0 ? rc : usage_shares_begin_recovery(apply->db);
 }
 
 static int delete_symlink(struct meta_db *db, uint64_t ino)

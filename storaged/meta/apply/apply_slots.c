@@ -44,6 +44,7 @@
 #include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
+#include "storaged/meta/usage/parents.h"
 
 /* A step being applied. */
 struct step {
@@ -119,6 +120,9 @@ static int begin(const struct step *step)
         return 0;
     }
     rc = check_join(step, true);
+    if (rc == 0) {
+        rc = usage_tally_flush(&step->apply->db->usage);
+    }
     if (rc == 0) {
         rc = slot_tables_log_changes(&step->apply->db->writer, &step->slots);
     }
@@ -272,6 +276,9 @@ static int import_chunk(const struct step *step)
 
     if (rc == 0 && has_history) {
         rc = adopt_history(step->apply->db, chunk);
+    }
+    if (rc == 0 && chunk->is_last && !chunk->has_exact_parents) {
+        rc = parents_restart_pass(step->apply->db);
     }
     if (rc == 0 && chunk->is_last) {
         raise_counters(counters, chunk->next_sequence);

@@ -9,6 +9,7 @@
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/usage/parents.h"
 
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
 {
@@ -309,6 +310,15 @@ static int write_inode(struct apply *apply,
                        const Gabion__Publish *op,
                        struct meta_inode *inode)
 {
+    const struct entry_name from = { op->from_parent, &op->from_name };
+    const struct entry_name to = { op->parent, &op->name };
+    int rc = from.parent != 0
+                 ? parents_move(apply->db, inode, from, to)
+                 : parents_add(apply->db, inode, to.parent, to.name);
+
+    if (rc != 0) {
+        return rc;
+    }
     switch (op->source) {
     case GABION__PUBLISH_SOURCE__PUBLISH_NEW:
         return write_new(apply, op, inode);

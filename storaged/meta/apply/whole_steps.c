@@ -82,6 +82,8 @@ void whole_steps_of_publish(Gabion__Publish *op,
     if (entry != 0 && step->refuse == 0) {
         step = add_step(ret_steps, TXN_STEP_DROP, entry, PLACE_REPLACED);
         step->condition = op->condition;
+        step->lost_parent = op->parent;
+        step->lost_name = op->name;
     }
 }
 
@@ -116,6 +118,8 @@ void whole_steps_of_remove(const Gabion__Remove *op,
     if (step->refuse == 0) {
         step = add_step(ret_steps, TXN_STEP_DROP, entry, PLACE_INODE);
         step->condition = op->condition;
+        step->lost_parent = op->parent;
+        step->lost_name = op->name;
     }
 }
 

@@ -330,7 +330,7 @@ static const char *const hold_rules[] = {
     " i.mode >> 32)"
     " FROM inode i LEFT JOIN retention r USING (ino)"
     " WHERE NOT " META_IS_DIRECTORY("i.mode")
-    " AND i.mode >> 32 <> coalesce(2 + (is_running OR hold = 2), 0)",
+    " AND i.mode >> 32 & 3 <> coalesce(2 + (is_running OR hold = 2), 0)",
     "SELECT printf('inode %d: has a retention, but does not exist', ino)"
     " FROM retention"
     " WHERE ino NOT IN (SELECT ino FROM inode)",
@@ -488,6 +488,9 @@ static int run_rules(struct check *check)
     } else if (rc == 0) {
         rc = run_list(check, older_rules,
                       sizeof older_rules / sizeof older_rules[0]);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_USAGE) {
+        rc = meta_check_usage(check->sql.handle, check->findings);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_HOLDS) {
         rc = run_list(check, hold_rules,

@@ -18,3 +18,7 @@
 MUST_CHECK int meta_check_rule(sqlite3 *handle,
                                const char *rule,
                                struct meta_findings *findings);
+
+/* Run the rules of exact parents and usage sums (meta_check_usage.c). */
+MUST_CHECK int meta_check_usage(sqlite3 *handle,
+                                struct meta_findings *findings);

@@ -234,6 +234,8 @@ int meta_db_load(struct meta_db *db)
     }
     meta_inode_cache_clear(db);
     meta_object_tally_reset(&db->tally);
+    db->usage.sql.connection = &db->writer;
+    db->usage.n = 0;
     return rc;
 }
 

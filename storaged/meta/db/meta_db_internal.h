@@ -91,6 +91,7 @@
 #include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/history/history.h"
 #include "storaged/meta/history/name_log.h"
+#include "storaged/meta/sums/usage_tally.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
@@ -355,6 +356,7 @@ struct meta_db {
     size_t txns_capacity;
     struct meta_inode *inodes; /* owned: META_INODE_CACHE_SIZE slots, by ino */
     struct meta_object_tally tally; /* of the op being applied */
+    struct usage_tally usage;       /* since the last commit */
     struct meta_observer observer;  /* see meta_db_observe() */
     /* borrowed: the op being applied; NULL: the observer is not called */
     const Gabion__Op *observed;

@@ -107,9 +107,8 @@ void meta_inode_note_annotation(struct meta_db *db,
     }
 }
 
-int meta_inode_get(struct meta_db *db,
-                   uint64_t ino,
-                   struct meta_inode *ret_inode)
+/* Bring the inode into its cache slot. Errors: -ENOENT */
+static int load(struct meta_db *db, uint64_t ino)
 {
     bool is_indicated = indicates_annotations(db);
     sqlite3_stmt *statement = meta_db_statement(
@@ -117,12 +116,6 @@ int meta_inode_get(struct meta_db *db,
     struct meta_inode *slot = cache_slot(db, ino);
     int rc;
 
-    if (ino == 0) {
-        return -ENOENT;
-    }
-    if (db->observed != NULL) {
-        db->observer.reads(db->observer.context, db->observed, ino);
-    }
     if (slot->ino != ino) {
         meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
         rc = meta_sql_row(statement);
@@ -134,8 +127,94 @@ int meta_inode_get(struct meta_db *db,
             is_indicated && sqlite3_column_int(statement, 0) != 0;
         (void)sqlite3_reset(statement);
     }
-    *ret_inode = *slot;
     return 0;
+}
+
+int meta_inode_get(struct meta_db *db,
+                   uint64_t ino,
+                   struct meta_inode *ret_inode)
+{
+    int rc;
+
+    if (ino == 0) {
+        return -ENOENT;
+    }
+    if (db->observed != NULL) {
+        db->observer.reads(db->observer.context, db->observed, ino);
+    }
+    rc = load(db, ino);
+    if (rc == 0) {
+        *ret_inode = *cache_slot(db, ino);
+    }
+    return rc;
+}
+
+/* What the inode adds to the usage; all 0 if it does not count, or is NULL. */
+static struct usage_share usage_of(const struct meta_db *db,
+                                   const struct meta_inode *inode)
+{
+    if (inode == NULL || inode->nlink == 0 ||
+        (inode->flags & META_INODE_COUNTED) == 0) {
+        return (struct usage_share){ 0 };
+    }
+    return (struct usage_share){
+        .base = (int64_t)ino_make(ino_slot(inode->ino), 0),
+        .directory = (int64_t)inode->parent,
+        .owner = usage_owner(inode->uid, inode->gid),
+        .bytes = (int64_t)MIN(inode->allocated, inode->size),
+        .files = 1,
+        .changed = (int64_t)db->counters.applied + 1,
+    };
+}
+
+/* The change log of a move records each write of a share, so all replicas must
+ * then flush at the same points. */
+static int count(struct meta_db *db,
+                 const struct meta_inode *before,
+                 const struct meta_inode *after)
+{
+    int rc = usage_tally_replace(&db->usage, usage_of(db, before),
+                                 usage_of(db, after));
+
+    return rc == 0 && db->move_phase != GABION__SLOT_PHASE__SLOTS_IDLE
+               ? usage_tally_flush(&db->usage)
+               : rc;
+}
+
+/* Update the usage before an inode is written or, without `after`, deleted. */
+static int recount(struct meta_db *db,
+                   uint64_t ino,
+                   const struct meta_inode *after)
+{
+    const struct meta_inode *before = cache_slot(db, ino);
+    int rc;
+
+    if (meta_db_feature_level(db) < FEATURE_LEVEL_USAGE) {
+        return 0;
+    }
+    rc = load(db, ino);
+    if (rc == 0 && meta_inode_is_directory(before) &&
+        (after == NULL || after->parent != before->parent)) {
+        rc = usage_sql_run(&db->usage.sql, USAGE_SHARE_TOUCH,
+                           USAGE_VALUES((int64_t)ino));
+    }
+    if (rc == 0 && meta_inode_is_directory(before) && after == NULL) {
+        rc = usage_sql_run(&db->usage.sql, USAGE_IN_DELETE,
+                           USAGE_VALUES((int64_t)ino));
+    }
+    return rc != 0 ? rc : count(db, before, after);
+}
+
+int meta_inode_put_parent(struct meta_db *db, const struct meta_inode *inode)
+{
+    int rc = recount(db, inode->ino, inode);
+
+    *cache_slot(db, inode->ino) = *inode;
+    return rc != 0 ? rc
+                   : usage_sql_run(&db->usage.sql, USAGE_INODE_ADOPT,
+                                   USAGE_VALUES((int64_t)inode->ino,
+                                                (int64_t)inode->parent,
+                                                inode->flags));
 }
 
 int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
@@ -150,7 +229,7 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
     }
     *cache_slot(db, inode->ino) = *inode;
     db->counters.n_inodes++;
-    return 0;
+    return count(db, NULL, inode);
 }
 
 static int keep(struct meta_db *db, uint64_t ino)
@@ -163,6 +242,9 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 {
     int rc = keep(db, inode->ino);
 
+    if (rc == 0) {
+        rc = recount(db, inode->ino, inode);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -212,8 +294,11 @@ int meta_inode_lease(struct meta_db *db,
 
 int meta_inode_delete(struct meta_db *db, uint64_t ino)
 {
-    int rc;
+    int rc = recount(db, ino, NULL);
 
+    if (rc != 0) {
+        return rc;
+    }
     if (cache_slot(db, ino)->ino == ino) {
         cache_slot(db, ino)->ino = 0;
     }

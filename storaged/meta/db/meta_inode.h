@@ -36,6 +36,12 @@ struct meta_change_mark {
 #define META_INODE_RETAINED      1u /* a retained file or a pinned directory */
 #define META_INODE_HAS_RETENTION 2u /* has a row in the table `retention` */
 
+/* Further flags: see storaged/meta/usage/parents.h. */
+#define META_INODE_COUNTED                                                   \
+    0x10u                        /* `parent` is exact, and usage includes it \
+                                  */
+#define META_INODE_IMPLIED 0x20u /* one name has no row in the table `link` */
+
 struct meta_inode {
     uint64_t ino;
     uint32_t mode;  /* type and permissions */
@@ -50,9 +56,9 @@ struct meta_inode {
     int64_t ctime_ns;
     uint64_t data_version; /* grows with each change of the data */
     uint32_t n_xattrs;     /* rows of xattr, ACLs included */
-    /* Directories: the parent directory; 0: removed. Regular files: the
-     * directory in which the file was created, as a hint for the packer; 0:
-     * unknown. */
+    /* Directories: the parent directory; 0: removed. Other inodes: with
+     * META_INODE_COUNTED, a directory that has one of their names; otherwise a
+     * hint for the packer, or 0. */
     uint64_t parent;
     uint64_t next_cookie; /* directories: of the next new entry */
     uint64_t orphan;      /* number of the orphan row; 0: none */
@@ -91,6 +97,10 @@ MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
 /* Write an inode of which only the atime has changed. Snapshots ignore that. */
 MUST_CHECK int meta_inode_put_atime(struct meta_db *db,
                                     const struct meta_inode *inode);
+
+/* Write only `parent` and new flags, as a change that clients cannot see. */
+MUST_CHECK int meta_inode_put_parent(struct meta_db *db,
+                                     const struct meta_inode *inode);
 
 /* Set `has_annotation` in the inode and in its cached copy. */
 void meta_inode_note_annotation(struct meta_db *db,

@@ -42,7 +42,7 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "ALTER TABLE inode ADD COLUMN attr_before;"
         "ALTER TABLE object ADD COLUMN born INTEGER DEFAULT 0;"
         "CREATE TABLE hold(number INTEGER PRIMARY KEY, id, sealed, left_ms,"
-        " stamp, size);"
+        " stamp, size);" USAGE_SCHEMA
         "CREATE TABLE catalog(is_schedule INTEGER, key INTEGER, time_ms,"
         " value BLOB, PRIMARY KEY (is_schedule, key)) WITHOUT ROWID;"
         "CREATE TABLE kept(session INTEGER, serial INTEGER, hold INTEGER,"

@@ -8,6 +8,7 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
+#include "storaged/meta/usage/parents.h"
 
 static int prepare(struct meta_reader *reader,
                    const char *text,
@@ -51,6 +52,7 @@ static int end_chunks(struct meta_reader *reader,
                       const struct slot_set *slots,
                       Gabion__SlotChunk *chunk)
 {
+    bool are_exact = false;
     int64_t n_locks = 0;
     int64_t next_sequence = 0;
     int rc = slot_tables_run(&reader->sql, "SELECT count(*) FROM lock WHERE",
@@ -61,6 +63,10 @@ static int end_chunks(struct meta_reader *reader,
     }
     rc = meta_sql_integer(&reader->sql, "SELECT next_sequence FROM counter",
                           &next_sequence);
+    if (rc == 0) {
+        rc = parents_are_exact(&reader->sql, &are_exact);
+    }
+    chunk->has_exact_parents = are_exact;
     chunk->is_last = true;
     chunk->next_sequence = (uint64_t)next_sequence;
     if (rc == 0) {

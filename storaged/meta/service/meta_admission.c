@@ -206,6 +206,11 @@ int meta_admission_take_chunk(struct meta_admission *admission,
     return rc;
 }
 
+int meta_admission_take_bytes(struct meta_admission *admission, uint64_t size)
+{
+    return space_take(&admission->space, size, false);
+}
+
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,
                               bool is_wanted)

@@ -43,6 +43,11 @@ MUST_CHECK int meta_admission_take(struct meta_admission *admission,
 MUST_CHECK int meta_admission_take_chunk(struct meta_admission *admission,
                                          const Gabion__TxnRequest *request);
 
+/* Reserve disk space for work of the shard itself that can wait.
+ * Errors: -ENOSPC; those of fstatvfs(3) */
+MUST_CHECK int meta_admission_take_bytes(struct meta_admission *admission,
+                                         uint64_t size);
+
 /* Renew the session's grant, or end it unless `is_wanted`. Returns its size. */
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,

@@ -44,6 +44,8 @@ void meta_service_heartbeat(struct meta_service *service,
     heartbeat->reply.has_recalls =
         lease_queue_has_recalls(lease_service_queue(service->lease_service),
                                 heartbeat->request->session);
+    heartbeat->reply.has_quotas =
+        heartbeat->reply.error == 0 && usage_service_announce(service->usage);
     reaper_wake(service->reaper);
 }
 
@@ -108,6 +110,17 @@ static void serve_check(struct meta_service *service, struct rpc_request *rpc)
 static void serve_list(struct meta_service *service, struct rpc_request *rpc)
 {
     checker_serve_list(service->checker, rpc);
+}
+
+static void serve_usage(struct meta_service *service, struct rpc_request *rpc)
+{
+    usage_service_serve(service->usage, rpc);
+}
+
+static void serve_set_quota(struct meta_service *service,
+                            struct rpc_request *rpc)
+{
+    usage_service_set_quota(service->usage, rpc);
 }
 
 static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
@@ -218,6 +231,24 @@ static const struct {
     { { "/gabion.Meta/Txn", &gabion__txn_request__descriptor,
         &gabion__txn_reply__descriptor },
       serve_txn },
+    { { "/gabion.Meta/Allowance", &gabion__allowance_request__descriptor,
+        &gabion__allowance_reply__descriptor },
+      serve_usage },
+    { { "/gabion.Meta/Ancestors", &gabion__ancestors_request__descriptor,
+        &gabion__ancestors_reply__descriptor },
+      serve_usage },
+    { { "/gabion.Meta/Usage", &gabion__usage_request__descriptor,
+        &gabion__usage_reply__descriptor },
+      serve_usage },
+    { { "/gabion.Meta/ChangeUsage", &gabion__change_usage_request__descriptor,
+        &gabion__change_usage_reply__descriptor },
+      serve_usage },
+    { { "/gabion.Meta/ListQuotas", &gabion__list_quotas_request__descriptor,
+        &gabion__list_quotas_reply__descriptor },
+      serve_usage },
+    { { "/gabion.Meta/SetQuota", &gabion__change_usage_request__descriptor,
+        &gabion__change_usage_reply__descriptor },
+      serve_set_quota },
     { { "/gabion.Meta/JudgeObjects", &gabion__judge_objects_request__descriptor,
         &gabion__judge_objects_reply__descriptor },
       serve_judge },

@@ -51,6 +51,7 @@ static void applied(void *context, const Gabion__Batch *batch)
     struct meta_service *service = context;
 
     lease_service_applied(service->lease_service, batch);
+    usage_service_wake(service->usage, batch);
     for (size_t i = 0; i < batch->n_op; i++) {
         switch (batch->op[i]->body_case) {
 
@@ -162,6 +163,7 @@ static void begin_step(struct pool_task *task)
     garbage_wake(service->garbage);
     snapshotter_wake(service->snapshotter);
     healer_wake(service->healer);
+    usage_service_wake(service->usage, NULL);
     rewriter_wake(service->rewriter);
 }
 
@@ -254,6 +256,22 @@ static int admission_new(struct meta_service *service,
     return meta_admission_new(&admission, &service->admission);
 }
 
+/* usage_config.has_room */
+static bool has_room(void *admission, uint64_t size)
+{
+    return meta_admission_take_bytes(admission, size) == 0;
+}
+
+static int usage_new(struct meta_service *service,
+                     const struct meta_service_config *config)
+{
+    const struct usage_config usage = { service->shard, config->rpc,
+                                        config->view,   &service->serves,
+                                        has_room,       service->admission };
+
+    return usage_service_new(&usage, &service->usage);
+}
+
 static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
@@ -296,6 +314,9 @@ static int parts_new(struct meta_service *service,
     if (rc == 0) {
         rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),
                             &service->pause);
+    }
+    if (rc == 0) {
+        rc = usage_new(service, config);
     }
     if (rc == 0) {
         rc = jobs_new(service, config);
@@ -368,6 +389,7 @@ void meta_service_free(struct meta_service *service)
     snapshotter_free(service->snapshotter);
     planner_free(service->planner);
     replica_compare_free(service->compare);
+    usage_service_free(service->usage);
     checker_free(service->checker);
     rewriter_free(service->rewriter);
     healer_free(service->healer);
@@ -403,6 +425,9 @@ int meta_service_start(struct meta_service *service,
         rc = rewriter_start(service->rewriter);
     }
     if (rc == 0) {
+        rc = usage_service_start(service->usage);
+    }
+    if (rc == 0) {
         rc = checker_start(service->checker);
     }
     if (rc == 0) {
@@ -420,6 +445,7 @@ static void stop_users(struct meta_service *service)
     snapshotter_stop(service->snapshotter);
     planner_stop(service->planner);
     replica_compare_stop(service->compare);
+    usage_service_stop(service->usage);
     checker_stop(service->checker);
     rewriter_stop(service->rewriter);
     healer_stop(service->healer);
@@ -457,6 +483,11 @@ int meta_service_get_stats(struct meta_service *service,
                            Gabion__ShardStatsReply **ret_reply)
 {
     return meta_reads_get_stats(service->reads, ret_reply);
+}
+
+struct usage_service *meta_service_usage(struct meta_service *service)
+{
+    return service->usage;
 }
 
 struct shard *meta_service_shard(struct meta_service *service)

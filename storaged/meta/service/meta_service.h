@@ -40,7 +40,7 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 41u
+#define META_SERVICE_METHODS 47u
 
 struct agreed_time;    /* proto/time/agreed_time.h */
 struct meta_heartbeat; /* meta_heartbeat.h */
@@ -122,3 +122,6 @@ MUST_CHECK int meta_service_get_stats(struct meta_service *service,
 
 /* Borrowed; for tests and status. */
 struct shard *meta_service_shard(struct meta_service *service);
+
+/* The part that keeps usage sums and quotas, borrowed. */
+struct usage_service *meta_service_usage(struct meta_service *service);

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "storaged/meta/accounting/usage_service.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/healer.h"
 #include "storaged/meta/jobs/reaper.h"
@@ -37,6 +38,7 @@ struct meta_service {
     struct garbage *garbage;             /* owned */
     struct healer *healer;               /* owned */
     struct rewriter *rewriter;           /* owned */
+    struct usage_service *usage;         /* owned */
     struct checker *checker;             /* owned */
     struct replica_compare *compare;     /* owned */
     struct planner *planner;             /* owned; NULL except on shard 0 */

@@ -44,6 +44,11 @@ static const struct table {
                                "died" },
     [SLOT_TABLE_OLD_INODE_EXTRA] = { "old_inode_extra", "ino", "died",
                                      "ino,died", NULL },
+    [SLOT_TABLE_LINK] = { "link", "ino", "entry", "ino,entry", NULL },
+    [SLOT_TABLE_USAGE] = { "usage", "base", "directory", "base,directory,owner",
+                           "owner" },
+    [SLOT_TABLE_USAGE_IN] = { "usage_in", "directory", "owner",
+                              "directory,owner,slot", "slot" },
 };
 
 int slot_table_extent_shift(enum slot_table table)

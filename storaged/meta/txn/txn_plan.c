@@ -505,6 +505,32 @@ void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op)
     }
 }
 
+void txn_step_note_name(Gabion__TxnStep *step, const Gabion__TxnStep *other)
+{
+    if (other->kind != TXN_STEP_NAME ||
+        (step->kind != TXN_STEP_LINK && step->kind != TXN_STEP_DROP &&
+         step->kind != TXN_STEP_MOVE)) {
+        return;
+    }
+    if (other->old_ino == step->ino) {
+        step->lost_parent = other->ino;
+        step->lost_name = other->name;
+    }
+    if (other->new_ino == step->ino) {
+        step->gained_parent = other->ino;
+        step->gained_name = other->name;
+    }
+}
+
+static void note_names(const struct txn_plan *plan, Gabion__TxnStep *step)
+{
+    for (size_t i = 0; i < plan->n_parts; i++) {
+        for (size_t j = 0; j < plan->parts[i].n; j++) {
+            txn_step_note_name(step, &plan->parts[i].steps[j]);
+        }
+    }
+}
+
 enum txn_need txn_plan(const Gabion__Op *op,
                        const struct txn_map *map,
                        const struct txn_peeks *peeks,
@@ -516,6 +542,7 @@ enum txn_need txn_plan(const Gabion__Op *op,
     for (size_t i = 0; i < ret_plan->n_parts; i++) {
         for (size_t j = 0; j < ret_plan->parts[i].n; j++) {
             txn_step_set_late(&ret_plan->parts[i].steps[j], op);
+            note_names(ret_plan, &ret_plan->parts[i].steps[j]);
         }
     }
     return need;

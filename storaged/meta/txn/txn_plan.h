@@ -92,3 +92,7 @@ struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks);
 
 /* Give a step of the op the conditions of Op.is_late, which it borrows. */
 void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op);
+
+/* If `other`, a step of the same op, gives a name to the step's inode or takes
+ * one from it, add that entry to the step. */
+void txn_step_note_name(Gabion__TxnStep *step, const Gabion__TxnStep *other);

@@ -221,6 +221,9 @@ static bool add_op(struct txn_steps *steps,
 
     steps->ops[steps->n_numbered++].position = steps->n_covered;
     for (size_t i = 0; i < n; i++) {
+        for (size_t j = 0; j < n; j++) {
+            txn_step_note_name(&listed[i], &listed[j]);
+        }
         if (!add(steps, map, op, &listed[i])) {
             steps->n = n_before;
             steps->n_parts = n_parts_before;

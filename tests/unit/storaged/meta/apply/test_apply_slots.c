@@ -338,6 +338,23 @@ static void add_history(void)
     first->held_open = true;
 }
 
+/* Add a hard link, and a share from another slot. */
+static void add_usage(void)
+{
+    Gabion__UsageShare share = GABION__USAGE_SHARE__INIT;
+    Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
+
+    ck_assert_int_eq(
+        meta_fixture_link(first, meta_fixture_file(first, directory, "one"),
+                          directory, "two"),
+        0);
+    share.directory = directory;
+    op.action = GABION__USAGE_ACTION__USAGE_DELIVER;
+    op.share = &(Gabion__UsageShare *){ &share };
+    op.n_share = 1;
+    (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_USAGE, &op);
+}
+
 static void setup(void)
 {
     Gabion__Migrate migrate = GABION__MIGRATE__INIT;
@@ -365,6 +382,7 @@ static void setup(void)
     (void)add_large_file("large");
     add_history();
     add_retained_file();
+    add_usage();
 }
 
 static void teardown(void)
@@ -387,7 +405,10 @@ static char *dump_slot(struct meta_fixture *f)
         char *query = sqlite3_mprintf(
             "SELECT * FROM %s WHERE %s >> 53 = %u ORDER BY %s",
             slot_table_name(i),
-            strstr(slot_table_name(i), "dentry") != NULL ? "parent" : "ino",
+            strstr(slot_table_name(i), "dentry") != NULL ? "parent"
+            : i == SLOT_TABLE_USAGE                      ? "base"
+            : i == SLOT_TABLE_USAGE_IN                   ? "directory"
+                                                         : "ino",
             SLOT,
             strstr(slot_table_name(i), "old_") != NULL ? "2, 4, 5"
             : i == SLOT_TABLE_INLINE_DATA              ? "2, 3"
@@ -424,6 +445,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
 {
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
+        " link_offer name_pass quota"
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
         "epoch_realm "

@@ -1,0 +1,16 @@
+/* What a confined client may request about usage and quotas. The functions are
+ * part of authorize_request(), and have its errors. */
+#pragma once
+
+#include "proto/usage.pb-c.h"
+#include "storaged/access/authorize.h"
+
+MUST_CHECK int authorize_ancestors(const struct authorizer *authorizer,
+                                   const ProtobufCMessage *message,
+                                   struct errmsg *why);
+MUST_CHECK int authorize_usage(const struct authorizer *authorizer,
+                               const ProtobufCMessage *message,
+                               struct errmsg *why);
+MUST_CHECK int authorize_allowance(const struct authorizer *authorizer,
+                                   const ProtobufCMessage *message,
+                                   struct errmsg *why);

@@ -1,0 +1,4 @@
+storaged_sources += files(
+  'usage_sql.c',
+  'usage_tally.c',
+)
