@@ -20,6 +20,7 @@
 #include "client/fs_agreed_time.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/quota/quotas.h"
 
 /* How long to wait for the first node, which may still be booting. */
 #define CONNECT_MS 10000
@@ -621,6 +622,12 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_leases(client);
     }
     if (rc == 0) {
+        rc = quotas_new(&(struct quotas_config){ client->meta, client->session,
+                                                 client->inodes, client->files,
+                                                 client->leases },
+                        &client->quotas);
+    }
+    if (rc == 0) {
         rc = open_locks(client);
     }
     if (rc == 0) {
@@ -681,11 +688,6 @@ uint64_t fs_root(const struct client *client)
 bool fs_is_read_only(const struct client *client)
 {
     return client->is_read_only;
-}
-
-int fs_statfs(struct client *client, struct statvfs *ret_stat)
-{
-    return statfs_cache_get(client->statfs, ret_stat);
 }
 
 void fs_cancel_waits(struct client *client)
@@ -763,6 +765,7 @@ int fs_disconnect(struct client *client)
         meta_client_stop_retrying(client->meta);
     }
     inode_pages_join(client->inodes);
+    quotas_free(client->quotas);
     atime_writer_free(client->atimes);
     if (client->renewer != NULL) {
         lease_renewer_set_session(client->renewer, NULL);

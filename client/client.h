@@ -63,6 +63,7 @@ struct client {
     struct policies *policies;
     struct fs_snapshots *snapshots;
     uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
+    struct quotas *quotas;
     struct file_locks *locks;
     struct fs_appends *appends;
     struct atime_writer *atimes; /* NULL: access times are not updated */

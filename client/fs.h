@@ -105,8 +105,10 @@ void fs_cancel_waits(struct client *client);
  * written back stay pending. Errors: described in `msg`, with their amount */
 MUST_CHECK int fs_syncfs(struct client *client, struct errmsg *msg);
 
-/* statvfs(3). */
-MUST_CHECK int fs_statfs(struct client *client, struct statvfs *ret_stat);
+/* statvfs(3), reduced to the directory quotas that apply to `ino`, unless 0. */
+MUST_CHECK int fs_statfs(struct client *client,
+                         uint64_t ino,
+                         struct statvfs *ret_stat);
 
 /* The inode number of the root directory, which needs no reference. */
 uint64_t fs_root(const struct client *client);

@@ -214,6 +214,29 @@ void fs_fill_attr(const struct client *client,
     }
 }
 
+int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
+{
+    struct file *file = NULL;
+    struct inode *inode;
+    Gabion__Attr attr;
+    int rc = inode_get(client->inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_attr_get(client, inode, &attr);
+    if (rc == 0) {
+        fill_stat(&attr, ret_stat);
+        file = S_ISREG(attr.mode) ? inode_file_pin(inode) : NULL;
+    }
+    if (file != NULL) {
+        overlay_pending(file, &attr, ret_stat);
+        inode_file_unpin(inode);
+    }
+    inode_put(inode);
+    return rc;
+}
+
 uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
 {
     struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;

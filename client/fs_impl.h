@@ -14,6 +14,7 @@ struct fs_file {
     uint64_t error_seq;    /* for leases_sync() */
     uint64_t file_losses;  /* for file_check_losses() */
     struct file_lock_holder locks;
+    int64_t first_charge_ms; /* atomic: see fs_quota.c */
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version; /* when it was opened, unless it is new */
     bool is_new;           /* opened by fs_create() */
@@ -85,6 +86,11 @@ MUST_CHECK int fs_attr_fetch(struct client *client,
 MUST_CHECK int fs_attr_get(struct client *client,
                            struct inode *inode,
                            Gabion__Attr *ret_attr);
+
+/* Get the attributes with the pending changes, for the library's own use. */
+MUST_CHECK int fs_attr_stat(struct client *client,
+                            uint64_t ino,
+                            struct stat *ret_stat);
 
 /* Combine `attr` with the pending local changes, for the front end. */
 void fs_fill_attr(const struct client *client,

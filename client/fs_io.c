@@ -5,6 +5,7 @@
 #include "client/file/file_fence.h"
 #include "client/file/file_read.h"
 #include "client/fs_impl.h"
+#include "client/fs_quota.h"
 #include "client/inode/inode_pages.h"
 
 /* metadata.proto's Allocate.how */
@@ -122,10 +123,10 @@ static int write_data(const struct fs_caller *caller,
     return rc;
 }
 
-int fs_write_io(const struct fs_caller *caller,
-                struct fs_file *handle,
-                const struct fs_io *io,
-                const void *data)
+static int write_charged(const struct fs_caller *caller,
+                         struct fs_file *handle,
+                         const struct fs_io *io,
+                         const void *data)
 {
     int rc = fs_change_begin_open(handle, io->is_writeback);
 
@@ -141,6 +142,29 @@ int fs_write_io(const struct fs_caller *caller,
         fs_append_release(handle);
     }
     file_end_change(handle->file);
+    return rc;
+}
+
+/* The program has already made the changes to a mapping that the kernel writes
+ * back, so a quota must not refuse them. */
+int fs_write_io(const struct fs_caller *caller,
+                struct fs_file *handle,
+                const struct fs_io *io,
+                const void *data)
+{
+    struct quota_charge charge = { 0 };
+    int rc =
+        io->is_writeback
+            ? 0
+            : fs_charge_write(handle, io->is_append ? UINT64_MAX : io->offset,
+                              io->size, UINT64_MAX, &charge);
+
+    if (rc == 0) {
+        rc = write_charged(caller, handle, io, data);
+    } else if (io->is_append) {
+        fs_append_release(handle);
+    }
+    quota_charge_end(&charge);
     return rc;
 }
 
@@ -214,6 +238,12 @@ int fs_fallocate(const struct fs_caller *caller,
         return rc;
     }
     rc = allocate_how(mode, &how);
+    if (rc == 0 && how != HOW_PUNCH) {
+        struct quota_charge charge = { 0 };
+
+        rc = fs_charge_write(file, offset, length, UINT64_MAX, &charge);
+        quota_charge_end(&charge);
+    }
     if (rc == 0 && how != 0) {
         rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
     }
@@ -244,6 +274,7 @@ int fs_copy_range(const struct fs_caller *caller,
                   uint64_t target_offset,
                   uint64_t *length)
 {
+    struct quota_charge charge = { 0 };
     Gabion__Attr attr;
     int rc =
         fs_is_writable(target) ? fs_change_begin_open(target, false) : -EBADF;
@@ -252,6 +283,10 @@ int fs_copy_range(const struct fs_caller *caller,
         return rc;
     }
     rc = fs_check_locks(source);
+    if (rc == 0) {
+        rc = fs_charge_copy(source, source_offset, target, target_offset,
+                            *length, &charge);
+    }
     if (rc == 0) { /* as a read does, in case the bytes are copied */
         rc = fs_attr_get(source->client, source->inode, &attr);
     }
@@ -267,6 +302,7 @@ int fs_copy_range(const struct fs_caller *caller,
         rc = file_clone(source->file, source_offset, target->file,
                         target_offset, *length, length);
     }
+    quota_charge_end(&charge);
     file_end_change(target->file);
     return rc;
 }

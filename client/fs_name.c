@@ -8,6 +8,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
+#include "client/fs_quota.h"
 #include "client/inode/dir_slot.h"
 
 bool fs_is_dots(const char *name)
@@ -192,6 +193,7 @@ int fs_create_inode(const struct fs_caller *caller,
                     Gabion__Attr *ret_attr)
 {
     struct client *client = caller->client;
+    struct quota_charge charge = { 0 };
     int rc = fs_check_name(name);
 
     if (rc == 0) {
@@ -211,7 +213,11 @@ int fs_create_inode(const struct fs_caller *caller,
     body->uid = caller->uid;
     body->gid = caller->gid;
     body->exclusive = true;
-    rc = create_name(client, body, name, ret_attr);
+    rc = fs_charge_create(client, body, &charge);
+    if (rc == 0) {
+        rc = create_name(client, body, name, ret_attr);
+    }
+    quota_charge_end(&charge);
     if (rc != 0) {
         inode_put(*ret_inode);
         *ret_inode = NULL;
@@ -342,6 +348,9 @@ int fs_link(struct client *client,
 
     if (rc == 0 && ino_realm(ino) != ino_realm(parent)) {
         rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = fs_check_link_quota(client, ino, parent);
     }
     if (rc == 0) {
         rc = inode_get(client->inodes, ino, &inode);

@@ -17,6 +17,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
+#include "client/fs_quota.h"
 
 _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
                "metadata.proto's Rename.flags has the bits of renameat2(2)");
@@ -381,6 +382,33 @@ static void note_new_names(struct client *client,
     }
 }
 
+static int rename_within_quotas(struct client *client,
+                                struct rename *rename,
+                                unsigned flags)
+{
+    struct quota_charge there = { 0 };
+    struct quota_charge back = { 0 };
+    int rc = fs_charge_rename(client, rename->parent, rename->name,
+                              rename->new_parent, &there);
+
+    if (rc == 0 && flags == RENAME_EXCHANGE) {
+        rc = fs_charge_rename(client, rename->new_parent, rename->new_name,
+                              rename->parent, &back);
+    }
+    if (rc == 0) {
+        rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
+                                      : -EREMOTE;
+    }
+    if (rc == -EREMOTE) {
+        rc = rename_at_shard(client, rename, flags);
+    }
+    quotas_note_move(client->quotas, rename->source);
+    quotas_note_move(client->quotas, rename->target);
+    quota_charge_end(&there);
+    quota_charge_end(&back);
+    return rc;
+}
+
 static int move_name(struct client *client,
                      struct rename *rename,
                      unsigned flags)
@@ -399,11 +427,7 @@ static int move_name(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
     }
-    rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
-                                  : -EREMOTE;
-    if (rc == -EREMOTE) {
-        rc = rename_at_shard(client, rename, flags);
-    }
+    rc = rename_within_quotas(client, rename, flags);
     rename_guard_note_removal(client->renames, rename->parent, rename->name);
     rename_guard_note_removal(client->renames, rename->new_parent,
                               rename->new_name);

@@ -4,6 +4,7 @@
 
 #include "client/file/file_defer.h"
 #include "client/fs_impl.h"
+#include "client/fs_quota.h"
 
 #define NS_PER_S INT64_C(1000000000)
 
@@ -281,17 +282,22 @@ int fs_setattr(const struct fs_caller *caller,
     struct client *client = caller->client;
     Gabion__Attr attr;
     struct inode *inode;
+    struct quota_charge charge = { 0 };
     struct file *file;
     int rc = inode_get(client->inodes, ino, &inode);
 
     if (rc != 0) {
         return rc;
     }
-    rc = fs_change_begin(client, ino, set->file, &file);
+    rc = fs_charge_chown(client, ino, set, &charge);
+    if (rc == 0) {
+        rc = fs_change_begin(client, ino, set->file, &file);
+    }
     if (rc == 0) {
         rc = fs_stale_if_missing(set_all(caller, inode, set, &attr));
         fs_change_end(file);
     }
+    quota_charge_end(&charge);
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ret_attr);
     }

@@ -309,6 +309,31 @@ MUST_CHECK int fs_draft_publish(struct fs_draft *draft,
                                 const struct fs_properties *properties,
                                 struct fs_info *ret_info);
 
+uint64_t fs_draft_size(const struct fs_draft *draft);
+
+/* ------------------------------------------------------------------ quotas */
+
+/* The other calls ignore quotas, since the caller may need new files in order
+ * to delete old ones. It charges the files that it creates for its users. */
+struct quota_charge;
+
+struct fs_growth {
+    uint64_t directory; /* of the new file, or its nearest ancestor */
+    uint64_t from; /* a directory whose files of this owner it replaces, or 0 */
+    uid_t uid;
+    gid_t gid;
+    uint64_t size;
+};
+
+bool fs_whole_has_quotas(struct client *client);
+
+/* Reserve room for a file, and end that when it has been published or has
+ * failed. The latter accepts NULL. Errors: -EDQUOT */
+MUST_CHECK int fs_whole_charge(struct client *client,
+                               const struct fs_growth *growth,
+                               struct quota_charge **ret_charge);
+void fs_whole_end_charge(struct quota_charge *charge);
+
 /* ----------------------------------------------------------------- changes */
 
 /* Remove the name of a non-directory if `condition` holds. Unless it is NULL,

@@ -13,6 +13,7 @@ client_sources = files(
   'fs_lookup.c',
   'fs_name.c',
   'fs_policy.c',
+  'fs_quota.c',
   'fs_rename.c',
   'fs_setattr.c',
   'fs_wal.c',
@@ -28,6 +29,7 @@ subdir('inode')
 subdir('name')
 subdir('lease')
 subdir('lock')
+subdir('quota')
 subdir('whole')
 subdir('snapshot')
 

@@ -302,3 +302,10 @@ MUST_CHECK int file_seek(struct file *file,
                          uint64_t offset,
                          int whence,
                          uint64_t *ret_offset);
+
+/* Count the bytes of a range that have no data, also beyond the file's end.
+ * Errors: as file_read(). */
+MUST_CHECK int file_count_holes(struct file *file,
+                                uint64_t offset,
+                                uint64_t length,
+                                uint64_t *ret_size);

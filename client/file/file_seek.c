@@ -88,3 +88,24 @@ int file_seek(struct file *file,
     *ret_offset = MAX(found, offset);
     return 0;
 }
+
+int file_count_holes(struct file *file,
+                     uint64_t offset,
+                     uint64_t length,
+                     uint64_t *ret_size)
+{
+    struct seek seek = { .file = file };
+
+    (void)pthread_mutex_lock(&file->lock);
+    seek.rc = file_load_layout_locked(file, offset, 1);
+    seek.size = MIN(file_size_locked(file), offset + length);
+    while (offset < seek.size) {
+        uint64_t data = find_byte(&seek, offset, true);
+
+        offset = find_byte(&seek, data, false);
+        length -= offset - data;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    *ret_size = length;
+    return seek.rc;
+}

@@ -74,7 +74,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
  * is no limit. */
 void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes);
 
-/* The directory in which the inode was last looked up; 0: none. */
+/* The directory in which the inode was last looked up or named; 0: none. */
 void inode_set_found_in(struct inode *inode, uint64_t directory);
 uint64_t inode_found_in(struct inode_table *table, uint64_t ino);
 

@@ -21,6 +21,7 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
         length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
     bool is_index = strcmp(name + stem, "-shm") == 0;
 
+    inode->found_in = parent;
     inode->name.hash = inode_name_hash(parent, name);
     if (is_index || strcmp(name + stem, "-wal") == 0) {
         inode->name.is_wal_index = is_index;

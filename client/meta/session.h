@@ -134,6 +134,10 @@ uint32_t session_n_writers(struct session *session, uint32_t shard);
  * of the last heartbeat. An op must not be deferred without that. */
 uint32_t session_feature_level(struct session *session, uint32_t shard);
 
+/* Whether the cluster had quotas at the last heartbeat to shard 0. This sends
+ * the first one if need be, and is otherwise cheap. */
+bool session_has_quotas(struct session *session);
+
 /* The result of an op. */
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */

@@ -255,12 +255,28 @@ void session_send_heartbeats(struct session *session,
         struct session_shard *shard = &session->shards[shards[i]];
 
         rcs[i] = beats[i].rc;
+        if (rcs[i] == 0 && shards[i] == 0) {
+            session->has_quotas = beats[i].reply->has_quotas;
+            session->knows_quotas = true;
+        }
         log_reachability(shard, shards[i], rcs[i]);
         set_next_beat(session, shard, &beats[i], sent_ms, is_at_rest);
         end_beat(session, shard, rcs[i] == 0 ? beats[i].reply : NULL);
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
     session_notify_alive(session);
+}
+
+bool session_has_quotas(struct session *session)
+{
+    const uint32_t shard = 0;
+    int rc;
+
+    if (!session->knows_quotas) {
+        session_send_heartbeats(session, session_number(session), &shard, 1,
+                                &rc);
+    }
+    return session->has_quotas;
 }
 
 int64_t session_overdue_ms_locked(const struct session_shard *shard)

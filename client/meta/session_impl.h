@@ -2,6 +2,7 @@
 #pragma once
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
@@ -122,6 +123,8 @@ struct session {
     struct session_shard *shards; /* owned: SHARDS_MAX, by shard */
     /* Includes every shard that was ever attached. Rises under `lock`. */
     _Atomic size_t n_shards;
+    atomic_bool has_quotas;   /* see session_has_quotas() */
+    atomic_bool knows_quotas; /* shard 0 has replied to a heartbeat */
     /* For the worker: the shard of each slot, as far as it has followed. */
     uint16_t followed[METADATA_SLOTS];
     uint64_t followed_version; /* the slots_version of `followed` */

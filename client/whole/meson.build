@@ -1,6 +1,7 @@
 client_sources += files(
   'whole_acl.c',
   'whole_change.c',
+  'whole_charge.c',
   'whole_clone.c',
   'whole_draft.c',
   'whole_list.c',

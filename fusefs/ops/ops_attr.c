@@ -100,10 +100,11 @@ void ops_setattr(fuse_req_t req,
 
 void ops_statfs(fuse_req_t req, fuse_ino_t node)
 {
+    struct client *client = ops_begin(req);
     struct statvfs stat;
-    int rc = fs_statfs(ops_begin(req), &stat);
+    uint64_t ino = ops_ino(client, node);
+    int rc = fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
 
-    (void)node;
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;

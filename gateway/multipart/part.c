@@ -99,11 +99,18 @@ enum s3_error part_publish(struct s3_request *request,
         .gid = upload->info.gid,
     };
     struct fs_info info;
+    struct quota_charge *charge;
+    enum s3_error error =
+        put_charge(request, put, fs_draft_size(put->draft), &charge);
     int rc;
 
+    if (error != S3_OK) {
+        return error;
+    }
     annotation->object = put->record;
     properties.annotation = annotation_encode(arena, annotation);
     rc = fs_draft_publish(put->draft, name, any, &properties, &info);
+    fs_whole_end_charge(charge);
     *ret_part = describe(number, &info, put->record->content);
     return upload_error(request, rc);
 }

@@ -244,6 +244,9 @@ enum s3_error upload_begin_part(struct s3_request *request,
     int rc = stat_key_directory(request, protection_is_encrypted(&upload->info),
                                 &directory);
 
+    put->upload = upload->info.ino;
+    put->uid = upload->info.uid;
+    put->gid = upload->info.gid;
     if (rc == 0) {
         rc = fs_draft_new(client, upload->info.ino, &put->draft);
     }

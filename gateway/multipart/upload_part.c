@@ -16,7 +16,7 @@
 struct incoming_part {
     struct upload upload;
     uint32_t number;
-    struct put put; /* only `draft` and `record` are set */
+    struct put put; /* without a key */
 };
 
 static enum s3_error begin_part(struct s3_request *request,

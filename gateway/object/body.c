@@ -6,12 +6,33 @@
 /* Small enough to stay in the CPU's cache between the digests and the copy. */
 #define PIECE_SIZE_MAX (256u << 10)
 
+#define EARLY_CHECK_SIZE (16u << 20)
+
+/* Spare the client a large upload that a quota would refuse. */
+static enum s3_error expect(struct s3_request *request,
+                            struct put *put,
+                            uint64_t size)
+{
+    struct quota_charge *charge = NULL;
+    enum s3_error error = size >= EARLY_CHECK_SIZE
+                              ? put_charge(request, put, size, &charge)
+                              : S3_OK;
+
+    fs_whole_end_charge(charge);
+    fs_draft_expect(put->draft, size);
+    return error;
+}
+
 enum s3_error body_receive(struct s3_request *request, struct put *put)
 {
     const struct payload_summary *summary;
 
     if (put->draft != NULL && payload_size(request) != HTTP_SIZE_UNKNOWN) {
-        fs_draft_expect(put->draft, payload_size(request));
+        enum s3_error error = expect(request, put, payload_size(request));
+
+        if (error != S3_OK) {
+            return error;
+        }
     }
     for (;;) {
         const void *data;

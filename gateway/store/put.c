@@ -89,6 +89,31 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
     return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
 }
 
+enum s3_error put_charge(struct s3_request *request,
+                         const struct put *put,
+                         uint64_t size,
+                         struct quota_charge **ret_charge)
+{
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    struct fs_growth growth = { put->upload, 0, put->uid, put->gid, size };
+    struct fs_name name = { .parent = tree.root };
+    int rc = 0;
+
+    *ret_charge = NULL;
+    if (!fs_whole_has_quotas(tree.client)) {
+        return S3_OK;
+    }
+    if (put->key != NULL) {
+        rc = tree_find_parent(tree, put->key, &name);
+        growth.directory = name.parent;
+        growth.from = put->upload;
+    }
+    if (rc == 0 || rc == -ENOENT || rc == -ENOTDIR) {
+        rc = fs_whole_charge(tree.client, &growth, ret_charge);
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
 /* The body of a folder is stored in an annotation, which is never encrypted. */
 static enum s3_error check_folder_is_plain(struct s3_request *request,
                                            const struct put *put)
@@ -266,15 +291,22 @@ enum s3_error put_commit(struct s3_request *request,
     struct commit commit = { put, ret_object,
                              request->is_kept_alive ? put->announced_version
                                                     : 0 };
+    struct quota_charge *charge = NULL;
     enum s3_error error = key_check(request, put->key);
 
     if (error == S3_OK) {
         error = retention_complete_put(request, put);
     }
-    if (error != S3_OK) {
-        return error;
+    if (error == S3_OK) {
+        error = put_charge(request, put,
+                           put->draft != NULL ? fs_draft_size(put->draft) : 0,
+                           &charge);
     }
-    return change_run(request, &change,
-                      key_is_folder(put->key) ? attempt_folder : attempt_file,
-                      &commit);
+    if (error == S3_OK) {
+        error = change_run(
+            request, &change,
+            key_is_folder(put->key) ? attempt_folder : attempt_file, &commit);
+    }
+    fs_whole_end_charge(charge);
+    return error;
 }

@@ -25,6 +25,9 @@ struct put {
     mode_t mode;   /* permissions of the file; see protection.h */
     uid_t uid;     /* of the file and of the directories created for it */
     gid_t gid;
+    /* The directory of the upload whose parts it joins or, without a key, of
+     * which it is a part. Otherwise 0. */
+    uint64_t upload;
     struct fs_retention retention; /* requested; put_commit() completes it */
     /* Set by put_begin(), except for a folder, and freed with the request. A
      * caller that has its own draft sets this instead of calling that. */
@@ -35,6 +38,13 @@ struct put {
  * that a client need not send a body in vain.
  * Errors: those of put_commit() */
 MUST_CHECK enum s3_error put_begin(struct s3_request *request, struct put *put);
+
+/* Charge `size` bytes and a file to the quotas, as put_commit() does. Pass
+ * `*ret_charge` to fs_whole_end_charge(). Errors: S3_QUOTA_EXCEEDED */
+MUST_CHECK enum s3_error put_charge(struct s3_request *request,
+                                    const struct put *put,
+                                    uint64_t size,
+                                    struct quota_charge **ret_charge);
 
 /* Append bytes. Errors: S3_INVALID_ARGUMENT too many for a folder, or any for
  * one that must be encrypted */

@@ -300,7 +300,7 @@ START_TEST(a_client_may_start_in_a_subdirectory)
     ck_assert(!fs_is_read_only(a.client));
     OK(fs_lookup(a.client, dir, "..", &entry));
     ck_assert_uint_eq(entry.ino, dir);
-    OK(fs_statfs(a.client, &space));
+    OK(fs_statfs(a.client, dir, &space));
     ck_assert_uint_eq(space.f_namemax, NAME_MAX);
     (void)make_file("f", "text");
     OK(fs_disconnect(a.client));

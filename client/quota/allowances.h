@@ -1,0 +1,55 @@
+/* The list of quotas, and the part of each that shard 0 allows this client to
+ * use (docs/design/usage.md). While there are changes, a worker commits them
+ * once a second, reports that, and renews or returns the allowances.
+ *
+ * Thread-safe. Calls may block, and fail with the errors of meta_client.h. */
+#pragma once
+
+#include "proto/usage.pb-c.h"
+#include "proto/usage/quota.h"
+
+#include "client/file/file.h"
+#include "client/lease/leases.h"
+#include "client/meta/meta_client.h"
+
+#define QUOTA_SET_MAX 34u
+
+/* The keys of the quotas that apply to a change. */
+struct quota_set {
+    uint64_t keys[QUOTA_SET_MAX];
+    size_t n;
+};
+
+struct allowances;
+
+/* The arguments are borrowed; `leases` may be NULL. Errors: -ENOMEM */
+MUST_CHECK int allowances_new(struct meta_client *meta,
+                              struct file_store *files,
+                              struct leases *leases,
+                              struct allowances **ret_allowances);
+
+/* Also returns the allowances. NULL is allowed. */
+void allowances_free(struct allowances *allowances);
+
+/* Renew the list if it has expired, and look up a key in it. */
+MUST_CHECK int allowances_refresh(struct allowances *allowances);
+bool allowances_has_quota(struct allowances *allowances, uint64_t key);
+
+/* Take `amount` from each allowance of the set, for a call that is about to
+ * make a change. Errors: -EDQUOT; -EAGAIN no thread */
+MUST_CHECK int allowances_take(struct allowances *allowances,
+                               const struct quota_set *set,
+                               struct quota_amount amount);
+
+/* End that call. */
+void allowances_spend(struct allowances *allowances,
+                      const struct quota_set *set,
+                      struct quota_amount amount);
+
+/* Wait until the totals include this client's changes. */
+MUST_CHECK int allowances_measure(struct allowances *allowances);
+
+/* Get the limits and the usage of the set. The caller frees the reply. */
+MUST_CHECK int allowances_inquire(struct allowances *allowances,
+                                  const struct quota_set *set,
+                                  Gabion__AllowanceReply **ret_reply);

@@ -1,0 +1,4 @@
+client_sources += files(
+  'allowances.c',
+  'quotas.c',
+)

@@ -1,0 +1,288 @@
+#include "client/quota/quotas.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/mix64.h"
+#include "proto/usage/usage_client.h"
+
+#define PARENTS_SIZE 1024u
+
+/* Parents from different moments may form a cycle. */
+#define DEPTH_MAX 65536u
+
+/* An inode's parent, as its shard has reported it. */
+struct known_parent {
+    uint64_t ino;
+    uint64_t parent;
+    int64_t read_ms;
+};
+
+struct quotas {
+    struct quotas_config config;
+    struct allowances *allowances; /* owned */
+    pthread_mutex_t lock;          /* guards the rest */
+    struct known_parent parents[PARENTS_SIZE];
+};
+
+int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
+{
+    struct quotas *quotas = calloc(1, sizeof *quotas);
+
+    if (quotas == NULL ||
+        allowances_new(config->meta, config->files, config->leases,
+                       &quotas->allowances) != 0) {
+        free(quotas);
+        return -ENOMEM;
+    }
+    quotas->config = *config;
+    (void)pthread_mutex_init(&quotas->lock, NULL);
+    *ret_quotas = quotas;
+    return 0;
+}
+
+void quotas_free(struct quotas *quotas)
+{
+    if (quotas != NULL) {
+        allowances_free(quotas->allowances);
+        (void)pthread_mutex_destroy(&quotas->lock);
+        free(quotas);
+    }
+}
+
+/* --------------------------------------------------------------- ancestors */
+
+static struct known_parent *slot_of(struct quotas *quotas, uint64_t ino)
+{
+    return &quotas->parents[mix64(ino) % PARENTS_SIZE];
+}
+
+void quotas_note_move(struct quotas *quotas, uint64_t ino)
+{
+    (void)pthread_mutex_lock(&quotas->lock);
+    slot_of(quotas, ino)->ino = 0;
+    (void)pthread_mutex_unlock(&quotas->lock);
+}
+
+/* Unlike GetAttr, this RPC recalls no lease, and goes above a client's realm.
+ */
+static int fetch_parent(struct quotas *quotas,
+                        uint64_t ino,
+                        uint64_t *ret_parent)
+{
+    Gabion__AncestorsRequest request = GABION__ANCESTORS_REQUEST__INIT;
+    int64_t read_ms = clock_boot_ms();
+    Gabion__AncestorsReply *reply;
+    void *message = NULL;
+    int rc;
+
+    request.ino = ino;
+    rc = meta_client_read(quotas->config.meta, ino, "/gabion.Meta/Ancestors",
+                          &request.base, &gabion__ancestors_reply__descriptor,
+                          &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = message;
+    *ret_parent = reply->n_ino > 0 ? reply->ino[0]
+                                   : inode_found_in(quotas->config.inodes, ino);
+    (void)pthread_mutex_lock(&quotas->lock);
+    *slot_of(quotas, ino) = (struct known_parent){ ino, *ret_parent, read_ms };
+    for (size_t i = 1; i < reply->n_ino; i++) {
+        *slot_of(quotas, reply->ino[i - 1]) =
+            (struct known_parent){ reply->ino[i - 1], reply->ino[i], read_ms };
+    }
+    (void)pthread_mutex_unlock(&quotas->lock);
+    gabion__ancestors_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+static int get_parent(struct quotas *quotas, uint64_t ino, uint64_t *ret_parent)
+{
+    struct inode *inode = inode_find(quotas->config.inodes, ino);
+    struct known_parent known;
+    Gabion__Attr attr;
+    bool is_cached =
+        inode != NULL && inode_attr(inode, &attr) && attr.parent != 0;
+
+    inode_put(inode);
+    if (is_cached) {
+        *ret_parent = attr.parent;
+        return 0;
+    }
+    (void)pthread_mutex_lock(&quotas->lock);
+    known = *slot_of(quotas, ino);
+    (void)pthread_mutex_unlock(&quotas->lock);
+    *ret_parent = known.parent;
+    return known.ino == ino && clock_boot_ms() < known.read_ms + QUOTA_TERM_MS
+               ? 0
+               : fetch_parent(quotas, ino, ret_parent);
+}
+
+static bool contains(const struct quota_set *set, uint64_t key)
+{
+    bool is_found = false;
+
+    for (size_t i = 0; i < set->n && !is_found; i++) {
+        is_found = set->keys[i] == key;
+    }
+    return is_found;
+}
+
+static void add_quota(struct quotas *quotas,
+                      uint64_t key,
+                      struct quota_set *set)
+{
+    if (set->n < QUOTA_SET_MAX &&
+        allowances_has_quota(quotas->allowances, key) && !contains(set, key)) {
+        set->keys[set->n++] = key;
+    }
+}
+
+/* Add the quotas from `ino` upwards, as far as the first one in `exempt`. */
+static int add_ancestors(struct quotas *quotas,
+                         uint64_t ino,
+                         const struct quota_set *exempt,
+                         struct quota_set *set)
+{
+    int rc = 0;
+
+    for (unsigned i = 0;
+         rc == 0 && ino != 0 && i < DEPTH_MAX && !contains(exempt, ino); i++) {
+        add_quota(quotas, ino, set);
+        if (ino == USAGE_ROOT) {
+            break;
+        }
+        rc = get_parent(quotas, ino, &ino);
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- charges */
+
+int quotas_find(struct quotas *quotas,
+                struct quota_target target,
+                struct quota_charge *charge)
+{
+    struct quota_set exempt = { .n = 0 };
+    int rc;
+
+    if (!session_has_quotas(quotas->config.session)) {
+        return 0;
+    }
+    charge->allowances = quotas->allowances;
+    rc = allowances_refresh(quotas->allowances);
+    if (rc == 0) {
+        rc = add_ancestors(quotas, target.from, &charge->set, &exempt);
+    }
+    add_quota(quotas, quota_key(GABION__QUOTA_KIND__QUOTA_USER, target.uid),
+              &charge->set);
+    add_quota(quotas, quota_key(GABION__QUOTA_KIND__QUOTA_GROUP, target.gid),
+              &charge->set);
+    return rc != 0 ? rc
+                   : add_ancestors(quotas, target.ino, &exempt, &charge->set);
+}
+
+int quota_charge_begin(struct quota_charge *charge, struct quota_amount amount)
+{
+    int rc;
+
+    if (charge->set.n == 0 || quota_is_zero(amount)) {
+        return 0;
+    }
+    rc = allowances_take(charge->allowances, &charge->set, amount);
+    if (rc == 0) {
+        charge->amount = amount;
+    }
+    return rc;
+}
+
+void quota_charge_end(struct quota_charge *charge)
+{
+    if (!quota_is_zero(charge->amount)) {
+        allowances_spend(charge->allowances, &charge->set, charge->amount);
+        charge->amount = (struct quota_amount){ 0, 0 };
+    }
+}
+
+int quotas_total(struct quotas *quotas,
+                 uint64_t directory,
+                 struct quota_amount *ret_total)
+{
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__UsageReply *reply;
+    void *message = NULL;
+    int rc = allowances_measure(quotas->allowances);
+
+    request.directory = &directory;
+    request.n_directory = 1;
+    if (rc == 0) {
+        rc = meta_client_read(quotas->config.meta, directory,
+                              "/gabion.Meta/Usage", &request.base,
+                              &gabion__usage_reply__descriptor, &message);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    reply = message;
+    rc = reply->n_directory == 1 ? 0 : -EPROTO;
+    if (rc == 0) {
+        *ret_total = (struct quota_amount){ reply->directory[0]->bytes,
+                                            reply->directory[0]->files };
+    }
+    gabion__usage_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* ------------------------------------------------------------------ statfs */
+
+/* `*least` is what the quotas so far have left. */
+static void limit(const Gabion__Quota *quota,
+                  struct quota_amount *least,
+                  struct statvfs *stat)
+{
+    struct quota_amount left = quota_subtract(
+        (struct quota_amount){ quota->bytes_max, quota->files_max },
+        (struct quota_amount){ quota->bytes, quota->files });
+
+    if (quota->bytes_max != 0 && left.bytes < least->bytes) {
+        least->bytes = left.bytes;
+        stat->f_blocks = howmany(quota->bytes_max, stat->f_frsize);
+        stat->f_bfree = left.bytes / stat->f_frsize;
+        stat->f_bavail = MIN(stat->f_bavail, stat->f_bfree);
+    }
+    if (quota->files_max != 0 && left.files < least->files) {
+        least->files = left.files;
+        stat->f_files = quota->files_max;
+        stat->f_ffree = stat->f_favail = left.files;
+    }
+}
+
+int quotas_limit_statfs(struct quotas *quotas,
+                        uint64_t ino,
+                        struct statvfs *stat)
+{
+    const struct quota_target target = { ino, 0, QUOTA_NO_OWNER,
+                                         QUOTA_NO_OWNER };
+    struct quota_amount least = { UINT64_MAX, UINT64_MAX };
+    struct quota_charge charge = { 0 };
+    Gabion__AllowanceReply *reply = NULL;
+    int rc = quotas_find(quotas, target, &charge);
+
+    if (rc != 0 || charge.set.n == 0) {
+        return rc;
+    }
+    rc = allowances_inquire(quotas->allowances, &charge.set, &reply);
+    for (size_t i = 0; rc == 0 && i < reply->n_allowance; i++) {
+        if (reply->allowance[i]->quota != NULL) {
+            limit(reply->allowance[i]->quota, &least, stat);
+        }
+    }
+    gabion__allowance_reply__free_unpacked(reply, NULL);
+    return rc;
+}

@@ -1,0 +1,73 @@
+/* Finds the quotas that apply to a change, and charges it to them before it is
+ * made. Shards never refuse a change for a quota, since it may be deferred.
+ *
+ *     quotas_find() ─► quota_charge_begin() ─► the change ─► quota_charge_end()
+ *
+ * Thread-safe. Calls may block, and fail with the errors of meta_client.h. The
+ * caller must hold no lock. */
+#pragma once
+
+#include <sys/statvfs.h>
+
+#include "client/inode/inode.h"
+#include "client/meta/session.h"
+#include "client/quota/allowances.h"
+
+#define QUOTA_NO_OWNER UINT32_MAX
+
+struct quotas;
+
+/* All pointers are borrowed. */
+struct quotas_config {
+    struct meta_client *meta;
+    struct session *session;
+    struct inode_table *inodes;
+    struct file_store *files;
+    struct leases *leases; /* may be NULL */
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int quotas_new(const struct quotas_config *config,
+                          struct quotas **ret_quotas);
+void quotas_free(struct quotas *quotas); /* NULL is allowed */
+
+/* Where a change adds usage. */
+struct quota_target {
+    uint64_t ino; /* below this directory, or in this file; 0: neither */
+    uint64_t
+        from;     /* the quotas above this inode have the usage already; or 0 */
+    uint32_t uid; /* or QUOTA_NO_OWNER, like the next field */
+    uint32_t gid;
+};
+
+/* A zeroed charge applies to no quota. */
+struct quota_charge {
+    struct allowances *allowances; /* borrowed */
+    struct quota_set set;
+    struct quota_amount amount; /* that has been taken */
+};
+
+/* Add the target's quotas to a zeroed charge. */
+MUST_CHECK int quotas_find(struct quotas *quotas,
+                           struct quota_target target,
+                           struct quota_charge *charge);
+
+/* Errors: -EDQUOT */
+MUST_CHECK int quota_charge_begin(struct quota_charge *charge,
+                                  struct quota_amount amount);
+
+/* Call for any charge, whether or not it has begun or the change was made. */
+void quota_charge_end(struct quota_charge *charge);
+
+/* This client has moved an inode to another directory. */
+void quotas_note_move(struct quotas *quotas, uint64_t ino);
+
+/* Get the total below a directory, including this client's latest changes. */
+MUST_CHECK int quotas_total(struct quotas *quotas,
+                            uint64_t directory,
+                            struct quota_amount *ret_total);
+
+/* Reduce the figures to those of the tightest directory quotas above `ino`. */
+MUST_CHECK int quotas_limit_statfs(struct quotas *quotas,
+                                   uint64_t ino,
+                                   struct statvfs *stat);
