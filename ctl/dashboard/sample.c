@@ -270,6 +270,7 @@ static int fill(struct sampler *sampler,
     describe_nodes(sample, before);
     follow_repair(sample, before);
     query_space(sampler, sample);
+    sample->use = space_use_query(sampler->rpc, &sample->status);
     query_mounts(sampler, sample, before);
     return query_scrub(sampler->rpc, sample);
 }
@@ -300,6 +301,7 @@ void sample_free(struct sample *sample)
 {
     if (sample != NULL) {
         status_clear(&sample->status);
+        space_use_close(&sample->use);
         json_decref(sample->mounts);
         free(sample->nodes);
         free(sample);

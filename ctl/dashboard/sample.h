@@ -13,6 +13,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
 #include "ctl/dashboard/repair_progress.h"
+#include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "proto/cluster_space.h"
@@ -42,6 +43,7 @@ struct sample {
     struct node_sample *nodes; /* owned: one per node of the map */
     size_t n_up;               /* nodes that replied */
     uint64_t total, available; /* bytes, as in `gabion df`; 0: not known */
+    struct space_use use;
     struct scrub_progress scrub;
     struct repair_progress repair;
     json_t *mounts; /* counted: as in `gabion mounts --json`, or NULL */

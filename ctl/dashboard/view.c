@@ -93,6 +93,7 @@ static json_t *space_json(const struct sample *sample,
 
     json_put(&object, "total", json_uint(sample->total));
     json_put(&object, "available", json_uint(sample->available));
+    space_use_put(&sample->use, &object);
     if (history_get_growth(history, &per_day)) {
         json_put(&object, "growth_per_day", json_real(per_day));
     }

@@ -7,6 +7,7 @@
 #include "common/err.h"
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
+#include "ctl/fsck/usage_audit.h"
 #include "ctl/util/json.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
@@ -267,11 +268,17 @@ static enum fsck_result fsck_between(struct rpc_client *rpc,
     struct errmsg msg = { "" };
     struct words words;
     int rc = compare_shards(rpc, map, &crossings, &msg);
+    bool has_wrong_sums = rc == 0 && usage_audit_finds_mismatch(rpc, map);
 
     if (check_slots(rpc, map, &msg) != 0 || rc != 0) {
         outcome.failure = msg.text;
     } else {
         describe_findings(crossings, &words, &outcome);
+        outcome.n_findings += has_wrong_sums;
+        if (has_wrong_sums && outcome.n_texts < DESCRIBED_MAX) {
+            errmsg_set(&msg, "the shards disagree about usage sums");
+            words.pointers[outcome.n_texts++] = msg.text;
+        }
     }
     if (text != NULL) {
         (void)fputs("between shards: ", text);

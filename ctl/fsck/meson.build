@@ -9,4 +9,5 @@ ctl_sources += files(
   'page_check.c',
   'quick_check.c',
   'scrub_replicas.c',
+  'usage_audit.c',
 )

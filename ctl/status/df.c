@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/bottleneck.h"
+#include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
@@ -26,14 +27,9 @@ static struct kept sum_kept(const struct cluster_status *status, uint64_t used)
     struct kept kept = { 0 };
 
     for (size_t i = 0; i < status->n_shards; i++) {
-        const struct shard_status *shard = &status->shards[i];
-        const struct replica_status *best = &shard->replicas[0];
+        const struct replica_status *best =
+            status_newest_replica(&status->shards[i]);
 
-        for (size_t j = 1; j < shard->n_replicas; j++) {
-            if (shard->replicas[j].applied > best->applied) {
-                best = &shard->replicas[j];
-            }
-        }
         kept.size += best->kept_size;
         kept.left_s = MAX(kept.left_s, howmany(best->kept_ms, 1000));
     }
@@ -76,6 +72,7 @@ int df_show(struct rpc_client *rpc,
     struct cluster_space space = { 0 };
     struct cluster_status status;
     struct errmsg warning;
+    struct space_use use;
     struct kept kept;
     uint64_t total;
     uint64_t available;
@@ -99,18 +96,22 @@ int df_show(struct rpc_client *rpc,
         return rc;
     }
     kept = sum_kept(&status, total - available);
+    use = space_use_query(rpc, &status);
     status_clear(&status);
     if (json) {
-        json_print(json_pack("{s:o, s:o, s:o, s:o, s:o}", "total",
-                             json_uint(total), "used",
-                             json_uint(total - available), "available",
-                             json_uint(available), "kept_for_backup",
-                             json_uint(kept.size), "kept_for_backup_seconds",
-                             json_uint(kept.left_s)),
-                   file);
+        json_t *object = json_pack(
+            "{s:o, s:o, s:o, s:o, s:o}", "total", json_uint(total), "used",
+            json_uint(total - available), "available", json_uint(available),
+            "kept_for_backup", json_uint(kept.size), "kept_for_backup_seconds",
+            json_uint(kept.left_s));
+
+        space_use_put(&use, &object);
+        json_print(object, file);
     } else {
         print(total, available, file);
         print_kept(&kept, file);
+        space_use_print(&use, file);
     }
+    space_use_close(&use);
     return 0;
 }

@@ -9,6 +9,7 @@ ctl_sources += files(
   'mount_list.c',
   'node_list.c',
   'slot_balance.c',
+  'space_use.c',
   'status.c',
   'status_certificates.c',
   'status_clocks.c',

@@ -134,6 +134,8 @@ static void take_replica(struct replica_status *replica,
     replica->n_garbage = reply->n_garbage;
     replica->n_missed_schedules = reply->n_missed_schedules;
     replica->kept_size = reply->kept_size;
+    replica->snapshot_size = reply->snapshot_size;
+    replica->trash_size = reply->trash_size;
     replica->kept_ms = reply->kept_ms;
     replica->n_sessions = reply->n_sessions;
     replica->n_leases = reply->n_leases;
@@ -551,4 +553,17 @@ void status_clear(struct cluster_status *status)
     free(status->shards);
     cluster_map_unref(status->map);
     memset(status, 0, sizeof *status);
+}
+
+const struct replica_status *status_newest_replica(
+    const struct shard_status *shard)
+{
+    const struct replica_status *best = &shard->replicas[0];
+
+    for (size_t j = 1; j < shard->n_replicas; j++) {
+        if (shard->replicas[j].applied > best->applied) {
+            best = &shard->replicas[j];
+        }
+    }
+    return best;
 }

@@ -82,6 +82,7 @@ struct replica_status {
     uint64_t n_lost, n_passes;
     uint64_t n_missed_schedules;
     uint64_t kept_size, kept_ms;
+    uint64_t snapshot_size, trash_size;
     uint64_t n_rewrite, rewrite_bytes_per_s;
     /* Policies of its objects: bit m of element k is set for k+m. */
     uint16_t policies[EC_K_MAX + 1];
@@ -239,3 +240,7 @@ void status_put_repair(const struct repair_status *repair, json_t **object);
 void status_fetch_schedules(struct cluster_status *status,
                             struct rpc_client *rpc,
                             int64_t timeout_ms);
+
+/* The most advanced replica that has replied, if any has. */
+const struct replica_status *status_newest_replica(
+    const struct shard_status *shard);

@@ -1,5 +1,7 @@
 ctl_sources += files(
+  'du.c',
   'local_path.c',
+  'quota.c',
   'realm.c',
   'snapshot.c',
   'snapshot_edit.c',

@@ -9,4 +9,5 @@ ctl_sources += files(
   'shard_call.c',
   'shard_session.c',
   'size_text.c',
+  'usage_text.c',
 )

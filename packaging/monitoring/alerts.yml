@@ -186,6 +186,44 @@ groups:
           summary: No majority of the hosts agree on the time
           description: Nothing expires and no certificate is renewed. See "gabion status".
 
+  - name: gabion-usage
+    rules:
+      - alert: GabionSnapshotScheduleMissed
+        expr: max by (cluster) (gabion_snapshot_schedules_missed) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A schedule has missed its latest snapshot
+          description: See "gabion status" for the directory and the cause.
+      - alert: GabionSpaceKept
+        expr: >-
+          sum by (cluster) (gabion_shard_snapshot_bytes + gabion_shard_trash_bytes)
+          > sum by (cluster) (gabion_space_available_bytes)
+          and sum by (cluster) (gabion_space_available_bytes) / sum by (cluster) (gabion_space_total_bytes) < 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Space is low, and snapshots and the trash keep {{ $value | humanize1024 }}B"
+          description: See "gabion snapshot list" and "gabion trash list".
+      - alert: GabionQuotaBytesNearlyUsed
+        expr: max by (cluster, kind, id, path) (gabion_quota_used_bytes / gabion_quota_limit_bytes) >= 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.kind }} {{ or $labels.path $labels.id }} uses {{ $value | humanizePercentage }}
+            of its quota of bytes
+          description: Delete files, or raise the limit with "gabion quota set".
+      - alert: GabionQuotaFilesNearlyUsed
+        expr: max by (cluster, kind, id, path) (gabion_quota_used_files / gabion_quota_limit_files) >= 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.kind }} {{ or $labels.path $labels.id }} uses {{ $value | humanizePercentage }}
+            of its quota of files
+          description: Delete files, or raise the limit with "gabion quota set".
+
   - name: gabion-certificates
     rules:
       - alert: GabionCertificateExpiring

@@ -6,6 +6,13 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="gabion-node", instance="a"}', values: 1x120}
+      - {series: 'gabion_shard_snapshot_bytes{instance="b", shard="1"}', values: 900x120}
+      - {series: 'gabion_shard_trash_bytes{instance="b", shard="1"}', values: 900x120}
+      - {series: 'gabion_quota_used_bytes{instance="b", kind="user", id="7"}', values: 80x120}
+      - {series: 'gabion_quota_limit_bytes{instance="b", kind="user", id="7"}', values: 100x120}
+      - {series: 'gabion_quota_used_files{instance="b", kind="user", id="7"}', values: 80x120}
+      - {series: 'gabion_quota_limit_files{instance="b", kind="user", id="7"}', values: 100x120}
+      - {series: 'gabion_snapshot_schedules_missed{instance="b"}', values: 0x120}
       - {series: 'up{job="other", instance="z"}', values: 0x120}
       - {series: 'gabion_raft_leader{instance="a", shard="0"}', values: 1x120}
       - {series: 'gabion_raft_leader{instance="b", shard="0"}', values: 0x120}
@@ -46,6 +53,13 @@ tests:
     input_series:
       - {series: 'up{job="gabion-node", instance="a"}', values: 0x120}
       - {series: 'gabion_raft_leader{instance="b", shard="0"}', values: 0x120}
+      - {series: 'gabion_shard_snapshot_bytes{instance="b", shard="1"}', values: 900x120}
+      - {series: 'gabion_shard_trash_bytes{instance="b", shard="1"}', values: 900x120}
+      - {series: 'gabion_quota_used_bytes{instance="b", kind="user", id="7"}', values: 95x120}
+      - {series: 'gabion_quota_limit_bytes{instance="b", kind="user", id="7"}', values: 100x120}
+      - {series: 'gabion_quota_used_files{instance="b", kind="user", id="7"}', values: 95x120}
+      - {series: 'gabion_quota_limit_files{instance="b", kind="user", id="7"}', values: 100x120}
+      - {series: 'gabion_snapshot_schedules_missed{instance="b"}', values: 1x120}
       - {series: 'gabion_raft_term{instance="b", shard="0"}', values: 3+1x120}
       - {series: 'gabion_shard_repair_objects{instance="b", shard="1"}', values: 500x120}
       - {series: 'gabion_shard_endangered_objects{instance="b", shard="1"}', values: 5x120}
@@ -93,6 +107,10 @@ tests:
           - {labels: '{alertname="GabionDiskFull", instance="c"}', value: 1}
           - {labels: '{alertname="GabionDiskNearlyFull", instance="b"}', value: 1}
           - {labels: '{alertname="GabionDiskFillingUp", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionSnapshotScheduleMissed"}', value: 1}
+          - {labels: '{alertname="GabionSpaceKept"}', value: 1}
+          - {labels: '{alertname="GabionQuotaBytesNearlyUsed"}', value: 1}
+          - {labels: '{alertname="GabionQuotaFilesNearlyUsed"}', value: 1}
           - {labels: '{alertname="GabionDiskSlow", instance="b"}', value: 1}
           - {labels: '{alertname="GabionDamagedBlocks", instance="b"}', value: 1}
           - {labels: '{alertname="GabionClientDisconnected", instance="m"}', value: 1}

@@ -175,6 +175,15 @@ check_metadata() {
         fail "fsck: $(cat "$work/fsck")"
 }
 
+du_equals_walk() {
+    gabion du --json "$2" | python3 "$here/du_check.py" "$1"
+}
+
+# await_du DIR PATH: gabion du of PATH in the cluster comes to equal a walk of DIR
+await_du() {
+    wait_until 120 du_equals_walk "$@" 2>/dev/null || du_equals_walk "$@" || fail "wrong usage of $2"
+}
+
 node_ids() {
     seq "$N_NODES"
 }

@@ -41,6 +41,8 @@ write_files() {
         done
         sync "$dir"/*
     done
+    ln "$mnt"/kept/coded/100 "$mnt"/kept/copies/linked
+    mv "$mnt"/kept/copies/100.clone "$mnt"/kept/coded/moved
     fingerprint "$mnt/kept" >"$work/kept"
 }
 
@@ -97,6 +99,7 @@ check_files "an old mount"
 with "$old" umount "$mnt"
 cluster mount "$mnt" >/dev/null
 check_files "a new mount"
+await_du "$mnt" /
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 if old_is_92a8e1c; then

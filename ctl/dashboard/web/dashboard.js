@@ -261,6 +261,26 @@ function showCharts({ activity, capacity, space }) {
   show("trend", describeTrend(space));
 }
 
+// -------------------------------------------------------- usage and quotas
+
+function quotaItem(quota) {
+  const limits = [quota.bytes_limit && `${size(quota.bytes)} of ${size(quota.bytes_limit)}`,
+    quota.files_limit && `${quota.files.toLocaleString("en")} of ${count(quota.files_limit, "file")}`];
+  return task(`${capitalized(quota.kind)} ${quota.name}`, percent(quota.used_share), quota.used_share,
+    limits.filter(Boolean).join(", "));
+}
+
+function showUsage({ space }) {
+  const { largest_directories: largest = [], nearly_full_quotas: quotas = [] } = space ?? {};
+  show("kept", space && `snapshots keep ${size(space.snapshots)} more, the trash ${size(space.trash)}`);
+  show("largest", largest.length === 0 ? empty("None known.") : element("table", "",
+    element("tr", "", element("th", "", "Directory"),
+      ["Size", "Files"].map((name) => element("th", "number", name))),
+    largest.map(({ path, bytes, files }) => element("tr", "", element("td", "", path),
+      [size(bytes), files.toLocaleString("en")].map((text) => element("td", "number", text))))));
+  show("quotas", quotas.length === 0 ? empty("None known.") : quotas.map(quotaItem));
+}
+
 // ------------------------------------------------------- mounts and events
 
 function mountRow(mount) {
@@ -299,7 +319,8 @@ function showEvents({ events }) {
 function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
-  for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showMounts, showEvents]) {
+  for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showUsage, showMounts,
+    showEvents]) {
     part(state);
   }
 }

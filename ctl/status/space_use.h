@@ -1,0 +1,23 @@
+/* What takes the cluster's space, for `gabion df` and the dashboard. */
+#pragma once
+
+#include "ctl/status/status.h"
+#include "ctl/util/json.h"
+#include "proto/usage.pb-c.h"
+
+struct space_use {
+    uint64_t snapshot_size; /* sums of the shards' ShardStatsReply */
+    uint64_t trash_size;
+    Gabion__ListQuotasReply *figures; /* owned; NULL if shard 0 has sent none */
+};
+
+/* Takes at most about two seconds. Release the result with space_use_close().
+ */
+struct space_use space_use_query(struct rpc_client *rpc,
+                                 const struct cluster_status *status);
+void space_use_close(struct space_use *use);
+
+/* Add "snapshots", "trash", "largest_directories" and "nearly_full_quotas". */
+void space_use_put(const struct space_use *use, json_t **object);
+
+void space_use_print(const struct space_use *use, FILE *file);

@@ -1,0 +1,257 @@
+#include "ctl/tree/du.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/config.h"
+#include "common/terminal/path_print.h"
+#include "ctl/tree/tree_path.h"
+#include "ctl/util/help_options.h"
+#include "ctl/util/size_text.h"
+#include "ctl/util/usage_text.h"
+#include "proto/ino.h"
+
+#define DEPTH_MAX 64u
+
+/* clang-format off */
+static const char help[] =
+    "gabion du [DIR] [--depth N] [--users] [--groups] [OPTIONS]\n"
+    "\n"
+    "Show the data and the number of files below a directory (default: the root),\n"
+    "without walking it. The figures may be a few seconds old. Sizes exclude holes,\n"
+    "parity, snapshots and the trash. Directories count as files, and a file with\n"
+    "several names counts once.\n"
+    "\n"
+    TREE_PATHS
+    "\n"
+    "  --depth N        also show N levels of subdirectories, the largest first\n"
+    "  --users          also show the share of each user\n"
+    "  --groups         also show the share of each group\n"
+    JSON_OPTION
+    CLUSTER_OPTIONS
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n";
+/* clang-format on */
+
+struct du {
+    const struct tree_call *call; /* borrowed */
+    struct usage_client client;
+    json_t *directories; /* counted: those below the operand */
+};
+
+static void print_heading(const char *title, FILE *file)
+{
+    (void)fprintf(file, "%10s %12s  %s\n", "size", "files", title);
+}
+
+static void print_row(struct quota_amount used, const char *name, FILE *file)
+{
+    (void)fprintf(file, "%10s %12" PRIu64 "  ", size_text(used.bytes).text,
+                  used.files);
+    path_print(name, file);
+    (void)fputc('\n', file);
+}
+
+// NOLINTNEXTLINE(misc-no-recursion): at most DEPTH_MAX levels
+static int show_children(struct du *du,
+                         uint64_t ino,
+                         const char *path,
+                         uint64_t depth)
+{
+    struct usage_total *children = NULL;
+    size_t n = 0;
+    int rc = depth > 0 ? usage_client_children(&du->client, ino, SIZE_MAX,
+                                               &children, &n)
+                       : 0;
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        char *child;
+
+        if (asprintf(&child, "%s/%s", path[1] != '\0' ? path : "",
+                     children[i].name) < 0) {
+            rc = -ENOMEM;
+            break;
+        }
+        if (du->call->json) {
+            json_append(&du->directories,
+                        usage_directory_json(child, children[i].used));
+        } else {
+            print_row(children[i].used, child, du->call->file);
+        }
+        rc = show_children(du, children[i].ino, child, depth - 1);
+        free(child);
+    }
+    free(children);
+    return rc;
+}
+
+struct owner {
+    uint64_t id;
+    struct quota_amount used;
+};
+
+static int compare_size(const void *first, const void *second)
+{
+    const struct owner *a = first;
+    const struct owner *b = second;
+
+    return a->used.bytes != b->used.bytes
+               ? quota_key_compare(&b->used.bytes, &a->used.bytes)
+               : quota_key_compare(a, b);
+}
+
+/* Sum by user or by group, the largest first. Returns the number of sums. */
+static size_t sum_owners(const Gabion__DirectoryUsage *usage,
+                         Gabion__QuotaKind kind,
+                         struct owner *ret_owners)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < usage->n_owner; i++) {
+        const Gabion__OwnerUsage *owner = usage->owner[i];
+
+        ret_owners[i] =
+            (struct owner){ kind == GABION__QUOTA_KIND__QUOTA_USER ? owner->uid
+                                                                   : owner->gid,
+                            { owner->bytes, owner->files } };
+    }
+    qsort(ret_owners, usage->n_owner, sizeof *ret_owners, quota_key_compare);
+    for (size_t i = 0; i < usage->n_owner; i++) {
+        if (n > 0 && ret_owners[n - 1].id == ret_owners[i].id) {
+            ret_owners[n - 1].used =
+                quota_add(ret_owners[n - 1].used, ret_owners[i].used);
+        } else {
+            ret_owners[n++] = ret_owners[i];
+        }
+    }
+    qsort(ret_owners, n, sizeof *ret_owners, compare_size);
+    return n;
+}
+
+static int show_owners(const struct tree_call *call,
+                       const Gabion__DirectoryUsage *usage,
+                       Gabion__QuotaKind kind,
+                       json_t **result)
+{
+    const char *option =
+        kind == GABION__QUOTA_KIND__QUOTA_USER ? "users" : "groups";
+    struct owner *owners;
+    json_t *list;
+
+    if (tree_call_option(call, option) == NULL) {
+        return 0;
+    }
+    owners = calloc(usage->n_owner + 1, sizeof *owners);
+    if (owners == NULL) {
+        return -ENOMEM;
+    }
+    if (!call->json) {
+        (void)fputc('\n', call->file);
+        print_heading(quota_kind_name(kind), call->file);
+    }
+    list = json_array();
+    for (size_t i = 0, n = sum_owners(usage, kind, owners); i < n; i++) {
+        struct usage_name name = usage_owner_name(kind, (uint32_t)owners[i].id);
+
+        json_append(&list, json_pack("{s:o, s:o, s:o, s:o}", "id",
+                                     json_uint(owners[i].id), "name",
+                                     json_text(name.text), "bytes",
+                                     json_uint(owners[i].used.bytes), "files",
+                                     json_uint(owners[i].used.files)));
+        if (!call->json) {
+            print_row(owners[i].used, name.text, call->file);
+        }
+    }
+    json_put(result, option, list);
+    free(owners);
+    return 0;
+}
+
+static int show(struct du *du,
+                const struct tree_path *path,
+                const Gabion__UsageReply *reply,
+                uint64_t depth)
+{
+    const struct tree_call *call = du->call;
+    const Gabion__DirectoryUsage *usage = reply->directory[0];
+    const struct quota_amount used = { usage->bytes, usage->files };
+    bool is_complete = reply->stage == GABION__USAGE_STAGE__STAGE_COMPLETE;
+    json_t *result = usage_directory_json(path->path, used);
+    int rc;
+
+    if (!call->json && !is_complete) {
+        (void)fputs("warning: the cluster is still counting its older files\n",
+                    stderr);
+    }
+    if (!call->json) {
+        print_heading("directory", call->file);
+        print_row(used, path->path, call->file);
+    }
+    du->directories = json_array();
+    rc = show_children(du, path->ino, path->path, depth);
+    json_put(&result, "complete", json_boolean(is_complete));
+    json_put(&result, "directories", du->directories);
+    if (rc == 0) {
+        rc = show_owners(call, usage, GABION__QUOTA_KIND__QUOTA_USER, &result);
+    }
+    if (rc == 0) {
+        rc = show_owners(call, usage, GABION__QUOTA_KIND__QUOTA_GROUP, &result);
+    }
+    if (rc == 0 && call->json) {
+        json_print(result, call->file);
+    } else {
+        json_decref(result);
+    }
+    return rc;
+}
+
+static int run_du(const struct tree_call *call, struct errmsg *msg)
+{
+    struct du du = { .call = call,
+                     .client = { .rpc = call->rpc,
+                                 .map = call->map,
+                                 .timeout_ms = USAGE_TIMEOUT_MS } };
+    const char *depth_text = tree_call_option(call, "depth");
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__UsageReply *reply = NULL;
+    struct tree_path path = { .path = "/", .ino = USAGE_ROOT };
+    uint64_t depth = 0;
+    int rc = 0;
+
+    if (depth_text != NULL &&
+        config_parse_uint(depth_text, 0, DEPTH_MAX, &depth) != 0) {
+        errmsg_set(msg, "--depth '%s' is not a number from 0 to %u", depth_text,
+                   DEPTH_MAX);
+        return -EINVAL;
+    }
+    if (call->operands[0] != NULL) {
+        rc = tree_path_resolve(call->rpc, call->map, call->operands[0], &path,
+                               msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    request.directory = &path.ino;
+    request.n_directory = 1;
+    request.by_owner = tree_call_option(call, "users") != NULL ||
+                       tree_call_option(call, "groups") != NULL;
+    rc =
+        usage_client_read(&du.client, call->map->slot_shard[ino_slot(path.ino)],
+                          &request, &reply);
+    if (rc == 0) {
+        rc = show(&du, &path, reply, depth);
+        gabion__usage_reply__free_unpacked(reply, NULL);
+    }
+    return usage_describe_error(rc, msg);
+}
+
+static const struct tree_command command = {
+    .word = "",
+    .n_optional = 1,
+    .options = { "depth=", "users", "groups" },
+    .run = run_du,
+};
+
+const struct tree_group du_group = { "du", help, &command, 1 };

@@ -1,0 +1,6 @@
+/* `gabion quota`. */
+#pragma once
+
+#include "ctl/tree/tree_command.h"
+
+extern const struct tree_group quota_group;

@@ -1,0 +1,31 @@
+/* Names and messages for the commands that show usage and quotas. */
+#pragma once
+
+#include <limits.h>
+
+#include "ctl/util/json.h"
+#include "proto/usage/usage_client.h"
+
+#define USAGE_TIMEOUT_MS 10000
+
+struct usage_name {
+    char text[PATH_MAX];
+};
+
+/* The name that a user or group has on this machine, or else its number. */
+struct usage_name usage_owner_name(Gabion__QuotaKind kind, uint32_t id);
+
+/* Parse such a name or number. Errors, described in `msg`: -EINVAL */
+MUST_CHECK int usage_parse_owner(Gabion__QuotaKind kind,
+                                 const char *text,
+                                 uint64_t *ret_id,
+                                 struct errmsg *msg);
+
+/* The quota's user or group, or the path that its directory had. */
+struct usage_name usage_quota_name(const Gabion__Quota *quota);
+
+json_t *usage_quota_json(const Gabion__Quota *quota, const char *name);
+json_t *usage_directory_json(const char *path, struct quota_amount used);
+
+/* Describe an error of usage_client.h, unless `rc` is 0. Returns `rc`. */
+int usage_describe_error(int rc, struct errmsg *msg);

@@ -1,0 +1,118 @@
+"""The system calls of quotas.sh, which has set the quotas.
+
+    quotas.py calls MOUNT
+    quotas.py race LIMIT DIR...
+"""
+import errno
+import os
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+MIB = 1 << 20
+
+
+def refused(call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as error:
+        assert error.errno == errno.EDQUOT, error
+    else:
+        raise AssertionError(f"{call} has succeeded")
+
+
+def fill(path, piece=64 << 10):
+    """Write until the quota refuses. What was accepted must be stored."""
+    written = 0
+    with open(path, "wb", buffering=0) as file:
+        try:
+            while written < 1 << 30:
+                written += file.write(bytes(piece))
+        except OSError as error:
+            assert error.errno == errno.EDQUOT, error
+        os.fsync(file.fileno())
+    assert os.stat(path).st_size == written
+    return written
+
+
+def check_bytes():
+    os.makedirs("bytes/a/b")
+    assert fill("bytes/a/b/big") == MIB
+    space = os.statvfs("bytes/a")
+    assert (space.f_blocks * space.f_frsize, space.f_bavail) == (MIB, 0), space
+    assert os.statvfs(".").f_bavail > 0
+
+    file = os.open("bytes/a/b/big", os.O_RDWR)
+    os.pwrite(file, b"overwritten", 5)
+    os.truncate(file, 2 * MIB)
+    refused(os.pwrite, file, b"hole", MIB + 5)
+    refused(os.posix_fallocate, file, MIB, 4096)
+    refused(os.copy_file_range, file, file, 4096, 0, MIB)
+    os.close(file)
+    os.rename("bytes/a/b/big", "bytes/big")
+    os.link("bytes/big", "bytes/a/link")
+
+    os.makedirs("outside/tree")
+    Path("outside/tree/file").write_bytes(bytes(MIB // 2))
+    refused(os.rename, "outside/tree", "bytes/tree")
+    refused(os.rename, "outside/tree/file", "bytes/file")
+    refused(os.link, "outside/tree/file", "bytes/file")
+    os.unlink("bytes/big")
+    refused(Path("bytes/new").write_bytes, b"1")
+    os.unlink("bytes/a/link")
+    os.rename("outside/tree", "bytes/tree")
+    assert fill("bytes/tree/rest") == MIB // 2
+    os.rename("bytes/tree", "outside/tree")
+    Path("outside/tree/free").write_bytes(bytes(2 * MIB))
+    assert fill("bytes/again") == MIB
+
+
+def check_files():
+    for i in range(5):
+        os.mkdir(f"files/{i}")
+        Path(f"files/{i}/file").write_text("data")
+    refused(os.mkdir, "files/0/more")
+    refused(os.symlink, "0", "files/more")
+    refused(Path("files/more").touch)
+    assert (os.statvfs("files").f_files, os.statvfs("files").f_ffree) == (10, 0)
+    os.unlink("files/4/file")
+    os.mkfifo("files/more")
+
+
+def check_owners():
+    Path("owned").touch()
+    os.chown("owned", 4001, 0)
+    assert fill("owned") == MIB
+    refused(os.chown, "files/0/file", 4001, -1)
+    os.chown("owned", 4003, -1)
+    os.chown("files/0/file", 4001, -1)
+
+    os.mkdir("team")
+    os.chown("team", 0, 4002)
+    os.chmod("team", 0o2775)
+    Path("team/one").touch()
+    refused(Path("team/two").touch)
+
+
+def race(limit, directories):
+    def write(number):
+        own = Path(directories[number], str(number))
+        own.mkdir()
+        return fill(own / "file", 128 << 10)
+
+    begin = time.monotonic()
+    with ThreadPoolExecutor(len(directories)) as pool:
+        written = sum(pool.map(write, range(len(directories))))
+    print(f"overshoot with {len(directories)} writing mounts: {written - limit} bytes,"
+          f" after {time.monotonic() - begin:.1f} s")
+    assert limit - (128 << 10) < written <= limit + 8 * MIB
+
+
+if sys.argv[1] == "race":
+    race(int(sys.argv[2]), sys.argv[3:])
+else:
+    os.chdir(sys.argv[2])
+    check_bytes()
+    check_files()
+    check_owners()
