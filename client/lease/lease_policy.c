@@ -23,7 +23,7 @@
 
 /* The changes that make a turn useful; and how many changes do without the
  * lease otherwise, which doubles with each failure. */
-#define USEFUL_CHANGES 8u
+#define USEFUL_CHANGES 4u
 #define SKIPS_MIN      2u
 #define SKIPS_MAX      64u
 

@@ -13,8 +13,10 @@
 #include "common/state_machine.h"
 #include "proto/validate.h"
 
-/* A turn ends early when its lease has not been used for this long. */
-#define PAUSE_MS 10
+/* A turn ends early when the mount pauses for as long as it took to get the
+ * lease, within these bounds. */
+#define PAUSE_MS     10
+#define PAUSE_MAX_MS 30
 
 /* A lease is returned when it has not been used for this long, so that a mount
  * that dies blocks little. The leases of directories also keep the cache of
@@ -65,6 +67,7 @@ struct entry {
     uint32_t turn_ms;   /* 0: it has not been recalled */
     int64_t granted_ms; /* 0: not yet */
     int64_t used_ms;
+    int64_t pause_ms;
     uint64_t n_changes;
 };
 
@@ -156,28 +159,33 @@ static void touch_locked(struct lease_table *table, struct entry *entry)
         entry->granted_ms != 0 ? entry->granted_ms : entry->used_ms;
 }
 
-static int64_t turn_end_ms(const struct entry *entry)
+static int64_t turn_end_ms(const struct lease_table *table,
+                           const struct entry *entry)
 {
     assert(entry->state == RECALLED);
-    return MIN(entry->granted_ms + entry->turn_ms, entry->used_ms + PAUSE_MS);
+    return MIN(entry->granted_ms + entry->turn_ms,
+               table->used_ms + MAX(entry->pause_ms, PAUSE_MS));
 }
 
 /* -------------------------------------------------------------- transitions */
 
-/* `entry` may be NULL. */
-static bool can_take(const struct entry *entry, int64_t deadline_ms)
+static bool can_take_locked(const struct lease_table *table,
+                            uint64_t ino,
+                            int64_t deadline_ms)
 {
-    return entry == NULL ||
-           (deadline_ms != 0 &&
-            (entry->state == HELD || (entry->state == RECALLED &&
-                                      clock_mono_ms() < turn_end_ms(entry))));
+    const struct entry *entry = find_locked(table, ino);
+
+    return entry == NULL || (deadline_ms != 0 &&
+                             (entry->state == HELD ||
+                              (entry->state == RECALLED &&
+                               clock_mono_ms() < turn_end_ms(table, entry))));
 }
 
 static bool await_locked(struct lease_table *table,
                          uint64_t ino,
                          int64_t deadline_ms)
 {
-    while (!can_take(find_locked(table, ino), deadline_ms)) {
+    while (!can_take_locked(table, ino, deadline_ms)) {
         if (deadline_ms == 0 ||
             !clock_cond_wait(&table->settled, &table->lock, deadline_ms)) {
             return false;
@@ -212,6 +220,7 @@ struct lease *lease_table_begin_take(struct lease_table *table,
     }
     if (entry != NULL) {
         move_locked(table, entry, TAKING);
+        entry->used_ms = clock_mono_ms();
     }
     (void)pthread_mutex_unlock(&table->lock);
     return entry != NULL ? &entry->lease : NULL;
@@ -242,6 +251,7 @@ bool lease_table_settle(struct lease_table *table, struct lease *lease)
     assert(state_is_in(entry->state, BUSY)); /* L5 */
     if (lease->kind != LEASE_NOTHING || lease->has_locks) {
         state = entry->turn_ms != 0 ? RECALLED : HELD;
+        entry->pause_ms = MIN(clock_mono_ms() - entry->used_ms, PAUSE_MAX_MS);
         touch_locked(table, entry);
     }
     move_locked(table, entry, state);
@@ -364,11 +374,12 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
         struct entry *entry = next;
 
         next = TAILQ_NEXT(entry, in_list);
-        if (turn_end_ms(entry) <= now_ms && ret_batch->n < LEASE_BATCH_MAX) {
+        if (turn_end_ms(table, entry) <= now_ms &&
+            ret_batch->n < LEASE_BATCH_MAX) {
             has_kind[entry->lease.kind] = true;
             collect_locked(table, entry, ret_batch);
         } else {
-            next_ms = MIN(next_ms, turn_end_ms(entry));
+            next_ms = MIN(next_ms, turn_end_ms(table, entry));
         }
     }
     ret_batch->n_recalled = ret_batch->n;

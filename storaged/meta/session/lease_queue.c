@@ -14,12 +14,12 @@
 #define ROUND_MS    160u
 #define TURN_MIN_MS 10u
 
-/* A shared turn begins short. It doubles, up to SHARED_MS for each of at most
- * SHARED_FACTOR_MAX visitors, while they are back within BUSY_MS of its end. */
-#define SHARED_MIN_MS     4
-#define SHARED_MS         32
-#define SHARED_FACTOR_MAX 4u
-#define BUSY_MS           25
+/* A shared turn doubles while visitors are back within BUSY_MS of its end, and
+ * halves otherwise. Each visitor can get a third of the holder's time, and one
+ * that makes changes gets as much as the holder. */
+#define SHARED_MIN_MS 4
+#define SHARED_MAX_MS 200
+#define BUSY_MS       40
 
 /* The shared turn for a request that the release of the lease does not wake. It
  * exceeds the pause between the attempts of a transaction. */
@@ -55,7 +55,8 @@ struct contest {
     int64_t shared_until_ms;
     int64_t refused_until_ms; /* end of a shared turn of UNWOKEN_MS */
     bool is_pending;          /* a recall waits to be sent */
-    bool has_busy_visitor;    /* in the holder's turn, as the next */
+    bool has_busy_visitor;    /* in the holder's turn, as the next two */
+    bool has_writer;
     bool has_unwoken;
 };
 
@@ -243,6 +244,7 @@ void lease_queue_block(struct lease_queue *queue,
         contest->has_busy_visitor |=
             queue->now_ms - contest->taken_ms < BUSY_MS;
         if (conflict->waiter != 0 && !conflict->is_read) {
+            contest->has_writer = true;
             lease_waits_add(&queue->waits, conflict->waiter, conflict->holder,
                             queue->now_ms);
         }
@@ -337,11 +339,15 @@ static bool release_locked(struct lease_queue *queue,
     if (contest == NULL || contest->holder != session) {
         return false;
     }
-    max_ms = (int64_t)SHARED_MS *
-             MIN(count_waiters(contest, false), SHARED_FACTOR_MAX);
+    max_ms = (queue->now_ms - contest->taken_ms) *
+             (count_waiters(contest, false) + (contest->has_writer ? 2 : 0)) /
+             3;
+    contest->shared_ms = contest->has_busy_visitor
+                             ? MIN(2 * contest->shared_ms, max_ms)
+                             : contest->shared_ms / 2;
     contest->shared_ms =
-        MAX(contest->has_busy_visitor ? MIN(2 * contest->shared_ms, max_ms) : 0,
-            SHARED_MIN_MS);
+        MIN(MAX(contest->shared_ms, SHARED_MIN_MS), SHARED_MAX_MS);
+    contest->has_writer = false;
     contest->shared_until_ms = queue->now_ms + contest->shared_ms;
     contest->refused_until_ms =
         contest->has_unwoken ? queue->now_ms + UNWOKEN_MS : 0;

@@ -137,11 +137,12 @@ START_TEST(the_shared_turn_follows_the_needs_of_visitors)
 
     for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
         visit(B, A, true);
+        now_ms += 96;
         ck_assert_int_eq(pass_shared_turn(), lengths[i]);
     }
     now_ms += 100;
     visit(B, A, true);
-    ck_assert_int_eq(pass_shared_turn(), 4);
+    ck_assert_int_eq(pass_shared_turn(), 16);
     visit(0, A, false);
     ck_assert_int_eq(pass_shared_turn(), 300);
     visit(B, A, true);
