@@ -17,7 +17,7 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .tools import TOOLS
 from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
@@ -25,6 +25,10 @@ from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
 N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
+# Earlier mounts lose refused or late changes, have no relays or agreed time, and those of 92a8e1c
+# keep slots from moving.
+BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
+                         "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
 # Time limits only detect hangs. They are generous, because the machine may be overloaded.
@@ -210,10 +214,10 @@ class CombinedTest:
     def _client(self, index: int) -> Client:
         host, work = self._host(101 + index), self._options.work
         options = f"identity={work}/cluster/identities/admin.pem,{MOUNT_OPTIONS[index]}"
-        options += ",dir_placement=spread"
+        build = dict(enumerate(self._options.earlier_mount, 1)).get(index, self._options.build)
+        options += ",dir_placement=spread" if build == self._options.build else ""
         options += ",log_level=debug" if self._options.debug else ""
-        mount = Mount(work / MOUNTS[index], self._options.build, f"{self._admin.seeds}:/", options,
-                      host.prefix)
+        mount = Mount(work / MOUNTS[index], build, f"{self._admin.seeds}:/", options, host.prefix)
         return Client(host, mount, self._options.seed)
 
 
@@ -240,11 +244,15 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
+    parser.add_argument("--earlier-mount", action="append", default=[], type=Path,
+                        help="the build of an earlier release for the next mount after the first")
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
-    return parser.parse_args()
+    options = parser.parse_args()
+    options.without += BEYOND_EARLIER_MOUNTS if options.earlier_mount else ()
+    return options
 
 
 def _print_counts(title: str, counts: Counter[str]) -> None:

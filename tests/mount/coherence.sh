@@ -5,6 +5,7 @@
 #
 #   coherence.sh BUILD-FOLDER [CALLS]
 #   SEED=s
+#   EARLIER_MOUNTS=1: two of the mounts are those of the earlier releases
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 4
@@ -23,8 +24,19 @@ phase() {
     mv "$control/new" "$control/phase"
 }
 
+builds=("$build")
+for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
+    # shellcheck source=tests/mount/previous.bash
+    . "$here/previous.bash" "$release"
+    builds+=("$old")
+done
+
 do_mount() {
-    cluster mount "$work/mnt$1" "$options" >/dev/null
+    if [ "${builds[$1]:-$build}" = "$build" ]; then
+        cluster mount "$work/mnt$1" "$options" >/dev/null
+    else
+        with "${builds[$1]}" mount "$work/mnt$1" "$options"
+    fi
 }
 
 pid_of() {

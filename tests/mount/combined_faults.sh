@@ -5,6 +5,7 @@
 #   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--debug]
 #
 # Without arguments: one lasting fault, then one of each kind in quick succession.
+# With EARLIER_MOUNTS=1, two of the mounts are those of the earlier releases.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -24,6 +25,12 @@ if ! losetup --find >/dev/null 2>"$work/why"; then
     exit 77
 fi
 [ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
+
+for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
+    # shellcheck source=tests/mount/previous.bash
+    . "$here/previous.bash" "$release"
+    set -- "$@" --earlier-mount "$old"
+done
 
 make_faulty_network
 make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
