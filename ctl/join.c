@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
+#include "common/thread/backoff.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
 #include "common/tls/key_request.h"
@@ -68,13 +68,12 @@ static int call_until_connected(struct rpc_client *rpc,
                                 struct rpc_peer *peer,
                                 struct rpc_call *call)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    struct backoff backoff =
+        backoff_until(call->deadline_ms - PAUSE_MS, PAUSE_MS);
     int rc = rpc_call_sync(rpc, peer, call);
 
-    while (rc == -EHOSTUNREACH &&
-           clock_mono_ms() + PAUSE_MS < call->deadline_ms) {
+    while (rc == -EHOSTUNREACH && backoff_wait(&backoff) == 0) {
         rpc_call_clear(call);
-        (void)nanosleep(&pause, NULL);
         rc = rpc_call_sync(rpc, peer, call);
     }
     return rc;

@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/thread/backoff.h"
 #include "ctl/status/mount_list.h"
 #include "ctl/util/map_change.h"
 
@@ -14,7 +14,7 @@
 
 /* A session expires after 15 s, counted again after a change of leader. */
 #define RELEASE_MS 45000
-#define POLL_NS    200000000
+#define POLL_MS    200
 
 /* The mounts to evict. */
 struct victims {
@@ -126,15 +126,15 @@ static int await_end(const struct invocation *invocation,
                      const struct victims *victims,
                      struct errmsg *msg)
 {
-    int64_t deadline_ms = clock_mono_ms() + RELEASE_MS;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + RELEASE_MS, POLL_MS);
 
     while (!have_ended(invocation, victims)) {
-        if (clock_mono_ms() >= deadline_ms) {
+        if (backoff_wait(&backoff) != 0) {
             errmsg_set(msg, "the eviction is recorded, but locks may not be "
                             "released yet: see gabion status");
             return -ETIMEDOUT;
         }
-        (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
     }
     return 0;
 }

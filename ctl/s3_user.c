@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "ctl/util/json.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
@@ -141,8 +141,8 @@ static int prepare_cluster(struct s3_user_command *command,
                            struct access_key_master *ret_master,
                            struct errmsg *msg)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
-    int64_t deadline_ms = clock_mono_ms() + LEVEL_WAIT_MS;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, PAUSE_MS);
 
     while (true) {
         int rc = -EOPNOTSUPP;
@@ -159,7 +159,7 @@ static int prepare_cluster(struct s3_user_command *command,
         if (rc != -EOPNOTSUPP) {
             return rc;
         }
-        if (clock_mono_ms() >= deadline_ms ||
+        if (backoff_wait(&backoff) != 0 ||
             newest_map(command->rpc, &command->map) != 0) {
             errmsg_set(msg,
                        "S3 users need feature level %u, but the cluster is at "
@@ -167,7 +167,6 @@ static int prepare_cluster(struct s3_user_command *command,
                        FEATURE_LEVEL_WHOLE_FILES, command->map->feature_level);
             return rc;
         }
-        (void)nanosleep(&pause, NULL);
     }
 }
 

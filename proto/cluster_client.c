@@ -2,10 +2,10 @@
 
 #include <errno.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "common/tls/identity.h"
 #include "proto/link_faults.h"
 
@@ -146,7 +146,8 @@ int cluster_client_get_map(struct rpc_client *rpc,
                            struct cluster_map **ret_map,
                            struct errmsg *msg)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    struct backoff backoff =
+        backoff_until(query->deadline_ms - PAUSE_MS, PAUSE_MS);
     int rc = -EINVAL;
 
     for (size_t i = 0; query->n_seeds > 0; i++) {
@@ -164,11 +165,9 @@ int cluster_client_get_map(struct rpc_client *rpc,
         }
         log_debug("cannot get the cluster map seed=%s error=%s", seed,
                   err_text(rc));
-        if (clock_mono_ms() + PAUSE_MS >= query->deadline_ms) {
+        if (clock_mono_ms() >= backoff.deadline_ms ||
+            (at + 1 == query->n_seeds && backoff_wait(&backoff) != 0)) {
             return rc;
-        }
-        if ((i + 1) % query->n_seeds == 0) {
-            (void)nanosleep(&pause, NULL);
         }
     }
     return rc;

@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "proto/leader_call.h"
 
 /* Longer than an election. Once a shard has failed, the others have had that
@@ -12,12 +12,13 @@
 #define TIMEOUT_MS       10000
 #define SHORT_TIMEOUT_MS 2000
 
-#define MIGRATION_POLL_NS 100000000
+#define MIGRATION_POLL_MS 100
 
 /* Retries while the shard has yet to migrate to the map's feature level. */
 static int call_shard(const struct leader_call *call)
 {
-    const struct timespec rest = { .tv_nsec = MIGRATION_POLL_NS };
+    struct backoff backoff =
+        backoff_until(call->deadline_ms, MIGRATION_POLL_MS);
 
     for (;;) {
         ProtobufCMessage *reply = NULL;
@@ -27,10 +28,9 @@ static int call_shard(const struct leader_call *call)
             rc = -leader_call_error(reply, NULL);
             protobuf_c_message_free_unpacked(reply, NULL);
         }
-        if (rc != -EOPNOTSUPP || clock_mono_ms() >= call->deadline_ms) {
+        if (rc != -EOPNOTSUPP || backoff_wait(&backoff) != 0) {
             return rc;
         }
-        (void)nanosleep(&rest, NULL);
     }
 }
 

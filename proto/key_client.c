@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 /* The time limit for one node. */
 #define NODE_MS 1000
@@ -103,11 +103,10 @@ int key_client_get(struct rpc_client *rpc,
                    struct cipher_key *ret_key,
                    struct errmsg *msg)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    struct backoff backoff = backoff_until(query->deadline_ms, PAUSE_MS);
     int rc = ask_all(rpc, map, query, ret_key, msg);
 
-    while (rc != 0 && rc != -ENOKEY && clock_mono_ms() < query->deadline_ms) {
-        (void)nanosleep(&pause, NULL);
+    while (rc != 0 && rc != -ENOKEY && backoff_wait(&backoff) == 0) {
         rc = ask_all(rpc, map, query, ret_key, msg);
     }
     return rc == -EAGAIN ? -ENOKEY : rc;

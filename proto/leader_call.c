@@ -3,9 +3,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 #define ATTEMPT_MS 1000
 #define PAUSE_MS   50
@@ -92,7 +92,7 @@ static int ask(const struct leader_call *call,
 int leader_call_run(const struct leader_call *call,
                     ProtobufCMessage **ret_reply)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    struct backoff backoff = backoff_until(call->deadline_ms, PAUSE_MS);
     const struct cluster_shard *shard = &call->map->shards[call->shard];
     uint32_t leader = call->first_node;
 
@@ -114,8 +114,8 @@ int leader_call_run(const struct leader_call *call,
         if (leader == node) {
             leader = 0;
         }
-        if (leader == 0) {
-            (void)nanosleep(&pause, NULL);
+        if (leader == 0 && backoff_wait(&backoff) != 0) {
+            break;
         }
     }
     return -EHOSTUNREACH;

@@ -12,6 +12,7 @@
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "proto/cluster_client.h"
 #include "proto/hold_client.h"
 #include "storaged/backup/backup.h"
@@ -21,7 +22,7 @@
 
 #define MAP_TIMEOUT_MS 10000
 #define LEVEL_WAIT_MS  10000
-#define LEVEL_POLL_NS  250000000
+#define LEVEL_POLL_MS  250
 #define KEEP_DEFAULT   "7d"
 #define KEEP_OPTION    "--keep="
 
@@ -100,8 +101,8 @@ static int get_map(struct rpc_client *rpc,
                    struct cluster_map **ret_map,
                    struct errmsg *msg)
 {
-    const struct timespec rest = { .tv_nsec = LEVEL_POLL_NS };
-    int64_t end_ms = clock_mono_ms() + LEVEL_WAIT_MS;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_POLL_MS);
 
     for (;;) {
         int rc;
@@ -109,12 +110,11 @@ static int get_map(struct rpc_client *rpc,
         query->deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
         rc = cluster_client_get_map(rpc, query, ret_map, msg);
         if (rc != 0 || (*ret_map)->feature_level >= FEATURE_LEVEL_HOLDS ||
-            clock_mono_ms() >= end_ms) {
+            backoff_wait(&backoff) != 0) {
             return rc;
         }
         cluster_map_unref(*ret_map);
         *ret_map = NULL;
-        (void)nanosleep(&rest, NULL);
     }
 }
 

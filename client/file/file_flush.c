@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 #include "client/file/flush_batch.h"
 
@@ -24,8 +24,8 @@
 /* Pauses while a shard expires a lost session: twice as long as that takes.
  * They also serve to wait for the map after a file has moved to another shard.
  */
-#define PAUSE_NS   250000000L
-#define PAUSES_MAX 120u
+#define PAUSE_MS  250
+#define PAUSES_MS 30000
 
 /* An fsync waits for the *backlog*, the data of closed files. While fsyncs come
  * at most SYNC_GAP_MS apart, a close commits a backlog that has reached either
@@ -82,7 +82,7 @@ static void repeat(struct flush_item *item,
                    enum log_wait wait)
 {
     struct file *file = item->file;
-    unsigned n_pauses = 0;
+    struct backoff backoff = backoff_until(INT64_MAX, PAUSE_MS);
 
     for (unsigned i = 0; i < ATTEMPTS_MAX;) {
         *item = (struct flush_item){ .file = file,
@@ -94,8 +94,9 @@ static void repeat(struct flush_item *item,
             file_put(file);
         }
         if (item->rc == -EBUSY) {
-            (void)nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
-            if (++n_pauses < PAUSES_MAX) {
+            backoff.deadline_ms =
+                MIN(backoff.deadline_ms, clock_mono_ms() + PAUSES_MS);
+            if (backoff_wait(&backoff) == 0) {
                 continue;
             }
             item->rc = -ETIMEDOUT;

@@ -3,10 +3,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 
 /* Timeout of one attempt, so that an interrupted request does not block its
@@ -16,7 +16,6 @@
 #define HELD_SLICE_MS 250 /* the same with meta_call.is_held */
 #define PAUSE_MIN_MS  10
 #define PAUSE_MAX_MS  200
-#define PAUSE_STEP_MS 50 /* polling interval during a pause */
 
 /* Number of leader hints that are followed even when retries are disabled. */
 #define HINTS_MAX 4u
@@ -50,9 +49,9 @@ ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
 
 /* The retry state of a call. */
 struct retry_state {
-    unsigned n_hints;           /* replies from non-leaders */
-    unsigned n_failed;          /* attempts without a reply */
-    int64_t pause_ms;           /* the next one */
+    unsigned n_hints;  /* replies from non-leaders */
+    unsigned n_failed; /* attempts without a reply */
+    struct backoff backoff;
     int64_t attempt_timeout_ms; /* with the next attempt */
 };
 
@@ -178,11 +177,6 @@ static int attempt(struct meta_caller *caller,
 
 /* ----------------------------------------------------------------- retries */
 
-static bool is_interrupted(const struct meta_caller *caller)
-{
-    return caller->is_interrupted != NULL && caller->is_interrupted();
-}
-
 static bool is_stopping(const struct meta_caller *caller)
 {
     return __atomic_load_n(&caller->stopping, __ATOMIC_RELAXED);
@@ -197,21 +191,11 @@ static bool is_refused(struct meta_caller *caller, const struct meta_call *call)
             submit->op[0]->body_case != GABION__OP__BODY_CLOSE_SESSION);
 }
 
-/* Errors: -EINTR the request was interrupted during the pause. */
-static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
+/* The callers check their deadlines, also before attempts without a pause. */
+static struct backoff new_backoff(const struct meta_caller *caller)
 {
-    int64_t end_ms = clock_mono_ms() + pause_ms;
-
-    for (int64_t now = clock_mono_ms(); now < end_ms; now = clock_mono_ms()) {
-        int64_t step_ms = MIN(end_ms - now, PAUSE_STEP_MS);
-        struct timespec step = { .tv_nsec = step_ms * 1000000 };
-
-        if (is_interrupted(caller)) {
-            return -EINTR;
-        }
-        (void)nanosleep(&step, NULL);
-    }
-    return 0;
+    return (struct backoff){ INT64_MAX, PAUSE_MIN_MS, PAUSE_MAX_MS,
+                             caller->is_interrupted };
 }
 
 /* Whether the error is transient. */
@@ -240,14 +224,12 @@ static bool should_retry(struct meta_caller *caller,
            (rc == -EREMCHG && retry_state->n_hints < HINTS_MAX);
 }
 
-/* How long to wait before the next attempt. */
-static int64_t next_pause(struct retry_state *retry_state,
-                          const struct shard_target *target,
-                          int rc,
-                          bool at_once)
+/* Errors: -EINTR */
+static int await_next_attempt(struct retry_state *retry_state,
+                              const struct shard_target *target,
+                              int rc,
+                              bool at_once)
 {
-    int64_t pause_ms = retry_state->pause_ms;
-
     if (rc == -EREMCHG && retry_state->n_hints++ == 0 && at_once) {
         return 0;
     }
@@ -258,15 +240,14 @@ static int64_t next_pause(struct retry_state *retry_state,
         ++retry_state->n_failed % target->n_replicas != 0) {
         return 0;
     }
-    retry_state->pause_ms = MIN(pause_ms * 2, PAUSE_MAX_MS);
-    return pause_ms;
+    return backoff_wait(&retry_state->backoff);
 }
 
 int meta_call_run(struct meta_caller *caller,
                   struct meta_call *call,
                   ProtobufCMessage **ret_reply)
 {
-    struct retry_state retry_state = { .pause_ms = PAUSE_MIN_MS,
+    struct retry_state retry_state = { .backoff = new_backoff(caller),
                                        .attempt_timeout_ms = META_PATIENCE_MS };
     int64_t timeout_at_ms = call->deadline_ms != 0 ? call->deadline_ms
                             : caller->hard
@@ -287,8 +268,8 @@ int meta_call_run(struct meta_caller *caller,
         }
         log_debug("retrying metadata call method=%s shard=%u node=%u error=%s",
                   call->method, call->shard, outcome.target.node, err_text(rc));
-        rc = pause_for(caller, next_pause(&retry_state, &outcome.target, rc,
-                                          outcome.at_once));
+        rc = await_next_attempt(&retry_state, &outcome.target, rc,
+                                outcome.at_once);
         if (rc != 0) {
             return rc;
         }
@@ -300,19 +281,14 @@ int meta_call_await_slots(const struct meta_caller *caller,
                           uint64_t version,
                           int64_t deadline_ms)
 {
+    struct backoff backoff = { deadline_ms, PAUSE_MIN_MS, PAUSE_MIN_MS,
+                               caller->is_interrupted };
     int64_t end_ms = clock_mono_ms() + PAUSE_MAX_MS;
     int rc = 0;
 
-    while (rc == 0 && shard_routes_slots_version(caller->routes) == version) {
-        int64_t now_ms = clock_mono_ms();
-
-        if (now_ms >= deadline_ms || is_stopping(caller)) {
-            return -ETIMEDOUT;
-        }
-        if (now_ms >= end_ms) {
-            break;
-        }
-        rc = pause_for(caller, PAUSE_MIN_MS);
+    while (rc == 0 && clock_mono_ms() < end_ms &&
+           shard_routes_slots_version(caller->routes) == version) {
+        rc = is_stopping(caller) ? -ETIMEDOUT : backoff_wait(&backoff);
     }
     return rc;
 }
@@ -388,8 +364,7 @@ void meta_call_scatter(struct meta_caller *caller,
                        int64_t deadline_ms)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
-    int64_t pause_ms = PAUSE_MIN_MS;
-    size_t n_left = n;
+    struct backoff backoff = { deadline_ms, PAUSE_MIN_MS, PAUSE_MAX_MS, NULL };
     bool at_once;
 
     for (size_t i = 0; i < n; i++) {
@@ -397,17 +372,13 @@ void meta_call_scatter(struct meta_caller *caller,
         shots[i].reply = NULL;
         shots[i].is_done = queue == NULL;
     }
-    while (queue != NULL && n_left > 0) {
+    for (bool is_first = true; queue != NULL; is_first = false) {
         run_round(caller, queue, shots, n, deadline_ms);
-        n_left = conclude_round(caller, shots, n, &at_once);
-        if (n_left == 0 || is_stopping(caller) ||
-            clock_mono_ms() >= deadline_ms) {
+        if (conclude_round(caller, shots, n, &at_once) == 0 ||
+            is_stopping(caller) || clock_mono_ms() >= deadline_ms ||
+            (!(is_first && at_once) && backoff_wait(&backoff) != 0)) {
             break;
         }
-        if (!at_once || pause_ms > PAUSE_MIN_MS) {
-            (void)pause_for(caller, pause_ms);
-        }
-        pause_ms = MIN(pause_ms * 2, PAUSE_MAX_MS);
     }
     for (size_t i = 0; i < n; i++) {
         shots[i].rc = last_error(shots[i].rc);

@@ -10,11 +10,11 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 
 /* Timeout for closing all dead sessions, and the polling interval while another
  * mount does so. */
@@ -76,17 +76,16 @@ static int make_folder(char *path)
  * Errors: -ETIMEDOUT */
 static int lock_folder(int folder)
 {
-    const struct timespec pause = { .tv_nsec = LOOK_MS * 1000000L };
-    int64_t deadline_ms = clock_mono_ms() + INT64_C(2) * CLOSE_MS;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + INT64_C(2) * CLOSE_MS, LOOK_MS);
 
     while (flock(folder, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK) {
             return -errno;
         }
-        if (clock_mono_ms() >= deadline_ms) {
+        if (backoff_wait(&backoff) != 0) {
             return -ETIMEDOUT;
         }
-        (void)nanosleep(&pause, NULL);
     }
     return 0;
 }

@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
@@ -168,16 +169,15 @@ static int send_query(struct client *client,
                       Gabion__InodeQuery *query,
                       Gabion__InspectReply **ret_reply)
 {
-    const struct timespec pause = { .tv_nsec = MIGRATION_PAUSE_MS * 1000000L };
-    int64_t deadline_ms = clock_mono_ms() + MIGRATION_MS;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + MIGRATION_MS, MIGRATION_PAUSE_MS);
     int rc;
 
-    while ((rc = inspect_queue_run(client->inspections, query, ret_reply)) ==
-               -EOPNOTSUPP &&
-           whole_has_level(client, FEATURE_LEVEL_WHOLE_FILES) &&
-           clock_mono_ms() < deadline_ms) {
-        (void)nanosleep(&pause, NULL);
-    }
+    do {
+        rc = inspect_queue_run(client->inspections, query, ret_reply);
+    } while (rc == -EOPNOTSUPP &&
+             whole_has_level(client, FEATURE_LEVEL_WHOLE_FILES) &&
+             backoff_wait(&backoff) == 0);
     return rc;
 }
 

@@ -1,4 +1,5 @@
 common_sources += files(
+  'backoff.c',
   'cpu_load.c',
   'job_local.c',
   'shared_worker.c',

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "common/thread/backoff.h"
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_space.h"
@@ -18,8 +18,8 @@
 #include "proto/link_faults.h"
 #include "proto/metadata.pb-c.h"
 
-#define MEMBERS_MAX 15u       /* of a group */
-#define RETRY_NS    100000000 /* between queries during an election */
+#define MEMBERS_MAX 15u /* of a group */
+#define RETRY_MS    100 /* between queries during an election */
 
 /* One RPC and the place for its result. */
 struct query {
@@ -519,7 +519,8 @@ int status_collect_stable(struct rpc_client *rpc,
                           int64_t patience_ms,
                           struct cluster_status *ret_status)
 {
-    int64_t until_ms = clock_mono_ms() + patience_ms;
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + patience_ms, RETRY_MS);
 
     for (;;) {
         int rc = collect_with_relays(rpc, map, timeout_ms, ret_status);
@@ -527,11 +528,10 @@ int status_collect_stable(struct rpc_client *rpc,
         if (rc != 0 ||
             (!has_election(ret_status) &&
              ret_status->repair.n_unverified == 0) ||
-            clock_mono_ms() >= until_ms) {
+            backoff_wait(&backoff) != 0) {
             return rc;
         }
         status_clear(ret_status);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = RETRY_NS }, NULL);
     }
 }
 

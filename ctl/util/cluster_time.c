@@ -5,26 +5,26 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "proto/time/clock_poll.h"
 
 #define PATIENCE_MS 5000
 #define TRY_MS      2000
-#define PAUSE_NS    200000000
+#define PAUSE_MS    200
 
 /* Errors: those of clock_poll_run() */
 static int adopt_until(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        int64_t until_ms)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_NS };
+    struct backoff backoff = backoff_until(until_ms, PAUSE_MS);
     struct clock_poll poll = { .rpc = rpc };
     int64_t boot_ns;
     int rc;
 
-    while ((rc = clock_poll_run(&poll, map, &boot_ns)) == -EHOSTUNREACH &&
-           clock_mono_ms() < until_ms) {
-        (void)nanosleep(&pause, NULL);
-    }
+    do {
+        rc = clock_poll_run(&poll, map, &boot_ns);
+    } while (rc == -EHOSTUNREACH && backoff_wait(&backoff) == 0);
     if (rc == 0) {
         clock_correct(boot_ns);
     }

@@ -2,10 +2,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "proto/cluster_client.h"
 
 #define CALL_MS  15000
@@ -103,13 +103,12 @@ int map_change(struct leader_call *call,
                ProtobufCMessage **ret_reply,
                struct errmsg *msg)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
+    struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, PAUSE_MS);
     int rc;
 
-    call->deadline_ms = clock_mono_ms() + CALL_MS;
+    call->deadline_ms = backoff.deadline_ms;
     rc = map_change_call(call, "change the cluster map", ret_reply, msg);
-    while (rc == -EAGAIN && clock_mono_ms() < call->deadline_ms) {
-        (void)nanosleep(&pause, NULL);
+    while (rc == -EAGAIN && backoff_wait(&backoff) == 0) {
         rc = map_change_call(call, "change the cluster map", ret_reply, msg);
     }
     if (rc == 0) {

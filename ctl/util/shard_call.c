@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "proto/cluster_client.h"
 #include "proto/ino.h"
 #include "proto/leader_call.h"
@@ -13,7 +13,7 @@
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000
 
-#define MAP_POLL_NS 50000000
+#define MAP_POLL_MS 50
 #define PROBE_MS    1000
 
 /* Longer than the session of a dead mount lasts. */
@@ -90,7 +90,7 @@ int inode_call(struct rpc_client *rpc,
                                          .cluster = map->id,
                                          .deadline_ms =
                                              clock_mono_ms() + LEASE_MS };
-    const struct timespec rest = { .tv_nsec = MAP_POLL_NS };
+    struct backoff backoff = backoff_until(query.deadline_ms, MAP_POLL_MS);
     struct cluster_map *newer = NULL;
 
     for (;;) {
@@ -108,10 +108,9 @@ int inode_call(struct rpc_client *rpc,
         }
         cluster_map_unref(newer);
         if ((rc != -EBADSLT && rc != -ETIMEDOUT) ||
-            clock_mono_ms() >= query.deadline_ms) {
+            backoff_wait(&backoff) != 0) {
             return rc;
         }
-        (void)nanosleep(&rest, NULL);
         rc = cluster_client_get_map(rpc, &query, &newer, msg);
         if (rc != 0) {
             return rc;

@@ -4,13 +4,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 
 #define RETRY_FOR_MS   1000
-#define RETRY_PAUSE_NS 100000000
+#define RETRY_PAUSE_MS 100
 #define LOG_PERIOD_MS  60000
 
 /* Bit i of a mask stands for the replica at place i of the map's list. */
@@ -101,7 +101,8 @@ static bool receive(void *context, size_t place, const struct rpc_call *call)
 
 static int hold_ballot(struct ballot *ballot, const struct replica_set *set)
 {
-    const struct timespec pause = { .tv_nsec = RETRY_PAUSE_NS };
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + RETRY_FOR_MS, RETRY_PAUSE_MS);
     const struct replica_poll poll = {
         .method = "/gabion.Meta/ReadVerdicts",
         .request = &ballot->request.base,
@@ -109,11 +110,10 @@ static int hold_ballot(struct ballot *ballot, const struct replica_set *set)
         .receive = receive,
         .context = ballot,
     };
-    int64_t end_ms = clock_mono_ms() + RETRY_FOR_MS;
     int rc = replica_poll_run(set, &poll);
 
-    while (rc == 0 && ballot->n_unconfirmed > 0 && clock_mono_ms() < end_ms) {
-        (void)nanosleep(&pause, NULL);
+    while (rc == 0 && ballot->n_unconfirmed > 0 &&
+           backoff_wait(&backoff) == 0) {
         rc = replica_poll_run(set, &poll);
     }
     return rc;

@@ -84,6 +84,7 @@ unit_tests = {
   'common/rpc/test_rpc_trouble.c': ['lib/rpc_world.c'],
   'common/thread/test_thread_pool.c': [],
   'common/thread/test_ticket_lock.c': [],
+  'common/thread/test_backoff.c': [],
   'common/thread/test_worker.c': [],
   'common/tls/test_identity.c': ['lib/identity_files.c'],
   'common/tls/test_join_token.c': ['lib/identity_files.c'],
