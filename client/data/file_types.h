@@ -116,7 +116,7 @@ struct file_commit {
         *ret_last_write; /* borrowed, or NULL: of the first file */
     uint64_t session;    /* send only under this session; 0: the current one */
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
-     * have been applied (commit_ticket.h). */
+     * have been applied (lost_reply.h). */
     struct commit_ticket **ret_ticket;
 };
 

@@ -34,7 +34,7 @@
 #include "client/data/unsynced.h"
 #include "client/data/write_memory.h"
 #include "client/file/file.h"
-#include "client/meta/commit_ticket.h"
+#include "client/meta/lost_reply.h"
 
 #define FILE_SIZE_MAX   ((uint64_t)INT64_MAX)
 #define FLUSH_FILES_MAX 256u

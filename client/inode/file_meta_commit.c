@@ -11,7 +11,7 @@
 
 #include "client/data/extent_map.h"
 #include "client/inode/file_meta_impl.h"
-#include "client/meta/commit_ticket.h"
+#include "client/meta/lost_reply.h"
 
 /* The messages of one commit, in one piece of memory each. */
 struct commit {

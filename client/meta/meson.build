@@ -1,7 +1,7 @@
 client_sources += files(
   'borrow.c',
-  'commit_ticket.c',
   'inspect_queue.c',
+  'lost_reply.c',
   'meta_call.c',
   'meta_client.c',
   'meta_scatter.c',

@@ -1,5 +1,6 @@
 #include "client/meta/session.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -154,6 +155,16 @@ void session_notify_abandoned(struct session *session, uint32_t index, int rc)
     }
 }
 
+void session_end_op_locked(struct session_shard *shard,
+                           const Gabion__Op *op,
+                           bool has_result)
+{
+    if (op->sequence != 0 && op->session == shard->number) {
+        (has_result ? sequence_window_end
+                    : sequence_window_abandon)(&shard->window, op->sequence);
+    }
+}
+
 /* `rc`: of meta_client_submit() */
 static void end_ops(struct session *session,
                     const struct meta_submission *submission,
@@ -163,12 +174,7 @@ static void end_ops(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     for (size_t i = 0; i < submission->n_ops; i++) {
-        const Gabion__Op *op = submission->ops[i];
-
-        if (op->session == shard->number) {
-            (rc == 0 ? sequence_window_end
-                     : sequence_window_abandon)(&shard->window, op->sequence);
-        }
+        session_end_op_locked(shard, submission->ops[i], rc == 0);
     }
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
@@ -219,6 +225,42 @@ static int submit_once(struct session *session,
     return rc;
 }
 
+/* Submit an op that concerns only the attached session, and is therefore not
+ * retried under a new one. */
+static int submit_own(struct session *session,
+                      uint32_t index,
+                      Gabion__Op *op,
+                      int64_t deadline_ms)
+{
+    struct meta_submission submission = {
+        .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+    struct session_result result;
+    int rc = submit_once(session, &submission, &result);
+
+    session_result_clear(&result);
+    return rc;
+}
+
+int session_send_numbered(struct meta_client *meta,
+                          uint32_t index,
+                          Gabion__Op *op,
+                          int64_t deadline_ms,
+                          struct session_result *ret_result)
+{
+    struct meta_submission submission = {
+        .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+    int rc;
+
+    assert(op->sequence != 0);
+    op->now_ns = clock_real_ns();
+    ret_result->reply = NULL;
+    rc = meta_client_submit(meta, &submission, &ret_result->reply);
+    ret_result->op = rc == 0 ? ret_result->reply->result[0] : NULL;
+    return rc;
+}
+
 /* ----------------------------------------- opening and attaching a session */
 
 /* Open the session at the shard, with its first op there. If `number` is 0, the
@@ -233,11 +275,7 @@ static int submit_open(struct session *session,
 {
     Gabion__OpenSession body;
     Gabion__Op op = GABION__OP__INIT;
-    Gabion__Op *first = &op;
-    struct meta_submission submission = {
-        .shard = index, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
-    };
-    Gabion__SubmitReply *reply;
+    struct session_result result;
     int rc;
 
     gabion__open_session__init(&body);
@@ -249,24 +287,22 @@ static int submit_open(struct session *session,
     }
     op.session = number;
     op.sequence = 1;
-    op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_OPEN_SESSION;
     op.open_session = &body;
-    rc = meta_client_submit(session->config.meta, &submission, &reply);
-    if (rc != 0) {
-        return rc;
+    rc = session_send_numbered(session->config.meta, index, &op, deadline_ms,
+                               &result);
+    if (rc == 0) {
+        rc = -result.op->error;
+        *ret_number = result.op->ino;
     }
-    rc = -reply->result[0]->error;
-    *ret_number = reply->result[0]->ino;
-    gabion__submit_reply__free_unpacked(reply, NULL);
-    return rc;
+    session_result_clear(&result);
+    return rc == -EEXIST ? 0 : rc;
 }
 
 static int open_new(struct session *session, uint64_t *ret_number)
 {
     int rc = submit_open(session, NUMBERING_SHARD, 0, 0, ret_number);
 
-    rc = rc == -EEXIST ? 0 : rc;
     return rc == 0 && *ret_number == 0 ? -EPROTO : rc;
 }
 
@@ -294,6 +330,7 @@ static void attached_locked(struct session *session,
 {
     struct session_shard *shard = &session->shards[index];
 
+    assert(number == session->number);
     if (session->config.attached != NULL) {
         session->config.attached(session->config.context, index, number,
                                  since_ms);
@@ -377,7 +414,6 @@ int session_attach(struct session *session, uint32_t index, int64_t deadline_ms)
             return -EIO;
         }
         rc = submit_open(session, index, number, deadline_ms, &same);
-        rc = rc == -EEXIST ? 0 : rc;
         (void)pthread_mutex_lock(&session->lock);
         if (session->shards[index].number == session->number) {
             rc = 0;
@@ -465,12 +501,9 @@ int session_renew(struct session *session, uint64_t lost)
     return rc;
 }
 
-/* The shard has reported the session as unknown. Confirm that, then open a new
- * one.
- * Errors: -EEXIST the session is still alive; those of the RPCs. */
-static int replace_if_lost(struct session *session,
-                           uint32_t index,
-                           uint64_t number)
+int session_replace_if_lost(struct session *session,
+                            uint32_t index,
+                            uint64_t number)
 {
     int rc;
 
@@ -494,7 +527,7 @@ int session_submit_ops(struct session *session,
     if (rc != -ESTALE) {
         return rc;
     }
-    rc = replace_if_lost(session, submission->shard, op->session);
+    rc = session_replace_if_lost(session, submission->shard, op->session);
     if (rc == -EEXIST) {
         return -ESTALE; /* the op's target is stale, not the session */
     }
@@ -525,15 +558,7 @@ int session_set_idle(struct session *session,
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    Gabion__Op *first = &op;
-    struct meta_submission submission = { .shard = shard,
-                                          .ops = &first,
-                                          .n_ops = 1,
-                                          .deadline_ms =
-                                              clock_mono_ms() + IDLENESS_MS };
-    struct session_result result;
     uint64_t current;
-    int rc;
 
     if (!is_attached(session, shard, &current) || current != number) {
         return -EIO;
@@ -543,18 +568,7 @@ int session_set_idle(struct session *session,
     op.session = number;
     op.body_case = GABION__OP__BODY_GIVE_LEASES;
     op.give_leases = &body;
-    rc = submit_once(session, &submission, &result);
-    session_result_clear(&result);
-    return rc;
-}
-
-int session_replace_if_lost(struct session *session,
-                            uint32_t index,
-                            uint64_t number)
-{
-    int rc = replace_if_lost(session, index, number);
-
-    return rc == -EEXIST ? -EIO : rc;
+    return submit_own(session, shard, &op, clock_mono_ms() + IDLENESS_MS);
 }
 
 /* Whether the deferred ops before this op can be flushed with their data.
@@ -598,7 +612,12 @@ int session_submit(struct session *session,
                    Gabion__Op *op,
                    struct session_result *ret_result)
 {
-    return session_submit_batch(session, ino, op, 1, ret_result);
+    int rc = session_submit_batch(session, ino, op, 1, ret_result);
+
+    return rc == -EIO && op->session != 0 &&
+                   !session_is_current(session, op->session)
+               ? lost_reply_resolve(session, ino, op, ret_result)
+               : rc;
 }
 
 /* --------------------------------------------------------------- its number */
@@ -727,18 +746,10 @@ static int submit_close(struct session *session,
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct session_result result;
-    Gabion__Op *first = &op;
-    struct meta_submission submission = {
-        .shard = index, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
-    };
-    int rc;
 
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = submit_once(session, &submission, &result);
-    session_result_clear(&result);
-    return rc;
+    return submit_own(session, index, &op, deadline_ms);
 }
 
 /* Close at the numbering shard last, so that it knows the session for as long

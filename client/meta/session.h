@@ -152,8 +152,8 @@ struct session_result {
  * `ret_result` is always set. The caller releases it with
  * session_result_clear(), which is also safe after an error.
  * Errors: those of meta_client_submit() and of the op; -EIO the session was
- *         lost while the op was in flight, and the op may or may not have been
- *         applied. */
+ *         lost while the op was in flight, and lost_reply.c cannot find out
+ *         whether it was applied. If it can, the result may be empty. */
 MUST_CHECK int session_submit(struct session *session,
                               uint64_t ino,
                               Gabion__Op *op,

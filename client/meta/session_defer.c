@@ -58,6 +58,7 @@ static void end_sending_locked(struct session *session,
                                struct session_shard *shard,
                                int rc)
 {
+    assert(shard->is_sending);
     shard->is_sending = false;
     shard->is_stuck = rc != 0 && shard->n_deferred > 0;
     (void)pthread_cond_broadcast(&session->room);
@@ -72,16 +73,14 @@ static void complete_first(struct session *session,
     struct deferred *first = TAILQ_FIRST(&shard->queue);
 
     (void)pthread_mutex_lock(&session->lock);
+    assert(shard->is_sending && first != NULL);
     if (rc != 0 && first->result == NULL) {
         session_op_refused_locked(session, first, rc);
     }
     shard->sending_since_ms = clock_mono_ms(); /* sending makes progress */
     session_queue_take_locked(session, shard);
-    if (first->op->sequence != 0 && first->op->session == shard->number) {
-        (rc == 0 ? sequence_window_end : sequence_window_abandon)(
-            &shard->window, first->op->sequence);
-        (void)pthread_cond_broadcast(&session->room);
-    }
+    session_end_op_locked(shard, first->op, rc == 0);
+    (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
     if (first->result != NULL) {
         first->rc = rc;
@@ -201,6 +200,7 @@ static size_t list_front(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     next = TAILQ_FIRST(&shard->queue);
+    assert(limit > 0 && limit <= shard->n_deferred);
     limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
     while (n < limit && n < SESSION_MESSAGE_OPS && size < MESSAGE_BYTES) {
         ops[n++] = next->op;
@@ -230,9 +230,7 @@ static void take_back(struct session *session, struct session_shard *shard)
     for (const struct deferred *next = TAILQ_FIRST(&shard->queue);
          next != NULL && next->op->sequence != 0;
          next = TAILQ_NEXT(next, link)) {
-        if (next->op->session == shard->number) {
-            sequence_window_abandon(&shard->window, next->op->sequence);
-        }
+        session_end_op_locked(shard, next->op, false);
         next->op->sequence = 0;
     }
     (void)pthread_cond_broadcast(&session->room);
@@ -263,13 +261,14 @@ static size_t take_reply(struct session *session,
             break;
         }
         if (first->result != NULL) {
+            assert(!is_taken); /* only the sender waits in the queue */
             first->result->reply = reply;
             first->result->op = answer;
             is_taken = true;
         }
         complete_first(
             session, shard,
-            session_is_no_loss(session, first, answer) ? 0 : -answer->error);
+            lost_reply_is_no_loss(session, first, answer) ? 0 : -answer->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
@@ -291,9 +290,9 @@ static int take_results(struct session *session,
 
     if (error == ESTALE) {
         rc = session_replace_if_lost(session, index, number);
-        /* After -EIO the session is alive, and the op's target is stale. */
-        error = rc == -EIO ? error : 0;
-        rc = rc == -EIO ? 0 : rc;
+        /* If the session is alive, the op's target is stale. */
+        error = rc == -EEXIST || rc == -EIO ? error : 0;
+        rc = error != 0 ? 0 : rc;
     }
     n += error != 0 && error != ECANCELED;
     *ret_done = take_reply(session, &session->shards[index], reply, n);
@@ -335,7 +334,8 @@ static int send_front(struct session *session,
     session_clear_abandoned(ops[0]);
     session_notify_abandoned(session, index, rc);
     if (rc == -ESTALE) {
-        return session_replace_if_lost(session, index, number);
+        rc = session_replace_if_lost(session, index, number);
+        return rc == -EEXIST ? -EIO : rc;
     }
     if (rc != 0) {
         return rc;

@@ -1,10 +1,11 @@
-/* Private to session*.c. */
+/* Private to this folder. */
 #pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/queue.h>
 
 #include "common/thread/worker.h"
@@ -156,6 +157,21 @@ struct session {
 /* session.c -----------------------------------------------------------------
  */
 
+/* Send an op outside the sequence window: the caller has numbered it. The
+ * caller clears `ret_result`. Errors: those of meta_client_submit(), but not
+ * the op's */
+MUST_CHECK int session_send_numbered(struct meta_client *meta,
+                                     uint32_t index,
+                                     Gabion__Op *op,
+                                     int64_t deadline_ms,
+                                     struct session_result *ret_result);
+
+/* The op has its result, or is abandoned. Does nothing unless it has a sequence
+ * number of the attached session. */
+void session_end_op_locked(struct session_shard *shard,
+                           const Gabion__Op *op,
+                           bool has_result);
+
 /* Attach the session to the shard. `deadline_ms`: as in meta_client_submit().
  * Errors: those of meta_client_submit() */
 MUST_CHECK int session_attach(struct session *session,
@@ -201,7 +217,7 @@ void session_notify_alive(struct session *session);
 
 /* Handle -ESTALE from a shard for an op of the session `number`, which another
  * thread may have replaced already. Confirm that the session is lost, then
- * replace it. Errors: -EIO the session is still alive; those of the RPCs. */
+ * replace it. Errors: -EEXIST the session is still alive; those of the RPCs. */
 MUST_CHECK int session_replace_if_lost(struct session *session,
                                        uint32_t index,
                                        uint64_t number);
@@ -309,6 +325,28 @@ void session_op_refused_locked(struct session *session,
                                const struct deferred *deferred,
                                int rc);
 
+/* lost_reply.c --------------------------------------------------------------
+ */
+
+/* Find out whether an op of session_submit() that is in doubt has been applied,
+ * or apply it now. Errors: -EIO the outcome stays unknown; those of the op */
+MUST_CHECK int lost_reply_resolve(struct session *session,
+                                  uint64_t ino,
+                                  Gabion__Op *op,
+                                  struct session_result *ret_result);
+
+/* Whether the op's failure loses nothing: the op was applied before, or what
+ * it changes is gone. */
+bool lost_reply_is_no_loss(struct session *session,
+                           const struct deferred *deferred,
+                           const Gabion__OpResult *result);
+
+static inline bool is_same_name(const ProtobufCBinaryData *a,
+                                const ProtobufCBinaryData *b)
+{
+    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
+}
+
 /* session_replay.c ----------------------------------------------------------
  */
 
@@ -325,12 +363,6 @@ MUST_CHECK int session_take_over_lost(struct session *session,
 bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result);
-
-/* Whether the op's failure loses nothing: the op was applied before, or what
- * it changes is gone. */
-bool session_is_no_loss(struct session *session,
-                        const struct deferred *deferred,
-                        const Gabion__OpResult *result);
 
 /* session_loans.c -----------------------------------------------------------
  */

@@ -16,6 +16,8 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 
+#include "client/meta/session_impl.h"
+
 /* Timeout for closing all dead sessions, and the polling interval while another
  * mount does so. */
 #define CLOSE_MS 5000
@@ -118,23 +120,16 @@ static int close_at(struct meta_client *meta,
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    Gabion__Op *first = &op;
-    struct meta_submission submission = {
-        .shard = shard, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
-    };
-    Gabion__SubmitReply *reply = NULL;
+    struct session_result result;
     int rc;
 
     op.session = number;
     op.sequence = INT64_MAX; /* after all that it has done */
-    op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = meta_client_submit(meta, &submission, &reply);
-    if (rc == 0) {
-        rc = -reply->result[0]->error;
-        gabion__submit_reply__free_unpacked(reply, NULL);
-    }
+    rc = session_send_numbered(meta, shard, &op, deadline_ms, &result);
+    rc = rc != 0 ? rc : -result.op->error;
+    session_result_clear(&result);
     return rc == -ESTALE ? 0 : rc; /* not known there (any more) */
 }
 

@@ -1,5 +1,6 @@
 /* The queues of deferred ops, one per shard: insertion, removal and queries.
  * session_defer.c sends them. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -120,6 +121,7 @@ static struct deferred *copy_op(const Gabion__Op *op,
         free(deferred);
         return NULL;
     }
+    assert(n_inos > 0 && n_inos <= SESSION_OP_INODES_MAX);
     memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
     deferred->n_seen = op->n_seen;
     deferred->op->n_seen = 0;
@@ -441,11 +443,10 @@ uint64_t session_message_limit(struct session *session,
 void session_queue_withdraw_locked(struct session_shard *shard,
                                    struct deferred *op)
 {
+    assert(op->result != NULL); /* a deferred op is a promise (W1) */
     TAILQ_REMOVE(&shard->queue, op, link);
     shard->n_deferred--;
-    if (op->op->sequence != 0 && op->op->session == shard->number) {
-        sequence_window_abandon(&shard->window, op->op->sequence);
-    }
+    session_end_op_locked(shard, op->op, false);
 }
 
 void session_drop_deferred(struct session *session)

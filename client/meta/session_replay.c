@@ -9,7 +9,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/log.h"
@@ -19,12 +18,6 @@
 /* What is left of a name beside the suffix of a conflict. */
 #define CONFLICT_STEM_MAX \
     (NAME_LENGTH_MAX - sizeof ".conflict-0123456789abcdef")
-
-static bool is_same_name(const ProtobufCBinaryData *a,
-                         const ProtobufCBinaryData *b)
-{
-    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
-}
 
 /* Whether the op gives the renamed file its old name again. */
 static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
@@ -108,62 +101,6 @@ int session_take_over_lost(struct session *session, struct session_shard *shard)
     return rc;
 }
 
-/* Whether the name that the op creates is given to `ino` by a later op that the
- * lost session may have applied. Programs reuse temporary names. */
-static bool is_name_reused(struct session *session,
-                           const struct deferred *deferred,
-                           uint64_t ino)
-{
-    const Gabion__Create *create = deferred->op->create;
-    bool is_reused = false;
-
-    (void)pthread_mutex_lock(&session->lock);
-    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
-         later != NULL && later->was_sent && !is_reused;
-         later = TAILQ_NEXT(later, link)) {
-        const Gabion__Op *op = later->op;
-
-        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
-                    op->create->ino == ino &&
-                    op->create->parent == create->parent &&
-                    is_same_name(&op->create->name, &create->name);
-    }
-    (void)pthread_mutex_unlock(&session->lock);
-    return is_reused;
-}
-
-bool session_is_no_loss(struct session *session,
-                        const struct deferred *deferred,
-                        const Gabion__OpResult *result)
-{
-    const Gabion__Op *op = deferred->op;
-
-    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
-        op->body_case == GABION__OP__BODY_SET_XATTR ||
-        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
-        return result->error == ENOENT || result->error == ENODATA;
-    }
-    if (!op->is_late) {
-        return false;
-    }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return result->error == EEXIST &&
-               (result->ino == op->create->ino ||
-                is_name_reused(session, deferred, result->ino));
-    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
-        return result->error == EUCLEAN && deferred->was_sent;
-    case GABION__OP__BODY_LINK:
-        return result->error == EEXIST && result->ino == op->link->ino;
-    case GABION__OP__BODY_UNLINK:
-        return result->error == ENOENT;
-    case GABION__OP__BODY_RENAME:
-        return result->error == ENOENT && deferred->was_sent;
-    default:
-        return false;
-    }
-}
-
 bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result)
@@ -174,7 +111,7 @@ bool session_rename_conflict(struct session *session,
 
     if (deferred->op->body_case != GABION__OP__BODY_CREATE ||
         result->error != EEXIST || deferred->has_conflict_name ||
-        session_is_no_loss(session, deferred, result) ||
+        lost_reply_is_no_loss(session, deferred, result) ||
         session->config.keeps_conflict == NULL ||
         !session->config.keeps_conflict(session->config.context, create)) {
         return false;

@@ -48,9 +48,7 @@ static int submit_change(struct client *client,
     int rc;
 
     inode_change_begin(client->inodes, changed, &change);
-    rc = change.inode != NULL
-             ? whole_submit(client, ino, op, WHOLE_REPEAT_FAILS)
-             : -ENOMEM;
+    rc = change.inode != NULL ? whole_submit(client, ino, op, NULL) : -ENOMEM;
     inode_change_end(&change, NULL);
     return rc;
 }
@@ -79,18 +77,15 @@ int fs_whole_remove(struct client *client,
     Gabion__Condition encoded = whole_encode_condition(condition);
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Remove body;
-    uint64_t n_entries;
+    Gabion__Attr parent = { .ino = name.parent };
     int rc = encode_removal(name, &body, &op);
 
     if (rc != 0) {
         return rc;
     }
     body.condition = &encoded;
-    rc = whole_submit_sized(client, name.parent, &op,
-                            condition.kind == FS_IF_ANY ? WHOLE_REPEAT_APPLIES
-                                                        : WHOLE_REPEAT_FAILS,
-                            &n_entries);
-    if (ret_has_siblings != NULL && n_entries > 0) {
+    rc = whole_submit(client, name.parent, &op, &parent);
+    if (ret_has_siblings != NULL && parent.size > 0) {
         *ret_has_siblings = true;
     }
     return rc;
@@ -357,7 +352,7 @@ int fs_whole_retain(struct client *client,
     body.bypasses_governance = change->bypasses_governance;
     op.body_case = GABION__OP__BODY_SET_RETENTION;
     op.set_retention = &body;
-    rc = whole_submit(client, file->ino, &op, WHOLE_REPEAT_APPLIES);
+    rc = whole_submit(client, file->ino, &op, NULL);
     return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
 }
 

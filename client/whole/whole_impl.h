@@ -64,27 +64,13 @@ MUST_CHECK int whole_new_ino(struct client *client,
                              unsigned slot,
                              uint64_t *ret_ino);
 
-/* What happens if an op that has been applied is submitted again. */
-enum whole_repeat {
-    WHOLE_REPEAT_APPLIES,    /* it may be applied again */
-    WHOLE_REPEAT_FAILS,      /* it fails, with no particular error */
-    WHOLE_REPEAT_RECOGNIZED, /* it fails with EEXIST */
-};
-
-/* Submit an op to the shard of `ino`, exactly once even if the session expires
- * meanwhile. Errors: those of session_submit(); -EIO the outcome is unknown */
+/* Submit an op to the shard of `ino`. `attr`, unless NULL, has the number of an
+ * inode, and receives its attributes if the result has them.
+ * Errors: those of session_submit() */
 MUST_CHECK int whole_submit(struct client *client,
                             uint64_t ino,
                             Gabion__Op *op,
-                            enum whole_repeat repeat);
-
-/* As whole_submit(). `*ret_size` is the size of `ino` after the op, which for a
- * directory is its number of entries, or 0 if the result omits it. */
-MUST_CHECK int whole_submit_sized(struct client *client,
-                                  uint64_t ino,
-                                  Gabion__Op *op,
-                                  enum whole_repeat repeat,
-                                  uint64_t *ret_size);
+                            Gabion__Attr *attr);
 
 /* As whole_submit(), for an op that creates the inode `created`. `ret_info`,
  * unless NULL, receives its attributes on success. */

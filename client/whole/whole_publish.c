@@ -165,8 +165,7 @@ static int publish_staged(struct fs_draft *draft,
     file_compact(draft->file, true);
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
     body->ino = inode_number(draft->inode);
-    return whole_submit(draft->client, body->parent, &publication->op,
-                        WHOLE_REPEAT_RECOGNIZED);
+    return whole_submit(draft->client, body->parent, &publication->op, NULL);
 }
 
 static struct fs_info describe(const struct fs_draft *draft,
@@ -262,7 +261,6 @@ static int publish_linked(struct publication *publication,
                           const struct fs_info *source)
 {
     Gabion__Publish *body = &publication->body;
-    bool is_guarded = body->from_parent != 0 || body->condition->ino != 0;
     int rc;
 
     if (ino_realm(source->ino) != ino_realm(body->parent)) {
@@ -271,8 +269,8 @@ static int publish_linked(struct publication *publication,
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
     body->ino = source->ino;
     body->content_version = source->content_version;
-    rc = whole_submit(publication->client, body->parent, &publication->op,
-                      is_guarded ? WHOLE_REPEAT_FAILS : WHOLE_REPEAT_APPLIES);
+    rc =
+        whole_submit(publication->client, body->parent, &publication->op, NULL);
     return rc == -EIDRM ? -ESTALE : rc;
 }
 

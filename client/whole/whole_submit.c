@@ -1,9 +1,4 @@
-/* Submitting ops exactly once.
- *
- * Within a session, the shard recognizes a repeated op by its sequence number.
- * If the session expires before the reply arrives, the op is *in doubt*: the
- * shard has dropped its result. It is then submitted in the next session only
- * if that cannot apply it a second time. */
+/* Submitting ops, alone or in batches. */
 #include <assert.h>
 
 #include "proto/ino.h"
@@ -44,89 +39,27 @@ int whole_new_ino(struct client *client,
     return rc;
 }
 
-/* `rc` is the result of session_submit() for the op. */
-static bool is_in_doubt(struct client *client, const Gabion__Op *op, int rc)
-{
-    return rc == -EIO && op->session != 0 &&
-           !session_is_current(client->session, op->session);
-}
-
-static int send_op(struct client *client,
-                   uint64_t ino,
-                   Gabion__Op *op,
-                   struct session_result *ret_result)
-{
-    op->manages_retention = client->config.manages_retention;
-    return session_submit(client->session, ino, op, ret_result);
-}
-
-static int submit(struct client *client,
-                  uint64_t ino,
-                  Gabion__Op *op,
-                  uint64_t *ret_size)
-{
-    struct session_result result;
-    int rc = send_op(client, ino, op, &result);
-    const Gabion__Attr *attr = session_result_attr(&result, ino);
-
-    *ret_size = attr != NULL ? attr->size : 0;
-    session_result_clear(&result);
-    return rc;
-}
-
 int whole_submit(struct client *client,
                  uint64_t ino,
                  Gabion__Op *op,
-                 enum whole_repeat repeat)
-{
-    uint64_t size;
-
-    return whole_submit_sized(client, ino, op, repeat, &size);
-}
-
-int whole_submit_sized(struct client *client,
-                       uint64_t ino,
-                       Gabion__Op *op,
-                       enum whole_repeat repeat,
-                       uint64_t *ret_size)
-{
-    int rc = submit(client, ino, op, ret_size);
-
-    if (!is_in_doubt(client, op, rc) || repeat == WHOLE_REPEAT_APPLIES) {
-        return rc;
-    }
-    rc = submit(client, ino, op, ret_size);
-    if (rc == 0 || rc == -EEXIST) {
-        return 0;
-    }
-
-    /* A missing directory is reported before the op is recognized. */
-    return repeat == WHOLE_REPEAT_RECOGNIZED && rc != -ENOENT ? rc : -EIO;
-}
-
-/* `*attr` has the number of the new inode, and receives its attributes if they
- * are known. An op in doubt has been applied if its inode exists. Otherwise the
- * inode may have been removed and freed since, so the op is not repeated. */
-static int submit_creation(struct client *client,
-                           uint64_t ino,
-                           Gabion__Op *op,
-                           Gabion__Attr *attr)
+                 Gabion__Attr *attr)
 {
     struct session_result result;
-    int rc = send_op(client, ino, op, &result);
-    const Gabion__Attr *created = session_result_attr(&result, attr->ino);
+    const Gabion__Attr *found;
+    int rc;
 
-    if (created != NULL) {
-        *attr = *created;
+    op->manages_retention = client->config.manages_retention;
+    rc = session_submit(client->session, ino, op, &result);
+    found = attr != NULL ? session_result_attr(&result, attr->ino) : NULL;
+    if (found != NULL) {
+        *attr = *found;
     }
     session_result_clear(&result);
-    if (is_in_doubt(client, op, rc) &&
-        meta_client_get_attr(client->meta, attr->ino, attr) == 0) {
-        return 0;
-    }
     return rc;
 }
 
+/* The hold keeps the inode, which shows that the op has been applied if the
+ * reply is lost. */
 int whole_submit_creation(struct client *client,
                           uint64_t ino,
                           Gabion__Op *op,
@@ -139,7 +72,7 @@ int whole_submit_creation(struct client *client,
     int rc = whole_hold(client, created, &inode);
 
     if (rc == 0) {
-        rc = submit_creation(client, ino, op, &attr);
+        rc = whole_submit(client, ino, op, &attr);
     }
 
     /* A result omits the attributes of a directory in another shard. */

@@ -1,12 +1,14 @@
-#include "client/meta/commit_ticket.h"
+#include "client/meta/lost_reply.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
-
 #include "client/meta/session_impl.h"
+
+#define VALID_POLICY 64u /* in SetAttr.valid */
+
+/* ------------------------------------------------- while the session lasts */
 
 enum ticket_state {
     TICKET_SENDING,
@@ -105,26 +107,21 @@ static int query(const struct commit_ticket *ticket,
 {
     Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    Gabion__Op *first = &op;
-    struct meta_submission submission = { .shard = ticket->shard,
-                                          .ops = &first,
-                                          .n_ops = 1 };
-    Gabion__SubmitReply *reply;
+    struct session_result result;
     int rc;
 
     op.session = ticket->number;
     op.sequence = ticket->sequence;
-    op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_GIVE_LEASES;
     op.give_leases = &nothing;
-    rc = meta_client_submit(ticket->session->config.meta, &submission, &reply);
+    rc = session_send_numbered(ticket->session->config.meta, ticket->shard, &op,
+                               0, &result);
     if (rc == 0) {
-        const Gabion__OpResult *result = reply->result[0];
-
         /* Only the result of an applied commit has attributes. */
-        *ret_outcome = result->n_attr > 0 ? COMMIT_APPLIED : COMMIT_NOT_APPLIED;
-        rc = result->error == ESTALE ? -ESTALE : 0;
-        gabion__submit_reply__free_unpacked(reply, NULL);
+        *ret_outcome =
+            result.op->n_attr > 0 ? COMMIT_APPLIED : COMMIT_NOT_APPLIED;
+        rc = result.op->error == ESTALE ? -ESTALE : 0;
+        session_result_clear(&result);
     }
     return rc == -ESTALE ? classify_stale(ticket, ret_outcome) : rc;
 }
@@ -221,4 +218,138 @@ void commit_ticket_set_in_doubt(struct commit_ticket *ticket, uint64_t sequence)
     ticket->state = TICKET_IN_DOUBT;
     ticket->sequence = sequence;
     (void)pthread_mutex_unlock(&ticket->session->lock);
+}
+
+/* ------------------------------------------- after the session has expired */
+
+/* What happens if an op that has been applied is sent again. */
+enum repetition {
+    REPETITION_HARMS,      /* it may undo what others have done since */
+    REPETITION_HARMLESS,   /* it changes nothing, and may fail with any error */
+    REPETITION_RECOGNIZED, /* it fails with EEXIST */
+};
+
+static enum repetition harmless_if(bool condition)
+{
+    return condition ? REPETITION_HARMLESS : REPETITION_HARMS;
+}
+
+static enum repetition repetition_of(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return REPETITION_RECOGNIZED;
+    case GABION__OP__BODY_PUBLISH:
+        return op->publish->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
+                   ? REPETITION_RECOGNIZED
+                   : harmless_if(op->publish->from_parent != 0 ||
+                                 (op->publish->condition != NULL &&
+                                  op->publish->condition->ino != 0));
+    case GABION__OP__BODY_REMOVE:
+        return harmless_if(op->remove->condition != NULL &&
+                           op->remove->condition->kind !=
+                               GABION__CONDITION_KIND__CONDITION_ANY);
+    case GABION__OP__BODY_SET_ATTR:
+        return harmless_if(op->set_attr->valid == VALID_POLICY);
+    case GABION__OP__BODY_SET_RETENTION: /* without one, it pins a directory */
+        return harmless_if(op->set_retention->retention == NULL);
+    default:
+        return harmless_if(op->body_case == GABION__OP__BODY_ANNOTATE);
+    }
+}
+
+/* The inode that the op creates with a name; 0: none. */
+static uint64_t created_by(const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_PUBLISH &&
+        op->publish->source == GABION__PUBLISH_SOURCE__PUBLISH_NEW) {
+        return op->publish->ino;
+    }
+    return op->body_case == GABION__OP__BODY_CREATE ? op->create->ino : 0;
+}
+
+int lost_reply_resolve(struct session *session,
+                       uint64_t ino,
+                       Gabion__Op *op,
+                       struct session_result *ret_result)
+{
+    static const Gabion__OpResult forgotten = GABION__OP_RESULT__INIT;
+    enum repetition repetition = repetition_of(op);
+    Gabion__Attr attr;
+    int rc = -EIO;
+
+    assert(op->session != 0 && ret_result->reply == NULL);
+    if (created_by(op) != 0) {
+        /* A missing inode may have been created, removed and freed. */
+        rc = meta_client_get_attr(session->config.meta, created_by(op),
+                                  &attr) == 0
+                 ? -EEXIST
+                 : -EIO;
+    } else if (repetition != REPETITION_HARMS) {
+        rc = session_submit_batch(session, ino, op, 1, ret_result);
+    }
+    if (rc == -EEXIST) {
+        ret_result->op = &forgotten;
+        return 0;
+    }
+    /* A missing directory is reported before the op is recognized. */
+    return rc == 0 || (repetition == REPETITION_RECOGNIZED && rc != -ENOENT)
+               ? rc
+               : -EIO;
+}
+
+/* Whether the name that the op creates is given to `ino` by a later op that the
+ * lost session may have applied. Programs reuse temporary names. */
+static bool is_name_reused(struct session *session,
+                           const struct deferred *deferred,
+                           uint64_t ino)
+{
+    const Gabion__Create *create = deferred->op->create;
+    bool is_reused = false;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
+         later != NULL && later->was_sent && !is_reused;
+         later = TAILQ_NEXT(later, link)) {
+        const Gabion__Op *op = later->op;
+
+        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
+                    op->create->ino == ino &&
+                    op->create->parent == create->parent &&
+                    is_same_name(&op->create->name, &create->name);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_reused;
+}
+
+bool lost_reply_is_no_loss(struct session *session,
+                           const struct deferred *deferred,
+                           const Gabion__OpResult *result)
+{
+    const Gabion__Op *op = deferred->op;
+
+    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
+        op->body_case == GABION__OP__BODY_SET_XATTR ||
+        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+        return result->error == ENOENT || result->error == ENODATA;
+    }
+    if (!op->is_late) {
+        return false;
+    }
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return result->error == EEXIST &&
+               (result->ino == op->create->ino ||
+                is_name_reused(session, deferred, result->ino));
+    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
+        return result->error == EUCLEAN && deferred->was_sent;
+    case GABION__OP__BODY_LINK:
+        return result->error == EEXIST && result->ino == op->link->ino;
+    case GABION__OP__BODY_UNLINK:
+        return result->error == ENOENT;
+    case GABION__OP__BODY_RENAME:
+        return result->error == ENOENT && deferred->was_sent;
+    default:
+        return false;
+    }
 }

@@ -1,16 +1,19 @@
-/* The identity of a commit, kept until its outcome is known.
+/* What becomes of an op whose reply is lost. It is *in doubt*: the shard may
+ * have applied it, so sending it as a new op could undo what another mount has
+ * done since. Thread-safe.
  *
- * A commit that fails without a reply is *in doubt*: the shard may have applied
- * it. Sending its data again as a new op could overwrite what another mount has
- * written since. The ticket holds back the session's acknowledged mark, so that
- * the shard keeps the result of the op, and later fetches that result.
- *
- * It does so with a no-op that has the commit's session and sequence number. If
- * the shard has applied the commit, it replies with the kept result. Otherwise
- * the no-op takes the number, and the commit can never be applied. A shard
- * drops the results of an expired session; it then refuses the commit as well.
- *
- * Thread-safe. */
+ * 1. While the session lasts, the shard keeps the result under the op's
+ *    sequence number, and the client gets it by sending that number again: at
+ *    once (meta_call.h), with the next flush (session_defer.c), or through a
+ *    *ticket*. The ticket of a commit holds back the session's acknowledged
+ *    mark, and later sends a no-op with the commit's number. Either the shard
+ *    replies with the kept result, or the no-op takes the number, and the
+ *    commit can never be applied.
+ * 2. The results expire with the session. An op is then sent again only if that
+ *    cannot apply it twice, and the failure of the second attempt may show that
+ *    the first has succeeded. session_replay.c gives deferred ops the
+ *    conditions that ensure this. For a commit, the shard's record of the
+ *    file's last writer decides (client/file/file_outcome.c). */
 #pragma once
 
 #include <stdint.h>
