@@ -124,18 +124,13 @@ static int unbuffer(struct client *client,
                     struct inode *inode,
                     struct file *file)
 {
-    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__SetAttr body;
     struct file_set set;
     Gabion__Attr attr;
     int rc = 0;
 
     file_deferred_attr(file, &set);
-    body.ino = inode_number(inode);
-    body.valid = set.valid & ~FILE_SET_MTIME;
-    body.mode = set.mode;
-    body.uid = set.uid;
-    body.gid = set.gid;
-    body.atime_ns = set.atime_ns;
+    body = file_meta_encode_set(inode_number(inode), &set);
     if (body.valid != 0) {
         rc = leases_set_attr(client->leases, &body, set.ctime_ns, &attr);
     }

@@ -42,11 +42,12 @@ MUST_CHECK int file_meta_take_layout(const struct file_meta_rpc *meta,
                                      Gabion__GetLayoutReply *reply,
                                      struct layout *ret_layout);
 
-/* Encode a commit, encrypting its inline data as needed, and return the result
- * of `use`. The message is valid during that call only.
- * Errors: -ENOKEY, -EIO, -ENOMEM */
-MUST_CHECK int file_meta_encode_commit(
-    const struct file_meta_rpc *meta,
-    const struct file_commit *what,
-    int (*use)(void *context, Gabion__CommitWrites *message),
-    void *context);
+/* Encode the objects and writes of a commit. `*ret_body` borrows their inline
+ * bytes. The caller releases it with free(3), also after an error.
+ * Errors: -ENOMEM; those of inline_encrypt() */
+MUST_CHECK int file_meta_encode_commit(const struct file_meta_rpc *meta,
+                                       const struct file_commit *what,
+                                       Gabion__CommitWrites **ret_body);
+
+/* Encode buffered attributes, except the mtime, which travels with the data. */
+Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set);

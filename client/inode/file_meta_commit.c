@@ -13,98 +13,77 @@
 #include "client/inode/file_meta_impl.h"
 #include "client/meta/lost_reply.h"
 
-/* The messages of one commit, in one piece of memory each. */
-struct commit {
-    Gabion__CommitWrites body;
-    Gabion__ObjectInfo *objects;      /* owned */
-    Gabion__ObjectInfo **object_list; /* owned */
-    uint8_t (*ids)[OBJECT_ID_SIZE];   /* owned */
-    Gabion__FileWrite *files;         /* owned */
-    Gabion__FileWrite **file_list;    /* owned */
-    Gabion__SetAttr *sets;            /* owned, by file */
-    Gabion__Extent *extents;          /* owned, of all files */
-    Gabion__Extent **extent_list;     /* owned */
-    Gabion__ByteRange *holes;         /* owned, of all files */
-    Gabion__ByteRange **hole_list;    /* owned */
-    struct inode_change *changes;     /* owned, by file */
-    uint8_t *encrypted; /* owned: inline bytes, as they are sent */
+/* The memory of an encoded commit: a single allocation, which its messages and
+ * lists take in turn. */
+struct space {
+    uint8_t *next;
+    size_t left;
 };
 
-static size_t count_extents(const struct file_write *writes, size_t n)
-{
-    size_t n_extents = 0;
+/* What a message takes, with its place in a list. */
+#define LISTED_SIZE(type) (sizeof(type) + sizeof(void *))
 
-    for (size_t i = 0; i < n; i++) {
-        n_extents += writes[i].n_extents;
+static size_t aligned(size_t size)
+{
+    return roundup(size, sizeof(void *));
+}
+
+static size_t count_holes(const struct file_write *write)
+{
+    return write->holes != NULL ? write->holes->count : 0;
+}
+
+static size_t space_needed(const struct file_commit *what)
+{
+    size_t size =
+        sizeof(Gabion__CommitWrites) +
+        what->n_objects * (LISTED_SIZE(Gabion__ObjectInfo) + OBJECT_ID_SIZE);
+
+    for (size_t i = 0; i < what->n_writes; i++) {
+        const struct file_write *write = &what->writes[i];
+
+        size += LISTED_SIZE(Gabion__FileWrite) + sizeof(Gabion__SetAttr) +
+                write->n_extents * LISTED_SIZE(Gabion__Extent) +
+                count_holes(write) * LISTED_SIZE(Gabion__ByteRange);
+        for (size_t j = 0; write->is_encrypted && j < write->n_extents; j++) {
+            const struct extent *extent = &write->extents[j];
+
+            size += extent->data != NULL ? aligned(extent->length) : 0;
+        }
     }
-    return n_extents;
+    return size;
 }
 
-static void commit_free(struct commit *commit)
+static void *take(struct space *space, size_t size)
 {
-    free(commit->objects);
-    free(commit->object_list);
-    free(commit->ids);
-    free(commit->files);
-    free(commit->file_list);
-    free(commit->sets);
-    free(commit->extents);
-    free(commit->extent_list);
-    free(commit->holes);
-    free(commit->hole_list);
-    free(commit->changes);
-    free(commit->encrypted);
+    assert(size <= space->left && size == aligned(size));
+    space->left -= size;
+    space->next += size;
+    return space->next - size;
 }
 
-static int commit_alloc(struct commit *commit,
-                        size_t n_objects,
-                        size_t n_files,
-                        size_t n_extents)
+static Gabion__ObjectInfo *encode_object(struct space *space,
+                                         const struct object_info *from)
 {
-    /* One more of each: calloc(0) may return NULL. */
-    commit->objects = calloc(n_objects + 1, sizeof *commit->objects);
-    commit->object_list = calloc(n_objects + 1, sizeof(Gabion__ObjectInfo *));
-    commit->ids = calloc(n_objects + 1, sizeof *commit->ids);
-    commit->files = calloc(n_files + 1, sizeof *commit->files);
-    commit->file_list = calloc(n_files + 1, sizeof(Gabion__FileWrite *));
-    commit->sets = calloc(n_files + 1, sizeof *commit->sets);
-    commit->extents = calloc(n_extents + 1, sizeof *commit->extents);
-    commit->extent_list = calloc(n_extents + 1, sizeof(Gabion__Extent *));
-    commit->changes = calloc(n_files + 1, sizeof *commit->changes);
-    if (commit->objects == NULL || commit->object_list == NULL ||
-        commit->ids == NULL || commit->files == NULL ||
-        commit->file_list == NULL || commit->sets == NULL ||
-        commit->extents == NULL || commit->extent_list == NULL ||
-        commit->changes == NULL) {
-        return -ENOMEM;
-    }
-    return 0;
+    Gabion__ObjectInfo *to = take(space, sizeof *to);
+
+    gabion__object_info__init(to);
+    to->id = wire_bytes(take(space, OBJECT_ID_SIZE), OBJECT_ID_SIZE);
+    object_id_encode(&from->id, to->id.data);
+    to->size = from->size;
+    to->k = from->k;
+    to->m = from->m;
+    to->unit = from->unit;
+    to->missing = from->missing;
+    to->layout = from->layout;
+    return to;
 }
 
-static void fill_objects(struct commit *commit,
-                         const struct object_info *objects,
-                         size_t n)
+static Gabion__Extent *encode_extent(struct space *space,
+                                     const struct extent *from)
 {
-    for (size_t i = 0; i < n; i++) {
-        Gabion__ObjectInfo *to = &commit->objects[i];
+    Gabion__Extent *to = take(space, sizeof *to);
 
-        gabion__object_info__init(to);
-        object_id_encode(&objects[i].id, commit->ids[i]);
-        to->id = wire_bytes(commit->ids[i], OBJECT_ID_SIZE);
-        to->size = objects[i].size;
-        to->k = objects[i].k;
-        to->m = objects[i].m;
-        to->unit = objects[i].unit;
-        to->missing = objects[i].missing;
-        to->layout = objects[i].layout;
-        commit->object_list[i] = to;
-    }
-    commit->body.object = commit->object_list;
-    commit->body.n_object = n;
-}
-
-static void fill_extent(const struct extent *from, Gabion__Extent *to)
-{
     gabion__extent__init(to);
     to->offset = from->offset;
     to->length = from->length;
@@ -114,184 +93,109 @@ static void fill_extent(const struct extent *from, Gabion__Extent *to)
         to->object = from->object + 1;
         to->object_offset = from->object_offset;
     }
+    return to;
 }
 
-static void fill_set(const struct file_write *write, Gabion__SetAttr *to)
+Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set)
 {
-    gabion__set_attr__init(to);
-    to->ino = write->ino;
-    to->valid = write->set.valid & ~FILE_SET_MTIME;
-    to->mode = write->set.mode;
-    to->uid = write->set.uid;
-    to->gid = write->set.gid;
-    to->atime_ns = write->set.atime_ns;
+    Gabion__SetAttr to = GABION__SET_ATTR__INIT;
+
+    to.ino = ino;
+    to.valid = set->valid & ~FILE_SET_MTIME;
+    to.mode = set->mode;
+    to.uid = set->uid;
+    to.gid = set->gid;
+    to.atime_ns = set->atime_ns;
+    return to;
 }
 
-static void fill_files(struct commit *commit,
-                       const struct file_write *writes,
-                       size_t n)
+static Gabion__FileWrite *encode_write(struct space *space,
+                                       const struct file_write *from)
 {
-    size_t next = 0; /* free place in the arrays of extents */
+    Gabion__FileWrite *to = take(space, sizeof *to);
+    struct map_extent hole = { .length = 0 };
 
-    for (size_t i = 0; i < n; i++) {
-        Gabion__FileWrite *to = &commit->files[i];
-
-        gabion__file_write__init(to);
-        to->ino = writes[i].ino;
-        to->end = writes[i].end;
-        to->sets_size = writes[i].sets_size;
-        to->mtime_ns = writes[i].mtime_ns;
-        to->ctime_ns = writes[i].set.ctime_ns;
-        to->is_late = writes[i].basis.is_late;
-        to->is_copy = writes[i].basis.must_match;
-        to->known_version = writes[i].basis.data_version;
-        to->known_attr_version = writes[i].basis.attr_version;
-        to->known_mtime_ns = writes[i].basis.mtime_ns;
-        to->extent = &commit->extent_list[next];
-        to->n_extent = writes[i].n_extents;
-        for (size_t j = 0; j < writes[i].n_extents; j++, next++) {
-            fill_extent(&writes[i].extents[j], &commit->extents[next]);
-            commit->extent_list[next] = &commit->extents[next];
-        }
-        if (writes[i].set.valid != 0) {
-            fill_set(&writes[i], &commit->sets[i]);
-            to->set = &commit->sets[i];
-        }
-        commit->file_list[i] = to;
+    gabion__file_write__init(to);
+    to->ino = from->ino;
+    to->end = from->end;
+    to->sets_size = from->sets_size;
+    to->mtime_ns = from->mtime_ns;
+    to->ctime_ns = from->set.ctime_ns;
+    to->is_late = from->basis.is_late;
+    to->is_copy = from->basis.must_match;
+    to->known_version = from->basis.data_version;
+    to->known_attr_version = from->basis.attr_version;
+    to->known_mtime_ns = from->basis.mtime_ns;
+    if (from->set.valid != 0) {
+        to->set = take(space, sizeof *to->set);
+        *to->set = file_meta_encode_set(from->ino, &from->set);
     }
-    commit->body.file = commit->file_list;
-    commit->body.n_file = n;
+    to->extent = take(space, from->n_extents * sizeof(void *));
+    for (size_t i = 0; i < from->n_extents; i++) {
+        to->extent[to->n_extent++] = encode_extent(space, &from->extents[i]);
+    }
+    to->hole = take(space, count_holes(from) * sizeof(void *));
+    while (from->holes != NULL &&
+           extent_map_find(from->holes, map_extent_end(&hole), &hole)) {
+        Gabion__ByteRange *range = take(space, sizeof *range);
+
+        gabion__byte_range__init(range);
+        range->offset = hole.offset;
+        range->length = hole.length;
+        to->hole[to->n_hole++] = range;
+    }
+    return to;
 }
 
-/* Errors: -ENOMEM */
-static int fill_holes(struct commit *commit,
-                      const struct file_write *writes,
-                      size_t n)
-{
-    size_t n_holes = 0;
-    size_t next = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        n_holes += writes[i].holes != NULL ? writes[i].holes->count : 0;
-    }
-    if (n_holes == 0) {
-        return 0;
-    }
-    commit->holes = calloc(n_holes, sizeof *commit->holes);
-    commit->hole_list = calloc(n_holes, sizeof(Gabion__ByteRange *));
-    if (commit->holes == NULL || commit->hole_list == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < n; i++) {
-        struct map_extent hole = { .length = 0 };
-
-        commit->files[i].hole = &commit->hole_list[next];
-        while (writes[i].holes != NULL &&
-               extent_map_find(writes[i].holes, map_extent_end(&hole), &hole)) {
-            gabion__byte_range__init(&commit->holes[next]);
-            commit->holes[next].offset = hole.offset;
-            commit->holes[next].length = hole.length;
-            commit->hole_list[next] = &commit->holes[next];
-            commit->files[i].n_hole++;
-            next++;
-        }
-    }
-    return 0;
-}
-
-static size_t count_inline(const Gabion__FileWrite *file)
-{
-    size_t size = 0;
-
-    for (size_t i = 0; i < file->n_extent; i++) {
-        size += file->extent[i]->data.len;
-    }
-    return size;
-}
-
-/* Encrypt the inline bytes of a file; they go to `to`, one after the other. */
-static int encrypt_file(struct key_ring *keys,
-                        const Gabion__FileWrite *file,
-                        uint8_t *to)
+/* Replace the inline bytes of the file with encrypted copies. */
+static int encrypt_write(struct space *space,
+                         struct key_ring *keys,
+                         const Gabion__FileWrite *file)
 {
     int rc = 0;
 
     for (size_t i = 0; i < file->n_extent && rc == 0; i++) {
         Gabion__Extent *extent = file->extent[i];
+        const uint8_t *plain = extent->data.data;
         struct inline_position place = { 0 };
 
         if (extent->object == 0) {
-            rc = inline_encrypt(keys, ino_realm(file->ino), extent->data.data,
-                                extent->data.len, to, &place);
+            extent->data.data = take(space, aligned(extent->length));
+            rc = inline_encrypt(keys, ino_realm(file->ino), plain,
+                                extent->length, extent->data.data, &place);
             extent->stream = place.stream;
             extent->object_offset = place.position;
-            extent->data.data = to;
-            to += extent->data.len;
         }
     }
     return rc;
-}
-
-static int encrypt_inline(struct key_ring *keys,
-                          struct commit *commit,
-                          const struct file_write *writes,
-                          size_t n)
-{
-    size_t size = 0;
-    size_t done = 0;
-    int rc = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        size += writes[i].is_encrypted ? count_inline(&commit->files[i]) : 0;
-    }
-    if (size == 0) {
-        return 0;
-    }
-    commit->encrypted = malloc(size);
-    if (commit->encrypted == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < n && rc == 0; i++) {
-        if (writes[i].is_encrypted) {
-            rc =
-                encrypt_file(keys, &commit->files[i], commit->encrypted + done);
-            done += count_inline(&commit->files[i]);
-        }
-    }
-    return rc;
-}
-
-/* The caller frees `commit`, also after an error. */
-static int encode_commit(const struct file_meta_rpc *meta,
-                         const struct file_commit *what,
-                         struct commit *commit)
-{
-    size_t n = what->n_writes;
-    int rc = commit_alloc(commit, what->n_objects, n,
-                          count_extents(what->writes, n));
-
-    if (rc != 0) {
-        return rc;
-    }
-    fill_objects(commit, what->objects, what->n_objects);
-    fill_files(commit, what->writes, n);
-    rc = fill_holes(commit, what->writes, n);
-    return rc != 0 ? rc : encrypt_inline(meta->keys, commit, what->writes, n);
 }
 
 int file_meta_encode_commit(const struct file_meta_rpc *meta,
                             const struct file_commit *what,
-                            int (*use)(void *context,
-                                       Gabion__CommitWrites *message),
-                            void *context)
+                            Gabion__CommitWrites **ret_body)
 {
-    struct commit commit = { .body = GABION__COMMIT_WRITES__INIT };
-    int rc = encode_commit(meta, what, &commit);
+    size_t size = space_needed(what);
+    Gabion__CommitWrites *body = malloc(size);
+    struct space space = { (uint8_t *)body, size };
+    int rc = 0;
 
-    if (rc == 0) {
-        rc = use(context, &commit.body);
+    *ret_body = body;
+    if (body == NULL) {
+        return -ENOMEM;
     }
-    commit_free(&commit);
+    gabion__commit_writes__init(take(&space, sizeof *body));
+    body->object = take(&space, what->n_objects * sizeof(void *));
+    for (size_t i = 0; i < what->n_objects; i++) {
+        body->object[body->n_object++] =
+            encode_object(&space, &what->objects[i]);
+    }
+    body->file = take(&space, what->n_writes * sizeof(void *));
+    for (size_t i = 0; i < what->n_writes && rc == 0; i++) {
+        body->file[body->n_file++] = encode_write(&space, &what->writes[i]);
+        if (what->writes[i].is_encrypted) {
+            rc = encrypt_write(&space, meta->keys, body->file[i]);
+        }
+    }
     return rc;
 }
 
@@ -350,32 +254,32 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
 }
 
 static int submit_commit(struct file_meta_rpc *meta,
-                         struct commit *commit,
+                         Gabion__Op *op,
                          const struct file_commit *what,
                          struct file_attr *ret_attrs)
 {
-    Gabion__Op op = GABION__OP__INIT;
     struct session_result result = { NULL, NULL };
     size_t n = what->n_writes;
+    struct inode_change *changes = calloc(n, sizeof *changes);
     int rc;
 
-    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
-    op.commit_writes = &commit->body;
-    for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
-        inode_change_begin_before(meta->inodes, commit->files[i].ino,
-                                  session_commit_position(meta->session,
-                                                          commit->files[i].ino,
-                                                          what->op_position),
-                                  &commit->changes[i]);
-        commit->changes[i].has_extents =
-            commit->files[i].n_extent > 0 || commit->files[i].n_hole > 0;
+    if (changes == NULL) {
+        return -ENOMEM;
     }
-    rc = submit_with_ticket(meta, what, &op, &result);
+    for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
+        const struct file_write *write = &what->writes[i];
+        uint64_t last = session_commit_position(meta->session, write->ino,
+                                                what->op_position);
+
+        inode_change_begin_before(meta->inodes, write->ino, last, &changes[i]);
+        changes[i].has_extents = write->n_extents + count_holes(write) > 0;
+    }
+    rc = submit_with_ticket(meta, what, op, &result);
     for (size_t i = 0; i < n; i++) {
         const Gabion__Attr *attr =
-            session_result_attr(&result, commit->files[i].ino);
+            session_result_attr(&result, what->writes[i].ino);
 
-        inode_change_end(&commit->changes[i], attr);
+        inode_change_end(&changes[i], attr);
         if (rc == 0) {
             file_meta_convert_attr(attr, &ret_attrs[i]);
         }
@@ -385,6 +289,7 @@ static int submit_commit(struct file_meta_rpc *meta,
             (struct file_last_write){ result.op->written_version,
                                       result.op->is_own_write };
     }
+    free(changes);
     session_result_clear(&result);
     return rc;
 }
@@ -396,8 +301,7 @@ static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
     const struct file_set *set = &write->set;
 
     attr->data_version += write->n_extents > 0 || write->end > attr->size ||
-                          write->sets_size ||
-                          (write->holes != NULL && write->holes->count > 0);
+                          write->sets_size || count_holes(write) > 0;
     attr->size = write->sets_size ? write->end : MAX(attr->size, write->end);
     for (size_t i = 0; i < write->n_extents; i++) {
         attr->allocated += write->extents[i].length;
@@ -416,20 +320,17 @@ static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
 /* Queue the commit like a namespace change. It is late from the start, because
  * it is sent again if the session is lost. Errors: -EAGAIN, -ENOMEM */
 static int queue_commit(const struct file_meta_rpc *meta,
-                        struct commit *commit,
+                        Gabion__Op *op,
                         uint64_t op_position)
 {
-    const uint64_t *ino = &commit->files[0].ino;
-    Gabion__Op op = GABION__OP__INIT;
+    const uint64_t *ino = &op->commit_writes->file[0]->ino;
     int rc = inode_defer(meta->inodes, ino, 1);
 
     if (rc != 0) {
         return rc;
     }
-    commit->files[0].is_late = true;
-    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
-    op.commit_writes = &commit->body;
-    rc = session_defer_after(meta->session, &op, ino, 1, op_position);
+    op->commit_writes->file[0]->is_late = true;
+    rc = session_defer_after(meta->session, op, ino, 1, op_position);
     if (rc != 0) {
         inode_deferred_done(meta->inodes, ino, 1);
         return rc;
@@ -439,28 +340,28 @@ static int queue_commit(const struct file_meta_rpc *meta,
 }
 
 static int defer_commit(const struct file_meta_rpc *meta,
-                        struct commit *commit,
+                        Gabion__Op *op,
                         const struct file_commit *what,
                         struct file_attr *ret_attr)
 {
     const struct file_write *write = &what->writes[0];
-    struct inode_change *change = &commit->changes[0];
+    struct inode_change change;
     Gabion__Attr attr;
     int rc = -EAGAIN;
 
     assert(what->n_objects == 0); /* which the shard could refuse (W1) */
-    inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
-    change->has_extents = write->n_extents > 0;
-    if (change->inode != NULL && !write->basis.is_late &&
-        inode_is_owned(change->inode) && inode_attr(change->inode, &attr) &&
+    inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, &change);
+    change.has_extents = write->n_extents > 0;
+    if (change.inode != NULL && !write->basis.is_late &&
+        inode_is_owned(change.inode) && inode_attr(change.inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0) {
-        rc = queue_commit(meta, commit, what->op_position);
+        rc = queue_commit(meta, op, what->op_position);
     }
     if (rc == 0) {
         predict_attr(write, &attr);
         file_meta_convert_attr(&attr, ret_attr);
     }
-    inode_change_end(change, rc == 0 ? &attr : NULL);
+    inode_change_end(&change, rc == 0 ? &attr : NULL);
     return rc;
 }
 
@@ -468,13 +369,14 @@ int file_meta_commit(struct file_meta_rpc *meta,
                      const struct file_commit *what,
                      struct file_attr *ret_attrs)
 {
-    struct commit commit = { .body = GABION__COMMIT_WRITES__INIT };
-    int rc = encode_commit(meta, what, &commit);
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = file_meta_encode_commit(meta, what, &op.commit_writes);
 
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     if (rc == 0 && what->n_writes > 0) {
-        rc = what->is_deferred ? defer_commit(meta, &commit, what, ret_attrs)
-                               : submit_commit(meta, &commit, what, ret_attrs);
+        rc = what->is_deferred ? defer_commit(meta, &op, what, ret_attrs)
+                               : submit_commit(meta, &op, what, ret_attrs);
     }
-    commit_free(&commit);
+    free(op.commit_writes);
     return rc;
 }

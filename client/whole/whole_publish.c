@@ -1,4 +1,6 @@
 /* Giving a name to a complete file: a draft, or a file that has a name. */
+#include <stdlib.h>
+
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/ino.h"
@@ -57,19 +59,6 @@ static int publication_init(struct publication *publication,
 
 /* -------------------------------------------------------- drafts in memory */
 
-static int submit_new(void *context, Gabion__CommitWrites *content)
-{
-    struct publication *publication = context;
-    Gabion__Publish *body = &publication->body;
-    int rc;
-
-    body->content = content;
-    rc = whole_submit_creation(publication->client, body->parent,
-                               &publication->op, body->ino, NULL);
-    body->content = NULL;
-    return rc;
-}
-
 /* Submit the op with the draft's data: inline, or as its stored object. */
 static int submit_with_content(const struct fs_draft *draft,
                                struct publication *publication)
@@ -77,7 +66,7 @@ static int submit_with_content(const struct fs_draft *draft,
     bool is_inline = draft->size <= FILE_INLINE_MAX;
     const struct extent extent = {
         .length = draft->size,
-        .data = is_inline ? draft->memory.buf->data : NULL,
+        .data = is_inline && draft->size > 0 ? draft->memory.buf->data : NULL,
     };
     const struct file_write write = {
         .ino = publication->body.ino,
@@ -90,9 +79,19 @@ static int submit_with_content(const struct fs_draft *draft,
                                         .n_objects = is_inline ? 0 : 1,
                                         .writes = &write,
                                         .n_writes = 1 };
+    struct client *client = draft->client;
+    Gabion__Publish *body = &publication->body;
+    int rc = draft->size > 0 ? file_meta_encode_commit(&client->file_meta,
+                                                       &commit, &body->content)
+                             : 0;
 
-    return file_meta_encode_commit(&draft->client->file_meta, &commit,
-                                   submit_new, publication);
+    if (rc == 0) {
+        rc = whole_submit_creation(client, body->parent, &publication->op,
+                                   body->ino, NULL);
+    }
+    free(body->content);
+    body->content = NULL;
+    return rc;
 }
 
 /* Store the data for the file `ino`, unless an earlier attempt to publish has
@@ -142,9 +141,6 @@ static int publish_new(struct fs_draft *draft, struct publication *publication)
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_NEW;
     if (rc != 0) {
         return rc;
-    }
-    if (draft->size == 0) {
-        return submit_new(publication, NULL);
     }
     return draft->size <= FILE_INLINE_MAX
                ? submit_with_content(draft, publication)
