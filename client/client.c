@@ -287,26 +287,12 @@ static int open_metadata(struct client *client)
             &client->renewer);
     }
     if (rc == 0) {
-        rc = statfs_cache_new(client->rpc, client->map, client->meta,
-                              &client->statfs);
-    }
-    if (rc == 0) {
         rc = mount_keys_new(
             &(struct mount_keys_config){ .rpc = client->rpc,
                                          .map = client->map,
                                          .find_newest = find_newest,
                                          .context = client },
             &client->keys);
-    }
-    if (rc == 0) {
-        rc = policies_new(
-            &(struct policies_config){ .rpc = client->rpc,
-                                       .map = client->map,
-                                       .keys = mount_keys_ring(client->keys),
-                                       .timeout_ms = settings->timeout_ms,
-                                       .is_interrupted =
-                                           client->is_interrupted },
-            &client->policies);
     }
     return rc;
 }
@@ -389,16 +375,36 @@ static int follow_map(void *context, struct cluster_map *newer)
     }
     if (rc == 0) {
         apply_limits(client, newer);
-        statfs_cache_set_map(client->statfs, newer);
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
                          __ATOMIC_RELAXED);
-        policies_set_map(client->policies, newer);
         mount_keys_set_map(client->keys, newer);
         objio_set_placement(client->objio, newer->placement,
                             cluster_map_layout(newer));
     }
     return rc;
+}
+
+/* Start following the map, and create the components that query the watch. */
+static int watch_map(struct client *client)
+{
+    struct policies_config policies = { .rpc = client->rpc,
+                                        .keys = mount_keys_ring(client->keys),
+                                        .timeout_ms = client->config.timeout_ms,
+                                        .is_interrupted =
+                                            client->is_interrupted };
+    int rc;
+
+    apply_limits(client, client->map);
+    rc = map_watch_new(client->rpc, client->map, client->config.identity,
+                       follow_map, client, &client->watch);
+    if (rc == 0) {
+        policies.watch = client->watch;
+        rc = policies_new(&policies, &client->policies);
+    }
+    return rc != 0 ? rc
+                   : statfs_cache_new(client->rpc, client->watch, client->meta,
+                                      &client->statfs);
 }
 
 static bool has_leases(const struct client *client)
@@ -598,9 +604,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_data(client);
     }
     if (rc == 0) {
-        apply_limits(client, client->map);
-        rc = map_watch_new(client->rpc, client->map, client->config.identity,
-                           follow_map, client, &client->watch);
+        rc = watch_map(client);
     }
     if (rc == 0) {
         agreed_time_refresh(map_watch_time(client->watch));

@@ -11,10 +11,9 @@
 
 struct policies {
     struct policies_config config;
-    pthread_mutex_t lock;    /* guards all below */
-    struct cluster_map *map; /* counted: the newest */
-    uint32_t n_assigned;     /* minimum number of nodes per partition */
-    pid_t refused;           /* whose policy was refused last; 0: none */
+    _Atomic uint32_t n_admitted; /* blocks; the map may not show them yet */
+    pthread_mutex_t lock;        /* guards all below */
+    pid_t refused;               /* whose policy was refused last; 0: none */
     struct errmsg reason;
 };
 
@@ -27,8 +26,6 @@ int policies_new(const struct policies_config *config,
         return -ENOMEM;
     }
     policies->config = *config;
-    policies->map = cluster_map_ref(config->map);
-    policies->n_assigned = config->map->n_assigned;
     (void)pthread_mutex_init(&policies->lock, NULL);
     *ret_policies = policies;
     return 0;
@@ -37,46 +34,18 @@ int policies_new(const struct policies_config *config,
 void policies_free(struct policies *policies)
 {
     if (policies != NULL) {
-        cluster_map_unref(policies->map);
         (void)pthread_mutex_destroy(&policies->lock);
         free(policies);
     }
 }
 
-void policies_set_map(struct policies *policies, struct cluster_map *map)
-{
-    struct cluster_map *old;
-
-    (void)pthread_mutex_lock(&policies->lock);
-    old = policies->map;
-    policies->map = cluster_map_ref(map);
-    if (map->n_assigned > policies->n_assigned) {
-        policies->n_assigned = map->n_assigned;
-    }
-    (void)pthread_mutex_unlock(&policies->lock);
-    cluster_map_unref(old);
-}
-
-static struct cluster_map *take_map(struct policies *policies,
-                                    uint32_t *ret_n_homes)
-{
-    struct cluster_map *map;
-
-    (void)pthread_mutex_lock(&policies->lock);
-    map = cluster_map_ref(policies->map);
-    *ret_n_homes = policies->n_assigned;
-    (void)pthread_mutex_unlock(&policies->lock);
-    return map;
-}
-
 /* The cluster's default policy, packed. */
 static uint32_t get_default(struct policies *policies)
 {
-    uint32_t policy;
+    struct cluster_map *map = map_watch_newest(policies->config.watch);
+    uint32_t policy = policy_pack(map->policy.k, map->policy.m);
 
-    (void)pthread_mutex_lock(&policies->lock);
-    policy = policy_pack(policies->map->policy.k, policies->map->policy.m);
-    (void)pthread_mutex_unlock(&policies->lock);
+    cluster_map_unref(map);
     return policy;
 }
 
@@ -168,22 +137,18 @@ int policies_admit(struct policies *policies,
                    struct errmsg *msg)
 {
     uint32_t n_blocks = policy_k(policy) + policy_m(policy);
-    uint32_t n_assigned;
-    struct cluster_map *map = take_map(policies, &n_assigned);
+    struct cluster_map *map = map_watch_newest(policies->config.watch);
     int rc = 0;
 
-    if (n_blocks > n_assigned || policy_is_encrypted(policy) ||
+    if ((n_blocks > map->n_assigned && n_blocks > policies->n_admitted) ||
+        policy_is_encrypted(policy) ||
         (policy_is_compressed(policy) &&
          map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
         rc = ask(policies, map, policy, msg);
     }
     cluster_map_unref(map);
-    if (rc == 0) {
-        (void)pthread_mutex_lock(&policies->lock);
-        if (n_blocks > policies->n_assigned) {
-            policies->n_assigned = n_blocks;
-        }
-        (void)pthread_mutex_unlock(&policies->lock);
+    if (rc == 0 && n_blocks > policies->n_admitted) {
+        policies->n_admitted = n_blocks;
     }
     return rc;
 }

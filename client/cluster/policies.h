@@ -10,13 +10,14 @@
 #include "common/err.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
+
+#include "client/cluster/map_watch.h"
 
 struct policies;
 
 struct policies_config {
     struct rpc_client *rpc;  /* borrowed */
-    struct cluster_map *map; /* a reference is taken */
+    struct map_watch *watch; /* borrowed */
     struct key_ring *keys;   /* borrowed: notified of the key for new data */
     int64_t timeout_ms;      /* for the cluster's reply */
 
@@ -29,9 +30,6 @@ struct policies_config {
 MUST_CHECK int policies_new(const struct policies_config *config,
                             struct policies **ret_policies);
 void policies_free(struct policies *policies); /* NULL is allowed */
-
-/* Switch to a newer cluster map. */
-void policies_set_map(struct policies *policies, struct cluster_map *map);
 
 /* Convert the policy name `text` to its number. "default" gives 0, which
  * follows later changes of the cluster's default. Errors: -EINVAL, with the

@@ -19,21 +19,21 @@
 
 struct statfs_cache {
     struct rpc_client *rpc;     /* borrowed */
+    struct map_watch *watch;    /* borrowed */
     struct meta_client *meta;   /* borrowed */
     struct cluster_space space; /* owned; used by the renewing thread */
     pthread_mutex_t lock;
     pthread_cond_t renewed;
     /* Guarded by lock. */
-    struct cluster_map *map; /* counted */
-    struct statvfs stat;     /* the last result */
-    int64_t picked_ms;       /* when it was requested; 0: never */
-    int rc;                  /* of the last renewal */
+    struct statvfs stat; /* the last result */
+    int64_t picked_ms;   /* when it was requested; 0: never */
+    int rc;              /* of the last renewal */
     bool has_stat;
     bool is_renewing;
 };
 
 int statfs_cache_new(struct rpc_client *rpc,
-                     struct cluster_map *map,
+                     struct map_watch *watch,
                      struct meta_client *meta,
                      struct statfs_cache **ret_cache)
 {
@@ -43,7 +43,7 @@ int statfs_cache_new(struct rpc_client *rpc,
         return -ENOMEM;
     }
     cache->rpc = rpc;
-    cache->map = cluster_map_ref(map);
+    cache->watch = watch;
     cache->meta = meta;
     (void)pthread_mutex_init(&cache->lock, NULL);
     (void)pthread_cond_init(&cache->renewed, NULL);
@@ -56,21 +56,9 @@ void statfs_cache_free(struct statfs_cache *cache)
     if (cache != NULL) {
         (void)pthread_cond_destroy(&cache->renewed);
         (void)pthread_mutex_destroy(&cache->lock);
-        cluster_map_unref(cache->map);
         cluster_space_clear(&cache->space);
         free(cache);
     }
-}
-
-void statfs_cache_set_map(struct statfs_cache *cache, struct cluster_map *map)
-{
-    struct cluster_map *old;
-
-    (void)pthread_mutex_lock(&cache->lock);
-    old = cache->map;
-    cache->map = cluster_map_ref(map);
-    (void)pthread_mutex_unlock(&cache->lock);
-    cluster_map_unref(old);
 }
 
 static int ask_all(struct statfs_cache *cache,
@@ -106,7 +94,7 @@ static int ask_all(struct statfs_cache *cache,
 /* Called and returns with the lock held. */
 static void renew_locked(struct statfs_cache *cache)
 {
-    struct cluster_map *map = cluster_map_ref(cache->map);
+    struct cluster_map *map = map_watch_newest(cache->watch);
     struct statvfs stat;
     int rc;
 
