@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -36,185 +35,6 @@
  * to it. */
 #define NAMES_PART   4
 #define LAYOUTS_PART 16u
-
-/* session_config.is_open */
-static bool is_open(void *context, uint64_t ino)
-{
-    struct client *client = context;
-
-    return inode_orphaned(client->inodes, ino);
-}
-
-/* session_config.is_referenced */
-static bool is_referenced(void *context, uint64_t ino)
-{
-    struct client *client = context;
-
-    return inode_is_referenced(client->inodes, ino);
-}
-
-/* session_config.alive */
-static void alive(void *context, int64_t until_ms)
-{
-    struct client *client = context;
-
-    inode_table_extend_ownership(client->inodes, until_ms);
-}
-
-/* session_config.lost */
-static void lost(void *context, uint64_t number)
-{
-    struct client *client = context;
-
-    (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
-    session_marker_set(client->mark, number);
-    lease_renewer_session_lost(client->renewer);
-    leases_session_lost(client->leases);
-    if (client->locks != NULL) {
-        file_store_session_lost(client->files);
-        file_locks_session_lost(client->locks);
-    }
-}
-
-/* session_config.attached */
-static void attached(void *context,
-                     uint32_t shard,
-                     uint64_t number,
-                     int64_t since_ms)
-{
-    struct client *client = context;
-
-    lease_renewer_attach(client->renewer, shard, number, since_ms);
-}
-
-/* session_config.reading */
-static void reading(void *context, uint32_t shard)
-{
-    struct client *client = context;
-
-    inode_table_use_term(client->inodes, shard);
-}
-
-/* session_config.list_known */
-static void list_known(void *context, struct coarse_set *set)
-{
-    struct client *client = context;
-
-    inode_table_list(client->inodes, set);
-}
-
-/* session_config.map_seen */
-static void map_seen(void *context, uint64_t version)
-{
-    struct client *client = context;
-
-    map_watch_announce(client->watch, version);
-}
-
-/* session_config.abandoned */
-static void abandoned(void *context, uint32_t shard)
-{
-    struct client *client = context;
-
-    lease_renewer_op_abandoned(client->renewer, shard);
-}
-
-/* session_config.is_fenced */
-static bool is_fenced(void *context, const Gabion__Op *op)
-{
-    struct client *client = context;
-
-    return client->locks != NULL && file_locks_is_fenced(client->locks, op);
-}
-
-/* session_config.report */
-static Gabion__MountReport *report(void *context, uint64_t number)
-{
-    struct client *client = context;
-
-    client->report.message.clock_offset_ms =
-        agreed_time_offset_ms(map_watch_time(client->watch));
-    mount_report_set_links(&client->report, client->rpc);
-    return mount_report_update(&client->report, number,
-                               map_watch_expiry(client->watch),
-                               clock_mono_ms());
-}
-
-/* session_config.is_evicted */
-static bool is_evicted(void *context, uint64_t number)
-{
-    struct client *client = context;
-    struct cluster_map *map = map_watch_newest(client->watch);
-    bool is_listed = cluster_map_is_evicted(map, number);
-
-    cluster_map_unref(map);
-    return is_listed ||
-           __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED);
-}
-
-/* session_config.is_at_rest */
-static bool is_at_rest(void *context)
-{
-    struct client *client = context;
-
-    return lease_renewer_is_idle(client->renewer) && client->locks != NULL &&
-           !file_locks_any_held(client->locks) &&
-           !file_store_has_unsaved(client->files) &&
-           session_n_deferred(client->session) == 0;
-}
-
-/* session_config.flush_deferred */
-static int flush_deferred(void *context, uint64_t ino)
-{
-    struct client *client = context;
-
-    return ino != 0 ? leases_flush_inode(client->leases, ino)
-                    : leases_flush(client->leases);
-}
-
-/* session_config.deferred */
-static void deferred(void *context, size_t n_queued)
-{
-    struct client *client = context;
-
-    leases_op_deferred(client->leases, n_queued);
-}
-
-/* session_config.refused */
-static void refused(void *context, const Gabion__Op *op, int rc)
-{
-    struct client *client = context;
-
-    leases_op_rejected(client->leases, op, rc);
-    if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
-        file_store_commit_rejected(client->files,
-                                   op->commit_writes->file[0]->ino);
-    } else if (op->body_case == GABION__OP__BODY_CREATE) {
-        file_store_creation_rejected(client->files, op->create->ino);
-    }
-}
-
-/* session_config.keeps_conflict. The program of an open file gets errors
- * instead. */
-static bool keeps_conflict(void *context, const Gabion__Create *create)
-{
-    struct client *client = context;
-    struct inode *inode = inode_find(client->inodes, create->ino);
-    bool is_used = inode != NULL && inode_n_open(inode) > 0;
-
-    inode_put(inode);
-    leases_invalidate(client->leases, create->parent, create->ino);
-    return S_ISDIR(create->mode) ||
-           (!is_used && file_store_has_promise(client->files, create->ino));
-}
-
-/* session_config.arrived */
-static void arrived(void *context, const uint64_t *inos, size_t n)
-{
-    struct client *client = context;
-
-    inode_deferred_done(client->inodes, inos, n);
-}
 
 static int find_cluster(struct client *client, struct errmsg *msg)
 {
@@ -271,7 +91,7 @@ static int open_metadata(struct client *client)
             .inodes = client->inodes,
             .meta = client->meta,
             .size_max = (size_t)client->config.cache_size / NAMES_PART,
-            .flush = flush_deferred,
+            .flush = client_flush_deferred,
             .context = client,
         };
 
@@ -407,46 +227,6 @@ static int watch_map(struct client *client)
                                       &client->statfs);
 }
 
-static bool has_leases(const struct client *client)
-{
-    return client->config.leases && !client->config.sync_data;
-}
-
-static int register_mount(struct client *client, struct errmsg *msg)
-{
-    char host[256] = "";
-    struct session_config session = {
-        .meta = client->meta,
-        .host = host,
-        .wants_grants = has_leases(client),
-        .is_open = is_open,
-        .is_referenced = is_referenced,
-        .deferred = deferred,
-        .refused = refused,
-        .keeps_conflict = keeps_conflict,
-        .arrived = arrived,
-        .flush_deferred = flush_deferred,
-        .alive = alive,
-        .lost = lost,
-        .attached = attached,
-        .reading = reading,
-        .list_known = list_known,
-        .map_seen = map_seen,
-        .abandoned = abandoned,
-        .is_fenced = is_fenced,
-        .report = report,
-        .is_evicted = is_evicted,
-        .is_at_rest = is_at_rest,
-        .context = client,
-        .ops_max = &client->ops_max,
-    };
-
-    mount_report_init(&client->report, &client->config.description,
-                      clock_mono_ms());
-    (void)gethostname(host, sizeof host - 1);
-    return session_open(&session, &client->session, msg);
-}
-
 /* Record the session, so that the next client on this machine can close it if
  * this one crashes. */
 static void mark_session(struct client *client)
@@ -573,7 +353,7 @@ static int open_leases(struct client *client)
                                           .recalled = recalled,
                                           .context = client };
 
-    return has_leases(client) ? leases_new(&config, &client->leases) : 0;
+    return client_has_leases(client) ? leases_new(&config, &client->leases) : 0;
 }
 
 static int open_read_times(struct client *client)
@@ -608,7 +388,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
     }
     if (rc == 0) {
         agreed_time_refresh(map_watch_time(client->watch));
-        rc = register_mount(client, msg);
+        rc = client_open_session(client, msg);
     }
     if (rc == 0) {
         lease_renewer_set_session(client->renewer, client->session);

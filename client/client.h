@@ -80,3 +80,14 @@ struct client {
     bool has_lost_slots;     /* atomic: a restore has undone moves of slots */
     struct log_limit io_errors; /* for failed reads and writes */
 };
+
+static inline bool client_has_leases(const struct client *client)
+{
+    return client->config.leases && !client->config.sync_data;
+}
+
+/* Set `session`. Errors: those of session_open() */
+MUST_CHECK int client_open_session(struct client *client, struct errmsg *msg);
+
+/* session_config.flush_deferred; the context is the client. */
+int client_flush_deferred(void *context, uint64_t ino);

@@ -204,10 +204,6 @@ MUST_CHECK int fs_find_xattr(struct client *client,
                              struct inode *inode,
                              const char *name);
 
-/* If the inode has xattrs that are not cached, try to cache all of them, and
- * those of its siblings. Errors: those of meta_client_get_xattr() */
-MUST_CHECK int fs_prefetch_xattrs(struct client *client, struct inode *inode);
-
 /* --------------------------------------------------------------- fs_name.c */
 
 bool fs_is_dots(const char *name); /* "." or ".." */

@@ -1,6 +1,7 @@
 client_sources = files(
   'client.c',
   'client_metrics.c',
+  'client_session.c',
   'fs_annotation.c',
   'fs_append.c',
   'fs_attr.c',
@@ -18,7 +19,6 @@ client_sources = files(
   'fs_setattr.c',
   'fs_wal.c',
   'fs_xattr.c',
-  'fs_xattr_prefetch.c',
 )
 subdir('annotation')
 subdir('meta')
