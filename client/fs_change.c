@@ -1,5 +1,7 @@
 /* The steps that all changes of one inode share: lock fencing, submitting or
  * deferring the op, and dropping privileges. */
+#include <assert.h>
+
 #include "common/clock.h"
 #include "proto/wire.h"
 
@@ -96,14 +98,98 @@ bool fs_acquire_attr(struct client *client, struct inode *inode)
     return inode_is_owned(inode) && fs_attr_get(client, inode, &attr) == 0;
 }
 
+/* A shard does not recall a client's leases for that client's own ops, so the
+ * client marks what they change. `begun` has been marked already. */
+static void begin_effect(struct client *client,
+                         struct fs_effect *effect,
+                         const struct fs_effect *begun)
+{
+    assert((effect->parent != 0) == (effect->name != NULL));
+    if (effect->ino != 0 && effect->ino != begun->ino) {
+        (effect->is_victim ? inode_removal_begin : inode_change_begin)(
+            client->inodes, effect->ino, &effect->change);
+    }
+    if (effect->parent != 0 && effect->parent != begun->parent &&
+        !client->config.whole_files_only) {
+        inode_change_begin(client->inodes, effect->parent, &effect->directory);
+    }
+}
+
+/* A name may have referred to another inode than the cache indicated. */
+static void invalidate_others(struct client *client,
+                              const struct fs_effect effects[2],
+                              const Gabion__OpResult *result)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        uint64_t ino = result->attr[i]->ino;
+        struct inode_change change;
+
+        if (ino != 0 && ino != effects[0].ino && ino != effects[0].parent &&
+            ino != effects[1].ino && ino != effects[1].parent) {
+            inode_change_begin(client->inodes, ino, &change);
+            inode_change_end(&change, NULL);
+            inode_recall(client->inodes, ino);
+        }
+    }
+}
+
+void fs_invalidate_names(struct client *client,
+                         const struct fs_submission *submission,
+                         int rc)
+{
+    for (size_t i = 0; i < 2 && !client->config.whole_files_only; i++) {
+        const struct fs_effect *effect = &submission->effects[i];
+
+        if (effect->parent == 0) {
+            continue;
+        }
+        leases_invalidate(client->leases, effect->parent, effect->ino);
+        if (rc != -EEXIST && rc != -ENOENT && rc != -ENOTEMPTY) {
+            name_cache_note(client->names, effect->parent, effect->name,
+                            NAME_REMOVED, NULL, false);
+        }
+    }
+}
+
+int fs_submit(struct client *client, struct fs_submission *submission)
+{
+    struct fs_effect *effects = submission->effects;
+    struct session_result *result = &submission->result;
+    uint64_t ino = effects[0].parent != 0 ? effects[0].parent : effects[0].ino;
+    int rc;
+
+    assert(ino != 0 && result->reply == NULL);
+    begin_effect(client, &effects[1], &(struct fs_effect){ 0 });
+    begin_effect(client, &effects[0], &effects[1]);
+    rc = submission->n_more == 0
+             ? session_submit(client->session, ino, submission->op, result)
+             : session_submit_batch(client->session, ino, submission->op,
+                                    1 + submission->n_more, result);
+    for (size_t i = 0; i < 2; i++) {
+        inode_change_end(&effects[i].change,
+                         session_result_attr(result, effects[i].ino));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        inode_change_end(&effects[i].directory,
+                         session_result_attr(result, effects[i].parent));
+    }
+    if (rc != 0) {
+        fs_invalidate_names(client, submission, rc);
+    } else if (result->reply != NULL && !client->config.whole_files_only) {
+        for (size_t i = 0; i < result->reply->n_result; i++) {
+            invalidate_others(client, effects, result->reply->result[i]);
+        }
+    }
+    return rc;
+}
+
 int fs_submit_change(struct client *client,
                      struct inode *inode,
                      Gabion__Op *op,
                      Gabion__Attr *ret_attr)
 {
     uint64_t ino = inode_number(inode);
-    struct inode_change change;
-    struct session_result result;
+    struct fs_submission submission = { .op = op, .effects[0].ino = ino };
     const Gabion__Attr *attr;
     int rc = leases_flush(client->leases);
 
@@ -113,17 +199,15 @@ int fs_submit_change(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    inode_change_begin(client->inodes, ino, &change);
-    rc = session_submit(client->session, ino, op, &result);
-    attr = session_result_attr(&result, ino);
-    inode_change_end(&change, attr);
+    rc = fs_submit(client, &submission);
+    attr = session_result_attr(&submission.result, ino);
     if (rc == 0 && attr == NULL) {
         rc = -EPROTO;
     }
     if (rc == 0 && !fs_attr_cached(inode, ret_attr)) {
         *ret_attr = *attr;
     }
-    session_result_clear(&result);
+    session_result_clear(&submission.result);
     return rc;
 }
 

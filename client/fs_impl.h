@@ -141,6 +141,38 @@ MUST_CHECK int fs_commit_deferred_attr(struct inode *inode);
  * owned, with fresh attributes. */
 bool fs_acquire_attr(struct client *client, struct inode *inode);
 
+/* An inode that an op changes, and the name that it gains or loses. */
+struct fs_effect {
+    uint64_t parent;               /* 0: no name changes */
+    const char *name;              /* borrowed */
+    uint64_t ino;                  /* 0: none, or not known */
+    bool is_victim;                /* the name may be the inode's last */
+    struct inode_change directory; /* result, for fs_note_name() */
+    struct inode_change change;    /* private */
+};
+
+/* Ops for the shard of the first effect's directory, or else of its inode. */
+struct fs_submission {
+    Gabion__Op *op; /* borrowed */
+    size_t n_more;  /* ops that follow it: see session_submit_batch() */
+    /* The second may be zeroed. If both have one parent, only the second gets a
+     * `directory`. */
+    struct fs_effect effects[2];
+    struct session_result result; /* the caller clears it */
+};
+
+/* Have the shard make a change, and update the cached attributes. The caller
+ * flushes the local changes first, and after success reports the names with
+ * fs_note_name() or fs_invalidate_names(). Errors: those of session_submit() */
+MUST_CHECK int fs_submit(struct client *client,
+                         struct fs_submission *submission);
+
+/* Invalidate what is cached about the names. `rc` is the result of the op: some
+ * errors show that nothing has changed. */
+void fs_invalidate_names(struct client *client,
+                         const struct fs_submission *submission,
+                         int rc);
+
 /* Submit an op that changes only this inode, and cache the new attributes. */
 MUST_CHECK int fs_submit_change(struct client *client,
                                 struct inode *inode,
@@ -233,22 +265,6 @@ void fs_note_name(struct client *client,
                   const Gabion__Attr *attr,
                   const struct inode_change *change,
                   bool is_last);
-
-/* A change of the name at its shard has failed with `rc`, and may have been
- * applied. `ino` is the name's inode, or 0 if unknown. */
-void fs_invalidate_name(struct client *client,
-                        uint64_t parent,
-                        const char *name,
-                        uint64_t ino,
-                        int rc);
-
-/* Invalidate the cached state of the inodes in `result`, except the `n`
- * expected ones. A name may have referred to another inode than the cache
- * indicated. */
-void fs_invalidate_others(struct client *client,
-                          const Gabion__OpResult *result,
-                          const uint64_t *expected,
-                          size_t n);
 
 /* ---------------------------------------------------------------- fs_dir.c */
 
@@ -347,6 +363,11 @@ MUST_CHECK int fs_get_policy_xattr(const struct fs_caller *caller,
                                    uint64_t ino,
                                    const char *name,
                                    struct errmsg *ret_text);
+
+/* Set a policy that has been admitted. Errors: those of fs_submit_change() */
+MUST_CHECK int fs_submit_policy(struct client *client,
+                                struct inode *inode,
+                                uint32_t policy);
 
 /* Give the inode the encrypted variant of `policy`, its present one.
  * Errors: those of policies_admit() and fs_submit_change() */

@@ -50,39 +50,6 @@ void fs_note_name(struct client *client,
     leases_note_name(client->leases, parent, name, target.ino, target.type);
 }
 
-void fs_invalidate_name(struct client *client,
-                        uint64_t parent,
-                        const char *name,
-                        uint64_t ino,
-                        int rc)
-{
-    leases_invalidate(client->leases, parent, ino);
-    if (rc != -EEXIST && rc != -ENOENT && rc != -ENOTEMPTY) {
-        name_cache_note(client->names, parent, name, NAME_REMOVED, NULL, false);
-    }
-}
-
-void fs_invalidate_others(struct client *client,
-                          const Gabion__OpResult *result,
-                          const uint64_t *expected,
-                          size_t n)
-{
-    for (size_t i = 0; i < result->n_attr; i++) {
-        uint64_t ino = result->attr[i]->ino;
-        bool is_expected = ino == 0;
-        struct inode_change change;
-
-        for (size_t j = 0; j < n; j++) {
-            is_expected = is_expected || expected[j] == ino;
-        }
-        if (!is_expected) {
-            inode_change_begin(client->inodes, ino, &change);
-            inode_change_end(&change, NULL);
-            inode_recall(client->inodes, ino);
-        }
-    }
-}
-
 /* ---------------------------------------------------------------- creating */
 
 /* For an inode in another shard than its directory. */
@@ -109,33 +76,31 @@ static int submit_name(struct client *client,
                        uint64_t ino,
                        Gabion__Attr *ret_attr)
 {
-    struct inode_change directory;
-    struct inode_change child;
-    struct session_result result;
+    struct fs_submission submission = {
+        .op = op, .effects[0] = { .parent = parent, .name = name, .ino = ino }
+    };
     const Gabion__Attr *attr;
-    int rc;
+    int rc = leases_flush(client->leases);
 
-    rc = leases_flush(client->leases);
+    if (rc == 0) {
+        rc = fs_submit(client, &submission);
+    }
     if (rc != 0) {
         return rc;
     }
-    inode_change_begin(client->inodes, parent, &directory);
-    inode_change_begin(client->inodes, ino, &child);
-    rc = session_submit(client->session, parent, op, &result);
-    attr = session_result_attr(&result, ino);
-    inode_change_end(&child, attr);
-    inode_change_end(&directory, session_result_attr(&result, parent));
-    if (rc == 0 && attr == NULL) {
+    attr = session_result_attr(&submission.result, ino);
+    if (attr == NULL) {
         rc = fetch_remote_attr(client, ino, ret_attr);
-    } else if (rc == 0) {
+    } else {
         *ret_attr = *attr;
     }
     if (rc == 0) {
-        fs_note_name(client, parent, name, ret_attr, &directory, true);
+        fs_note_name(client, parent, name, ret_attr,
+                     &submission.effects[0].directory, true);
     } else {
-        fs_invalidate_name(client, parent, name, ino, rc);
+        fs_invalidate_names(client, &submission, rc);
     }
-    session_result_clear(&result);
+    session_result_clear(&submission.result);
     return rc;
 }
 
@@ -429,10 +394,11 @@ static int remove_name(struct client *client,
 {
     Gabion__Unlink body = GABION__UNLINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct inode_change directory;
-    struct inode_change victim = { .inode = NULL };
-    struct session_result result;
-    uint64_t ino;
+    struct fs_submission submission = {
+        .op = &op,
+        .effects[0] = { .parent = parent, .name = name, .is_victim = true }
+    };
+    struct fs_effect *removal = &submission.effects[0];
     int rc = fs_check_name(name);
 
     if (rc == 0) {
@@ -448,29 +414,19 @@ static int remove_name(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    ino = fs_cached_ino(client, parent, name);
-    if (ino != 0) {
-        inode_removal_begin(client->inodes, ino, &victim);
-    }
-    inode_change_begin(client->inodes, parent, &directory);
+    removal->ino = fs_cached_ino(client, parent, name);
     body.parent = parent;
     body.name = wire_text(name);
     body.directory = is_directory;
     op.held_open = true; /* the front end may have a reference */
     op.body_case = GABION__OP__BODY_UNLINK;
     op.unlink = &body;
-    rc = session_submit(client->session, parent, &op, &result);
-    inode_change_end(&victim, session_result_attr(&result, ino));
-    inode_change_end(&directory, session_result_attr(&result, parent));
+    rc = fs_submit(client, &submission);
     if (rc == 0) {
-        fs_invalidate_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
-        fs_note_name(client, parent, name, NULL, &directory, true);
-        discard_failed(client, session_result_attr(&result, ino));
-    } else {
-        fs_invalidate_name(client, parent, name, ino, rc);
-    }
-    session_result_clear(&result);
-    if (rc == 0) {
+        fs_note_name(client, parent, name, NULL, &removal->directory, true);
+        discard_failed(client,
+                       session_result_attr(&submission.result, removal->ino));
+        session_result_clear(&submission.result);
         leases_note_change(client->leases, parent);
     }
     return rc;

@@ -16,7 +16,9 @@ bool fs_is_policy_xattr(const char *name)
            strcmp(name, REFUSAL_XATTR) == 0;
 }
 
-static int submit(struct client *client, struct inode *inode, uint32_t policy)
+int fs_submit_policy(struct client *client,
+                     struct inode *inode,
+                     uint32_t policy)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -29,6 +31,7 @@ static int submit(struct client *client, struct inode *inode, uint32_t policy)
     body.policy = policy;
     op.body_case = GABION__OP__BODY_SET_ATTR;
     op.set_attr = &body;
+    op.manages_retention = client->config.manages_retention;
     rc = fs_submit_change(client, inode, &op, &attr);
     file = rc == 0 ? inode_file_pin(inode) : NULL;
     if (file != NULL) {
@@ -44,7 +47,7 @@ int fs_encrypt(struct client *client, struct inode *inode, uint32_t policy)
     struct errmsg unused;
     int rc = policies_admit(client->policies, encrypted, &unused);
 
-    return rc != 0 ? rc : submit(client, inode, encrypted);
+    return rc != 0 ? rc : fs_submit_policy(client, inode, encrypted);
 }
 
 /* As with chmod(2), only the owner and the superuser may change the policy. */
@@ -72,7 +75,7 @@ static int set_policy(const struct fs_caller *caller,
         policies_set_error(client->policies, caller->pid, &msg);
         return rc;
     }
-    return submit(client, inode, policy);
+    return fs_submit_policy(client, inode, policy);
 }
 
 int fs_set_policy_xattr(const struct fs_caller *caller,

@@ -41,16 +41,6 @@ static void resolve_cached(struct client *client, struct rename *rename)
         fs_cached_ino(client, rename->new_parent, rename->new_name);
 }
 
-static void invalidate_names(struct client *client,
-                             const struct rename *rename,
-                             int rc)
-{
-    fs_invalidate_name(client, rename->parent, rename->name, rename->source,
-                       rc);
-    fs_invalidate_name(client, rename->new_parent, rename->new_name,
-                       rename->target, rc);
-}
-
 /* Attributes from the result; NULL if it has none, as for a directory that
  * other clients are changing too. */
 static const Gabion__Attr *result_attr(const Gabion__OpResult *result,
@@ -61,66 +51,27 @@ static const Gabion__Attr *result_attr(const Gabion__OpResult *result,
                : NULL;
 }
 
-/* The inodes that a rename changes. */
-struct rename_changes {
-    struct inode_change parent;
-    struct inode_change new_parent; /* unless it is the same */
-    struct inode_change source;
-    struct inode_change target;
-};
-
 static void cache_result(struct client *client,
                          const struct rename *rename,
                          uint32_t flags,
-                         const struct rename_changes *changes,
-                         const Gabion__OpResult *result)
+                         const struct fs_submission *submission)
 {
+    const struct fs_effect *effects = submission->effects;
+    const Gabion__OpResult *result = submission->result.op;
     bool is_within = rename->new_parent == rename->parent;
     const Gabion__Attr *moved = result_attr(result, 0);
     const Gabion__Attr *other = result_attr(result, RESULT_VICTIM);
 
     /* Without a victim, both names may be of one inode, and both remain. */
     if (moved == NULL || (flags != RENAME_NOREPLACE && other == NULL)) {
-        invalidate_names(client, rename, -EIO);
+        fs_invalidate_names(client, submission, 0);
         return;
     }
     other = flags == RENAME_EXCHANGE ? other : NULL;
     fs_note_name(client, rename->new_parent, rename->new_name, moved,
-                 is_within ? &changes->parent : &changes->new_parent,
-                 !is_within);
-    fs_note_name(client, rename->parent, rename->name, other, &changes->parent,
-                 true);
-}
-
-static void begin_changes(struct client *client,
-                          const struct rename *rename,
-                          uint32_t flags,
-                          struct rename_changes *changes)
-{
-    *changes = (struct rename_changes){ .parent = { .inode = NULL } };
-    if (rename->target != 0 && flags != RENAME_EXCHANGE) {
-        inode_removal_begin(client->inodes, rename->target, &changes->target);
-    } else if (rename->target != 0) {
-        inode_change_begin(client->inodes, rename->target, &changes->target);
-    }
-    if (rename->source != 0 && rename->source != rename->target) {
-        inode_change_begin(client->inodes, rename->source, &changes->source);
-    }
-    inode_change_begin(client->inodes, rename->parent, &changes->parent);
-    if (rename->new_parent != rename->parent) {
-        inode_change_begin(client->inodes, rename->new_parent,
-                           &changes->new_parent);
-    }
-}
-
-static void end_change(struct inode_change *change,
-                       const struct session_result *result)
-{
-    if (change->inode != NULL) {
-        uint64_t ino = inode_number(change->inode);
-
-        inode_change_end(change, session_result_attr(result, ino));
-    }
+                 &effects[1].directory, !is_within);
+    fs_note_name(client, rename->parent, rename->name, other,
+                 &effects[is_within ? 1 : 0].directory, true);
 }
 
 /* Commit the data that the rename makes visible to other clients, and all
@@ -147,8 +98,16 @@ static int submit_rename(struct client *client,
 {
     Gabion__Rename body = GABION__RENAME__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct rename_changes changes;
-    struct session_result result;
+    struct fs_submission submission = {
+        .op = &op,
+        .effects = { { .parent = rename->parent,
+                       .name = rename->name,
+                       .ino = rename->source },
+                     { .parent = rename->new_parent,
+                       .name = rename->new_name,
+                       .ino = rename->target,
+                       .is_victim = flags != RENAME_EXCHANGE } },
+    };
     int rc;
 
     body.parent = rename->parent;
@@ -167,24 +126,13 @@ static int submit_rename(struct client *client,
                         rename->parent);
     }
     op.held_open = true; /* the front end may have a reference */
-    begin_changes(client, rename, flags, &changes);
     op.body_case = GABION__OP__BODY_RENAME;
     op.rename = &body;
-    rc = session_submit(client->session, rename->parent, &op, &result);
-    end_change(&changes.source, &result);
-    end_change(&changes.target, &result);
-    end_change(&changes.parent, &result);
-    end_change(&changes.new_parent, &result);
+    rc = fs_submit(client, &submission);
     if (rc == 0) {
-        fs_invalidate_others(client, result.op,
-                             (uint64_t[]){ rename->parent, rename->new_parent,
-                                           rename->source, rename->target },
-                             4);
-        cache_result(client, rename, flags, &changes, result.op);
-    } else {
-        invalidate_names(client, rename, rc);
+        cache_result(client, rename, flags, &submission);
     }
-    session_result_clear(&result);
+    session_result_clear(&submission.result);
     return rc;
 }
 

@@ -2,14 +2,14 @@
  * files as values: it replaces a file in one step and reads one version of it.
  * docs/design/client.md describes the design.
  *
- * Connect with fs_connect() (client/fs.h), with `leases` off. Inodes are named
- * by number, starting from fs_root(), and need no references. Symbolic links
- * are never followed. The library checks no permissions. A client that makes
- * changes through this header must not also use names or files through fs.h.
+ * Connect with fs_connect() (client/fs.h). Inodes are named by number, starting
+ * from fs_root(), and need no references. Symbolic links are never followed.
+ * The library checks no permissions. These calls may be mixed with those of
+ * fs.h, under its rules for threads, unless `whole_files_only` is set.
  *
  * Consistency. Every change is atomic, durable on return, and applied exactly
  * once. Every read reflects all changes that any client had completed before
- * the call. The exception is a directory's size, times and link count, which
+ * the call. With `whole_files_only`, a directory's size, times and link count
  * may lack this client's own changes of its entries.
  *
  * Threads. All functions block and are thread-safe, also within one directory.
@@ -361,16 +361,6 @@ MUST_CHECK int fs_whole_link(struct client *client,
                              const struct fs_info *source,
                              struct fs_name name,
                              struct fs_condition condition);
-
-/* As fs_whole_link(), and remove the name `from` in the same step. Unless
- * `properties` is NULL, the file also gets these, and a new mtime.
- * Errors: also -ESTALE `from` does not refer to the source, or `name` does */
-MUST_CHECK int fs_whole_move(struct client *client,
-                             const struct fs_info *source,
-                             struct fs_name from,
-                             struct fs_name name,
-                             struct fs_condition condition,
-                             const struct fs_properties *properties);
 
 /* Where a directory and its files are stored. */
 struct fs_placement {

@@ -44,6 +44,7 @@ static struct client_config make_config(const struct gateway_options *options)
         .cache_size = memory_divide(options->memory).file_data_size,
         .atime = ATIME_NONE,
         .manages_retention = true,
+        .whole_files_only = true,
     };
 }
 

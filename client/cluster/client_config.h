@@ -54,4 +54,7 @@ struct client_config {
     bool sync_data; /* every write is durable on return */
     /* Whole-file changes have Op.manages_retention. Only for administrators. */
     bool manages_retention;
+    /* The front end reaches inodes only through client/fs_whole.h. Changing a
+     * name then leaves its directory cached. */
+    bool whole_files_only;
 };

@@ -242,9 +242,8 @@ static enum repetition repetition_of(const Gabion__Op *op)
     case GABION__OP__BODY_PUBLISH:
         return op->publish->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
                    ? REPETITION_RECOGNIZED
-                   : harmless_if(op->publish->from_parent != 0 ||
-                                 (op->publish->condition != NULL &&
-                                  op->publish->condition->ino != 0));
+                   : harmless_if(op->publish->condition != NULL &&
+                                 op->publish->condition->ino != 0);
     case GABION__OP__BODY_REMOVE:
         return harmless_if(op->remove->condition != NULL &&
                            op->remove->condition->kind !=

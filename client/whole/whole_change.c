@@ -1,8 +1,5 @@
 /* Removing names, creating directories, and changing annotations and policies.
- *
- * A shard does not recall a client's leases for that client's own ops. A change
- * of a cached directory is therefore bracketed by inode_change_begin() and
- * inode_change_end(), which invalidate it (client/name/name_cache.h). */
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,9 +8,6 @@
 
 #include "client/inode/dir_slot.h"
 #include "client/whole/whole_impl.h"
-
-/* metadata.proto's SetAttr.valid */
-#define VALID_POLICY 64u
 
 _Static_assert(FS_SET_MODE == FILE_SET_MODE && FS_SET_UID == FILE_SET_UID &&
                    FS_SET_GID == FILE_SET_GID,
@@ -36,21 +30,6 @@ Gabion__Condition whole_encode_condition(struct fs_condition condition)
 ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation)
 {
     return wire_bytes(annotation.data, annotation.size);
-}
-
-/* Submit an op, with a condition, that changes the inode `changed`. */
-static int submit_change(struct client *client,
-                         uint64_t ino,
-                         Gabion__Op *op,
-                         uint64_t changed)
-{
-    struct inode_change change;
-    int rc;
-
-    inode_change_begin(client->inodes, changed, &change);
-    rc = change.inode != NULL ? whole_submit(client, ino, op, NULL) : -ENOMEM;
-    inode_change_end(&change, NULL);
-    return rc;
 }
 
 /* ---------------------------------------------------------------- removing */
@@ -84,7 +63,7 @@ int fs_whole_remove(struct client *client,
         return rc;
     }
     body.condition = &encoded;
-    rc = whole_submit(client, name.parent, &op, &parent);
+    rc = whole_submit(client, on_name(name, 0), &op, &parent);
     if (ret_has_siblings != NULL && parent.size > 0) {
         *ret_has_siblings = true;
     }
@@ -112,7 +91,8 @@ static int remove_some(struct client *client,
                             &removals->bodies[i], whole_batch_add(batch));
     }
     if (rc == 0) {
-        rc = whole_batch_submit(client, parent, batch);
+        rc = whole_batch_submit(
+            client, on_name((struct fs_name){ parent, names[0] }, 0), batch);
     }
     for (size_t i = 0; rc == 0 && i < batch->n_ops; i++) {
         int error = whole_batch_result(batch, i)->error;
@@ -162,7 +142,7 @@ static int remove_directory(struct client *client,
     op.held_open = false;
     body.directory = true;
     body.condition = &condition;
-    return rc != 0 ? rc : submit_change(client, name.parent, &op, ino);
+    return rc != 0 ? rc : whole_submit(client, on_name(name, ino), &op, NULL);
 }
 
 /* The op always specifies the inode, so that the cache is invalidated for the
@@ -269,7 +249,7 @@ static int create_directory(struct client *client,
     body.presets = &presets;
     op.body_case = GABION__OP__BODY_CREATE;
     op.create = &body;
-    return whole_submit_creation(client, name.parent, &op, ino, ret_info);
+    return whole_submit_creation(client, name, &op, ino, ret_info);
 }
 
 int fs_whole_mkdir(struct client *client,
@@ -320,7 +300,7 @@ int fs_whole_annotate(struct client *client,
     body.set = set.valid != 0 ? &set : NULL;
     op.body_case = GABION__OP__BODY_ANNOTATE;
     op.annotate = &body;
-    return submit_change(client, ino, &op, ino);
+    return whole_submit(client, on_inode(ino), &op, NULL);
 }
 
 /* --------------------------------------------------------------- retention */
@@ -352,7 +332,7 @@ int fs_whole_retain(struct client *client,
     body.bypasses_governance = change->bypasses_governance;
     op.body_case = GABION__OP__BODY_SET_RETENTION;
     op.set_retention = &body;
-    rc = whole_submit(client, file->ino, &op, NULL);
+    rc = whole_submit(client, on_inode(file->ino), &op, NULL);
     return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
 }
 
@@ -364,7 +344,7 @@ int fs_whole_pin(struct client *client, uint64_t directory)
     body.ino = directory;
     op.body_case = GABION__OP__BODY_SET_RETENTION;
     op.set_retention = &body;
-    return submit_change(client, directory, &op, directory);
+    return whole_submit(client, on_inode(directory), &op, NULL);
 }
 
 /* ---------------------------------------------------------------- policies */
@@ -387,13 +367,10 @@ uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy)
 
 int fs_whole_set_policy(struct client *client, uint64_t ino, uint32_t policy)
 {
-    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    struct inode *inode;
+    int rc = inode_get(client->inodes, ino, &inode);
 
-    body.ino = ino;
-    body.valid = VALID_POLICY;
-    body.policy = policy;
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
-    return submit_change(client, ino, &op, ino);
+    rc = rc != 0 ? rc : fs_submit_policy(client, inode, policy);
+    inode_put(inode);
+    return rc;
 }

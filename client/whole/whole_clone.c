@@ -158,7 +158,8 @@ static int submit_clones(struct fs_draft *draft,
 {
     struct client *client = draft->client;
     uint64_t session = session_number(client->session);
-    int rc = whole_batch_submit(client, draft->directory, &clones->batch);
+    int rc = whole_batch_submit(client, on_inode(inode_number(draft->inode)),
+                                &clones->batch);
 
     if (rc == -EIO && !session_is_current(client->session, session)) {
         rc = 0; /* repeating the ops does no harm */

@@ -89,7 +89,7 @@ static int create_inode(const struct fs_draft *draft)
     file_created(draft->file, &empty);
     file_set_policy(draft->file, body.policy);
     file_expect_stream(draft->file, draft->expected_size);
-    return whole_submit(draft->client, body.ino, &op, NULL);
+    return whole_submit(draft->client, on_inode(body.ino), &op, NULL);
 }
 
 int whole_draft_stage(struct fs_draft *draft)

@@ -64,18 +64,31 @@ MUST_CHECK int whole_new_ino(struct client *client,
                              unsigned slot,
                              uint64_t *ret_ino);
 
-/* Submit an op to the shard of `ino`. `attr`, unless NULL, has the number of an
- * inode, and receives its attributes if the result has them.
- * Errors: those of session_submit() */
+/* fs_submit(), after all local changes. `attr`, unless NULL, has the number of
+ * an inode, and receives its attributes if the result has them. */
 MUST_CHECK int whole_submit(struct client *client,
-                            uint64_t ino,
+                            struct fs_effect effect,
                             Gabion__Op *op,
                             Gabion__Attr *attr);
+
+/* The effect of an op on a name, and on the existing inode `ino` (0: none) that
+ * gains or loses it. */
+static inline struct fs_effect on_name(struct fs_name name, uint64_t ino)
+{
+    return (struct fs_effect){ .parent = name.parent,
+                               .name = name.name,
+                               .ino = ino };
+}
+
+static inline struct fs_effect on_inode(uint64_t ino)
+{
+    return (struct fs_effect){ .ino = ino };
+}
 
 /* As whole_submit(), for an op that creates the inode `created`. `ret_info`,
  * unless NULL, receives its attributes on success. */
 MUST_CHECK int whole_submit_creation(struct client *client,
-                                     uint64_t ino,
+                                     struct fs_name name,
                                      Gabion__Op *op,
                                      uint64_t created,
                                      struct fs_info *ret_info);
@@ -92,10 +105,11 @@ struct whole_batch {
 /* Add an op, of which the caller sets the body. The batch starts zeroed. */
 Gabion__Op *whole_batch_add(struct whole_batch *batch);
 
-/* Send as many of the ops as the session has room for, to the shard of `ino`.
+/* Send as many of the ops as the session has room for. They all change the
+ * inode or the directory of `effect`.
  * Errors: those of session_submit() for the message as a whole */
 MUST_CHECK int whole_batch_submit(struct client *client,
-                                  uint64_t ino,
+                                  struct fs_effect effect,
                                   struct whole_batch *batch);
 
 /* The result of an op that was sent. Borrowed until the batch is cleared. */

@@ -182,8 +182,11 @@ static int read_page(struct client *client,
                      struct fs_listing *ret_listing)
 {
     Gabion__ListByNameReply *reply;
-    int rc = meta_client_list_by_name(client->meta, request, &reply);
+    int rc = leases_flush(client->leases);
 
+    if (rc == 0) {
+        rc = meta_client_list_by_name(client->meta, request, &reply);
+    }
     if (rc != 0) {
         return rc;
     }

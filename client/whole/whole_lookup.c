@@ -209,10 +209,15 @@ int whole_inspect(struct client *client,
                   const Gabion__InodeQuery *query,
                   Gabion__InspectReply **ret_reply)
 {
+    int rc = leases_flush(client->leases);
+
+    if (rc != 0) {
+        return rc;
+    }
     for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
         Gabion__InodeQuery by_number = *query;
-        int rc = inspect_once(client, *query, ret_reply);
 
+        rc = inspect_once(client, *query, ret_reply);
         if (rc != 0 || !whole_is_partial((*ret_reply)->info[0])) {
             return rc;
         }

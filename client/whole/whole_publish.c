@@ -10,7 +10,7 @@
 
 /* A Publish op and its parts. It points into itself. */
 struct publication {
-    struct client *client; /* borrowed */
+    struct fs_name name;
     Gabion__Op op;
     Gabion__Publish body;
     Gabion__Condition condition;
@@ -20,7 +20,6 @@ struct publication {
 
 /* `properties` may be NULL. The caller sets the source. */
 static int publication_init(struct publication *publication,
-                            struct client *client,
                             struct fs_name name,
                             struct fs_condition condition,
                             const struct fs_properties *properties)
@@ -28,7 +27,7 @@ static int publication_init(struct publication *publication,
     Gabion__FileProperties *encoded = &publication->properties;
 
     *publication = (struct publication){
-        .client = client,
+        .name = name,
         .op = GABION__OP__INIT,
         .body = GABION__PUBLISH__INIT,
         .condition = whole_encode_condition(condition),
@@ -86,7 +85,7 @@ static int submit_with_content(const struct fs_draft *draft,
                              : 0;
 
     if (rc == 0) {
-        rc = whole_submit_creation(client, body->parent, &publication->op,
+        rc = whole_submit_creation(client, publication->name, &publication->op,
                                    body->ino, NULL);
     }
     free(body->content);
@@ -161,7 +160,8 @@ static int publish_staged(struct fs_draft *draft,
     file_compact(draft->file, true);
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
     body->ino = inode_number(draft->inode);
-    return whole_submit(draft->client, body->parent, &publication->op, NULL);
+    return whole_submit(draft->client, on_name(publication->name, body->ino),
+                        &publication->op, NULL);
 }
 
 static struct fs_info describe(const struct fs_draft *draft,
@@ -229,8 +229,7 @@ int fs_draft_publish(struct fs_draft *draft,
                      struct fs_info *ret_info)
 {
     struct publication publication;
-    int rc = publication_init(&publication, draft->client, name, condition,
-                              properties);
+    int rc = publication_init(&publication, name, condition, properties);
 
     if (rc == 0 && ino_realm(name.parent) != ino_realm(draft->directory)) {
         rc = -EXDEV;
@@ -252,24 +251,6 @@ int fs_draft_publish(struct fs_draft *draft,
 
 /* --------------------------------------------------------- files with names */
 
-/* Errors: also -EEXIST the name refers to the source */
-static int publish_linked(struct publication *publication,
-                          const struct fs_info *source)
-{
-    Gabion__Publish *body = &publication->body;
-    int rc;
-
-    if (ino_realm(source->ino) != ino_realm(body->parent)) {
-        return -EXDEV;
-    }
-    body->source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
-    body->ino = source->ino;
-    body->content_version = source->content_version;
-    rc =
-        whole_submit(publication->client, body->parent, &publication->op, NULL);
-    return rc == -EIDRM ? -ESTALE : rc;
-}
-
 static bool holds_for(struct fs_condition condition, const struct fs_info *info)
 {
     return condition.kind == FS_IF_ANY ||
@@ -283,36 +264,18 @@ int fs_whole_link(struct client *client,
                   struct fs_condition condition)
 {
     struct publication publication;
-    int rc = publication_init(&publication, client, name, condition, NULL);
+    int rc = publication_init(&publication, name, condition, NULL);
 
-    if (rc == 0) {
-        rc = publish_linked(&publication, source);
+    if (rc != 0 || ino_realm(source->ino) != ino_realm(name.parent)) {
+        return rc != 0 ? rc : -EXDEV;
     }
-    if (rc == -EEXIST) {
+    publication.body.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
+    publication.body.ino = source->ino;
+    publication.body.content_version = source->content_version;
+    rc =
+        whole_submit(client, on_name(name, source->ino), &publication.op, NULL);
+    if (rc == -EEXIST) { /* the name refers to the source already */
         return holds_for(condition, source) ? 0 : FS_CONDITION_FAILED;
     }
-    return rc;
-}
-
-int fs_whole_move(struct client *client,
-                  const struct fs_info *source,
-                  struct fs_name from,
-                  struct fs_name name,
-                  struct fs_condition condition,
-                  const struct fs_properties *properties)
-{
-    struct publication publication;
-    int rc =
-        publication_init(&publication, client, name, condition, properties);
-
-    if (rc == 0) {
-        rc = fs_check_name(from.name);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    publication.body.from_parent = from.parent;
-    publication.body.from_name = wire_text(from.name);
-    rc = publish_linked(&publication, source);
-    return rc == -EEXIST ? -ESTALE : rc;
+    return rc == -EIDRM ? -ESTALE : rc;
 }

@@ -39,8 +39,35 @@ int whole_new_ino(struct client *client,
     return rc;
 }
 
+/* These ops are never deferred, so a lease of the directory ends with them. */
+static int submit(struct client *client,
+                  struct fs_effect effect,
+                  Gabion__Op *op,
+                  size_t n_more,
+                  struct session_result *ret_result)
+{
+    struct fs_submission submission = { .op = op,
+                                        .n_more = n_more,
+                                        .effects[0] = effect };
+    int rc = effect.parent != 0 && effect.ino != 0
+                 ? leases_expose(client->leases, effect.ino, effect.parent)
+                 : 0;
+
+    if (rc == 0) {
+        rc = leases_flush_to_destroy(client->leases, 0);
+    }
+    if (rc == 0) {
+        rc = fs_submit(client, &submission);
+    }
+    if (rc == 0) {
+        fs_invalidate_names(client, &submission, 0);
+    }
+    *ret_result = submission.result;
+    return rc;
+}
+
 int whole_submit(struct client *client,
-                 uint64_t ino,
+                 struct fs_effect effect,
                  Gabion__Op *op,
                  Gabion__Attr *attr)
 {
@@ -49,7 +76,7 @@ int whole_submit(struct client *client,
     int rc;
 
     op->manages_retention = client->config.manages_retention;
-    rc = session_submit(client->session, ino, op, &result);
+    rc = submit(client, effect, op, 0, &result);
     found = attr != NULL ? session_result_attr(&result, attr->ino) : NULL;
     if (found != NULL) {
         *attr = *found;
@@ -61,7 +88,7 @@ int whole_submit(struct client *client,
 /* The hold keeps the inode, which shows that the op has been applied if the
  * reply is lost. */
 int whole_submit_creation(struct client *client,
-                          uint64_t ino,
+                          struct fs_name name,
                           Gabion__Op *op,
                           uint64_t created,
                           struct fs_info *ret_info)
@@ -72,7 +99,7 @@ int whole_submit_creation(struct client *client,
     int rc = whole_hold(client, created, &inode);
 
     if (rc == 0) {
-        rc = whole_submit(client, ino, op, &attr);
+        rc = whole_submit(client, on_name(name, 0), op, &attr);
     }
 
     /* A result omits the attributes of a directory in another shard. */
@@ -102,12 +129,12 @@ Gabion__Op *whole_batch_add(struct whole_batch *batch)
 /* Submit an op of the batch again, alone, because its slot has moved. Its new
  * result replaces the old one. */
 static void resubmit(struct client *client,
-                     uint64_t ino,
+                     struct fs_effect effect,
                      Gabion__Op *op,
                      Gabion__OpResult **result)
 {
     struct session_result again;
-    int rc = session_submit(client->session, ino, op, &again);
+    int rc = submit(client, effect, op, 0, &again);
 
     if (rc == 0) {
         Gabion__OpResult *old = *result;
@@ -123,7 +150,7 @@ static void resubmit(struct client *client,
 /* session_submit_batch() returns no results if the first op fails, so the
  * message starts with one that does nothing. */
 int whole_batch_submit(struct client *client,
-                       uint64_t ino,
+                       struct fs_effect effect,
                        struct whole_batch *batch)
 {
     Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
@@ -133,13 +160,12 @@ int whole_batch_submit(struct client *client,
     gabion__op__init(first);
     first->body_case = GABION__OP__BODY_GIVE_LEASES;
     first->give_leases = &nothing;
-    rc = session_submit_batch(client->session, ino, first, 1 + batch->n_ops,
-                              &batch->result);
+    rc = submit(client, effect, first, batch->n_ops, &batch->result);
     first->give_leases = NULL;
     batch->n_ops = rc == 0 ? batch->result.reply->n_result - 1 : 0;
     for (size_t i = 1; i <= batch->n_ops; i++) {
         if (batch->result.reply->result[i]->error == EBADSLT) {
-            resubmit(client, ino, &batch->ops[i],
+            resubmit(client, effect, &batch->ops[i],
                      &batch->result.reply->result[i]);
         }
     }

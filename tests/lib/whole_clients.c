@@ -28,6 +28,7 @@ static struct client *connect_client(bool leases)
                                           .subdir = "",
                                           .timeout_ms = NODE_WORLD_PATIENCE_MS,
                                           .leases = leases,
+                                          .whole_files_only = !leases,
                                           .cache_size = CACHE_SIZE,
                                           .atime = ATIME_NONE };
     struct errmsg msg = { "" };

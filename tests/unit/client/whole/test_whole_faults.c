@@ -238,6 +238,7 @@ START_TEST(other_changes_succeed_despite_the_fault)
     struct fs_range range = { source.ino, source.content_version, 0,
                               SHORT_SIZE };
     struct fs_name name = { 0, "f" };
+    struct fs_info target;
     struct fs_draft *draft;
 
     plan(GABION__OP__BODY_CREATE, _i == REPLY_LOST ? REPLY_LOST : EXPIRED_AFTER,
@@ -245,8 +246,9 @@ START_TEST(other_changes_succeed_despite_the_fault)
     name.parent = make_dir("d", 1);
     expect_fault_has_happened();
 
+    target = put(name, 2, 10);
     plan(GABION__OP__BODY_PUBLISH, _i, NULL);
-    OK(fs_whole_move(one, &source, at("source"), name, ABSENT, NULL));
+    OK(fs_whole_link(one, &source, name, unchanged(&target)));
     expect_fault_has_happened();
 
     plan(GABION__OP__BODY_CREATE_DRAFT, _i, NULL);

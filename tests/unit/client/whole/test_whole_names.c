@@ -259,7 +259,7 @@ END_TEST
 
 START_TEST(a_listing_describes_files_of_all_shards)
 {
-    const struct fs_properties properties = noted("annotation");
+    const struct fs_annotate note = { .properties = noted("annotation") };
     const struct fs_list_query query = { dir, NULL, "f", 100, 4 };
     uint64_t other = make_dir("other", 1);
     struct fs_listing listing;
@@ -270,7 +270,8 @@ START_TEST(a_listing_describes_files_of_all_shards)
         char name[8];
 
         (void)snprintf(name, sizeof name, "f%02u", i);
-        OK(fs_whole_move(one, &info, from, at(name), ABSENT, &properties));
+        OK(fs_whole_annotate(one, info.ino, &note));
+        OK(fs_whole_link(one, &info, at(name), ABSENT));
     }
     n_queries = 0;
     OK(fs_whole_list(two, &query, &listing));
@@ -326,7 +327,7 @@ START_TEST(many_names_are_removed_together)
 END_TEST
 
 /* `_i` is the shard of the source. */
-START_TEST(links_and_moves_obey_their_conditions)
+START_TEST(links_obey_their_conditions)
 {
     struct fs_name from = { make_dir("d", (uint32_t)_i), "source" };
     struct fs_info source = put(from, 1, 10);
@@ -337,13 +338,6 @@ START_TEST(links_and_moves_obey_their_conditions)
     expect_file(at("f"), 1, 10);
     OK(fs_whole_link(two, &source, at("f"), ANY));
     FAILS(fs_whole_link(two, &source, at("f"), ABSENT), EUCLEAN);
-
-    FAILS(fs_whole_move(two, &source, from, at("g"), unchanged(&target), NULL),
-          EUCLEAN);
-    OK(fs_whole_move(two, &source, from, at("g"), ABSENT, NULL));
-    ck_assert_uint_eq(find(one, from), 0);
-    ck_assert_uint_eq(find(one, at("g")), source.ino);
-    FAILS(fs_whole_move(two, &source, from, at("g"), ANY, NULL), ESTALE);
 
     mount_write(source.ino, 3, 0, 1);
     FAILS(fs_whole_link(two, &source, at("h"), ANY), ESTALE);
@@ -497,11 +491,64 @@ START_TEST(a_removal_reports_whether_other_names_remain)
 }
 END_TEST
 
+/* The inode of a name in `dir` through client/fs.h, or 0. */
+static uint64_t look_up(const char *name)
+{
+    struct fs_entry entry;
+
+    return fs_lookup(mounted.client, dir, name, &entry) == 0 ? entry.ino : 0;
+}
+
+static nlink_t count_links(uint64_t ino)
+{
+    struct fs_attr attr;
+
+    OK(fs_getattr(mounted.client, ino, &attr));
+    return attr.stat.st_nlink;
+}
+
+/* With `_i`, the client changes enough names to lease the directory. */
+START_TEST(one_client_may_mix_both_interfaces)
+{
+    struct client *client = mounted.client;
+    struct fs_draft *draft = make_draft(client, dir, 1, 10);
+    struct fs_created created;
+    struct fs_info old;
+    struct fs_info new;
+
+    for (int i = 0; i < 20 * _i; i++) {
+        OK(fs_symlink(&mounted, dir, "link", "target", &created.entry));
+        OK(fs_unlink(client, dir, "link"));
+    }
+    OK(fs_create(&mounted, dir, "f", 0644, O_WRONLY, &created));
+    OK(fs_write(&mounted, created.file, 0, "text", 4));
+    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_whole_lookup(client, at("f"), &old));
+    ck_assert_uint_eq(old.size, 4);
+
+    ck_assert_uint_eq(look_up("g"), 0);
+    ck_assert_uint_eq(count_links(old.ino), 1);
+    OK(fs_whole_link(client, &old, at("g"), ABSENT));
+    ck_assert_uint_eq(look_up("g"), old.ino);
+    ck_assert_uint_eq(count_links(old.ino), 2);
+
+    ck_assert_uint_eq(look_up("f"), old.ino);
+    OK(publish(draft, at("f"), ANY, &new));
+    ck_assert_uint_eq(look_up("f"), new.ino);
+    ck_assert_uint_eq(count_links(old.ino), 1);
+
+    OK(fs_whole_remove_all(client, dir, (const char *[]){ "g", "f" }, 2));
+    ck_assert_uint_eq(look_up("f"), 0);
+    fs_draft_free(draft);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("whole_names");
     TCase *calls = add_whole_case(suite);
 
+    tcase_add_loop_test(calls, one_client_may_mix_both_interfaces, 0, 2);
     tcase_add_test(calls, a_walk_stops_at_the_last_directory);
     tcase_add_test(calls, invalid_names_and_annotations_are_refused);
     tcase_add_test(calls, publishing_does_not_evict_the_directory);
@@ -513,7 +560,7 @@ int main(void)
     tcase_add_test(calls, a_listing_describes_files_of_all_shards);
     tcase_add_test(calls, removal_obeys_its_condition);
     tcase_add_test(calls, many_names_are_removed_together);
-    tcase_add_loop_test(calls, links_and_moves_obey_their_conditions, 0, 2);
+    tcase_add_loop_test(calls, links_obey_their_conditions, 0, 2);
     tcase_add_loop_test(calls, rmdir_checks_the_annotation, 0, 2);
     tcase_add_test(calls, an_annotation_is_swapped_with_the_mode);
     tcase_add_test(calls, a_mutex_excludes_threads_and_clients);
