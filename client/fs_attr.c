@@ -226,7 +226,7 @@ int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
     }
     rc = fs_attr_get(client, inode, &attr);
     if (rc == 0) {
-        fill_stat(&attr, ret_stat);
+        fs_fill_stat(&attr, ret_stat);
         file = S_ISREG(attr.mode) ? inode_file_pin(inode) : NULL;
     }
     if (file != NULL) {
