@@ -31,9 +31,12 @@ for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
     builds+=("$old")
 done
 
+# 92a8e1c has neither of the options that the others need to match it or to spread directories.
 do_mount() {
-    if [ "${builds[$1]:-$build}" = "$build" ]; then
+    if [ -z "${EARLIER_MOUNTS:-}" ]; then
         cluster mount "$work/mnt$1" "$options" >/dev/null
+    elif [ "$1" -lt 2 ]; then
+        with "${builds[$1]}" mount "$work/mnt$1" "dir_placement=spread,legacy_inode_numbers${options:+,$options}"
     else
         with "${builds[$1]}" mount "$work/mnt$1" "$options"
     fi
