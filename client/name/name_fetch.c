@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 
+#include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
 /* A first page is fetched at the first request for the directory, until
@@ -423,6 +424,7 @@ int name_fetch_attr(struct name_cache *cache, struct name_query *query)
     if (dir != NULL && !is_current && dir->version != 0) {
         plan = dir->usage.is_used ? plan_update(dir) : no_page;
     } else if (dir != NULL && !is_current && query->name != NULL) {
+        dir->name_hash = inode_name_hash(query->parent, query->name);
         plan = plan_first(cache, dir);
     }
     name_cache_unlock(cache);

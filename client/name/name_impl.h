@@ -63,6 +63,7 @@ struct name_dir {
     TAILQ_ENTRY(name_dir) by_use; /* if is_queued */
     bool is_queued;
     uint64_t ino;
+    uint64_t name_hash; /* of its own entry, if a lookup has fetched it */
 
     enum name_cover cover;
     inode_stamp synced;    /* of the request or lease that made it current */

@@ -108,7 +108,9 @@ static const struct name_entry *find_start(const struct name_cache *cache,
                                            uint64_t ino)
 {
     uint64_t hash = inode_name_get(cache->config.inodes, ino);
+    const struct name_dir *dir = name_dir_find(cache, ino);
 
+    hash = hash == 0 && dir != NULL ? dir->name_hash : hash;
     return HASH_ENTRY(hash_table_find(&cache->entries, hash), struct name_entry,
                       link);
 }
