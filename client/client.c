@@ -259,6 +259,7 @@ static int open_files(struct client *client)
     rc = file_store_new(&config, &client->files);
     if (rc == 0) {
         default_policy_follow(client->files, &client->default_policy);
+        client->file_meta.files = client->files;
         inode_table_set_store(client->inodes, client->files);
     }
     return rc;

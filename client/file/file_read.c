@@ -322,6 +322,15 @@ int file_store_fetch(struct file_store *store,
     }
 }
 
+void file_store_guess(struct file_store *store,
+                      const struct object_info *object,
+                      uint64_t offset)
+{
+    if (offset < object->size) {
+        read_cache_prefetch(store->cache, object, offset, true);
+    }
+}
+
 /* Add the piece to the view if the cache has its chunk or is loading it. */
 static bool lend(struct read *read, struct fetch_piece *piece)
 {

@@ -12,3 +12,8 @@ MUST_CHECK int file_read_view(struct file *file,
                               size_t length,
                               uint8_t *buffer,
                               struct read_view *view);
+
+/* Start reading the object's chunk at `offset`, as a guess (read_cache.h). */
+void file_store_guess(struct file_store *store,
+                      const struct object_info *object,
+                      uint64_t offset);

@@ -7,6 +7,8 @@
 #include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
 
+#include "client/data/read_cache.h"
+#include "client/file/file_read.h"
 #include "client/inode/file_meta_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/snapshot_id.h"
@@ -133,20 +135,24 @@ static void release_layout(struct layout *layout)
     memset(layout, 0, sizeof *layout);
 }
 
+static struct object_info decode_object(const Gabion__ObjectInfo *from)
+{
+    struct object_info object = { .size = from->size,
+                                  .k = from->k,
+                                  .m = from->m,
+                                  .unit = from->unit,
+                                  .missing = from->missing };
+
+    object_id_decode(from->id.data, &object.id);
+    return object;
+}
+
 /* The reply has been validated: ids are 16 bytes, indices are in range. */
 static void fill_layout(const Gabion__GetLayoutReply *reply,
                         struct layout_memory *memory)
 {
     for (size_t i = 0; i < reply->n_object; i++) {
-        const Gabion__ObjectInfo *from = reply->object[i];
-        struct object_info *to = &memory->objects[i];
-
-        object_id_decode(from->id.data, &to->id);
-        to->size = from->size;
-        to->k = from->k;
-        to->m = from->m;
-        to->unit = from->unit;
-        to->missing = from->missing;
+        memory->objects[i] = decode_object(reply->object[i]);
     }
     for (size_t i = 0; i < reply->n_extent; i++) {
         const Gabion__Extent *from = reply->extent[i];
@@ -193,6 +199,22 @@ static int decrypt_inline(struct key_ring *keys,
     return rc;
 }
 
+/* A layout_cache_expected: start reading the data of a small file. */
+static void prefetch_data(void *files, const Gabion__GetLayoutReply *layout)
+{
+    const Gabion__Extent *first =
+        layout->n_extent > 0 ? layout->extent[0] : NULL;
+
+    if (files != NULL && first != NULL && first->object != 0 &&
+        layout->attr->size <= READ_CHUNK_MAX) {
+        struct object_info object =
+            decode_object(layout->object[first->object - 1]);
+
+        object.may_be_deleted = true;
+        file_store_guess(files, &object, first->object_offset);
+    }
+}
+
 static int ask_layout(const struct file_meta_rpc *meta,
                       uint64_t ino,
                       uint64_t offset,
@@ -213,7 +235,7 @@ static int ask_layout(const struct file_meta_rpc *meta,
     rc = meta_client_get_layout(meta->meta, &query, ret_reply);
     if (rc == 0) {
         learn_attr(meta, request_stamp, (*ret_reply)->attr);
-        layout_cache_put(meta->ahead, *ret_reply);
+        layout_cache_put(meta->ahead, *ret_reply, prefetch_data, meta->files);
     }
     return rc;
 }

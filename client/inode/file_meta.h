@@ -17,6 +17,8 @@ struct file_meta_rpc {
     struct session *session;
     struct inode_table *inodes; /* NULL: nothing is cached */
     struct layout_cache *ahead;
+    struct file_store
+        *files;            /* set once it exists; NULL: no data is prefetched */
     struct key_ring *keys; /* for inline data; NULL: no encryption */
     /* file_meta.get_layout for the ids of client/inode/snapshot_id.h. */
     int (*get_snapshot_layout)(void *context,

@@ -25,11 +25,15 @@
 /* The files of a tree that one request considers. */
 #define CANDIDATES_MAX 512u
 
+/* Fewer uses of one reply do not show an order. */
+#define BATCH_USES_MIN 4u
+
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) by_age;      /* in `unused` or `taken` */
     Gabion__GetLayoutReply *layout; /* owned; NULL: it has been taken */
     size_t size;                    /* of `layout` */
+    uint64_t batch;
 };
 
 TAILQ_HEAD(entry_list, entry);
@@ -46,6 +50,8 @@ struct layout_cache {
     struct entry_list taken;  /* owned: files not to prefetch again yet */
     size_t size;              /* of `unused` */
     size_t n_taken;
+    uint64_t batch;   /* number of the last reply with layouts */
+    size_t n_missing; /* uses of those until the order counts as predicted */
 };
 
 int layout_cache_new(struct inode_table *inodes,
@@ -137,6 +143,8 @@ static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
         TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
         ahead->size -= entry->size;
         ahead->n_taken++;
+        ahead->n_missing -=
+            entry->batch == ahead->batch && ahead->n_missing > 0;
         entry->layout = NULL;
         entry->size = 0;
         ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
@@ -230,6 +238,7 @@ static bool keep(struct layout_cache *ahead,
     entry = find_locked(ahead, ino) == NULL ? calloc(1, sizeof *entry) : NULL;
     if (entry != NULL) {
         entry->layout = layout;
+        entry->batch = ahead->batch;
         entry->size = LAYOUT_SIZE + encoded_size;
         shrink_locked(ahead, ahead->size_max, TAKEN_MAX);
         hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(ino));
@@ -240,17 +249,38 @@ static bool keep(struct layout_cache *ahead,
     return entry != NULL;
 }
 
-void layout_cache_put(struct layout_cache *ahead,
-                      const Gabion__GetLayoutReply *reply)
+/* Whether half of the last reply's layouts have been used. */
+static bool begin_batch(struct layout_cache *ahead, size_t n)
 {
+    bool is_in_order;
+
+    (void)pthread_mutex_lock(&ahead->lock);
+    is_in_order = ahead->batch > 0 && ahead->n_missing == 0;
+    ahead->batch++;
+    ahead->n_missing = MAX(n / 2, BATCH_USES_MIN);
+    (void)pthread_mutex_unlock(&ahead->lock);
+    return is_in_order;
+}
+
+void layout_cache_put(struct layout_cache *ahead,
+                      const Gabion__GetLayoutReply *reply,
+                      layout_cache_expected *expected,
+                      void *context)
+{
+    bool is_in_order = reply->n_also > 0 && begin_batch(ahead, reply->n_also);
+
     for (size_t i = 0; i < reply->n_also; i++) {
         Gabion__GetLayoutReply *layout = gabion__get_layout_reply__unpack(
             NULL, reply->also[i].len, reply->also[i].data);
+        bool is_valid = layout != NULL && layout->error == 0 &&
+                        layout->attr != NULL &&
+                        layout->attr->size <= INT64_MAX && layout->end &&
+                        validate_layout_reply(layout, NULL) == 0;
 
-        if (layout == NULL || layout->error != 0 || layout->attr == NULL ||
-            layout->attr->size > INT64_MAX || !layout->end ||
-            validate_layout_reply(layout, NULL) != 0 ||
-            !keep(ahead, layout, reply->also[i].len)) {
+        if (is_valid && is_in_order) {
+            expected(context, layout);
+        }
+        if (!is_valid || !keep(ahead, layout, reply->also[i].len)) {
             gabion__get_layout_reply__free_unpacked(layout, NULL);
         }
     }

@@ -46,6 +46,13 @@ size_t layout_cache_choose(struct layout_cache *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX]);
 
-/* Cache the prefetched layouts in the reply. Invalid ones are skipped. */
+/* Callback for a file that is very likely to be read soon. */
+typedef void layout_cache_expected(void *context,
+                                   const Gabion__GetLayoutReply *layout);
+
+/* Cache the prefetched layouts in the reply. Invalid ones are skipped. Calls
+ * `expected` for each, if programs have been reading in the predicted order. */
 void layout_cache_put(struct layout_cache *ahead,
-                      const Gabion__GetLayoutReply *reply);
+                      const Gabion__GetLayoutReply *reply,
+                      layout_cache_expected *expected,
+                      void *context);

@@ -78,9 +78,10 @@ window() {
     metrics | awk -v name="gabion_mount_$1_window" '$1 == name { size = $2 } END { print size == "" ? "-" : size }'
 }
 
-# The RPCs since the mount, by method.
+# The RPCs that programs have caused, by method.
 rpcs() {
-    metrics | sed -n 's/^gabion_rpc_sent_seconds_count{method="\(.*\)"} \([1-9]\)/\1=\2/p' | sort | paste -sd' '
+    metrics | sed -n 's/^gabion_rpc_sent_seconds_count{method="\(.*\)"} /\1 /p' |
+        grep -E '^(Submit|Lookup|Read|Get[ABLX]|PutBlock|SyncBlocks)' | sort
 }
 
 # measure_stream MILLISECONDS
@@ -100,7 +101,7 @@ measure_stream() {
 # Copy the tree into the cluster, without the link, and update git's index.
 put_tree() {
     [ -d "$work/tree" ] || git clone -q --depth 1 "file://${TREE:-$top}" "$work/tree"
-    cluster mount "$mnt" >/dev/null
+    cluster mount "$mnt" dir_placement=auto >/dev/null
     rm -rf "$mnt/tree"
     cp -a "$work/tree" "$mnt/tree"
     git -C "$mnt/tree" status >/dev/null
@@ -113,6 +114,7 @@ measure_tree() {
     [ -n "${has_tree:-}" ] || put_tree
     has_tree=1
     mount_remote
+    rpcs >"$work/before"
     begin=$EPOCHREALTIME
     case $2 in
     find) find "$mnt/tree" -ls ;;
@@ -124,7 +126,8 @@ measure_tree() {
     esac >/dev/null
     sync "$mnt"
     seconds=$(awk -v begin="$begin" -v end="$EPOCHREALTIME" 'BEGIN { printf "%.2f", end - begin }')
-    note "$2" "$1" "$seconds" s "$(rpcs)"
+    note "$2" "$1" "$seconds" s "$(rpcs | join -a 2 -e 0 -o 0,1.2,2.2 "$work/before" - |
+        awk '$3 > $2 { printf "%s=%d ", $1, $3 - $2 }')"
     cluster umount "$mnt"
 }
 

@@ -82,6 +82,16 @@ count "read in random order" $((total / 6)) cold shuffle tree 4096
 remount
 count "read larger ones" $((total * 3 / 4)) cold read larger 24576
 
+# A walk within one shard fetches many directories, and their layouts, at a time.
+mkdir -p "$mnt"/x/y/z/{1..10}/{1..10}
+for dir in "$mnt"/x/y/z/*/*; do
+    echo data | tee "$dir"/{1..4} >/dev/null
+done
+remount
+count "find -ls, small directories" 35 find "$mnt/x" -ls
+remount
+count "tar, small directories" 90 tar -C "$mnt" -c x
+
 # What is changed goes to the shards in few messages, each of them a commit.
 remount
 questions=Submit count "cp -a" $((total / 4)) cp -a "$mnt/tree" "$mnt/tree2"
