@@ -60,7 +60,7 @@ int leases_set_attr(struct leases *leases,
     if (!leases_are_valid(leases) || (body->valid & VALID_SIZE) != 0) {
         return rc;
     }
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     rc = lease_own_attr(leases, body->ino, ret_attr);
     if (rc == 0) {
         rc = lease_defer(leases, &op, &body->ino, 1);
@@ -69,7 +69,7 @@ int leases_set_attr(struct leases *leases,
         set_attr(ret_attr, &op);
         lease_edit(leases, body->ino, set_attr, &op);
     }
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     return rc;
 }
 
@@ -203,9 +203,9 @@ int leases_change_xattr(struct leases *leases,
     int rc = -EREMOTE;
 
     if (leases_are_valid(leases)) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         rc = change_xattr_locked(leases, inode, name, op);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return rc;
 }

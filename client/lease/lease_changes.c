@@ -27,7 +27,7 @@ static int link_locked(struct leases *leases,
     struct name_target what = { .ino = ino };
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    int rc = leased_dirs_find(leases->dirs, parent, name, &what);
+    int rc = lease_find_locked(leases, parent, name, &what);
 
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
@@ -67,9 +67,9 @@ int leases_link(struct leases *leases,
     int rc = -EREMOTE;
 
     if (leases_are_valid(leases)) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         rc = link_locked(leases, ino, parent, name, ret_attr);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return rc;
 }
@@ -130,7 +130,7 @@ static int remove_locked(struct leases *leases,
     Gabion__Op op = GABION__OP__INIT;
     struct inode_change change;
     struct name_target victim;
-    int rc = leased_dirs_find(leases->dirs, parent, name, &victim);
+    int rc = lease_find_locked(leases, parent, name, &victim);
 
     if (rc == 0) {
         rc = check_victim(leases, parent, &victim, is_directory);
@@ -155,7 +155,7 @@ static int remove_locked(struct leases *leases,
     end_victim(&change, op.now_ns);
     (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
     if (is_directory) {
-        (void)leased_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
+        name_cache_release(leases->config.names, victim.ino, NULL, NULL);
         lease_table_remove(leases->table, victim.ino);
     }
     lease_count_entry(leases, parent, victim.type, -1, op.now_ns);
@@ -175,9 +175,9 @@ int leases_remove(struct leases *leases,
     if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     rc = remove_locked(leases, parent, name, is_directory, &file);
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     if (file != 0 && !inode_has_file_lease(leases->config.inodes, file) &&
         lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
         !inode_discard_on_forget(leases->config.inodes, file)) {
@@ -207,9 +207,10 @@ static bool may_move(const struct leases *leases,
                      const struct leases_replacement *rename,
                      const struct name_target *moved)
 {
-    return S_ISDIR(moved->type) ? rename->parent == rename->new_parent &&
-                                      leased_dirs_has(leases->dirs, moved->ino)
-                                : !is_seen_elsewhere(leases, moved->ino);
+    return S_ISDIR(moved->type)
+               ? rename->parent == rename->new_parent &&
+                     name_cache_is_leased(leases->config.names, moved->ino)
+               : !is_seen_elsewhere(leases, moved->ino);
 }
 
 /* Only a shard that holds all the inodes can check the data version. Across
@@ -240,15 +241,15 @@ static int find_ends_locked(const struct leases *leases,
 {
     struct rename_ends ends = { .inos = { rename->parent, rename->new_parent },
                                 .n_inos = 2 };
-    int rc = leased_dirs_find(leases->dirs, rename->parent, rename->name,
-                              &ends.moved);
+    int rc =
+        lease_find_locked(leases, rename->parent, rename->name, &ends.moved);
 
     if (rc != 0) {
         return rc;
     }
     ends.inos[ends.n_inos++] = ends.moved.ino;
-    rc = leased_dirs_find(leases->dirs, rename->new_parent, rename->new_name,
-                          &ends.victim);
+    rc = lease_find_locked(leases, rename->new_parent, rename->new_name,
+                           &ends.victim);
     if (rc == 0) {
         ends.inos[ends.n_inos++] = ends.victim.ino;
     }
@@ -331,9 +332,9 @@ int leases_replace(struct leases *leases,
     int rc = -EREMOTE;
 
     if (leases_are_valid(leases)) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         rc = rename_locked(leases, replacement);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return rc;
 }
@@ -345,9 +346,9 @@ bool leases_can_replace(struct leases *leases,
     bool can = leases_are_valid(leases);
 
     if (can) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         can = find_ends_locked(leases, replacement, &ends) == 0;
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return can;
 }

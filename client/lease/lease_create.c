@@ -96,7 +96,7 @@ static int create_locked(struct leases *leases,
     struct default_acl acl;
     Gabion__Attr parent;
     int64_t now_ns = clock_real_ns();
-    int rc = leased_dirs_find(leases->dirs, body->parent, name, &old);
+    int rc = lease_find_locked(leases, body->parent, name, &old);
 
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
@@ -111,7 +111,7 @@ static int create_locked(struct leases *leases,
     initial_attr(body, &parent, now_ns, ret_attr);
     rc = name_cache_put(leases->config.names, body->parent, name, what);
     if (rc == 0 && S_ISDIR(body->mode)) {
-        rc = leased_dirs_add(leases->dirs, body->ino, 0, 0);
+        rc = name_cache_lease(leases->config.names, body->ino, 0, 0);
     }
     if (rc == 0) {
         rc = own_inode(leases, body, &acl, ret_attr);
@@ -120,7 +120,7 @@ static int create_locked(struct leases *leases,
         rc = defer_create(leases, body, name, now_ns);
     }
     if (rc != 0) {
-        (void)leased_dirs_remove(leases->dirs, body->ino, NULL, NULL);
+        name_cache_release(leases->config.names, body->ino, NULL, NULL);
         (void)name_cache_put(leases->config.names, body->parent, name,
                              NAME_REMOVED);
         (void)inode_disown(leases->config.inodes, body->ino);
@@ -166,9 +166,9 @@ int leases_create(struct leases *leases,
     if (leases_are_valid(leases) &&
         lease_is_same_shard(leases, body->parent, body->ino)) {
         load_default_acl(leases, body->parent);
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         rc = create_locked(leases, body, name, ret_attr);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return rc;
 }

@@ -1,7 +1,7 @@
 /* The steps that all local changes share: deferring the op, and applying its
  * effect to the cached attributes.
  *
- * leased_dirs stays locked from the lookup of a name until its op is deferred.
+ * change_lock stays held from the lookup of a name until its op is deferred.
  * That keeps two threads from creating the same name, and excludes changes in a
  * directory whose lease is being released. The locks of the inode table and the
  * session are taken inside it. */
@@ -43,7 +43,7 @@ bool lease_can_defer(const struct leases *leases,
         can = ino_realm(inos[i]) == ino_realm(inos[0]) &&
               session_feature_level(leases->config.session, shard) >=
                   FEATURE_LEVEL_WHOLE_FILES &&
-              (leased_dirs_has(leases->dirs, inos[i]) ||
+              (name_cache_is_leased(leases->config.names, inos[i]) ||
                lease_own_attr(leases, inos[i], &attr) == 0);
     }
     return can;
@@ -60,7 +60,7 @@ static int add_name(const struct leases *leases,
     struct inode_table *inodes = leases->config.inodes;
     Gabion__Attr attr;
 
-    if (leased_dirs_has(leases->dirs, ino)) {
+    if (name_cache_is_leased(leases->config.names, ino)) {
         *ret_type = S_IFDIR;
         return 0;
     }

@@ -4,6 +4,20 @@
 
 #include "client/lease/leases_internal.h"
 
+int lease_find_locked(const struct leases *leases,
+                      uint64_t parent,
+                      const char *name,
+                      struct name_target *ret_target)
+{
+    struct name_query query = { .parent = parent, .name = name };
+    int rc = name_cache_is_leased(leases->config.names, parent)
+                 ? name_cache_find(leases->config.names, &query)
+                 : -EREMOTE;
+
+    *ret_target = rc == 0 ? query.target : *ret_target;
+    return rc;
+}
+
 bool lease_grant_is_valid(const struct leases *leases,
                           const struct lease_grant *grant)
 {
@@ -26,16 +40,17 @@ int lease_names_load(struct leases *leases, const struct lease_grant *grant)
     if (rc != 0) {
         return rc;
     }
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     rc = lease_grant_is_valid(leases, grant)
-             ? leased_dirs_add(leases->dirs, ino, grant->attr.size, granted)
+             ? name_cache_lease(leases->config.names, ino, grant->attr.size,
+                                granted)
              : -EAGAIN;
     if (rc == 0) {
         inode_own(inode, &grant->attr);
     } else {
-        (void)leased_dirs_remove(leases->dirs, ino, NULL, NULL);
+        name_cache_release(leases->config.names, ino, NULL, NULL);
     }
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     inode_put(inode);
     lease_trim_schedule(leases);
     return rc;

@@ -46,11 +46,11 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     for (size_t i = 0; i < batch->n_recalled; i++) {
         lease_note_turn(leases, batch->leases[i]);
     }
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     for (size_t i = 0; i < batch->n; i++) {
         leases_forget_locked(leases, batch->leases[i]->ino);
     }
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     leases_await_disowned(leases, batch->shard);
     for (size_t i = 0; i < batch->n_recalled && rc == 0; i++) {
         struct lease *lease = batch->leases[i];
@@ -182,9 +182,7 @@ static int64_t trim(void *context)
     bool needs_room;
     bool has_more;
 
-    leased_dirs_lock(leases->dirs);
-    needs_room = leased_dirs_total(leases->dirs) > LEASED_NAMES_MAX;
-    leased_dirs_unlock(leases->dirs);
+    needs_room = name_cache_is_overpinned(leases->config.names);
     has_more = lease_table_collect_idle(leases->table, needs_room, &batch);
     if (batch.n > 0 && release(leases, &batch) == 0) {
         return 0;

@@ -50,12 +50,12 @@ static int own_file(struct leases *leases,
         return rc;
     }
     revalidate(leases, &grant->attr);
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     rc = lease_grant_is_valid(leases, grant) ? 0 : -EAGAIN;
     if (rc == 0) {
         inode_own_leased(lease->inode, &grant->attr);
     }
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     return rc;
 }
 
@@ -188,12 +188,12 @@ static bool is_ready(struct leases *leases, const struct lease_wish *wish)
     bool is = wish->kind != LEASE_NOTHING && lease_is_owned(leases, wish->ino);
 
     if (wish->kind == LEASE_DIRECTORY) {
-        leased_dirs_lock(leases->dirs);
-        is = is && leased_dirs_has(leases->dirs, wish->ino);
+        (void)pthread_mutex_lock(&leases->change_lock);
+        is = is && name_cache_is_leased(leases->config.names, wish->ino);
         if (!is) {
             leases_forget_locked(leases, wish->ino);
         }
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return is;
 }

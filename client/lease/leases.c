@@ -204,7 +204,7 @@ static void disown_child(void *context, uint64_t ino)
 {
     const struct leases *leases = context;
 
-    if (!leased_dirs_has(leases->dirs, ino) &&
+    if (!name_cache_is_leased(leases->config.names, ino) &&
         !inode_has_file_lease(leases->config.inodes, ino)) {
         disown(leases, ino);
     }
@@ -212,7 +212,7 @@ static void disown_child(void *context, uint64_t ino)
 
 void leases_forget_locked(struct leases *leases, uint64_t ino)
 {
-    (void)leased_dirs_remove(leases->dirs, ino, disown_child, leases);
+    name_cache_release(leases->config.names, ino, disown_child, leases);
     (void)inode_disown(leases->config.inodes, ino);
     /* Also if the lease only covered its locks. */
     file_store_disowned(leases->config.files, ino);
@@ -254,9 +254,9 @@ int leases_find(struct leases *leases,
     if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
-    leased_dirs_lock(leases->dirs);
-    rc = leased_dirs_find(leases->dirs, parent, name, &what);
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
+    rc = lease_find_locked(leases, parent, name, &what);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     *ret_ino = what.ino;
     return rc;
 }
@@ -270,15 +270,7 @@ void leases_note_lookup(struct leases *leases, uint64_t directory)
 
 size_t leases_count(struct leases *leases)
 {
-    size_t n;
-
-    if (leases == NULL) {
-        return 0;
-    }
-    leased_dirs_lock(leases->dirs);
-    n = leased_dirs_n_dirs(leases->dirs);
-    leased_dirs_unlock(leases->dirs);
-    return n;
+    return leases != NULL ? name_cache_n_leased(leases->config.names) : 0;
 }
 
 bool leases_has(struct leases *leases, uint64_t directory)
@@ -288,9 +280,9 @@ bool leases_has(struct leases *leases, uint64_t directory)
     if (!leases_are_valid(leases)) {
         return false;
     }
-    leased_dirs_lock(leases->dirs);
-    has = leased_dirs_has(leases->dirs, directory);
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
+    has = name_cache_is_leased(leases->config.names, directory);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     return has;
 }
 
@@ -311,7 +303,7 @@ static void note_name_locked(struct leases *leases,
                              uint32_t type)
 {
     const struct name_target what = { .ino = ino, .type = type & S_IFMT };
-    bool is_leased = leased_dirs_has(leases->dirs, parent);
+    bool is_leased = name_cache_is_leased(leases->config.names, parent);
 
     if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
         disown_child(leases, ino);
@@ -332,19 +324,19 @@ void leases_note_name(struct leases *leases,
                       uint32_t type)
 {
     if (leases != NULL) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         note_name_locked(leases, parent, name, ino, type);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
 }
 
 void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 {
     if (leases != NULL) {
-        leased_dirs_lock(leases->dirs);
+        (void)pthread_mutex_lock(&leases->change_lock);
         leases_forget_locked(leases, directory);
         disown_child(leases, ino);
-        leased_dirs_unlock(leases->dirs);
+        (void)pthread_mutex_unlock(&leases->change_lock);
     }
 }
 
@@ -426,7 +418,7 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
             (unsigned long long)subject, describe_refusal(rc),
             (unsigned long long)dropped);
     }
-    leased_dirs_lock(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
     leases_forget_locked(leases, directory);
     leases_forget_locked(leases, subject);
     name_cache_discard(leases->config.names, directory);
@@ -438,7 +430,7 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
         leases_forget_locked(leases, op->rename->replaces);
         inode_recall(leases->config.inodes, op->rename->replaces);
     }
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
     lease_back_off(leases, directory);
 }
 
@@ -447,10 +439,10 @@ void leases_session_lost(struct leases *leases)
     if (leases == NULL) {
         return;
     }
-    leased_dirs_lock(leases->dirs);
-    leased_dirs_clear(leases->dirs);
+    (void)pthread_mutex_lock(&leases->change_lock);
+    name_cache_discard(leases->config.names, NAME_CACHE_ALL);
     inode_disown_all(leases->config.inodes);
-    leased_dirs_unlock(leases->dirs);
+    (void)pthread_mutex_unlock(&leases->change_lock);
 }
 
 /* --------------------------------------------------------------------- life */
@@ -466,10 +458,8 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     leases->config = *config;
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
-    rc = leased_dirs_new(config->names, &leases->dirs);
-    if (rc == 0) {
-        rc = lease_table_new(config->root, &leases->table);
-    }
+    (void)pthread_mutex_init(&leases->change_lock, NULL);
+    rc = lease_table_new(config->root, &leases->table);
     if (rc == 0) {
         rc = lease_trim_start(leases);
     }
@@ -514,7 +504,7 @@ void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
         lease_table_free(leases->table);
-        leased_dirs_free(leases->dirs);
+        (void)pthread_mutex_destroy(&leases->change_lock);
         (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);
         free(leases);

@@ -24,9 +24,9 @@
 
 #include "client/file/file.h"
 #include "client/inode/inode.h"
-#include "client/lease/leased_dirs.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
+#include "client/name/name_cache.h"
 
 struct leases;
 

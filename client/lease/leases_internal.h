@@ -50,7 +50,9 @@ struct leases {
     struct leases_config config;
     struct log_limit refusals;
     struct lease_table *table; /* owned */
-    struct leased_dirs *dirs;  /* owned */
+    /* Makes a local change atomic with deferring its op, and excludes the start
+     * and end of a lease meanwhile. Never held across an RPC. */
+    pthread_mutex_t change_lock;
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
     bool was_clean;     /* for `writeback`: its last step left nothing */
@@ -88,7 +90,7 @@ bool leases_are_valid(const struct leases *leases);
 
 /* Drop a directory's local state and disown its inodes. Subdirectories that are
  * themselves leased stay owned, because access to them recalls their own lease.
- * leased_dirs must be locked. */
+ * change_lock must be held. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
 /* Wait for the local changes that are in progress on disowned inodes of the
@@ -98,7 +100,7 @@ void leases_await_disowned(const struct leases *leases, uint32_t shard);
 
 /* lease_defer.c --------------------------------------------------------------
  *
- * leased_dirs must be locked for all of these. */
+ * change_lock must be held for all of these. */
 
 bool lease_is_in_one_shard(const struct leases *leases,
                            const uint64_t *inos,
@@ -141,13 +143,20 @@ void lease_count_entry(const struct leases *leases,
 /* lease_names.c --------------------------------------------------------------
  */
 
+/* Look up a name, with change_lock held. Errors: -ENOENT no such name; -EREMOTE
+ * the directory is not leased, or the name is not cached */
+MUST_CHECK int lease_find_locked(const struct leases *leases,
+                                 uint64_t parent,
+                                 const char *name,
+                                 struct name_target *ret_target);
+
 /* Whether the grant is still valid: no local change has touched the inode, and
- * the session is current. If the session is lost while leased_dirs is locked,
+ * the session is current. If the session is lost while change_lock is held,
  * leases_session_lost() drops the directory afterwards. */
 bool lease_grant_is_valid(const struct leases *leases,
                           const struct lease_grant *grant);
 
-/* Add a newly leased directory to leased_dirs, and mark it as owned.
+/* Add a newly leased directory to the cache, and mark it as owned.
  * Errors: -EAGAIN the grant is no longer valid; those of
  * meta_client_read_dir() */
 MUST_CHECK int lease_names_load(struct leases *leases,

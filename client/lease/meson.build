@@ -10,6 +10,5 @@ client_sources += files(
   'lease_table.c',
   'lease_take.c',
   'lease_writeback.c',
-  'leased_dirs.c',
   'leases.c',
 )

@@ -9,6 +9,9 @@
 
 #include "client/name/name_impl.h"
 
+/* The limit on pinned names and leased directories together. */
+#define PINNED_MAX 262144u
+
 bool name_dir_is_current(const struct name_cache *cache,
                          const struct name_dir *dir,
                          inode_stamp began)
@@ -31,13 +34,15 @@ static void raise_fence(const struct name_cache *cache, struct name_dir *dir)
     dir->fence = inode_table_now(cache->config.inodes);
 }
 
-static void set_cover(const struct name_cache *cache,
+static void set_cover(struct name_cache *cache,
                       struct name_dir *dir,
                       enum name_cover cover,
                       inode_stamp stamp)
 {
     assert(dir->cover != NAME_LEASED ||
            (cover == NAME_UNCOVERED && stamp == 0));
+    cache->n_leased += cover == NAME_LEASED;
+    cache->n_leased -= dir->cover == NAME_LEASED;
     dir->cover = cover;
     dir->synced = dir->own_stamp = stamp;
     raise_fence(cache, dir);
@@ -292,7 +297,14 @@ void name_cache_discard(struct name_cache *cache, uint64_t ino)
     link = ino != NAME_CACHE_ALL ? hash_table_find(&cache->dirs, hash_u64(ino))
                                  : hash_table_first(&cache->dirs);
     while (link != NULL) {
-        name_dir_restart(cache, HASH_ENTRY(link, struct name_dir, link));
+        struct name_dir *dir = HASH_ENTRY(link, struct name_dir, link);
+
+        set_cover(cache, dir, NAME_UNCOVERED, 0);
+        name_dir_restart(cache, dir);
+        while (!TAILQ_EMPTY(&dir->pinned)) {
+            name_entry_pin(cache, TAILQ_FIRST(&dir->pinned), false);
+        }
+        (void)name_dir_use(cache, dir->ino); /* it is evictable again */
         link =
             ino != NAME_CACHE_ALL ? NULL : hash_table_next(&cache->dirs, link);
     }
@@ -307,10 +319,12 @@ int name_cache_lease(struct name_cache *cache,
                      inode_stamp granted)
 {
     struct name_dir *dir;
+    bool is_new;
 
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_use(cache, ino);
-    if (dir != NULL) {
+    is_new = dir != NULL && dir->cover != NAME_LEASED;
+    if (is_new) {
         assert(TAILQ_EMPTY(&dir->pinned));
         if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
             name_dir_restart(cache, dir);
@@ -321,7 +335,10 @@ int name_cache_lease(struct name_cache *cache,
                   inode_table_now(cache->config.inodes));
     }
     name_cache_unlock(cache);
-    return dir != NULL ? 0 : -ENOMEM;
+    if (dir == NULL) {
+        return -ENOMEM;
+    }
+    return is_new ? 0 : -EEXIST;
 }
 
 void name_cache_release(struct name_cache *cache,
@@ -332,9 +349,11 @@ void name_cache_release(struct name_cache *cache,
     struct name_dir *dir;
 
     (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, ino);
-    assert(dir != NULL && dir->cover == NAME_LEASED);
-    set_cover(cache, dir, NAME_UNCOVERED, 0);
+    dir = name_dir_find(cache, ino);
+    if (dir != NULL && dir->cover == NAME_LEASED) {
+        set_cover(cache, dir, NAME_UNCOVERED, 0);
+        (void)name_dir_use(cache, ino);
+    }
     while (dir != NULL && !TAILQ_EMPTY(&dir->pinned)) {
         uint64_t child = TAILQ_FIRST(&dir->pinned)->target.ino;
 
@@ -349,14 +368,26 @@ void name_cache_release(struct name_cache *cache,
     name_cache_unlock(cache);
 }
 
-size_t name_cache_n_pinned(struct name_cache *cache)
+bool name_cache_is_leased(struct name_cache *cache, uint64_t ino)
 {
-    size_t n;
+    const struct name_dir *dir;
+    bool is_leased;
 
     (void)pthread_mutex_lock(&cache->lock);
-    n = cache->n_pinned;
+    dir = name_dir_find(cache, ino);
+    is_leased = dir != NULL && dir->cover == NAME_LEASED;
     name_cache_unlock(cache);
-    return n;
+    return is_leased;
+}
+
+size_t name_cache_n_leased(struct name_cache *cache)
+{
+    return cache->n_leased;
+}
+
+bool name_cache_is_overpinned(struct name_cache *cache)
+{
+    return cache->n_pinned + cache->n_leased > PINNED_MAX;
 }
 
 int name_cache_check_empty(struct name_cache *cache, uint64_t ino)

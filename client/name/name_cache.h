@@ -98,14 +98,15 @@ size_t name_cache_near(struct name_cache *cache,
 /* -------------------------------------------------------- exclusive leases */
 
 /* The directory has been leased, with `n_names`. Its copy is kept if it is
- * current, or was updated after `granted`. Errors: -ENOMEM */
+ * current, or was updated after `granted`.
+ * Errors: -EEXIST it is leased already; -ENOMEM */
 MUST_CHECK int name_cache_lease(struct name_cache *cache,
                                 uint64_t ino,
                                 uint64_t n_names,
                                 inode_stamp granted);
 
-/* The lease has ended. `unpinned`, unless NULL, is called without the lock for
- * the inode of each pinned name. */
+/* The lease, if any, has ended. `unpinned`, unless NULL, is called without the
+ * lock for the inode of each pinned name. */
 void name_cache_release(struct name_cache *cache,
                         uint64_t ino,
                         void (*unpinned)(void *context, uint64_t ino),
@@ -118,14 +119,17 @@ int name_cache_put(struct name_cache *cache,
                    const char *name,
                    struct name_target target);
 
-/* The number of pinned names in all directories. */
-size_t name_cache_n_pinned(struct name_cache *cache);
+bool name_cache_is_leased(struct name_cache *cache, uint64_t ino);
+size_t name_cache_n_leased(struct name_cache *cache);
+
+/* Whether leases should be returned, because they pin too many names. */
+bool name_cache_is_overpinned(struct name_cache *cache);
 
 /* Errors: -ENOTEMPTY; -EREMOTE not known, or the directory is not leased */
 MUST_CHECK int name_cache_check_empty(struct name_cache *cache, uint64_t ino);
 
-/* A deferred change of the directory may never reach its shard. The
- * lease must have ended. */
+/* A deferred change of the directory, or of all, may never reach its shard.
+ * This also ends the lease. */
 #define NAME_CACHE_ALL UINT64_MAX
 void name_cache_discard(struct name_cache *cache, uint64_t ino);
 

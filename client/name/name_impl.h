@@ -103,7 +103,8 @@ struct name_cache {
     struct hash_table entries;
     TAILQ_HEAD(name_dirs, name_dir) by_use; /* evictable, oldest first */
     size_t size;                            /* of those, and of all filters */
-    size_t n_pinned;
+    _Atomic size_t n_pinned;
+    _Atomic size_t n_leased; /* directories */
     struct name_gap gaps[NAME_GAPS];
     size_t n_gaps;     /* ever added */
     unsigned debt;     /* first pages that were prefetched in vain */
