@@ -92,7 +92,8 @@ bool fs_acquire_attr(struct client *client, struct inode *inode)
                !inode_has_file_lease(client->inodes, ino);
     }
     if (!leases_acquire_inode(client->leases, ino) &&
-        S_ISDIR(inode_mode(inode))) {
+        S_ISDIR(inode_mode(inode)) &&
+        !leases_acquire_early(client->leases, ino)) {
         leases_note_change(client->leases, ino);
     }
     return inode_is_owned(inode) && fs_attr_get(client, inode, &attr) == 0;

@@ -108,6 +108,7 @@ static int read_dir(struct name_cache *cache,
 {
     Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
     uint64_t also[DIRS_ALSO_MAX];
+    int64_t began_ms = clock_mono_ms();
     int rc = cache->config.flush(cache->config.context, ino);
 
     if (rc != 0) {
@@ -122,7 +123,10 @@ static int read_dir(struct name_cache *cache,
     *ret_stamp = prepare(cache, &request);
     rc = meta_client_read_dir(cache->config.meta, &request, ret_reply);
     if (rc == 0) {
+        int64_t ms = 1 + clock_mono_ms() - began_ms;
+
         (void)pthread_mutex_lock(&cache->lock);
+        cache->rpc_ms = cache->rpc_ms != 0 ? MIN(cache->rpc_ms, ms) : ms;
         merge_subtree_locked(cache, meta_client_shard(cache->config.meta, ino),
                              *ret_reply, *ret_stamp);
         name_cache_merge(cache, &request, *ret_reply, *ret_stamp);

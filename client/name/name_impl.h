@@ -109,6 +109,7 @@ struct name_cache {
     size_t n_gaps;     /* ever added */
     unsigned debt;     /* first pages that were prefetched in vain */
     size_t budget;     /* entries of subtrees that may be prefetched */
+    int64_t rpc_ms;    /* 1 + the duration of the fastest ReadDir; 0: none */
     int64_t earned_ms; /* when `budget` last rose; clock_mono_ms() */
 };
 

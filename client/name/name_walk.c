@@ -7,10 +7,11 @@
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
-/* Each entry and directory that a program uses pays for this many prefetched
- * entries. The budget expires when the walk pauses. */
+/* Each entry that a program uses pays for this many prefetched entries, and
+ * each directory for as many per millisecond of the round trip, which take
+ * about a third of that time. The budget expires when the walk pauses. */
 #define EARNED_PER_ENTRY 4u
-#define EARNED_PER_DIR   16u
+#define EARNED_PER_MS    32u
 #define BUDGET_MIN       128u
 #define BUDGET_MS        2000
 
@@ -182,7 +183,7 @@ void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n)
     if (dir->usage.is_unpaid) {
         dir->usage.is_unpaid = false;
         cache->debt -= MIN(cache->debt, 2);
-        budget += EARNED_PER_DIR;
+        budget += EARNED_PER_MS * (size_t)cache->rpc_ms;
     }
     cache->budget = MIN(budget, SUBTREE_ENTRIES_MAX);
     cache->earned_ms = clock_mono_ms();
