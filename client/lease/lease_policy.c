@@ -219,10 +219,8 @@ void leases_note_change(struct leases *leases, uint64_t directory)
 
 static bool expects_run(struct leases *leases, uint64_t directory)
 {
-    struct inode *inode = inode_find(leases->config.inodes, directory);
-    bool is_open = inode != NULL && inode_n_open(inode) > 0;
+    bool is_open = inode_is_open(leases->config.inodes, directory);
 
-    inode_put(inode);
     return (is_open || is_in_walk(leases)) && directory != leases->config.root;
 }
 

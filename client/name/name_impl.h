@@ -53,9 +53,11 @@ struct name_usage {
     uint64_t n_misses;  /* lookups at the shard since the last page */
     uint64_t n_probes; /* under leases, all that a full scan would have saved */
     uint64_t n_hits;   /* first uses of entries since the last prefetch */
-    uint64_t last_stat; /* the last inode whose attributes were missing */
-    bool is_used;       /* since the last reply */
-    bool is_unpaid;     /* its next use earns credit */
+    uint64_t last_stat;     /* the last inode whose attributes were missing */
+    uint64_t last_child;    /* the last subdirectory to want leases ahead */
+    int64_t child_until_ms; /* for how long that counts */
+    bool is_used;           /* since the last reply */
+    bool is_unpaid;         /* its next use earns credit */
 };
 
 struct name_dir {

@@ -116,11 +116,17 @@ static const struct name_entry *find_start(const struct name_cache *cache,
                       link);
 }
 
-/* Whether a program is changing or reading the directory. */
+/* Whether a program that changes `child` seems to work on all of its parent. */
 static bool is_in_use(const struct name_cache *cache,
-                      const struct name_dir *dir)
+                      struct name_dir *dir,
+                      uint64_t child)
 {
-    return dir->cover == NAME_LEASED ||
+    bool is_next = dir->usage.last_child != child &&
+                   clock_mono_ms() < dir->usage.child_until_ms;
+
+    dir->usage.last_child = child;
+    dir->usage.child_until_ms = clock_mono_ms() + BUDGET_MS;
+    return dir->cover == NAME_LEASED || is_next ||
            inode_is_open(cache->config.inodes, dir->ino);
 }
 
@@ -138,7 +144,7 @@ static void search_around(struct search *search, uint64_t ino)
         size_t n_left;
 
         if (start == NULL ||
-            (is_for_leases && !is_in_use(search->cache, start->dir))) {
+            (is_for_leases && !is_in_use(search->cache, start->dir, ino))) {
             return;
         }
         n_left = start->dir->n_listed + start->dir->n_unlisted;
