@@ -1,4 +1,4 @@
-"""Measure Gabion beside GlusterFS and libfuse's passthrough_ll, and print a table.
+"""Measure Gabion, without and with TLS, beside GlusterFS and libfuse's passthrough_ll.
 
 The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
@@ -8,13 +8,15 @@ import resource
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 
 from benchmark.report import Results, rounded
-from benchmark.systems import TOP, Gabion, Gluster, Passthrough, System, run
+from benchmark.systems import TOP, Gabion, GabionTls, Gluster, Passthrough, System, run
 from benchmark.workloads import WORKLOADS, Job
 
-PEERS = {"GlusterFS": Gluster, "passthrough_ll": Passthrough}
+PEERS: dict[str, Callable[[str, Path], System]] = {
+    "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "passthrough_ll": Passthrough}
 
 
 def positive(text: str) -> int:

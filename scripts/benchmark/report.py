@@ -5,7 +5,7 @@ from pathlib import Path
 
 from benchmark.workloads import Row
 
-COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73")
+COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7")
 
 
 def rounded(rate: float) -> str:

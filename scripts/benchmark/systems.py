@@ -59,7 +59,7 @@ class System(abc.ABC):
 class Gabion(System):
     """Six nodes with the default 4+2 policy, without TLS."""
 
-    def __init__(self, name: str, directory: Path, build: Path) -> None:
+    def __init__(self, name: str, directory: Path, build: Path = TOP / "build") -> None:
         super().__init__(name, directory)
         self.build = build
 
@@ -79,6 +79,15 @@ class Gabion(System):
 
     def stop(self) -> None:
         self.cluster("down")
+
+
+class GabionTls(Gabion):
+    """As Gabion, with TLS on all connections."""
+
+    def start(self) -> None:
+        self.cluster("up", "--tls")
+        run_until_it_works("env", f"GABION_IDENTITY={self.directory}/cluster/identities/admin.pem",
+                           self.build / "ctl/gabion", "status", "--cluster", "127.0.0.1:7701")
 
 
 class Gluster(System):
