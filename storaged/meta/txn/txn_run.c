@@ -179,15 +179,19 @@ static void send_to_parts(struct txn_coordinator *c, struct txn *txn)
 /* Submit `n` ops to this shard, in an entry that also forgets finished
  * transactions and the spares whose time is up. Returns the call's tag. */
 static uint64_t send_entry(struct txn_coordinator *c,
-                           Gabion__Op *ops[ENTRY_OPS_MAX],
+                           Gabion__Op *const *first,
                            size_t n,
                            int64_t now_ms)
 {
     Gabion__TxnForget bodies[FORGETS_MAX];
     Gabion__Op forgets[FORGETS_MAX];
+    Gabion__Op *ops[ENTRY_OPS_MAX];
     uint64_t tag = c->last_tag + 1;
     size_t i = 0;
 
+    for (size_t j = 0; j < n; j++) {
+        ops[j] = first[j];
+    }
     for (struct txn *txn = c->txns; txn != NULL && i < FORGETS_MAX;
          txn = txn->next) {
         if (txn->state == TXN_SPARE && now_ms >= txn->due_ms) {
@@ -212,13 +216,11 @@ static void send_forget(struct txn_coordinator *c,
                         struct txn *txn,
                         int64_t now_ms)
 {
-    Gabion__Op *ops[ENTRY_OPS_MAX];
-
     if (txn->state != TXN_FORGET) {
         set_state(txn, TXN_FORGET);
     }
     while (txn->state == TXN_FORGET) {
-        (void)send_entry(c, ops, 0, now_ms);
+        (void)send_entry(c, NULL, 0, now_ms);
     }
 }
 
