@@ -52,23 +52,29 @@ static uint64_t row_born(struct meta_db *db)
         meta_db_statement(db, META_EXTENT_BELOW), 5);
 }
 
-/* The file loses `part` of the current row of META_EXTENT_BELOW, which is
- * `extent`. Keep the bytes if a snapshot sees them, or else release them. */
+/* The file loses `length` bytes from `offset` on of the current row of
+ * META_EXTENT_BELOW. Keep them if a snapshot sees them, or else release them.
+ */
 static int retire(struct meta_db *db,
-                  const struct meta_extent *extent,
-                  const struct history_range *part,
+                  uint64_t ino,
+                  const struct meta_extent *row,
+                  uint64_t offset,
+                  uint64_t length,
                   uint64_t died)
 {
+    const struct history_range part = { ino, offset, length, row->object,
+                                        row->object_offset +
+                                            (offset - row->offset) };
+    uint64_t born = row_born(db);
     bool is_seen = false;
-    int rc =
-        history_is_seen(&db->history, part->ino, row_born(db), died, &is_seen);
+    int rc = history_is_seen(&db->history, ino, born, died, &is_seen);
 
     if (rc != 0) {
         return rc;
     }
-    return is_seen
-               ? history_keep_extent(&db->history, extent->offset, part, died)
-               : tally_bytes(db, extent, -(int64_t)part->length);
+    return is_seen ? history_keep_extent(&db->history, row->offset, &part, born,
+                                         died)
+                   : tally_bytes(db, row, -(int64_t)length);
 }
 
 /* What a scan of a range for trimming has found. */
@@ -110,12 +116,8 @@ static int scan_range(struct meta_db *db,
         bytes = min_u64(end, to) - max_u64(extent.offset, from);
         ret_scan->bytes += bytes;
         ret_scan->has_inline |= extent.object.session == 0;
-        rc = retire(
-            db, &extent,
-            &(struct history_range){ .ino = ino,
-                                     .offset = max_u64(extent.offset, from),
-                                     .length = bytes },
-            died);
+        rc =
+            retire(db, ino, &extent, max_u64(extent.offset, from), bytes, died);
         if (rc != 0) {
             break;
         }
@@ -227,11 +229,7 @@ int meta_extent_drop_tail(struct meta_db *db,
         read_row(rows, &extent);
         *ret_bytes += extent.length;
         scan.has_inline |= extent.object.session == 0;
-        rc = retire(db, &extent,
-                    &(struct history_range){ .ino = ino,
-                                             .offset = extent.offset,
-                                             .length = extent.length },
-                    died);
+        rc = retire(db, ino, &extent, extent.offset, extent.length, died);
         --*budget;
     }
     (void)sqlite3_reset(rows);

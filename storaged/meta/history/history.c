@@ -121,9 +121,22 @@ int history_extent_death(struct history *history,
 int history_keep_extent(struct history *history,
                         uint64_t start,
                         const struct history_range *part,
+                        uint64_t born,
                         uint64_t died)
 {
-    assert(start <= part->offset && part->length > 0 && died > 0);
+    assert(start <= part->offset && part->length > 0 && born < died);
+    if (part->object.session != 0) {
+        return meta_sql_change(
+            history->sql,
+            "INSERT OR FAIL INTO old_extent"
+            " VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, NULL)",
+            (int64_t[]){ (int64_t)died, (int64_t)born, (int64_t)part->ino,
+                         (int64_t)part->offset, (int64_t)part->length,
+                         (int64_t)part->object.session,
+                         (int64_t)part->object.serial,
+                         (int64_t)part->object_offset },
+            8);
+    }
     return meta_sql_change(history->sql, history_tables[HISTORY_EXTENT].keep,
                            (int64_t[]){ (int64_t)died, (int64_t)part->ino,
                                         (int64_t)start, (int64_t)part->offset,

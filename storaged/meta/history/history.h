@@ -86,11 +86,11 @@ MUST_CHECK int history_extent_death(struct history *history,
                                     uint64_t ino,
                                     uint64_t *ret_died);
 
-/* Copy `part` of the live extent that begins at `start`. The place in `part`
- * is ignored. */
+/* Copy `part` of the live extent that begins at `start`. */
 MUST_CHECK int history_keep_extent(struct history *history,
                                    uint64_t start,
                                    const struct history_range *part,
+                                   uint64_t born,
                                    uint64_t died);
 
 /* Point a range within one old extent at a copy of its bytes. The caller

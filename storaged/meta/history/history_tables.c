@@ -16,8 +16,9 @@ _Static_assert(INO_REALM_SHIFT == 41 && OBJECT_REALMS_MAX == 4096,
     "CREATE INDEX old_" table "_key ON old_" table "(" key ", died, born);" \
     "CREATE INDEX old_" table "_died ON old_" table "(died);"
 
+/* OR FAIL spares SQLite a statement journal. Any failure is fatal anyway. */
 #define KEEP(table, columns, condition) \
-    "INSERT INTO old_" table " SELECT NULL, ?1, born, " columns \
+    "INSERT OR FAIL INTO old_" table " SELECT NULL, ?1, born, " columns \
     " FROM " table " WHERE born <= ?2 AND " condition
 
 #define SCAN(table, columns) \
@@ -56,9 +57,9 @@ const struct history_sql history_tables[HISTORY_TABLES] = {
         "CREATE INDEX old_extent_inline ON old_extent(ino, died, offset)"
         " WHERE session = 0 AND length > 64;", /* META_INLINE_IN_ROW_MAX */
         "INSERT INTO old_extent SELECT NULL, ?1, born, ino, ?4, ?5, session,"
-        " serial, object_offset + (?4 - ?3), iif(session = 0, substr(coalesce("
+        " serial, object_offset + (?4 - ?3), substr(coalesce("
         "data, (SELECT d.data FROM inline_data d WHERE d.ino = ?2"
-        " AND d.offset = ?3)), ?4 - ?3 + 1, ?5), NULL)"
+        " AND d.offset = ?3)), ?4 - ?3 + 1, ?5)"
         " FROM extent WHERE ino = ?2 AND offset = ?3",
         SCAN("extent", "ino, session, serial, length"),
         DELETE("extent"),
@@ -114,6 +115,14 @@ const struct history_sql history_tables[HISTORY_TABLES] = {
         SCAN("inode_extra", "ino"),
         DELETE("inode_extra"),
         CHECK("inode_extra", "ino", "ino"),
+    },
+    [HISTORY_LINK] = {
+        CREATE("link", "ino, entry",
+               "ino INTEGER, entry BLOB, parent INTEGER, name BLOB"),
+        KEEP("link", "ino, entry, parent, name", "ino = ?3 AND entry = ?5"),
+        SCAN("link", "ino"),
+        DELETE("link"),
+        CHECK("link", "ino", "ino, entry"),
     },
 };
 

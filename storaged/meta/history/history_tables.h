@@ -18,6 +18,7 @@ enum history_table {
     HISTORY_XATTR,
     HISTORY_SYMLINK,
     HISTORY_EXTRA,
+    HISTORY_LINK,
     HISTORY_TABLES
 };
 
@@ -26,7 +27,7 @@ struct history_sql {
     /* Adds `born` and creates old_T. Never changes once it is released. */
     const char *create;
     /* Copies live rows. ?1 is `died`, ?2 the newest snapshot, and ?3 to ?5 are
-     * struct history_key. For extents, see history_keep_extent(). */
+     * struct history_key. For inline extents, see history_keep_extent(). */
     const char *keep;
     /* The old rows after (died, id) = (?1, ?2) with died <= ?3, in that order:
      * died, id, born, ino, and the session, serial and length of an extent. */

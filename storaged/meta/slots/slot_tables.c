@@ -42,6 +42,8 @@ static const struct table {
                                  NULL },
     [SLOT_TABLE_OLD_XATTR] = { "old_xattr", "ino", "name", "ino,name,died",
                                "died" },
+    [SLOT_TABLE_OLD_LINK] = { "old_link", "ino", "entry", "ino,entry,died",
+                              "died" },
     [SLOT_TABLE_OLD_INODE_EXTRA] = { "old_inode_extra", "ino", "died",
                                      "ino,died", NULL },
     [SLOT_TABLE_LINK] = { "link", "ino", "entry", "ino,entry", NULL },

@@ -45,6 +45,7 @@ enum slot_table {
     SLOT_TABLE_LINK,
     SLOT_TABLE_USAGE,
     SLOT_TABLE_USAGE_IN,
+    SLOT_TABLE_OLD_LINK,
     SLOT_TABLES
 };
 

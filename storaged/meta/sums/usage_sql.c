@@ -9,8 +9,10 @@
 #define IS_OWN   " WHERE base = ?1 >> 53 << 53 AND directory = ?1"
 
 static const char *const texts[USAGE_STATEMENTS] = {
-    [USAGE_LINK_INSERT] = "INSERT OR IGNORE INTO link(ino, entry, parent, name)"
-                          " VALUES (?1, ?3, ?2, substr(?3, length(?2) + 2))",
+    [USAGE_LINK_INSERT] =
+        "INSERT OR IGNORE INTO link(ino, entry, parent, name, born)"
+        " VALUES (?1, ?3, ?2, substr(?3, length(?2) + 2),"
+        " (SELECT epoch FROM history))",
     [USAGE_LINK_DELETE] = "DELETE FROM link WHERE ino = ?1 AND entry = ?2",
     [USAGE_LINK_PARENT] =
         "SELECT coalesce((SELECT ?2 FROM link WHERE ino = ?1 AND entry"

@@ -73,10 +73,13 @@ static int delete_link(struct meta_db *db,
                        struct entry_name entry)
 {
     struct link_key key;
+    int rc;
 
     link_key_init(&key, entry);
     entry.name = &key.entry;
-    return change_row(db, USAGE_LINK_DELETE, ino, entry);
+    rc = history_keep(&db->history, HISTORY_LINK,
+                      &(struct history_key){ .ino = ino, .name = entry.name });
+    return rc != 0 ? rc : change_row(db, USAGE_LINK_DELETE, ino, entry);
 }
 
 static int add_to_file(struct meta_db *db,

@@ -328,11 +328,14 @@ static void add_history(void)
 {
     uint64_t ino = add_large_file("old");
 
+    ck_assert_int_eq(meta_fixture_link(first, ino, directory, "hard"), 0);
+
     (void)meta_fixture_symlink(first, directory, "link");
     ck_assert_int_eq(meta_fixture_history(first, HISTORY_OP(BEGIN_EPOCH), 1),
                      0);
     ck_assert_int_eq(meta_fixture_write(first, ino, 8000, 1000), 0);
     first->held_open = false;
+    ck_assert_int_eq(meta_fixture_unlink(first, directory, "hard", false), 0);
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "old", false), 0);
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "link", false), 0);
     first->held_open = true;

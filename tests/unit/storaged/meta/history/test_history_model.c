@@ -33,6 +33,7 @@ static struct {
     struct {
         uint64_t number; /* 0: none */
         uint64_t digests[INODES_MAX];
+        int64_t links; /* sum_links() */
     } snapshots[N_SNAPSHOTS];
     uint8_t copies[STEPS][PIECES_MAX * 2 * FILE_MAX]; /* the shard's objects */
     bool joins_all;                                   /* PLANT_JOIN is active */
@@ -341,6 +342,17 @@ static void move_data(void)
 
 /* ---------------------------------------------------------------- snapshots */
 
+/* A checksum of the rows of `link` that a snapshot sees. */
+static int64_t sum_links(uint64_t number)
+{
+    return pick(
+        "SELECT sum(ino * 10007 + parent * 11 + length(name)) FROM"
+        " (SELECT ino, parent, name FROM link WHERE born <= ?2 UNION ALL"
+        " SELECT ino, parent, name FROM old_link WHERE born <= ?2 AND died > "
+        "?2)",
+        (int64_t)number);
+}
+
 static void take(size_t i)
 {
     const struct digest_view live = { f.reader, 0, object_byte };
@@ -349,6 +361,7 @@ static void take(size_t i)
     for (uint64_t ino = 1; ino < f.next_ino; ino++) {
         w.snapshots[i].digests[ino] = view_digest(&live, ino);
     }
+    w.snapshots[i].links = sum_links(INT64_MAX);
     w.snapshots[i].number = meta_db_epoch(f.db) + below(2);
     w.snapshots[i].number += w.snapshots[i].number == 0;
     ck_assert_int_eq(meta_fixture_history(&f, HISTORY_OP(BEGIN_EPOCH),
@@ -371,6 +384,7 @@ static void verify_and_drop(size_t i)
     for (uint64_t ino = 1; ino < f.next_ino; ino++) {
         w.n_changed += view_digest(&view, ino) != w.snapshots[i].digests[ino];
     }
+    w.n_changed += sum_links(view.snapshot) != w.snapshots[i].links;
     ck_assert_int_eq(meta_fixture_history(&f, HISTORY_OP(DROP), view.snapshot),
                      0);
     ck_assert_uint_eq(view_digest(&view, ROOT), ESTALE);
