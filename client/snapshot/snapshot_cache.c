@@ -14,6 +14,7 @@
 enum part {
     PART_ATTR,
     PART_LAYOUT,
+    PART_LISTING, /* its first page */
     PART_XATTRS,
     PARTS
 };
@@ -133,7 +134,9 @@ static void add_locked(struct snapshot_cache *cache,
         find_name_locked(cache, directory, found->name);
 
     if (entry != NULL) { /* the kernel has dropped its caches */
-        entry->is_requested[PART_LAYOUT] = entry->parts[PART_LAYOUT].len > 0;
+        for (enum part part = 0; part < PARTS; part++) {
+            entry->is_requested[part] = entry->parts[part].len > 0;
+        }
         return;
     }
     entry = calloc(1, size);
@@ -155,27 +158,19 @@ static void add_locked(struct snapshot_cache *cache,
     cache->size += size;
 }
 
-int snapshot_cache_list(struct snapshot_cache *cache,
-                        const struct snapshot_inode *directory,
-                        uint64_t after,
-                        Gabion__ReadDirReply **ret_page)
+static void add_page(struct snapshot_cache *cache,
+                     uint64_t snapshot,
+                     uint64_t ino,
+                     const Gabion__ReadDirReply *page)
 {
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
-    int rc;
+    const struct snapshot_inode directory = { snapshot, { .ino = ino } };
 
-    query.snapshot = directory->snapshot;
-    query.ino = directory->attr.ino;
-    query.after = after;
-    query.limit = PAGE_ENTRIES;
-    query.plus = true;
-    rc = meta_client_read_dir(cache->meta, &query, ret_page);
     (void)pthread_mutex_lock(&cache->lock);
     shrink_locked(cache, cache->size_max);
-    for (size_t i = 0; rc == 0 && i < (*ret_page)->n_entry; i++) {
-        add_locked(cache, directory, (*ret_page)->entry[i]);
+    for (size_t i = 0; i < page->n_entry; i++) {
+        add_locked(cache, &directory, page->entry[i]);
     }
     (void)pthread_mutex_unlock(&cache->lock);
-    return rc;
 }
 
 bool snapshot_cache_child(struct snapshot_cache *cache,
@@ -210,8 +205,10 @@ static bool lacks(const struct cached_entry *entry, enum part part)
 {
     const Gabion__Attr *attr = &entry->inode.attr;
 
-    if (part == PART_LAYOUT) {
-        return S_ISREG(attr->mode) && attr->size > 0;
+    if (part == PART_LAYOUT || part == PART_LISTING) {
+        return (attr->mode & S_IFMT) ==
+                   (part == PART_LAYOUT ? S_IFREG : S_IFDIR) &&
+               attr->size > 0;
     }
     return part == PART_ATTR ? attr->data_version == 0 : attr->has_xattrs != 0;
 }
@@ -246,7 +243,8 @@ static size_t choose(struct snapshot_cache *cache,
              entry != NULL && i < PAGE_ENTRIES && n < NEIGHBORS_MAX; i++) {
             if (!entry->is_requested[part] && lacks(entry, part) &&
                 is_neighbor(cache, inode, &entry->inode)) {
-                entry->is_requested[part] = true;
+                /* A reply may have room for only a few listings. */
+                entry->is_requested[part] = part != PART_LISTING;
                 ret_inos[n++] = entry->inode.attr.ino;
             }
             entry = is_backward ? TAILQ_PREV(entry, cached_entries, by_age)
@@ -273,6 +271,7 @@ static void put_part(struct snapshot_cache *cache,
     } else if (entry != NULL && entry->parts[part].data == NULL) {
         ProtobufCBinaryData *bytes = &entry->parts[part];
 
+        entry->is_requested[part] = true;
         bytes->data = malloc(protobuf_c_message_get_packed_size(message));
         if (bytes->data != NULL) {
             bytes->len = protobuf_c_message_pack(message, bytes->data);
@@ -282,11 +281,17 @@ static void put_part(struct snapshot_cache *cache,
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
-/* Returns a message for the caller to free, or NULL. */
+/* Returns a message for the caller to free, or NULL. Only xattrs stay cached,
+ * because the kernel caches the rest. */
 static void *get_part(struct snapshot_cache *cache,
                       const struct snapshot_inode *inode,
                       enum part part)
 {
+    static const ProtobufCMessageDescriptor *const types[PARTS] = {
+        [PART_LAYOUT] = &gabion__get_layout_reply__descriptor,
+        [PART_LISTING] = &gabion__read_dir_reply__descriptor,
+        [PART_XATTRS] = &gabion__inode_xattrs__descriptor,
+    };
     struct cached_entry *entry;
     void *message = NULL;
 
@@ -294,17 +299,54 @@ static void *get_part(struct snapshot_cache *cache,
     entry = find_locked(cache, inode->snapshot, inode->attr.ino);
     if (entry != NULL && entry->parts[part].len > 0) {
         message = protobuf_c_message_unpack(
-            part == PART_LAYOUT ? &gabion__get_layout_reply__descriptor
-                                : &gabion__inode_xattrs__descriptor,
-            NULL, entry->parts[part].len, entry->parts[part].data);
+            types[part], NULL, entry->parts[part].len, entry->parts[part].data);
     }
-    if (entry != NULL && part == PART_LAYOUT) {
+    if (entry != NULL && part != PART_XATTRS) {
         drop_part_locked(cache, &entry->parts[part]);
         /* Unless it was prefetched, the caller requests it now. */
         entry->is_requested[part] = true;
     }
     (void)pthread_mutex_unlock(&cache->lock);
     return message;
+}
+
+/* If the parent has been listed too, a program is probably walking the tree. */
+int snapshot_cache_list(struct snapshot_cache *cache,
+                        const struct snapshot_inode *directory,
+                        uint64_t after,
+                        Gabion__ReadDirReply **ret_page)
+{
+    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    uint64_t also[NEIGHBORS_MAX];
+    int rc;
+
+    *ret_page = after == 0 ? get_part(cache, directory, PART_LISTING) : NULL;
+    if (*ret_page != NULL) {
+        return 0;
+    }
+    query.snapshot = directory->snapshot;
+    query.ino = directory->attr.ino;
+    query.after = after;
+    query.limit = PAGE_ENTRIES;
+    query.plus = true;
+    if (after == 0 && snapshot_cache_has(cache, directory)) {
+        query.subtree_limit = PAGE_ENTRIES;
+        query.also = also;
+        query.n_also = choose(cache, directory, PART_LISTING, also);
+    }
+    rc = meta_client_read_dir(cache->meta, &query, ret_page);
+    if (rc != 0) {
+        return rc;
+    }
+    add_page(cache, query.snapshot, query.ino, *ret_page);
+    for (size_t i = 0; i < (*ret_page)->n_subtree; i++) {
+        const Gabion__ReadDirReply *page = (*ret_page)->subtree[i];
+
+        add_page(cache, query.snapshot, page->attr->ino, page);
+        put_part(cache, query.snapshot, page->attr->ino, PART_LISTING,
+                 &page->base);
+    }
+    return 0;
 }
 
 int snapshot_cache_attr(struct snapshot_cache *cache,

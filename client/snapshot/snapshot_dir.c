@@ -1,16 +1,20 @@
 /* Lookups and listings, in snapshots and in the directories that list them. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/feature.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_impl.h"
 
 /* No lease covers the catalog. The name of a snapshot is cached only so long
- * that a run of calls with full paths does not need an RPC for each. */
-#define SNAPDIR_CACHE_MS 1000
-#define NAME_CACHE_MS    10
+ * that a run of calls with full paths spends little of its time on checking it.
+ */
+#define SNAPDIR_CACHE_MS  1000
+#define NAME_CACHE_MS     10
+#define NAME_CACHE_CHECKS 4 /* times the duration of the check, in addition */
 
 /* An entry's offset is its cookie, or a snapshot's number, plus this. */
 #define N_DOTS 2u
@@ -126,8 +130,12 @@ int fs_snapshot_lookup(struct client *client,
     } else if (fs_check_name(name) != 0) {
         rc = fs_is_dots(name) ? 0 : fs_check_name(name);
     } else if (node.inode.snapshot == 0) {
+        int64_t began_ms = clock_mono_ms();
+
         rc = find_snapshot(client, name, &node);
-        cache_ms = rc == 0 ? NAME_CACHE_MS : 0;
+        cache_ms =
+            NAME_CACHE_MS + NAME_CACHE_CHECKS * (clock_mono_ms() - began_ms);
+        cache_ms = rc == 0 ? MIN(cache_ms, SNAPDIR_CACHE_MS) : 0;
     } else {
         rc = find_child(client, parent, wire_text(name), &node);
     }
