@@ -60,6 +60,8 @@ static const struct rule {
     { "/gabion.Block/CheckObjects", LEVEL_ADMINS },
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
     { "/gabion.Block/Scrub", LEVEL_ADMINS },
+    { "/gabion.Meta/Changes", LEVEL_ADMINS },
+    { "/gabion.Meta/Locate", LEVEL_ADMINS },
     { "/gabion.Meta/CheckShard", LEVEL_ADMINS },
     { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },
     { "/gabion.Meta/FindExtents", LEVEL_ADMINS },

@@ -159,6 +159,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_slots.c': ['lib/meta_fixture.c', 'lib/view_digest.c'],
   'storaged/meta/history/test_history.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c', 'lib/view_digest.c'],
+  'storaged/meta/changes/test_changes.c': ['lib/meta_fixture.c'],
   'storaged/meta/history/test_history_model.c': ['lib/apply_world.c', 'lib/meta_fixture.c',
     'lib/view_digest.c'],
   'storaged/meta/apply/test_apply_map.c': ['lib/meta_fixture.c'],

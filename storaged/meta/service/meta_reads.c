@@ -11,6 +11,7 @@
 #include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
+#include "storaged/meta/changes/changes.h"
 #include "storaged/meta/names/meta_read_names.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
@@ -37,6 +38,8 @@ union reply {
     Gabion__GetLayoutReply *layout;
     Gabion__InspectReply *inspect;
     Gabion__ListByNameReply *list;
+    Gabion__ChangesReply *changes;
+    Gabion__LocateReply *locations;
     Gabion__FindLockReply *lock;
     Gabion__ListObjectsReply *objects;
     Gabion__FindExtentsReply *extents;
@@ -202,6 +205,20 @@ static int list_by_name(struct meta_reader *reader,
                    : meta_read_list_by_name(reader, message, &ret_reply->list);
 }
 
+static int list_changes(struct meta_reader *reader,
+                        const void *message,
+                        union reply *ret_reply)
+{
+    return changes_list(reader, message, &ret_reply->changes);
+}
+
+static int locate(struct meta_reader *reader,
+                  const void *message,
+                  union reply *ret_reply)
+{
+    return changes_locate(reader, message, &ret_reply->locations);
+}
+
 static int find_lock(struct meta_reader *reader,
                      const void *message,
                      union reply *ret_reply)
@@ -324,6 +341,12 @@ static const struct call calls[META_READS_METHODS] = {
     { { "/gabion.Meta/ListByName", &gabion__list_by_name_request__descriptor,
         &gabion__list_by_name_reply__descriptor },
       list_by_name },
+    { { "/gabion.Meta/Changes", &gabion__changes_request__descriptor,
+        &gabion__changes_reply__descriptor },
+      list_changes },
+    { { "/gabion.Meta/Locate", &gabion__locate_request__descriptor,
+        &gabion__locate_reply__descriptor },
+      locate },
     { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
         &gabion__find_lock_reply__descriptor },
       find_lock },

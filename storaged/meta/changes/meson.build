@@ -1,0 +1,4 @@
+storaged_sources += files(
+  'changes_list.c',
+  'changes_locate.c',
+)
