@@ -33,6 +33,7 @@
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
+#include "ctl/tree/transfer_exec.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/newest_map.h"
 #include "proto/cluster_client.h"
@@ -657,6 +658,11 @@ int main(int argc, char **argv)
         status = exec_storaged(arguments.command, argc, argv);
     } else if (arguments.command == COMMAND_BACKUP && !arguments.release) {
         status = run_backup(&arguments);
+    } else if (arguments.command == COMMAND_TREE &&
+               arguments.tree.command->run == NULL) {
+        transfer_exec(argv);
+        status = fail(EXIT_UNREACHABLE, "cannot run gabion-transfer: install "
+                                        "it beside gabion, or add it to PATH");
     } else if (arguments.command == COMMAND_DASHBOARD) {
         status = run_dashboard(&arguments);
     } else if (arguments.command == COMMAND_POLICY) {

@@ -94,12 +94,14 @@ getent passwd gabion-s3 >/dev/null ||
 %{_docdir}/gabion/docs/*
 %{_docdir}/gabion/examples/gabion-dashboard.service
 %{_bindir}/gabion
+%{_bindir}/gabion-transfer
 %{_datadir}/bash-completion/completions/gabion
 %dir %{_datadir}/gabion
 %dir %{_datadir}/gabion/monitoring
 %{_datadir}/gabion/monitoring/*
 %{_datadir}/zsh/site-functions/_gabion
 %{_mandir}/man1/gabion.1*
+%{_mandir}/man1/gabion-transfer.1*
 %{_mandir}/man5/gabion-*.5*
 %{_mandir}/man7/gabion.7*
 

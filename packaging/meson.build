@@ -43,6 +43,7 @@ install_man('man/gabion.7', 'man/gabion-cluster.conf.5', 'man/gabion-storaged.co
 foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion']
   install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
 endforeach
+install_symlink('gabion-transfer.1', pointing_to: 'gabion.1', install_dir: get_option('mandir') / 'man1')
 
 install_data('completion/gabion.bash', rename: 'gabion',
   install_dir: get_option('datadir') / 'bash-completion/completions')

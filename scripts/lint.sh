@@ -41,7 +41,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
     --suppress=getcontextCalled --suppress=makecontextCalled `# glibc keeps them` \
     --include="/usr/include/$(gcc -print-multiarch)/sys/queue.h" \
-    -D_GNU_SOURCE -I. -I$dir common proto client fusefs gateway storaged ctl
+    -D_GNU_SOURCE -I. -I$dir common proto client fusefs gateway storaged ctl transfer
 
 echo "lint: clang-tidy"
 # Nearly all of the time goes to the analyser. With a third of its usual budget for a function it

@@ -414,3 +414,29 @@ int portable_import(const struct portable_inode *inode,
     pool_close(&pool);
     return rc;
 }
+
+int portable_clone(const struct portable_inode *original,
+                   uint64_t content_version,
+                   ProtobufCBinaryData *ret_bytes)
+{
+    struct pool pool = { 0 };
+    Gabion__S3__Annotation *annotation = unpack(
+        &pool, &gabion__s3__annotation__descriptor, original->annotation);
+    bool has_record = is_known(annotation) && !original->is_directory &&
+                      annotation->object != NULL;
+
+    ret_bytes->len = original->annotation.len;
+    if (has_record) {
+        record_renew(annotation->object, original->bytes);
+        annotation->object->content_version = content_version;
+        ret_bytes->len = gabion__s3__annotation__get_packed_size(annotation);
+    }
+    ret_bytes->data = pool.has_failed ? NULL : malloc(ret_bytes->len + 1);
+    if (ret_bytes->data != NULL && has_record) {
+        (void)gabion__s3__annotation__pack(annotation, ret_bytes->data);
+    } else if (ret_bytes->data != NULL && ret_bytes->len > 0) {
+        memcpy(ret_bytes->data, original->annotation.data, ret_bytes->len);
+    }
+    pool_close(&pool);
+    return ret_bytes->data != NULL ? 0 : -ENOMEM;
+}

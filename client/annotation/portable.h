@@ -59,3 +59,9 @@ MUST_CHECK int portable_import(const struct portable_inode *inode,
                                portable_read_cb *read,
                                void *context,
                                struct portable_import *ret_import);
+
+/* Compute the annotation for a file that is known to have the bytes of
+ * `original`, with this content version. The caller frees `ret_bytes->data`. */
+MUST_CHECK int portable_clone(const struct portable_inode *original,
+                              uint64_t content_version,
+                              ProtobufCBinaryData *ret_bytes);

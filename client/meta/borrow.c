@@ -15,7 +15,7 @@
 #define EXTENTS_MAX LOAN_OBJECTS_MAX
 
 struct borrow {
-    Gabion__InspectReply *reply; /* owned: has the extents and objects */
+    Gabion__InspectReply *reply; /* owned: has the layout; may be NULL */
     Gabion__BorrowedExtents body;
     Gabion__CommitWrites content;
     Gabion__FileWrite file;
@@ -29,7 +29,7 @@ struct borrow {
 /* Read the source's version and layout from one snapshot. */
 static int read_source(struct meta_client *meta,
                        const Gabion__Clone *op,
-                       struct borrow *borrow)
+                       Gabion__InspectReply **ret_reply)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *queries[] = { &query };
@@ -39,11 +39,11 @@ static int read_source(struct meta_client *meta,
     query.ino = op->source;
     query.offset = op->source_offset;
     query.n_extents = EXTENTS_MAX;
-    rc = meta_client_inspect(meta, queries, 1, &borrow->reply);
+    rc = meta_client_inspect(meta, queries, 1, ret_reply);
     if (rc != 0) {
         return rc;
     }
-    info = borrow->reply->info[0];
+    info = (*ret_reply)->info[0];
     if (info->error != 0) {
         return -info->error;
     }
@@ -51,10 +51,7 @@ static int read_source(struct meta_client *meta,
         info->content_version != op->source_version) {
         return -EIDRM;
     }
-    return info->layout != NULL && info->layout->error == 0 &&
-                   info->layout->n_extent <= EXTENTS_MAX
-               ? 0
-               : -EOPNOTSUPP;
+    return info->layout != NULL && info->layout->error == 0 ? 0 : -EOPNOTSUPP;
 }
 
 /* The end of the part of the source's range that the layout describes. */
@@ -182,32 +179,42 @@ static int take_loans(struct session *session,
     return rc == -ETIME ? -EOPNOTSUPP : rc;
 }
 
-static int prepare(struct meta_client *meta,
-                   struct session *session,
-                   Gabion__Clone *op,
-                   struct borrow *borrow)
+int borrow_layout(struct meta_client *meta,
+                  struct session *session,
+                  const Gabion__GetLayoutReply *layout,
+                  Gabion__Clone *op,
+                  struct borrow **ret_borrow)
 {
     uint32_t borrower = meta_client_shard(meta, op->ino);
-    const Gabion__GetLayoutReply *layout;
-    uint64_t end;
-    int rc = read_source(meta, op, borrow);
+    bool needs_loans = meta_client_shard(meta, op->source) != borrower;
+    uint64_t end = known_end(layout, op);
+    Gabion__Clone prepared = *op;
+    struct borrow *borrow;
+    int rc = 0;
 
-    if (rc != 0) {
-        return rc;
-    }
-    layout = borrow->reply->info[0]->layout;
-    end = known_end(layout, op);
-    if (end <= op->source_offset) {
+    if (end <= op->source_offset || layout->n_extent > EXTENTS_MAX) {
         return -EOPNOTSUPP;
     }
-    op->length = end - op->source_offset;
-    fill_op(borrow, layout, op);
+    borrow = calloc(1, sizeof *borrow);
+    if (borrow == NULL) {
+        return -ENOMEM;
+    }
+    prepared.length = end - op->source_offset;
+    fill_op(borrow, layout, &prepared);
     borrow->body.session = session_number(session);
-    for (uint32_t owner = 0; rc == 0 && owner < meta_client_n_shards(meta);
+    for (uint32_t owner = 0;
+         rc == 0 && needs_loans && owner < meta_client_n_shards(meta);
          owner++) {
         rc = take_loans(session, borrow, owner, borrower);
     }
-    return rc;
+    if (rc != 0) {
+        borrow_free(borrow);
+        return rc;
+    }
+    op->length = prepared.length;
+    op->borrowed = &borrow->body;
+    *ret_borrow = borrow;
+    return 0;
 }
 
 int borrow_extents(struct meta_client *meta,
@@ -217,24 +224,24 @@ int borrow_extents(struct meta_client *meta,
 {
     uint32_t level =
         session_feature_level(session, meta_client_shard(meta, op->ino));
-    Gabion__Clone prepared = *op;
-    struct borrow *borrow;
+    Gabion__InspectReply *reply = NULL;
     int rc;
 
     /* An older leader would put the unknown field into its log. */
     if (op->length < BORROW_LENGTH_MIN || level < FEATURE_LEVEL_WHOLE_FILES) {
         return -EOPNOTSUPP;
     }
-    borrow = calloc(1, sizeof *borrow);
-    rc = borrow != NULL ? prepare(meta, session, &prepared, borrow) : -ENOMEM;
-    if (rc != 0) {
-        borrow_free(borrow);
-        return rc;
+    rc = read_source(meta, op, &reply);
+    if (rc == 0) {
+        rc = borrow_layout(meta, session, reply->info[0]->layout, op,
+                           ret_borrow);
     }
-    op->length = prepared.length;
-    op->borrowed = &borrow->body;
-    *ret_borrow = borrow;
-    return 0;
+    if (rc == 0) {
+        (*ret_borrow)->reply = reply;
+    } else {
+        gabion__inspect_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
 }
 
 void borrow_free(struct borrow *borrow)

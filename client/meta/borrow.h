@@ -28,4 +28,12 @@ MUST_CHECK int borrow_extents(struct meta_client *meta,
                               Gabion__Clone *op,
                               struct borrow **ret_borrow);
 
+/* As borrow_extents(), with a page of at most LOAN_OBJECTS_MAX extents that the
+ * caller has read. The op refers to these, and they are modified. */
+MUST_CHECK int borrow_layout(struct meta_client *meta,
+                             struct session *session,
+                             const Gabion__GetLayoutReply *layout,
+                             Gabion__Clone *op,
+                             struct borrow **ret_borrow);
+
 void borrow_free(struct borrow *borrow); /* NULL is allowed */

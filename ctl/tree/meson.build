@@ -7,6 +7,7 @@ ctl_sources += files(
   'snapshot_edit.c',
   'snapshot_schedule.c',
   'snapshot_show.c',
+  'transfer_exec.c',
   'tree_arguments.c',
   'tree_command.c',
   'tree_path.c',

@@ -14,6 +14,9 @@ static const char help[] =
     "gabion snapshot hold DIR@NAME TAG\n"
     "gabion snapshot release DIR@NAME TAG\n"
     "gabion snapshot lock DIR@NAME --for TIME | --until DATE\n"
+    "gabion snapshot diff DIR@NAME [DIR@NAME]\n"
+    "gabion snapshot restore PATH@NAME DEST\n"
+    "gabion snapshot rollback DIR@NAME\n"
     "\n"
     "A snapshot is a read-only state of a directory tree at one moment. Taking one\n"
     "copies nothing. Users read it at DIR/.snapshots/NAME, and cannot change it.\n"
@@ -29,6 +32,12 @@ static const char help[] =
     "  hold      prevent deletion until the hold TAG is released\n"
     "  release   end a hold\n"
     "  lock      prevent deletion until a date. A lock can only be extended\n"
+    "  diff      list the paths that were added (+), removed (-), renamed (R) or\n"
+    "            modified (M) up to the second snapshot, or up to now\n"
+    "  restore   copy a file or tree of a snapshot to DEST, a new name or an empty\n"
+    "            directory. Within a volume, this copies no data\n"
+    "  rollback  take the snapshot before-rollback-TIME, then undo all changes in\n"
+    "            DIR since NAME. If it is interrupted, run it again\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION
     "  --dry-run        only show what the command would do\n"
@@ -50,6 +59,7 @@ static const char help[] =
     "Examples:\n"
     "  gabion snapshot create /mnt/gabion/home before-upgrade\n"
     "  gabion snapshot schedule /home --hourly 24 --daily 7 --weekly 4 --lock 7d\n"
+    "  gabion snapshot restore /home/ann@before-upgrade /home/ann.old\n"
     "  gabion snapshot delete /home@before-upgrade --dry-run\n";
 /* clang-format on */
 
@@ -66,6 +76,13 @@ static const struct tree_command commands[] = {
     { "hold", { SNAPSHOT, TAG }, 0, { NULL }, snapshot_run_hold },
     { "release", { SNAPSHOT, TAG }, 0, { NULL }, snapshot_run_release },
     { "lock", { SNAPSHOT }, 0, { "for=", "until=" }, snapshot_run_lock },
+    { "diff", { SNAPSHOT }, 1, { NULL }, NULL },
+    { "restore",
+      { "the source, as PATH@NAME", "the destination" },
+      0,
+      { NULL },
+      NULL },
+    { "rollback", { SNAPSHOT }, 0, { NULL }, NULL },
 };
 
 const struct tree_group snapshot_group = { "snapshot", help, commands,

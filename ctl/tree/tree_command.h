@@ -25,7 +25,8 @@ struct tree_command {
     const char *options[TREE_OPTIONS_MAX];
 
     /* Errors, described in `msg`, select the exit status: -EINVAL 3;
-     * -EHOSTUNREACH and -ETIMEDOUT 2; others 1. */
+     * -EHOSTUNREACH and -ETIMEDOUT 2; others 1. NULL: gabion-transfer has the
+     * command. */
     int (*run)(const struct tree_call *call, struct errmsg *msg);
 };
 

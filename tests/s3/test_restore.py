@@ -35,6 +35,25 @@ class Restore(s3test.TestCase):
                                   VersionId=entry["VersionId"])
         self.s3.delete_bucket(Bucket=self.bucket)
 
+    def test_a_bucket_comes_back_from_a_snapshot(self):
+        sample_bucket.fill(self)
+        self.put("encrypted", b"1", ServerSideEncryption="AES256")
+        before = sample_bucket.describe(self)
+        snapshot, saved = f"{self.directory}@s", self.temporary_directory() / "saved"
+        s3test.gabion("snapshot", "create", self.directory, "s")
+        self.addCleanup(s3test.gabion, "snapshot", "delete", snapshot)
+        (self.directory / "encrypted").write_bytes(b"2")
+        self.put("undeleted", b"later")
+        run("cp", "-a", self.directory / ".snapshots/s", saved)
+        previous = s3test.gabion("snapshot", "rollback", snapshot).split()[-1]
+        s3test.gabion("snapshot", "delete", previous)
+        self.assertEqual(sample_bucket.describe(self), before)
+        restore = [s3test.BUILD / "ctl/gabion", "snapshot", "restore", snapshot]
+        for command in restore, ["cp", "-a", saved]:
+            shutil.rmtree(self.directory)
+            run(*command, self.directory)
+            self.assertEqual(sample_bucket.describe(self), before, command)
+
     def test_encryption_lock_and_lifecycle_settings_come_back(self):
         self.enable_versioning()
         self.s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={

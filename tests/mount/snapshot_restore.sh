@@ -1,0 +1,92 @@
+#!/bin/bash
+# gabion snapshot diff, restore and rollback: particular cases, and then random ones.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 3
+data=$mnt/data
+
+# must_equal DIR WHAT
+must_equal() {
+    fingerprint "$1" | diff "$work/before" - || fail "$2 differs from the snapshot"
+}
+
+up_and_mount
+mkdir -p "$data"/{a,b} "$mnt/guarded"
+setfacl -d -m u:daemon:rwx "$mnt/guarded" "$data/b"
+head -c 8M /dev/urandom >"$data/a/large"
+ln "$data/a/large" "$data/b/link"
+mknod "$data/device" c 1 3
+echo text >"$data/note"
+chown daemon "$data/note"
+chmod 4755 "$data/note"
+python3 -c 'import os, sys
+fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+for i in range(1500): os.pwrite(fd, os.urandom(100), i * 8192)' "$data/scattered"
+fingerprint "$data" >"$work/before"
+gabion snapshot create "$data" one >/dev/null
+
+echo "diff"
+mv "$data/a" "$data/c"
+rm "$data/device"
+echo more >>"$data/note"
+touch "$data/"$'x\n-\tforged' "$mnt/guarded/outside"
+diff <(gabion snapshot diff "$data@one" | tr '\t' '|') - <<'END' || fail "the diff is wrong"
+M|/data/
+R|/data/a/|/data/c/
+-|/data/device
+M|/data/note
++|/data/x\012-\011forged
+END
+[ "$(ls "$data/.snapshots")" = one ] || fail "the diff leaves its temporary snapshot"
+
+echo "restore"
+blocks_kib() {
+    du -skc "$work"/cluster/node*/data/blocks | tail -1 | cut -f1
+}
+used_kib=$(blocks_kib)
+gabion snapshot restore "$data@one" "$mnt/guarded/copy" >/dev/null
+must_equal "$mnt/guarded/copy" "a restored tree"
+[ $(($(blocks_kib) - used_kib)) -lt 8192 ] || fail "the restore has copied data"
+[ "$(stat -c %t,%T "$mnt/guarded/copy/device")" = 1,3 ] || fail "a device has another number"
+gabion snapshot restore /data/a/large@one /single >/dev/null
+cmp "$mnt/single" "$data/c/large" || fail "a restored file differs"
+gabion volume create /volume >/dev/null
+[[ $(gabion snapshot restore "$data@one" /volume) == *"copied from another volume" ]] || fail "a copy is not reported"
+must_equal "$mnt/volume" "a tree in another volume"
+expect_error "already exists" gabion snapshot restore "$data@one" /single
+expect_error "/no does not exist" gabion snapshot restore "$data@one" /no/such
+expect_error "has no snapshot 'two'" gabion snapshot rollback "$data@two"
+expect_error "cannot find /data/c in the snapshot" gabion snapshot restore "$data/c@one" /new
+expect_error "write PATH@NAME" gabion snapshot diff "$data"
+expect_error "is not a directory" gabion snapshot rollback "$data/note@one"
+
+echo "rollback"
+exec 3<"$data/note"
+echo other >"$data/scattered"
+gabion snapshot rollback "$data@one" >/dev/null
+must_equal "$data" "a tree after a rollback"
+[ "$(cat <&3)" = text ] || fail "an open file is not rolled back"
+exec 3<&-
+[ "$(cat "$data"/.snapshots/before-rollback-*/scattered)" = other ] || fail "the previous state is lost"
+rm -r "$data"
+gabion snapshot rollback "$data@one" >/dev/null
+must_equal "$data" "a removed tree after a rollback"
+echo other >"$data/note"
+gabion snapshot rollback "$data@one" >/dev/null
+must_equal "$data" "a replaced tree after a rollback"
+
+echo "more names than a shard locates"
+mkdir -p "$mnt/linked/sub"
+touch "$mnt/linked/file"
+python3 -c 'import os, sys
+for i in range(4100): os.link(sys.argv[1] + "/file", f"{sys.argv[1]}/{i}")' "$mnt/linked"
+ln "$mnt/linked/file" "$mnt/linked/sub/name"
+gabion snapshot create /linked one >/dev/null
+echo text >"$mnt/linked/file"
+[ "$(gabion snapshot diff /linked/sub@one)" = $'M\t/linked/sub/name' ] || fail "the diff misses a hard link"
+
+echo "random changes, while slots move"
+gabion shards grow $((N_SHARDS + 1)) --no-wait >/dev/null
+python3 "$here/snapshot_restore.py" "$build/ctl/gabion" "$mnt" "$seed" "$(sized 5 100)"
+gabion shards wait >/dev/null
+check_metadata

@@ -1,0 +1,205 @@
+/* Plans the steps, and runs them in order.
+ *
+ * Directories are placed by their depth in the goal. All ancestors of the new
+ * place are then final, so no move can form a cycle. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/terminal/path_print.h"
+
+#include "transfer/apply/apply_impl.h"
+#include "transfer/diff/parallel.h"
+
+/* diff_inode.copy, from the planning of its creation until that happens. */
+#define COPY_PLANNED UINT64_MAX
+
+struct plan {
+    struct apply *apply;      /* borrowed */
+    struct apply_step *steps; /* owned */
+    size_t n_steps;
+    size_t first; /* of the steps that are running */
+    size_t end;
+};
+
+uint64_t apply_target(const struct apply *apply, uint64_t ino)
+{
+    const struct diff_inode *inode = diff_find(apply->config->diff, ino);
+
+    return inode != NULL && inode->is_new ? inode->copy : ino;
+}
+
+int apply_failed(void *context, const void *subject, int rc)
+{
+    struct apply *apply = context;
+    FILE *file = apply->config->problems;
+    char *path;
+
+    if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
+        rc != -EXDEV && rc != -EUCLEAN) {
+        return rc;
+    }
+    path = tree_name_path(subject, apply->config->path);
+    if (path == NULL) {
+        return -ENOMEM;
+    }
+    (void)pthread_mutex_lock(&apply->lock);
+    apply->n_problems++;
+    progress_clear(apply->config->progress);
+    (void)fputs("gabion: cannot change ", file);
+    path_print(path, file);
+    (void)fprintf(file, ": %s\n",
+                  rc == -EUCLEAN ? "another client has changed it"
+                                 : err_text(rc));
+    (void)pthread_mutex_unlock(&apply->lock);
+    free(path);
+    return 0;
+}
+
+/* ---------------------------------------------------------------- planning */
+
+static int add_step(struct plan *plan, struct apply_step step)
+{
+    int rc = ARRAY_GROW(&plan->steps, plan->n_steps);
+
+    if (rc == 0) {
+        plan->steps[plan->n_steps++] = step;
+    }
+    return rc;
+}
+
+static int plan_name(struct plan *plan, const struct diff_name *name)
+{
+    struct apply_step step = { PHASE_DETACH, 0, name->inode, name };
+    const struct tree_name *from = name->in[DIFF_SOURCE];
+    const struct tree_name *to = name->in[DIFF_GOAL];
+    bool is_directory = S_ISDIR(step.inode->type);
+    int rc;
+
+    if (to == NULL && !is_directory) {
+        return add_step(plan, step);
+    }
+    rc = from != NULL && name->is_replaced ? add_step(plan, step) : 0;
+    if (from != NULL && to == NULL) {
+        step.phase = PHASE_RMDIR;
+        step.rank = UINT32_MAX - from->parent->depth;
+    } else if (to != NULL && is_directory) {
+        step.phase = PHASE_DIRECTORIES;
+        step.rank = to->parent->depth;
+    } else if (step.inode->is_new && step.inode->copy == 0) {
+        step.phase = PHASE_FILES;
+        step.inode->copy = COPY_PLANNED;
+    } else {
+        step.phase = from != NULL ? PHASE_FILES : PHASE_LINKS;
+    }
+    return rc != 0 ? rc : add_step(plan, step);
+}
+
+/* Inodes with close numbers are in one shard, and so share messages. */
+static int compare_steps(const void *left, const void *right)
+{
+    const struct apply_step *a = left;
+    const struct apply_step *b = right;
+
+    if (a->phase != b->phase) {
+        return a->phase < b->phase ? -1 : 1;
+    }
+    if (a->rank != b->rank) {
+        return a->rank < b->rank ? -1 : 1;
+    }
+    return (a->inode->ino > b->inode->ino) - (a->inode->ino < b->inode->ino);
+}
+
+static int make_plan(struct plan *plan, const struct diff *diff)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
+        rc = plan_name(plan, &diff->names[i]);
+    }
+    HASH_TABLE_FOR_EACH (link, &diff->inodes) {
+        struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
+
+        if (rc == 0 &&
+            (inode->is_new || inode->has_other_data || inode->has_other_attr)) {
+            rc = add_step(plan,
+                          (struct apply_step){ PHASE_INODES, 0, inode, NULL });
+        }
+    }
+    if (plan->n_steps > 0) {
+        qsort(plan->steps, plan->n_steps, sizeof *plan->steps, compare_steps);
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- running */
+
+static int run_chunk(void *context, size_t index)
+{
+    const struct plan *plan = context;
+    struct apply *apply = plan->apply;
+    size_t first = plan->first + index * APPLY_CHUNK_MAX;
+    size_t n = MIN(plan->end - first, APPLY_CHUNK_MAX);
+    const struct apply_step *steps = &plan->steps[first];
+    bool has_names = steps->phase != PHASE_INODES;
+    struct op_queue queue = { .client = apply->config->client,
+                              .failed = apply_failed,
+                              .context = apply };
+    int rc = has_names ? 0 : apply_inodes(apply, &queue, steps, n);
+
+    for (size_t i = 0; rc == 0 && has_names && i < n; i++) {
+        rc = apply_name(apply, &queue, &steps[i]);
+    }
+    rc = op_queue_finish(&queue, rc);
+    (void)pthread_mutex_lock(&apply->lock);
+    apply->n_done += n;
+    progress_show(apply->config->progress, apply->n_done, plan->n_steps,
+                  has_names ? "restoring names" : "restoring contents");
+    (void)pthread_mutex_unlock(&apply->lock);
+    return rc;
+}
+
+static int run_plan(struct plan *plan)
+{
+    int rc = 0;
+
+    for (; rc == 0 && plan->first < plan->n_steps; plan->first = plan->end) {
+        const struct apply_step *first = &plan->steps[plan->first];
+
+        while (plan->end < plan->n_steps &&
+               plan->steps[plan->end].phase == first->phase &&
+               plan->steps[plan->end].rank == first->rank) {
+            plan->end++;
+        }
+        rc = parallel_for(howmany(plan->end - plan->first, APPLY_CHUNK_MAX),
+                          run_chunk, plan);
+    }
+    return rc;
+}
+
+int apply_diff(const struct apply_config *config,
+               struct apply_totals *ret_totals)
+{
+    struct apply apply = { .config = config,
+                           .goal = &config->diff->trees[DIFF_GOAL],
+                           .lock = PTHREAD_MUTEX_INITIALIZER };
+    struct diff_inode *root = diff_find(config->diff, apply.goal->root->ino);
+    struct plan plan = { .apply = &apply };
+    int rc = make_plan(&plan, config->diff);
+
+    if (rc == 0 && root != NULL) {
+        root->copy = config->root;
+        rc = config->root == 0 ? apply_create_root(&apply, root) : 0;
+    }
+    if (rc == 0) {
+        rc = run_plan(&plan);
+    }
+    if (rc == 0 && config->root == 0) {
+        rc = apply_publish_root(&apply);
+    }
+    free(plan.steps);
+    *ret_totals = (struct apply_totals){ apply.cloned_size, apply.copied_size,
+                                         apply.n_problems };
+    return rc;
+}

@@ -1,0 +1,36 @@
+/* Makes a live tree that equals the source of a diff equal to its goal, with
+ * ordinary ops. Kept inodes keep their numbers, and file data is shared.
+ *
+ * This is not atomic. At every moment the tree is a valid one that contains all
+ * kept inodes, so a new diff from that state completes the work. */
+#pragma once
+
+#include "client/fs.h"
+#include "transfer/diff/diff.h"
+
+/* All pointers are borrowed. */
+struct apply_config {
+    struct client *client; /* without leases */
+    struct diff *diff;
+    /* The live inode that takes the place of the goal's root. If that is 0, the
+     * tree is built in `parent`, and gets `name` when it is complete. */
+    uint64_t root;
+    uint64_t parent;
+    const char *name;
+    const char *temporary; /* unique start of temporary names */
+    const char *path;      /* of the root, for messages */
+    FILE *problems;
+    struct progress *progress;
+};
+
+struct apply_totals {
+    uint64_t cloned_size;
+    uint64_t copied_size; /* data cannot be shared between realms */
+    uint64_t n_problems;
+};
+
+/* A change that a shard refuses, because a file is retained or another client
+ * has interfered, is a *problem*. It is printed, and the work continues.
+ * Errors: -ESTALE the goal has been deleted; those of session_submit() */
+MUST_CHECK int apply_diff(const struct apply_config *config,
+                          struct apply_totals *ret_totals);

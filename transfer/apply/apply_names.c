@@ -1,0 +1,171 @@
+/* The steps that change names. A new inode is empty and belongs to root until
+ * PHASE_INODES, so that no user sees it with the wrong permissions. */
+#include <stdio.h>
+
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/apply_impl.h"
+
+/* A name in the live tree. */
+struct place {
+    uint64_t parent;
+    const char *name; /* borrowed */
+};
+
+static int add_unlink(struct op_queue *queue,
+                      const struct diff_inode *inode,
+                      struct place place)
+{
+    Gabion__Condition condition = GABION__CONDITION__INIT;
+    Gabion__Remove body = GABION__REMOVE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    condition.kind = GABION__CONDITION_KIND__CONDITION_INODE;
+    condition.ino = inode->ino;
+    body.parent = place.parent;
+    body.name = wire_text(place.name);
+    body.directory = S_ISDIR(inode->type);
+    body.condition = &condition;
+    op.body_case = GABION__OP__BODY_REMOVE;
+    op.remove = &body;
+    return op_queue_add(queue, place.parent, &op);
+}
+
+static int add_rename(struct op_queue *queue,
+                      uint64_t ino,
+                      struct place from,
+                      struct place to)
+{
+    Gabion__Rename body = GABION__RENAME__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.ino = ino;
+    body.parent = from.parent;
+    body.name = wire_text(from.name);
+    body.new_parent = to.parent;
+    body.new_name = wire_text(to.name);
+    body.flags = RENAME_NOREPLACE;
+    op.body_case = GABION__OP__BODY_RENAME;
+    op.rename = &body;
+    return op_queue_add(queue, from.parent, &op);
+}
+
+static int add_link(struct op_queue *queue, uint64_t ino, struct place place)
+{
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.ino = ino;
+    body.parent = place.parent;
+    body.name = wire_text(place.name);
+    op.body_case = GABION__OP__BODY_LINK;
+    op.link = &body;
+    return op_queue_add(queue, place.parent, &op);
+}
+
+/* A directory gets the slot of its original. The copy is thus spread over the
+ * shards like that, and its files are in the shards that own their data. */
+static int add_create(const struct apply *apply,
+                      struct op_queue *queue,
+                      struct diff_inode *inode,
+                      struct place place)
+{
+    struct snapshot_inode goal = { apply->goal->snapshot,
+                                   { .ino = inode->ino } };
+    Gabion__Create body = GABION__CREATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    char target[PATH_MAX + 1];
+    int rc = session_new_ino(
+        queue->client->session,
+        ino_slot(S_ISDIR(inode->type) ? inode->ino : place.parent), &body.ino);
+
+    target[0] = '\0';
+    if (rc == 0 && S_ISLNK(inode->type)) {
+        rc = snapshot_find_target(apply->goal->meta, &goal, target);
+    } else if (rc == 0 && (S_ISCHR(inode->type) || S_ISBLK(inode->type))) {
+        rc = snapshot_find_attr(apply->goal->meta, &goal);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    inode->copy = ino_in_realm(body.ino, ino_realm(place.parent));
+    body.ino = inode->copy;
+    body.parent = place.parent;
+    body.name = wire_text(place.name);
+    body.mode = inode->type | (S_ISLNK(inode->type) ? 0777 : 0700);
+    body.rdev = goal.attr.rdev;
+    body.target = wire_text(target);
+    body.exclusive = true;
+    op.body_case = GABION__OP__BODY_CREATE;
+    op.create = &body;
+    return op_queue_add(queue, place.parent, &op);
+}
+
+static struct place goal_place(const struct apply *apply,
+                               const struct tree_name *name)
+{
+    return (struct place){ apply_target(apply, name->parent->ino), name->text };
+}
+
+/* A name that is in the way is *parked* in its own directory, where its inode
+ * stays in its realm and behind the same permissions. */
+static int change_name(const struct apply *apply,
+                       struct op_queue *queue,
+                       const struct apply_step *step)
+{
+    const struct tree_name *from = step->name->in[DIFF_SOURCE];
+    const struct tree_name *to = step->name->in[DIFF_GOAL];
+    char text[NAME_LENGTH_MAX + 1];
+    const struct place parked = { from->parent->ino, text };
+    struct place place = { from->parent->ino, from->text };
+
+    (void)snprintf(text, sizeof text, "%s-%td", apply->config->temporary,
+                   step->name - apply->config->diff->names);
+    if (step->phase != PHASE_DETACH) {
+        place = step->name->is_replaced ? parked : place;
+    } else if (to != NULL || S_ISDIR(step->inode->type)) {
+        return add_rename(queue, step->inode->ino, place, parked);
+    }
+    return to != NULL ? add_rename(queue, step->inode->ino, place,
+                                   goal_place(apply, to))
+                      : add_unlink(queue, step->inode, place);
+}
+
+int apply_name(struct apply *apply,
+               struct op_queue *queue,
+               const struct apply_step *step)
+{
+    const struct tree_name *to = step->name->in[DIFF_GOAL];
+
+    if (step->name->in[DIFF_SOURCE] != NULL) {
+        queue->subject = step->name->in[DIFF_SOURCE];
+        return change_name(apply, queue, step);
+    }
+    queue->subject = to;
+    return step->phase == PHASE_LINKS
+               ? add_link(queue, apply_target(apply, step->inode->ino),
+                          goal_place(apply, to))
+               : add_create(apply, queue, step->inode, goal_place(apply, to));
+}
+
+int apply_create_root(struct apply *apply, struct diff_inode *root)
+{
+    const struct apply_config *config = apply->config;
+    const struct place place = { config->parent, config->temporary };
+    struct op_queue queue = { .client = config->client };
+
+    return op_queue_finish(&queue, add_create(apply, &queue, root, place));
+}
+
+int apply_publish_root(const struct apply *apply)
+{
+    const struct apply_config *config = apply->config;
+    struct op_queue queue = { .client = config->client };
+    int rc = add_rename(&queue, apply_target(apply, apply->goal->root->ino),
+                        (struct place){ config->parent, config->temporary },
+                        (struct place){ config->parent, config->name });
+
+    return op_queue_finish(&queue, rc);
+}

@@ -1,0 +1,72 @@
+#include "transfer/apply/inspect.h"
+
+#include <errno.h>
+
+#include "proto/ino.h"
+
+/* Query the inode `first`, and those before `end` in its slot. The shard may
+ * leave out any result of several. */
+static int inspect_some(struct meta_client *meta,
+                        struct inspection *inspection,
+                        size_t first,
+                        size_t end)
+{
+    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    Gabion__InodeQuery bodies[INSPECT_QUERIES_MAX];
+    Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
+    uint64_t ino = inspection->inos[first];
+    Gabion__InspectReply *reply;
+    void *message;
+    int rc;
+
+    request.snapshot = inspection->snapshot;
+    request.query = queries;
+    for (size_t i = first; i < end; i++) {
+        if (inspection->infos[i] == NULL &&
+            ino_slot(inspection->inos[i]) == ino_slot(ino)) {
+            gabion__inode_query__init(&bodies[i]);
+            bodies[i].ino = inspection->inos[i];
+            bodies[i].offset = inspection->offset;
+            bodies[i].n_extents = inspection->n_extents;
+            queries[request.n_query++] = &bodies[i];
+        }
+    }
+    rc = meta_client_read(meta, ino, "/gabion.Meta/Inspect", &request.base,
+                          &gabion__inspect_reply__descriptor, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = message;
+    rc = validate_inspect_reply(&request, reply, NULL) == 0 ? 0 : -EPROTO;
+    for (size_t i = 0; rc == 0 && i < request.n_query; i++) {
+        if (reply->info[i]->error != EAGAIN || request.n_query == 1) {
+            inspection->infos[queries[i] - bodies] = reply->info[i];
+            reply->info[i] = NULL;
+        }
+    }
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int inspect_all(struct meta_client *meta, struct inspection *inspection)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
+        if (inspection->infos[i] == NULL) {
+            rc = inspect_some(meta, inspection, i, inspection->n);
+        }
+        if (rc == 0 && inspection->infos[i] == NULL) {
+            rc = inspect_some(meta, inspection, i, i + 1);
+        }
+    }
+    return rc;
+}
+
+void inspect_clear(struct inspection *inspection)
+{
+    for (size_t i = 0; i < inspection->n; i++) {
+        gabion__inode_info__free_unpacked(inspection->infos[i], NULL);
+        inspection->infos[i] = NULL;
+    }
+}

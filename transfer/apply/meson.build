@@ -1,0 +1,8 @@
+transfer_sources += files(
+  'apply.c',
+  'apply_data.c',
+  'apply_inodes.c',
+  'apply_names.c',
+  'inspect.c',
+  'op_queue.c',
+)

@@ -1,0 +1,38 @@
+/* Collects ops, and submits them in order, many per message. Not thread-safe.
+ * The client must not have cached the inodes that they change.
+ *
+ * Errors: those of session_submit(), and of `failed` */
+#pragma once
+
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
+
+struct client;
+
+#define OP_QUEUE_MAX 192u
+
+/* Called for an op that has failed with `rc`. Returns 0 to continue. */
+typedef int op_queue_failed_cb(void *context, const void *subject, int rc);
+
+struct op_queue {
+    struct client *client;      /* borrowed */
+    op_queue_failed_cb *failed; /* NULL: an op's error is returned */
+    void *context;              /* borrowed */
+    const void *subject;        /* borrowed: of the ops that are added next */
+
+    /* Private, and 0 at first. */
+    uint64_t ino; /* in the slot of the ops */
+    size_t size;
+    size_t n;
+    Gabion__Op *ops[OP_QUEUE_MAX]; /* owned */
+    const void *subjects[OP_QUEUE_MAX];
+};
+
+/* Add a copy of an op for the shard of `ino`. Earlier ops may be submitted. */
+MUST_CHECK int op_queue_add(struct op_queue *queue,
+                            uint64_t ino,
+                            const Gabion__Op *op);
+
+/* Submit the ops if `rc` is 0, and otherwise drop them and return `rc`. The
+ * queue is then empty, and can be used again. */
+MUST_CHECK int op_queue_finish(struct op_queue *queue, int rc);

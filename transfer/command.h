@@ -1,0 +1,54 @@
+/* The commands of gabion-transfer, and what they share. All errors are
+ * described in `msg`, and select the exit status as in ctl/tree/tree_command.h.
+ */
+#pragma once
+
+#include "ctl/arguments.h"
+#include "ctl/tree/tree_path.h"
+#include "proto/snapshot/snapshot_client.h"
+
+#include "transfer/diff/diff.h"
+
+/* How long a call waits for the cluster. */
+#define COMMAND_TIMEOUT_MS 30000
+
+/* One run of a command. All pointers are borrowed. */
+struct command_run {
+    const struct arguments *arguments;
+    struct snapshot_client cluster;
+    struct meta_client *meta; /* has no session */
+    bool (*is_interrupted)(void);
+    struct progress *progress;
+    struct errmsg *msg;
+};
+
+MUST_CHECK int command_diff(const struct command_run *run);
+MUST_CHECK int command_restore(const struct command_run *run);
+MUST_CHECK int command_rollback(const struct command_run *run);
+
+/* An operand PATH@NAME. */
+struct command_version {
+    struct tree_path live; /* what PATH is now */
+    const char *name;      /* borrowed from the operand */
+    struct diff_root root; /* what it was in the snapshot */
+};
+
+MUST_CHECK int command_find_version(const struct command_run *run,
+                                    const char *operand,
+                                    struct command_version *ret_version);
+
+/* Errors: -ENOTDIR the version is not a directory, or with `is_live`, the path
+ * is not one now */
+MUST_CHECK int command_check_directory(const struct command_run *run,
+                                       const struct command_version *version,
+                                       bool is_live);
+
+/* Take a snapshot of a directory, named by `prefix` and the time. The caller
+ * frees the message. */
+MUST_CHECK int command_take_snapshot(const struct command_run *run,
+                                     struct tree_path *directory,
+                                     const char *prefix,
+                                     Gabion__Snapshot **ret_snapshot);
+
+/* The text for an error of a diff or of its application. */
+const char *command_error_text(int rc);

@@ -1,0 +1,114 @@
+#include "transfer/diff/changes.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "proto/slot_set.h"
+#include "proto/wire.h"
+
+#include "transfer/diff/parallel.h"
+
+#define PAGE_ROWS 1024u
+
+struct fetch {
+    struct meta_client *meta; /* borrowed */
+    uint64_t older;
+    uint64_t newer;
+    struct slot_set slots[SHARDS_MAX];
+    pthread_mutex_t lock;    /* guards `changes` */
+    struct changes *changes; /* borrowed */
+};
+
+/* Takes over the page, even after an error. */
+static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
+{
+    struct changes *changes = fetch->changes;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
+        rc = validate_name(&page->entry[i]->name, NULL) == 0 ? 0 : -EPROTO;
+    }
+    (void)pthread_mutex_lock(&fetch->lock);
+    if (rc == 0) {
+        rc = ARRAY_GROW(&changes->pages, changes->n_pages);
+    }
+    if (rc == 0) {
+        changes->pages[changes->n_pages++] = page;
+    } else {
+        gabion__changes_reply__free_unpacked(page, NULL);
+    }
+    (void)pthread_mutex_unlock(&fetch->lock);
+    return rc;
+}
+
+static int fetch_shard(void *context, size_t shard)
+{
+    Gabion__ChangesRequest request = GABION__CHANGES_REQUEST__INIT;
+    struct fetch *fetch = context;
+
+    if (slot_set_next(&fetch->slots[shard], 0) == METADATA_SLOTS) {
+        return 0;
+    }
+    request.older = fetch->older;
+    request.newer = fetch->newer;
+    request.slots = wire_bytes(&fetch->slots[shard], sizeof(struct slot_set));
+    request.limit = PAGE_ROWS;
+    do {
+        void *page;
+        int rc = meta_client_call(fetch->meta, (uint32_t)shard,
+                                  "/gabion.Meta/Changes", &request.base,
+                                  &gabion__changes_reply__descriptor, &page);
+
+        if (rc == 0) {
+            rc = add_page(fetch, page);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+        request.cursor = ((Gabion__ChangesReply *)page)->next;
+    } while (request.cursor != NULL);
+    return 0;
+}
+
+int changes_fetch(struct meta_client *meta,
+                  uint64_t older,
+                  uint64_t newer,
+                  struct changes *changes)
+{
+    int64_t deadline_ms = meta_client_deadline_ms(meta);
+    int rc;
+
+    assert(older < newer);
+    do {
+        uint64_t version = meta_client_slots_version(meta);
+        struct fetch fetch = { .meta = meta,
+                               .older = older,
+                               .newer = newer,
+                               .lock = PTHREAD_MUTEX_INITIALIZER,
+                               .changes = changes };
+
+        for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+            slot_set_add(&fetch.slots[meta_client_slot_shard(meta, slot)],
+                         slot);
+        }
+        rc = parallel_for(meta_client_n_shards(meta), fetch_shard, &fetch);
+        if (rc != -EBADSLT) {
+            return rc;
+        }
+        changes_clear(changes);
+        rc = meta_client_await_slots(meta, version, deadline_ms);
+    } while (rc == 0);
+    return rc;
+}
+
+void changes_clear(struct changes *changes)
+{
+    for (size_t i = 0; i < changes->n_pages; i++) {
+        gabion__changes_reply__free_unpacked(changes->pages[i], NULL);
+    }
+    free(changes->pages);
+    *changes = (struct changes){ 0 };
+}

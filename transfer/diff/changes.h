@@ -1,0 +1,20 @@
+/* The changes between two snapshots, from all shards (proto/changes.proto). */
+#pragma once
+
+#include "proto/changes.pb-c.h"
+
+#include "client/meta/meta_client.h"
+
+struct changes {
+    Gabion__ChangesReply **pages; /* owned, as each page; validated */
+    size_t n_pages;
+};
+
+/* Fill the zeroed `changes`, which the caller clears also after an error. Each
+ * change is listed once, even if slots move meanwhile.
+ * Errors: -ESTALE a snapshot has been deleted; those of meta_client.h */
+MUST_CHECK int changes_fetch(struct meta_client *meta,
+                             uint64_t older,
+                             uint64_t newer,
+                             struct changes *changes);
+void changes_clear(struct changes *changes);

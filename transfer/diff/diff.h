@@ -1,0 +1,64 @@
+/* The difference between two states of a tree: the names and inodes to change
+ * so that the *source* becomes the *goal*. Either may be the older one.
+ *
+ * An inode that has a name in both trees is *kept*. Any other is *new* or
+ * *gone*, also if it has only moved across the border of the tree. Trees with
+ * different roots keep nothing. The diff is held in memory, with about 250
+ * bytes for each changed name. */
+#pragma once
+
+#include "common/terminal/progress.h"
+
+#include "transfer/diff/tree.h"
+
+enum diff_side {
+    DIFF_SOURCE,
+    DIFF_GOAL,
+    DIFF_SIDES
+};
+
+struct diff_inode {
+    struct hash_link link;
+    uint64_t ino;
+    uint64_t copy;   /* of a new inode, once the diff is being applied */
+    size_t unpaired; /* private */
+    uint32_t type;
+    bool is_new;
+    bool has_other_data;
+    bool has_other_attr; /* as in InodeChange, or a directory's entries */
+};
+
+/* A name that is added, removed or, for a kept inode, changed. */
+struct diff_name {
+    struct diff_inode *inode;               /* borrowed */
+    const struct tree_name *in[DIFF_SIDES]; /* borrowed; one may be NULL */
+    size_t next_unpaired;                   /* private */
+    bool
+        is_replaced; /* the goal may have the source's name for another inode */
+};
+
+struct diff {
+    struct tree trees[DIFF_SIDES];
+    struct hash_table inodes; /* owned, by number */
+    struct diff_name *names;  /* owned */
+    size_t n_names;
+};
+
+/* A tree in a snapshot. All zeros: nothing. */
+struct diff_root {
+    uint64_t snapshot;
+    uint64_t ino;
+    uint32_t type;
+};
+
+/* Compare two trees, at a cost that follows the changes in the realms that the
+ * snapshots cover. The caller closes the diff also after an error.
+ * Errors: those of tree.h */
+MUST_CHECK int diff_init(struct diff *diff,
+                         struct meta_client *meta,
+                         const struct diff_root roots[DIFF_SIDES],
+                         struct progress *progress);
+void diff_close(struct diff *diff);
+
+/* Returns NULL for an inode that neither differs nor has a name that does. */
+struct diff_inode *diff_find(const struct diff *diff, uint64_t ino);

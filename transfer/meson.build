@@ -1,0 +1,13 @@
+transfer_sources = files(
+  'command.c',
+  'diff_command.c',
+  'report.c',
+  'restore_command.c',
+)
+subdir('diff')
+subdir('apply')
+
+transfer_lib = static_library('transfer', transfer_sources, dependencies: [client, ctl])
+transfer = declare_dependency(link_with: transfer_lib, dependencies: [client, ctl])
+transfer_program = executable('gabion-transfer', 'main.c', dependencies: transfer,
+  c_args: version_arg, install: true)

@@ -1,0 +1,232 @@
+/* gabion snapshot restore and rollback. Both apply a diff whose goal is the
+ * snapshot. Its source is nothing, or a new snapshot of the live directory. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/terminal/path_print.h"
+#include "ctl/util/json.h"
+#include "ctl/util/size_text.h"
+
+#include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/apply.h"
+#include "transfer/command.h"
+#include "transfer/report.h"
+
+/* For data that is copied between realms. */
+#define CACHE_SIZE   (UINT64_C(128) << 20)
+#define WRITEBACK_MS 1000
+
+struct restoration {
+    const struct command_run *run; /* borrowed */
+    struct command_version version;
+    struct tree_path target;
+    Gabion__Snapshot *before; /* owned: of `target`; NULL: that is empty */
+    char temporary[40];
+    struct report_counts counts;
+    struct apply_totals totals;
+};
+
+static void print_json(const struct restoration *work)
+{
+    json_t *result = json_object();
+
+    json_put(&result, "path", json_text(work->target.path));
+    json_put(&result, "snapshot", json_text(work->version.name));
+    json_put(&result, "previous_snapshot",
+             work->before != NULL ? json_text(work->before->name)
+                                  : json_null());
+    for (enum report_change change = 0; change < REPORT_CHANGES; change++) {
+        json_put(&result, report_change_names[change],
+                 json_uint(work->counts.n[change]));
+    }
+    json_put(&result, "cloned_bytes", json_uint(work->totals.cloned_size));
+    json_put(&result, "copied_bytes", json_uint(work->totals.copied_size));
+    json_put(&result, "problems", json_uint(work->totals.n_problems));
+    json_print(result, stdout);
+}
+
+static void print_text(const struct restoration *work)
+{
+    (void)fputs(work->before != NULL ? "rolled back " : "restored ", stdout);
+    path_print(work->target.path, stdout);
+    (void)putchar(':');
+    for (enum report_change change = 0; change < REPORT_CHANGES; change++) {
+        if (work->before != NULL || change == REPORT_ADDED) {
+            (void)printf(" %" PRIu64 " %s,", work->counts.n[change],
+                         report_change_names[change]);
+        }
+    }
+    (void)printf(" %s cloned", size_text(work->totals.cloned_size).text);
+    if (work->totals.copied_size > 0) {
+        (void)printf(", %s copied from another volume",
+                     size_text(work->totals.copied_size).text);
+    }
+    if (work->before != NULL) {
+        (void)fputs("\nthe previous state is kept as ", stdout);
+        path_print(work->target.path, stdout);
+        (void)printf("@%s", work->before->name);
+    }
+    (void)putchar('\n');
+}
+
+static void describe_failure(const struct restoration *work, const char *why)
+{
+    struct errmsg *msg = work->run->msg;
+
+    if (work->before != NULL) {
+        errmsg_set(msg,
+                   "the rollback is incomplete: %s; run it again, or roll back "
+                   "to the snapshot %s",
+                   why, work->before->name);
+    } else if (work->target.ino != 0 || work->totals.n_problems > 0) {
+        errmsg_set(msg, "the copy in %s is incomplete: %s", work->target.path,
+                   why);
+    } else {
+        errmsg_set(msg, "cannot restore: %s; remove %.*s/%s if it exists", why,
+                   (int)work->target.directory_length, work->target.path,
+                   work->temporary);
+    }
+}
+
+static int compare_and_apply(struct restoration *work, struct client *client)
+{
+    struct diff_root roots[DIFF_SIDES] = { [DIFF_GOAL] = work->version.root };
+    const struct tree_path *target = &work->target;
+    struct diff diff;
+    const struct apply_config config = {
+        .client = client,
+        .diff = &diff,
+        .root = target->ino,
+        .parent = target->directory,
+        .name = target->path + target->directory_length + 1,
+        .temporary = work->temporary,
+        .path = target->path,
+        .problems = stderr,
+        .progress = work->run->progress,
+    };
+    int rc;
+
+    (void)snprintf(work->temporary, sizeof work->temporary,
+                   ".gabion-restore-%016" PRIx64, snapshot_new_id());
+    if (work->before != NULL) {
+        roots[DIFF_SOURCE] =
+            (struct diff_root){ work->before->number, target->ino, S_IFDIR };
+    }
+    rc = diff_init(&diff, work->run->meta, roots, config.progress);
+    if (rc == 0) {
+        work->counts = report_count(&diff);
+        rc = apply_diff(&config, &work->totals);
+    }
+    progress_clear(config.progress);
+    diff_close(&diff);
+    if (rc != 0) {
+        describe_failure(work, command_error_text(rc));
+    }
+    return rc;
+}
+
+static int restore(struct restoration *work)
+{
+    const struct command_run *run = work->run;
+    const struct client_config config = { .seeds = run->arguments->seeds,
+                                          .n_seeds = run->arguments->n_seeds,
+                                          .subdir = "",
+                                          .identity = run->arguments->identity,
+                                          .timeout_ms = COMMAND_TIMEOUT_MS,
+                                          .writeback_ms = WRITEBACK_MS,
+                                          .cache_size = CACHE_SIZE,
+                                          .atime = ATIME_NONE };
+    struct client *client = NULL;
+    int rc;
+
+    run->msg->text[0] = '\0';
+    rc = fs_connect(&config, run->is_interrupted, &client, run->msg);
+    if (rc == 0) {
+        rc = compare_and_apply(work, client);
+    }
+    (void)fs_disconnect(client); /* each change is durable already */
+    if (rc != 0) {
+        return rc == -EINVAL ? -EIO : rc;
+    }
+    (run->arguments->tree.json ? print_json : print_text)(work);
+    if (work->totals.n_problems > 0) {
+        describe_failure(work, "some changes were refused");
+        return -EPERM;
+    }
+    return 0;
+}
+
+/* The target must be missing from an existing directory, or be an empty one. */
+static int check_target(const struct restoration *work)
+{
+    const struct tree_path *target = &work->target;
+    struct snapshot_inode live = { .attr.ino = target->ino };
+    int rc;
+
+    if (target->ino == 0) {
+        const char *slash =
+            strchr(target->path + target->directory_length + 1, '/');
+
+        if (slash != NULL) {
+            errmsg_set(work->run->msg,
+                       "the directory %.*s does not exist in the Gabion "
+                       "filesystem",
+                       (int)(slash - target->path), target->path);
+        }
+        return slash != NULL ? -ENOENT : 0;
+    }
+    rc = snapshot_find_attr(work->run->meta, &live);
+    if (rc != 0) {
+        errmsg_set(work->run->msg, "%s: %s", target->path,
+                   command_error_text(rc));
+    } else if (!S_ISDIR(target->type) || !S_ISDIR(work->version.root.type) ||
+               live.attr.size > 0) {
+        errmsg_set(work->run->msg,
+                   "%s already exists: give a new name, or use gabion snapshot "
+                   "rollback",
+                   target->path);
+        rc = -EEXIST;
+    }
+    return rc;
+}
+
+int command_restore(const struct command_run *run)
+{
+    const char *const *operands = run->arguments->tree.operands;
+    struct restoration work = { .run = run };
+    int rc = command_find_version(run, operands[0], &work.version);
+
+    if (rc == 0) {
+        rc = tree_path_find(run->cluster.rpc, run->cluster.map, operands[1],
+                            &work.target, run->msg);
+    }
+    if (rc == 0) {
+        rc = check_target(&work);
+    }
+    return rc != 0 ? rc : restore(&work);
+}
+
+int command_rollback(const struct command_run *run)
+{
+    struct restoration work = { .run = run };
+    int rc = command_find_version(run, run->arguments->tree.operands[0],
+                                  &work.version);
+
+    if (rc == 0) {
+        rc = command_check_directory(run, &work.version, true);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    work.target = work.version.live;
+    rc = work.target.ino != 0
+             ? command_take_snapshot(run, &work.target, "before-rollback",
+                                     &work.before)
+             : check_target(&work);
+    if (rc == 0) {
+        rc = restore(&work);
+    }
+    gabion__snapshot__free_unpacked(work.before, NULL);
+    return rc;
+}
