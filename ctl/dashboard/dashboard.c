@@ -194,7 +194,7 @@ static int start(struct dashboard *dashboard, struct errmsg *msg)
     int rc = history_init(&dashboard->history);
 
     if (rc == 0 && options->history != NULL) {
-        rc = history_load(&dashboard->history, options->history,
+        rc = history_read(&dashboard->history, options->history,
                           &dashboard->history_cluster, msg);
     }
     if (rc == 0) {

@@ -28,7 +28,7 @@ MUST_CHECK int dashboard_check(const struct dashboard_options *options,
  * arrives. An unreachable cluster is not an error: the page shows it. The
  * process must have no other thread yet.
  *
- * Errors, described in `msg`: those of web_server_start(), history_load(),
+ * Errors, described in `msg`: those of web_server_start(), history_read(),
  * history_save() and cluster_client_new(); those of cluster_client_get_map()
  * other than -EHOSTUNREACH and -ETIMEDOUT; -ESTALE the history file is of
  * another cluster */

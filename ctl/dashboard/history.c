@@ -224,7 +224,7 @@ static void take_file(struct history *history,
     }
 }
 
-int history_load(struct history *history,
+int history_read(struct history *history,
                  const char *path,
                  uint64_t *ret_cluster,
                  struct errmsg *msg)

@@ -61,7 +61,7 @@ bool history_get_growth(const struct history *history, double *ret_per_day);
  * cluster, or 0.
  *
  * Errors, described in `msg`: those of open(2); -EBADMSG not a history file */
-MUST_CHECK int history_load(struct history *history,
+MUST_CHECK int history_read(struct history *history,
                             const char *path,
                             uint64_t *ret_cluster,
                             struct errmsg *msg);

@@ -382,11 +382,11 @@ START_TEST(a_saved_history_is_loaded_again)
     uint64_t cluster;
 
     ck_assert_int_eq(history_init(&loaded), 0);
-    ck_assert_int_eq(history_load(&loaded, path, &cluster, &msg), -EBADMSG);
+    ck_assert_int_eq(history_read(&loaded, path, &cluster, &msg), -EBADMSG);
     grow(1, 3600, GIB);
     history_add_event(&history, 1, SEVERITY_INFO, "\"not UTF-8: \xff");
     ck_assert_int_eq(history_save(&history, path, UINT64_MAX, &msg), 0);
-    ck_assert_int_eq(history_load(&loaded, path, &cluster, &msg), 0);
+    ck_assert_int_eq(history_read(&loaded, path, &cluster, &msg), 0);
     ck_assert_uint_eq(cluster, UINT64_MAX);
     ck_assert(json_equal(loaded.capacity, history.capacity));
     ck_assert(json_equal(loaded.events, history.events));
