@@ -296,7 +296,7 @@ static int find_root(struct client *client, struct errmsg *msg)
         return rc != 0 ? rc : -ENOMEM;
     }
     client->is_read_only = restrictions.is_read_only;
-    client->is_squashed = restrictions.is_squashed;
+    client->is_squashed = restrictions.squash != GABION__SQUASH__SQUASH_NONE;
     client->root_depth = restrictions.depth;
     rc = fs_snapshots_init(client, ino, path, msg);
     while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
@@ -357,6 +357,24 @@ static int open_leases(struct client *client)
     return client_has_leases(client) ? leases_new(&config, &client->leases) : 0;
 }
 
+static int open_quotas(struct client *client, struct errmsg *msg)
+{
+    struct quotas_config config = { .meta = client->meta,
+                                    .session = client->session,
+                                    .inodes = client->inodes,
+                                    .files = client->files,
+                                    .leases = client->leases };
+    struct restrictions restrictions;
+    int rc =
+        restrictions_find(&client->config, client->map, &restrictions, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    config.squash = restrictions.squash;
+    return quotas_new(&config, &client->quotas);
+}
+
 static int open_read_times(struct client *client)
 {
     const struct client_config *settings = &client->config;
@@ -407,10 +425,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_leases(client);
     }
     if (rc == 0) {
-        rc = quotas_new(&(struct quotas_config){ client->meta, client->session,
-                                                 client->inodes, client->files,
-                                                 client->leases },
-                        &client->quotas);
+        rc = open_quotas(client, msg);
     }
     if (rc == 0) {
         rc = open_locks(client);

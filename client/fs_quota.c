@@ -17,7 +17,7 @@ int fs_charge_create(struct client *client,
                      const Gabion__Create *body,
                      struct quota_charge *charge)
 {
-    struct quota_target target = { body->parent, 0, body->uid, body->gid };
+    struct quota_target target = { .ino = body->parent };
     struct stat parent;
     int rc;
 
@@ -26,8 +26,10 @@ int fs_charge_create(struct client *client,
     }
     rc = fs_attr_stat(client, body->parent, &parent);
     if (rc == 0) {
-        target.gid =
-            (parent.st_mode & S_ISGID) != 0 ? parent.st_gid : body->gid;
+        target.uid = quotas_owner(client->quotas, body->uid);
+        target.gid = (parent.st_mode & S_ISGID) != 0
+                         ? parent.st_gid
+                         : quotas_owner(client->quotas, body->gid);
         rc = quotas_find(client->quotas, target, charge);
     }
     return rc != 0 ? rc
@@ -65,6 +67,9 @@ int fs_charge_write(struct fs_file *handle,
     }
     rc = fs_stale_if_missing(
         fs_attr_stat(client, inode_number(handle->inode), &stat));
+    if (rc == 0 && handle->is_new) { /* its creation may still be deferred */
+        stat.st_uid = quotas_owner(client->quotas, stat.st_uid);
+    }
     if (rc == 0) {
         rc = quotas_find(client->quotas,
                          (struct quota_target){ place_of(handle, &stat), 0,
@@ -119,10 +124,10 @@ int fs_charge_chown(struct client *client,
         return rc;
     }
     if ((set->valid & FS_SET_UID) != 0 && set->uid != stat.st_uid) {
-        target.uid = set->uid;
+        target.uid = quotas_owner(client->quotas, set->uid);
     }
     if ((set->valid & FS_SET_GID) != 0 && set->gid != stat.st_gid) {
-        target.gid = set->gid;
+        target.gid = quotas_owner(client->quotas, set->gid);
     }
     rc = quotas_find(client->quotas, target, charge);
     return rc != 0 ? rc : quota_charge_begin(charge, amount_of(&stat));

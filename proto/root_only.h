@@ -8,6 +8,19 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "proto/cluster.pb-c.h"
+
+/* The user or group that nodes store when such a client names `owner`. */
+static inline uint32_t root_only_squash(Gabion__Squash squash, uint32_t owner)
+{
+    const uint32_t nobody = 65534;
+
+    return squash == GABION__SQUASH__SQUASH_ALL ||
+                   (squash == GABION__SQUASH__SQUASH_ROOT && owner == 0)
+               ? nobody
+               : owner;
+}
+
 /* Whether `mode` and `rdev` describe a device node. The character device 0:0
  * does not count, because overlayfs uses it as a whiteout. */
 static inline bool root_only_node(uint32_t mode, uint64_t rdev)

@@ -77,7 +77,7 @@ int restrictions_find(const struct client_config *settings,
     }
     own = &client->confines;
     ret_restrictions->is_read_only = own->is_read_only;
-    ret_restrictions->is_squashed = own->squash != GABION__SQUASH__SQUASH_NONE;
+    ret_restrictions->squash = own->squash;
     if (own->path[0] == '\0') {
         return 0;
     }

@@ -12,11 +12,11 @@
 #include "client/cluster/client_config.h"
 
 struct restrictions {
-    uint64_t ino;      /* directory where path resolution starts */
-    unsigned depth;    /* its depth in the filesystem */
-    const char *rest;  /* borrowed from the settings: the remaining path */
-    bool is_read_only; /* nothing may be changed */
-    bool is_squashed;  /* root squash: see proto/root_only.h */
+    uint64_t ino;          /* directory where path resolution starts */
+    unsigned depth;        /* its depth in the filesystem */
+    const char *rest;      /* borrowed from the settings: the remaining path */
+    bool is_read_only;     /* nothing may be changed */
+    Gabion__Squash squash; /* see proto/root_only.h */
 };
 
 /* Look up the mount's identity in the map. Errors, described in `msg`: -EACCES

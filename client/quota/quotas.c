@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "proto/root_only.h"
 #include "proto/usage/usage_client.h"
 
 #define PARENTS_SIZE 1024u
@@ -164,6 +165,11 @@ static int add_ancestors(struct quotas *quotas,
 }
 
 /* ----------------------------------------------------------------- charges */
+
+uint32_t quotas_owner(const struct quotas *quotas, uint32_t owner)
+{
+    return root_only_squash(quotas->config.squash, owner);
+}
 
 int quotas_find(struct quotas *quotas,
                 struct quota_target target,

@@ -24,6 +24,7 @@ struct quotas_config {
     struct inode_table *inodes;
     struct file_store *files;
     struct leases *leases; /* may be NULL */
+    Gabion__Squash squash;
 };
 
 /* Errors: -ENOMEM */
@@ -46,6 +47,9 @@ struct quota_charge {
     struct quota_set set;
     struct quota_amount amount; /* that has been taken */
 };
+
+/* The user or group that an inode gets if this client gives it to `owner`. */
+uint32_t quotas_owner(const struct quotas *quotas, uint32_t owner);
 
 /* Add the target's quotas to a zeroed charge. */
 MUST_CHECK int quotas_find(struct quotas *quotas,

@@ -11,7 +11,6 @@
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"
 
-#define NOBODY   65534u
 #define ROOT_INO 1u
 
 /* Bits of SetAttr.valid. */
@@ -117,14 +116,7 @@ static int check_object(const struct authorizer *authorizer,
 
 static uint32_t squash(const struct authorizer *authorizer, uint32_t owner)
 {
-    switch (authorizer->confines->squash) {
-    case GABION__SQUASH__SQUASH_ALL:
-        return NOBODY;
-    case GABION__SQUASH__SQUASH_ROOT:
-        return owner == 0 ? NOBODY : owner;
-    default:
-        return owner;
-    }
+    return root_only_squash(authorizer->confines->squash, owner);
 }
 
 /* A squashed client may not create setuid files. */

@@ -69,6 +69,13 @@ def check_healthy(page):
         """), "the chart has no blue line"
 
 
+def check_usage(page):
+    os.mkdir(os.path.join(MOUNT_POINT, "large"))
+    write_file("large/file", 64 << 10)
+    page.wait_for("#largest", r"/large 64(\.0)? KiB 1")
+    page.wait_for("#kept", "snapshots keep 0 B")
+
+
 def check_user_text(page):
     """The name of the mount point is markup."""
     assert MOUNT_POINT in page.text("#mounts"), page.text("#mounts")
@@ -146,7 +153,7 @@ def main():
         write_file(f"file{i}", 1 << 20)
     with browser.start() as page:
         page.open(url)
-        for check in (check_healthy, check_user_text, check_degraded, check_rebuilding,
+        for check in (check_healthy, check_user_text, check_usage, check_degraded, check_rebuilding,
                       check_rebuilt, check_no_quorum, check_unreachable, check_own_resources,
                       check_server_gone):
             print(check.__name__, flush=True)

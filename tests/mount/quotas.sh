@@ -5,7 +5,7 @@
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 3
 MOUNT_OPTIONS=timeout=120s,identity=$identities/admin.pem
-race_limit=$(($(sized 32 512) << 20))
+race_limit=$(($(sized 32 256) << 20))
 
 # shows CONDITION ARGUMENT...: in Python, of the JSON result `r` of gabion
 shows() {
@@ -31,14 +31,14 @@ wait_healthy "at the start"
 eval "$(cluster s3)"
 mkdir "$mnt"/{bytes,files,race,tenants,gone}
 expect_s3 "200 OK" PUT /bucket
-add_client ann --path /tenants/ann >/dev/null
+add_client ann --path /tenants/ann --squash root >/dev/null
 
 gabion quota set "$mnt/bytes" --bytes 1M
 gabion quota set /files --bytes 1G >/dev/null
 shows 'r["quotas"][0]["bytes_limit"] == 1 << 30' quota set /files --files 10 || fail "the other limit has changed"
 shows 'r["quotas"][0]["files_limit"] == 1500000' quota set /gone --files 1.5M || fail "M is not a million"
 for quota in "--user 4001 --bytes 1M" "--group 4002 --files 2" "/race --bytes $race_limit" \
-    "/tenants --bytes 1M" "/buckets/bucket --bytes 1M"; do
+    "--user 65534 --files 1" "/tenants --bytes 1M" "/buckets/bucket --bytes 1M"; do
     # shellcheck disable=SC2086 # several arguments
     gabion quota set $quota >/dev/null
 done
@@ -52,11 +52,12 @@ expect_error "has no quota" gabion quota remove /
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
 
-echo "a quota above a confined client"
+echo "quotas above a confined client, and on its squashed user"
 mkdir "$work/ann"
 mount_as ann /tenants/ann "$work/ann"
 expect_error "quota exceeded" dd if=/dev/zero of="$work/ann/file" bs=64k count=17 status=none
 [ "$(df -B1 --output=size,avail "$work/ann" | tail -1 | xargs)" = "1048576 0" ] || fail "$(df "$work/ann")"
+expect_error "quota exceeded" touch "$work/ann/second"
 umount "$work/ann"
 
 echo "S3"
@@ -89,7 +90,7 @@ gabion quota remove /gone
 await_du "$mnt" /
 shows '(r["directories"][0]["path"], r["users"][1]["id"], r["users"][1]["bytes"]) == ("/race", 4003, 1 << 20)' \
     du --depth 1 --users / || fail "$(gabion du --depth 1 --users /)"
-wait_until 60 shows '"/race" in [d["path"] for d in r["largest_directories"][:1]] and len(r["nearly_full_quotas"]) == 5' df ||
+wait_until 60 shows '"/race" in [d["path"] for d in r["largest_directories"][:1]] and len(r["nearly_full_quotas"]) == 6' df ||
     fail "$(gabion df)"
 gabion du --depth 1 --users --groups
 gabion quota list

@@ -259,8 +259,8 @@ START_TEST(totals_equal_a_walk_after_an_upgrade_under_load)
 }
 END_TEST
 
-/* The first statement is a delivery that shard 1 has lost with its log, and the
- * second one that it has made from the lost entries. */
+/* The first statement is a delivery that the shard has lost with its log, and
+ * the second one that it has made from the lost entries. */
 START_TEST(a_recovered_shard_brings_the_totals_in_line)
 {
     Gabion__Leap leap = GABION__LEAP__INIT;

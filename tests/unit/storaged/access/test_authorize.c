@@ -7,6 +7,7 @@
 
 #include "proto/ino.h"
 #include "proto/session_number.h"
+#include "proto/usage.pb-c.h"
 #include "storaged/access/authorize.h"
 #include "tests/lib/valid_op.h"
 #include "tests/run_suite.h"
@@ -553,6 +554,34 @@ START_TEST(whole_files_are_read_only_below_and_never_the_root)
 }
 END_TEST
 
+START_TEST(usage_is_read_only_below_and_quotas_apply_also_above)
+{
+    Gabion__AllowanceRequest allowance = GABION__ALLOWANCE_REQUEST__INIT;
+    Gabion__AncestorsRequest ancestors = GABION__ANCESTORS_REQUEST__INIT;
+    Gabion__AllowanceClaim claim = GABION__ALLOWANCE_CLAIM__INIT;
+    Gabion__UsageRequest usage = GABION__USAGE_REQUEST__INIT;
+
+    allowance.session = own_session();
+    allowance.claim = &(Gabion__AllowanceClaim *){ &claim };
+    allowance.n_claim = usage.n_directory = 1;
+    usage.directory = &ancestors.ino;
+    claim.needed_bytes = 1;
+    for (uint32_t realm = 0; realm < REALMS; realm++) {
+        claim.key = ancestors.ino = ino_of(realm);
+        ck_assert((check(&usage.base, "") == 0) == (realm == A || realm == B));
+        ck_assert((check(&ancestors.base, "") == 0) == (realm != C));
+        ck_assert((check(&allowance.base, "") == 0) == (realm != C));
+    }
+    claim.key = ino_of(A);
+    confines.is_read_only = true;
+    ck_assert_int_eq(check(&allowance.base, "allowance"), -EACCES);
+    claim.needed_bytes = 0;
+    ck_assert_int_eq(check(&allowance.base, ""), 0);
+    allowance.session = session_number_from(77, CLIENT + 1);
+    ck_assert_int_eq(check(&allowance.base, "allowance"), -EACCES);
+}
+END_TEST
+
 START_TEST(nobody_makes_a_realm_for_itself)
 {
     valid_op_init(&f, GABION__OP__BODY_CREATE);
@@ -619,6 +648,7 @@ int main(void)
     tcase_add_loop_test(tc, only_what_is_below_is_changed_or_locked, 0,
                         N_CHANGES + N_LOCKS);
     tcase_add_test(tc, only_what_is_below_is_read);
+    tcase_add_test(tc, usage_is_read_only_below_and_quotas_apply_also_above);
     tcase_add_test(tc, further_inodes_of_a_query_are_checked);
     tcase_add_test(tc, no_way_leads_up);
     tcase_add_test(tc, every_range_of_a_get_is_checked);
