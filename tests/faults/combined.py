@@ -17,8 +17,9 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
+from .snapshots import Snapshots
 from .tools import TOOLS
 from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
 
@@ -31,6 +32,8 @@ BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "parti
                          "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
+# A run with fewer faults than a full round has the smaller number of snapshots.
+N_SNAPSHOTS, N_SNAPSHOTS_SHORT = 20, 3
 # Time limits only detect hangs. They are generous, because the machine may be overloaded.
 RECOVERY_SECONDS = 180
 # The run continues after a failed check, until so many have failed.
@@ -55,6 +58,7 @@ class CombinedTest:
         self._admin = Admin(options.build, ",".join(s.host.address for s in self._servers))
         self._clients = [self._client(index) for index in range(len(MOUNTS))]
         self._root = self._clients[0].mount.path
+        self._snapshots = Snapshots(self._admin, self._root, self._on_mount, Random(options.seed))
         self._histories.mkdir()
 
     async def run(self) -> None:
@@ -64,15 +68,20 @@ class CombinedTest:
             await server.node.start()
         await self._admin.wait_healthy()
         await asyncio.gather(*(client.mount.start() for client in self._clients))
+        is_short = self._options.faults < sum(ROUND.values())
+        await self._snapshots.take(N_SNAPSHOTS_SHORT if is_short else N_SNAPSHOTS)
         number = 0
         while (n_left := self._options.faults - self.faults.total()) > 0:
             number += 1
+            await self._reshape(number)
             await self._run_round(f"round{number}", n_left, crashes_first=number % 2 == 1)
             print(f"round {number}: {self.faults.total()} faults, {self.outcomes.total()} "
                   f"operations, {self._n_violations} violations, {time.monotonic() - start:.0f} s",
                   flush=True)
         for name in self._archive:
             await self._verify_archived(name)
+        print(f"{self._snapshots.n_taken_in_faults} snapshots were taken during the faults")
+        await wait_clear(self._snapshots.usage_problem, RECOVERY_SECONDS, interval=1)
         if self._n_violations or self._n_failed_checks:
             raise Failure(f"{self._n_violations} violations and {self._n_failed_checks} other "
                           "failed checks; see above")
@@ -89,6 +98,13 @@ class CombinedTest:
         for log in [s.node.log for s in self._servers] + [c.mount.log for c in self._clients]:
             if log.exists():
                 shutil.copyfile(log, self._options.logs / f"{log.parent.name}.log")
+
+    async def _reshape(self, round_number: int) -> None:
+        """Begin work on the snapshots' rows and data that continues during the round."""
+        await self._snapshots.change()
+        await self._snapshots.set_policy("ec:3+2,zstd" if round_number % 2 == 1 else "default")
+        if round_number == 2 and "move_slots" not in self._options.without:
+            await self._admin.insist("shards", "grow", str(N_SHARDS + 2), "--no-wait")
 
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
@@ -107,11 +123,13 @@ class CombinedTest:
                 self._report(f"{name}: {problem}")
             self.faults.update(group)
             await self._admin.wait_healthy(RECOVERY_SECONDS)
-        await nemesis.run(plan, self._options.interval)
+        async with self._snapshots.churn():
+            await nemesis.run(plan, self._options.interval)
         self.faults.update(plan)
         self._log("recovery")
         await asyncio.gather(*(self._recover(client) for client in self._clients))
         self._check_nodes()
+        await self._snapshots.end_churn()
         self._log("audit")
         await self._check_history(name, nemesis.crashes)
         self._log("repair")
@@ -120,6 +138,8 @@ class CombinedTest:
         except Failure as failure:
             self._check_nodes()
             self._report(f"{name}: {failure}")
+        if problem := await self._snapshots.problem():
+            self._report(f"{name}: {problem}")
         await self._trim_archive()
 
     async def _recover(self, client: Client) -> None:

@@ -57,3 +57,15 @@ shards_have_level() {
             return 1
     done
 }
+
+is_over_quota() {
+    [[ $(dd if=/dev/urandom of="$(mktemp -up "$1")" bs=1M count=1 conv=fsync 2>&1) == *"quota exceeded"* ]]
+}
+
+# check_usage DIR: what the old release has written there counts for du and for a quota
+check_usage() {
+    await_du "$mnt" /
+    gabion quota set "$1" --bytes 1M >/dev/null
+    wait_until 60 is_over_quota "$1" || fail "the quota does not apply: $(gabion quota list)"
+    gabion quota remove "$1" >/dev/null
+}

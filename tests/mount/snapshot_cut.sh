@@ -55,6 +55,11 @@ for i in $(seq "$n_snapshots"); do
         fail "snapshot $i has a file without an earlier one"
 done
 
+echo "without the load, whose fsync also flushes the mount"
+mkdir -p "$mnt/closed/0/quiet/new"
+echo quiet >"$mnt/closed/0/quiet/new/file"
+gabion snapshot create / quiet
+[ "$(cat "$other/.snapshots/quiet/closed/0/quiet/new/file")" = quiet ] || fail "the snapshot lacks a closed file"
 mkdir -p "$mnt/closed/0/last/new"
 echo last >"$mnt/closed/0/last/new/deferred"
 PATH=$build/storaged:$PATH gabion backup "$work/backup"

@@ -2,7 +2,8 @@
 # A cluster with inline, erasure-coded, replicated, encrypted and cloned files is
 # upgraded node by node under load. No call fails and no byte changes. A node can
 # go back until the last one is upgraded; then the feature level rises, the old
-# release no longer starts, and its mounts keep working.
+# release no longer starts, and its mounts keep working. The old files get
+# snapshots, du and quotas.
 #
 #   upgrade.sh BUILD-FOLDER [RELEASE]
 #
@@ -79,6 +80,7 @@ replace 2 "$old"
 replace 2 "$build"
 [ "$(superblock_formats)" = "$old_format" ] ||
     fail "formats changed beside an old node: $(superblock_formats)"
+[ "$old" = "$build" ] || expect_error "upgrade all nodes" gabion snapshot create /kept early
 replace 6 "$build"
 wait_until 120 shards_have_level 3 || fail "the shards are not migrated"
 [ "$(superblock_formats)" = 5 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
@@ -88,6 +90,11 @@ if [ "$old" != "$build" ]; then
     cluster start 6
 fi
 wait_healthy "after the upgrade"
+mkdir -p "$mnt/load/late/new"
+echo deferred >"$mnt/load/late/new/file"
+gabion snapshot create / upgraded
+[ "$(cat "$work/new/.snapshots/upgraded/load/late/new/file")" = deferred ] || fail "the old mount was not flushed"
+rm -r "$mnt/load/late"
 check_loads "after the upgrade"
 touch "$work"/journal/{small,bulk,new}.stop
 end_loads
@@ -96,10 +103,15 @@ wait_whole "after the upgrade"
 with "$old" umount "$mnt"
 with "$old" mount "$mnt"
 check_files "an old mount"
+mv "$work/kept" "$work/snapshot"
+rm "$mnt"/kept/*/300000*
+echo changed | tee "$mnt"/kept/*/16384 | tee -a "$mnt"/kept/*/100 >/dev/null
+fingerprint "$mnt/kept" >"$work/kept"
 with "$old" umount "$mnt"
 cluster mount "$mnt" >/dev/null
 check_files "a new mount"
-await_du "$mnt" /
+fingerprint "$mnt/kept/.snapshots/upgraded" | diff "$work/snapshot" - || fail "the snapshot has changed"
+check_usage "$mnt/kept"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 if old_is_92a8e1c; then

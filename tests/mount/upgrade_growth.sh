@@ -2,7 +2,8 @@
 # A cluster that release 92a8e1c has written is upgraded, doubles its shards
 # (16 to 32 in the long form) and has its small files packed, under a verified load
 # while nodes are killed. No call fails and nothing is lost. A mount of that
-# release holds up the growth, and works again afterwards.
+# release holds up the growth, and works again afterwards. A snapshot from before
+# the growth stays the same, and du and quotas count the old files.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 short_form_cluster 6 2
@@ -121,6 +122,12 @@ loads+=($!)
 python3 "$here/failover_load.py" "$other/load" bulk "$work/journal/bulk" "$seed" bulk 2>"$work/load.bulk" &
 loads+=($!)
 
+gabion snapshot create /kept before
+mv "$work/kept" "$work/snapshot"
+rm "$mnt"/kept/*/deep/1?
+fingerprint "$mnt/kept" >"$work/kept"
+touch -r "$work/snapshot" "$work/kept" # for inline_bytes
+
 echo "growing and packing while nodes are killed"
 gabion config set rewrite_after 2s >/dev/null
 wait_until 120 start_growth || fail "the growth does not begin: $(cat "$work/said")"
@@ -153,6 +160,8 @@ with "$old" umount "$mnt"
 cluster umount "$other"
 cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
 wait_whole "after the growth"
+fingerprint "$mnt/kept/.snapshots/before" | diff "$work/snapshot" - || fail "the snapshot has changed"
+check_usage "$mnt/kept"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 gabion shards move 1-1023 0 --dry-run >"$work/said"
