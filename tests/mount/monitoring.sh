@@ -23,6 +23,7 @@ eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port")"
 wait_healthy "at the start"
 
 # Some series begin with their first event.
+mkdir "$mnt/directory"
 gabion quota set / --bytes 1T --files 1M >/dev/null
 dd if=/dev/urandom of="$mnt/file" bs=1M count=2 conv=fsync status=none
 remount

@@ -29,11 +29,15 @@ restore_without() {
     ! is_logged 'leads metadata shard=[0-9]+ term=[0-9]{1,9}$' || fail "without $*: an empty shard has served"
     cmp "$work/kept" "$mnt/kept" || fail "without $*: a file is not what it was"
     note_ids new
+    echo more | tee -a "$mnt"/dir?/file >/dev/null
+    await_du "$mnt" /
 }
 
 up_and_mount --shards 2
 head -c 1M /dev/urandom | tee "$work/kept" >"$mnt/kept"
-sync "$mnt/kept"
+mkdir "$mnt"/dir{1..4}
+echo text | tee "$mnt"/dir{1..4}/file >/dev/null
+sync "$mnt/kept" "$mnt"/dir?/file
 wait_healthy "at first"
 gabion backup "$work/backup" >/dev/null
 note_ids new
