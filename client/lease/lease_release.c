@@ -66,34 +66,59 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     return rc;
 }
 
-/* After an error the shard recalls the leases when it needs them. */
-static int release(struct leases *leases, const struct lease_batch *batch)
+/* Return the leases of the files whose locks stay leased, or of all other
+ * inodes. The shard may have a lease of their locks too, after a lost reply.
+ * Errors: those of give() */
+static int give_part(struct leases *leases,
+                     const struct lease_batch *batch,
+                     bool has_locks)
 {
     uint64_t inos[LEASE_BATCH_MAX] = { 0 };
+    size_t n = 0;
+
+    for (size_t i = 0; i < batch->n; i++) {
+        if (batch->leases[i]->has_locks == has_locks) {
+            inos[n++] = batch->leases[i]->ino;
+        }
+    }
+    if (n == 0) {
+        return 0;
+    }
+    return give(leases, inos, n,
+                has_locks ? GABION__LEASE_KINDS__LEASES_OF_INODES
+                          : GABION__LEASE_KINDS__LEASES_ALL);
+}
+
+/* After an error the leases stay in the table (L6), until they are idle or
+ * recalled again. */
+static int release(struct leases *leases, const struct lease_batch *batch)
+{
     int rc = stop_using(leases, batch);
 
     if (rc == 0) {
         rc = leases_flush_shard(leases, batch->shard); /* L3 */
     }
     for (size_t i = 0; i < batch->n; i++) {
-        inos[i] = batch->leases[i]->ino;
-        assert(!leases_has(leases, inos[i]) &&
-               !inode_has_file_lease(leases->config.inodes, inos[i])); /* L5 */
-        inode_await_names(leases->config.inodes, inos[i]);
+        uint64_t ino = batch->leases[i]->ino;
+
+        assert(!leases_has(leases, ino) &&
+               !inode_has_file_lease(leases->config.inodes, ino)); /* L5 */
+        inode_await_names(leases->config.inodes, ino);
     }
     if (rc == 0) {
-        rc =
-            give(leases, inos, batch->n,
-                 batch->n_recalled > 0 ? GABION__LEASE_KINDS__LEASES_ALL
-                                       : GABION__LEASE_KINDS__LEASES_OF_INODES);
+        rc = give_part(leases, batch, false);
+    }
+    if (rc == 0) {
+        rc = give_part(leases, batch, true);
     }
     for (size_t i = 0; i < batch->n; i++) {
         struct lease *lease = batch->leases[i];
 
         inode_put(lease->inode);
         free(lease->grant);
-        *lease =
-            (struct lease){ .ino = lease->ino, .has_locks = lease->has_locks };
+        *lease = (struct lease){ .ino = lease->ino,
+                                 .kind = rc == 0 ? LEASE_NOTHING : LEASE_UNUSED,
+                                 .has_locks = lease->has_locks };
         lease_settle(leases, lease);
     }
     return rc;
@@ -104,7 +129,11 @@ void leases_release_locks(struct leases *leases, uint64_t ino)
     struct lease *lease = lease_table_begin_return(leases->table, ino);
 
     if (lease != NULL) {
-        (void)give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS);
+        int rc = give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS);
+
+        if (rc != 0 && lease->kind == LEASE_NOTHING) {
+            lease->kind = LEASE_UNUSED;
+        }
         lease->has_locks = false;
         lease_settle(leases, lease);
     }

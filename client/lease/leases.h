@@ -105,8 +105,8 @@ void leases_acquire_locks(struct leases *leases,
 /* Call for each lock that is granted under that lease. */
 void leases_note_locking(struct leases *leases, uint64_t ino);
 
-/* Release the lease on the file's locks. If that fails, the lease is recalled
- * when another mount requests a lock. */
+/* Release the lease on the file's locks. A failure is retried in the
+ * background. */
 void leases_release_locks(struct leases *leases, uint64_t ino);
 
 /* The callbacks of lease_renewer_config. */

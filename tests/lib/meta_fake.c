@@ -205,11 +205,16 @@ static int apply_op(struct meta_fake *fake,
         }
     }
     assert(shard->n_ops < META_FAKE_OPS_MAX);
-    shard->ops[shard->n_ops++] = (struct meta_fake_op){
-        op->session, op->sequence,
-        op->acked,   op->n_given_up > 0 ? op->given_up[0] : 0,
-        ino_of(op),  1
-    };
+    shard->ops[shard->n_ops++] =
+        (struct meta_fake_op){ op->session,
+                               op->sequence,
+                               op->acked,
+                               op->n_given_up > 0 ? op->given_up[0] : 0,
+                               ino_of(op),
+                               1,
+                               op->body_case == GABION__OP__BODY_GIVE_LEASES
+                                   ? op->give_leases->kinds
+                                   : 0 };
     if (op->body_case == GABION__OP__BODY_RESERVE_INODES) {
         result->ino = shard->next_sequence;
         shard->next_sequence += op->reserve_inodes->count;

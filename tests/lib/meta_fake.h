@@ -26,6 +26,7 @@ struct meta_fake_op {
     uint64_t ino;      /* of a Link, a Create, a lease, a CommitWrites' first
                           file; else 0 */
     unsigned times;    /* that it was submitted */
+    Gabion__LeaseKinds kinds; /* of a GiveLeases */
 };
 
 /* Guarded by the fake's lock. */

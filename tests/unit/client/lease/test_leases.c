@@ -366,6 +366,63 @@ START_TEST(a_lease_that_may_have_been_taken_can_be_recalled)
 }
 END_TEST
 
+static void set_op_error(int error)
+{
+    (void)pthread_mutex_lock(&fake.lock);
+    fake.op_error = error;
+    (void)pthread_mutex_unlock(&fake.lock);
+}
+
+static size_t count_ops(void)
+{
+    size_t n;
+
+    (void)pthread_mutex_lock(&fake.lock);
+    n = fake.shards[0].n_ops;
+    (void)pthread_mutex_unlock(&fake.lock);
+    return n;
+}
+
+static void locks_taken(void *context,
+                        uint64_t number,
+                        inode_stamp stamp,
+                        const Gabion__Attr *attr)
+{
+    (void)context;
+    (void)number;
+    (void)stamp;
+    ck_assert_uint_eq(attr->ino, OTHER);
+}
+
+/* A mount that forgot such a lease would become idle, and miss its recall. The
+ * failed op is that of a recall (0), of a last close (1), or the request (2).
+ */
+START_TEST(a_lease_is_returned_again_after_an_error)
+{
+    int64_t end_ms = clock_mono_ms() + 20000;
+    size_t n_ops;
+
+    set_op_error(_i == 2 ? ETIMEDOUT : 0);
+    leases_acquire_locks(leases, OTHER, locks_taken, NULL);
+    leases_acquire_locks(leases, OTHER, locks_taken, NULL);
+    n_ops = count_ops() + (_i != 2);
+    set_op_error(ETIMEDOUT);
+    if (_i == 0) {
+        leases_recall(leases, 0, OTHER, 0);
+    } else if (_i == 1) {
+        leases_release_locks(leases, OTHER);
+    }
+    while (leases_any_from(leases, 0)) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        set_op_error(count_ops() < n_ops ? ETIMEDOUT : 0);
+        (void)usleep(10000);
+    }
+    ck_assert_uint_gt(count_ops(), n_ops);
+    ck_assert_int_eq(fake.shards[0].ops[n_ops].kinds,
+                     GABION__LEASE_KINDS__LEASES_ALL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
@@ -392,6 +449,7 @@ int main(void)
     tcase_add_test(tcase, a_lease_of_a_forgotten_inode_is_taken_again);
     tcase_add_test(tcase, a_file_that_others_come_to_know_brings_its_bytes);
     tcase_add_test(tcase, a_lease_that_may_have_been_taken_can_be_recalled);
+    tcase_add_loop_test(tcase, a_lease_is_returned_again_after_an_error, 0, 3);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
