@@ -68,25 +68,37 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
 
 /* Return the leases of the files whose locks stay leased, or of all other
  * inodes. The shard may have a lease of their locks too, after a lost reply.
+ * An inode that has moved to another shard is left for a batch of that one.
  * Errors: those of give() */
 static int give_part(struct leases *leases,
                      const struct lease_batch *batch,
                      bool has_locks)
 {
     uint64_t inos[LEASE_BATCH_MAX] = { 0 };
+    struct lease *given[LEASE_BATCH_MAX];
     size_t n = 0;
+    int rc;
 
     for (size_t i = 0; i < batch->n; i++) {
-        if (batch->leases[i]->has_locks == has_locks) {
-            inos[n++] = batch->leases[i]->ino;
+        struct lease *lease = batch->leases[i];
+
+        if (lease->has_locks == has_locks &&
+            meta_client_shard(leases->config.meta, lease->ino) ==
+                batch->shard) {
+            given[n] = lease;
+            inos[n++] = lease->ino;
         }
     }
     if (n == 0) {
         return 0;
     }
-    return give(leases, inos, n,
-                has_locks ? GABION__LEASE_KINDS__LEASES_OF_INODES
-                          : GABION__LEASE_KINDS__LEASES_ALL);
+    rc = give(leases, inos, n,
+              has_locks ? GABION__LEASE_KINDS__LEASES_OF_INODES
+                        : GABION__LEASE_KINDS__LEASES_ALL);
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        given[i]->kind = LEASE_NOTHING;
+    }
+    return rc;
 }
 
 /* After an error the leases stay in the table (L6), until they are idle or
@@ -104,6 +116,7 @@ static int release(struct leases *leases, const struct lease_batch *batch)
         assert(!leases_has(leases, ino) &&
                !inode_has_file_lease(leases->config.inodes, ino)); /* L5 */
         inode_await_names(leases->config.inodes, ino);
+        batch->leases[i]->kind = LEASE_UNUSED;
     }
     if (rc == 0) {
         rc = give_part(leases, batch, false);
@@ -117,7 +130,7 @@ static int release(struct leases *leases, const struct lease_batch *batch)
         inode_put(lease->inode);
         free(lease->grant);
         *lease = (struct lease){ .ino = lease->ino,
-                                 .kind = rc == 0 ? LEASE_NOTHING : LEASE_UNUSED,
+                                 .kind = lease->kind,
                                  .has_locks = lease->has_locks };
         lease_settle(leases, lease);
     }
@@ -190,7 +203,7 @@ void lease_settle(struct leases *leases, struct lease *lease)
 {
     uint32_t shard = meta_client_shard(leases->config.meta, lease->ino);
 
-    if (lease_table_settle(leases->table, lease)) {
+    if (lease_table_settle(leases->table, lease, shard)) {
         wake_returner(leases, shard);
     }
     lease_trim_schedule(leases);

@@ -242,13 +242,18 @@ struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
     return entry != NULL ? &entry->lease : NULL;
 }
 
-bool lease_table_settle(struct lease_table *table, struct lease *lease)
+bool lease_table_settle(struct lease_table *table,
+                        struct lease *lease,
+                        uint32_t shard)
 {
     struct entry *entry = CONTAINER_OF(lease, struct entry, lease);
     enum state state = NONE;
 
     (void)pthread_mutex_lock(&table->lock);
     assert(state_is_in(entry->state, BUSY)); /* L5 */
+    table->n_entries[entry->shard]--;
+    entry->shard = shard;
+    table->n_entries[shard]++;
     if (lease->kind != LEASE_NOTHING || lease->has_locks) {
         state = entry->turn_ms != 0 ? RECALLED : HELD;
         entry->pause_ms = MIN(clock_mono_ms() - entry->used_ms, PAUSE_MAX_MS);

@@ -9,6 +9,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/ino.h"
 #include "tests/lib/leases_fixture.h"
 #include "tests/run_suite.h"
 
@@ -423,6 +424,33 @@ START_TEST(a_lease_is_returned_again_after_an_error)
 }
 END_TEST
 
+static void recall_two(void)
+{
+    when_committing = NULL;
+    leases_recall(leases, 0, ino_make(METADATA_SLOTS - 1, DIR), 0);
+    leases_recall(leases, 0, DIR, 0);
+}
+
+/* The first inode of a batch is in shard 1 by now. */
+START_TEST(a_moved_inode_takes_no_other_lease_to_its_shard)
+{
+    const struct meta_fake_shard *shard = &fake.shards[0];
+    int64_t end_ms = clock_mono_ms() + 20000;
+
+    tear_down();
+    n_shards = 2;
+    set_up();
+    n_shards = 1;
+    when_committing = recall_two;
+    leases_recall(leases, 0, OTHER, 0);
+    while (leases_any_from(leases, 0) || leases_any_from(leases, 1)) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+    ck_assert_uint_eq(shard->ops[count_ops() - 1].ino, DIR);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leases");
@@ -450,6 +478,7 @@ int main(void)
     tcase_add_test(tcase, a_file_that_others_come_to_know_brings_its_bytes);
     tcase_add_test(tcase, a_lease_that_may_have_been_taken_can_be_recalled);
     tcase_add_loop_test(tcase, a_lease_is_returned_again_after_an_error, 0, 3);
+    tcase_add_test(tcase, a_moved_inode_takes_no_other_lease_to_its_shard);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
