@@ -116,100 +116,7 @@ int meta_client_await_slots(const struct meta_client *client,
     return meta_call_await_slots(&client->caller, version, deadline_ms);
 }
 
-/* The address of a field that a request has by this name, or `unused`. */
-static void *field_of(ProtobufCMessage *request,
-                      const char *name,
-                      uint64_t *unused)
-{
-    const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
-                                                        name);
-
-    return field != NULL ? (char *)request + field->offset : (void *)unused;
-}
-
-/* Send a read request to its shard, after attaching the session for `ino`. Sets
- * the request's cluster, shard and, if it has one, session. */
-static int read_once(struct meta_client *client,
-                     uint64_t ino,
-                     struct meta_call call,
-                     ProtobufCMessage *request,
-                     void **ret_reply)
-{
-    ProtobufCMessage *reply = NULL;
-    uint64_t unused;
-    int rc = 0;
-
-    call.request = request;
-    *(uint64_t *)field_of(request, "cluster", &unused) = client->cluster;
-    *(uint32_t *)field_of(request, "shard", &unused) = call.shard;
-    if (client->attach != NULL) {
-        rc = client->attach(client->context, call.shard, ino,
-                            field_of(request, "session", &unused));
-    }
-    rc = rc != 0 ? rc : meta_call_run(&client->caller, &call, &reply);
-    *ret_reply = reply;
-    return rc;
-}
-
-/* As read_once(), following the inode if its slot has moved. */
-static int read_shard(struct meta_client *client,
-                      uint64_t ino,
-                      const char *method,
-                      ProtobufCMessage *request,
-                      const ProtobufCMessageDescriptor *reply_type,
-                      void **ret_reply)
-{
-    int64_t deadline_ms = meta_client_deadline_ms(client);
-    int rc;
-
-    do {
-        uint64_t version = meta_client_slots_version(client);
-        const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                        .method = method,
-                                        .reply_type = reply_type };
-
-        rc = read_once(client, ino, call, request, ret_reply);
-        if (rc != -EBADSLT) {
-            return rc;
-        }
-        rc = meta_client_await_slots(client, version, deadline_ms);
-    } while (rc == 0);
-    return rc;
-}
-
-int meta_client_read(struct meta_client *client,
-                     uint64_t ino,
-                     const char *method,
-                     ProtobufCMessage *request,
-                     const ProtobufCMessageDescriptor *reply_type,
-                     void **ret_reply)
-{
-    return read_shard(client, ino, method, request, reply_type, ret_reply);
-}
-
-int meta_client_call(struct meta_client *client,
-                     uint32_t shard,
-                     const char *method,
-                     ProtobufCMessage *request,
-                     const ProtobufCMessageDescriptor *reply_type,
-                     void **ret_reply)
-{
-    const struct meta_call call = { .shard = shard,
-                                    .method = method,
-                                    .reply_type = reply_type };
-
-    return read_once(client, 0, call, request, ret_reply);
-}
-
-/* Free an invalid reply. Returns -EPROTO. */
-static int reject(void *reply)
-{
-    protobuf_c_message_free_unpacked(reply, NULL);
-    return -EPROTO;
-}
-
-/* ------------------------------------------------------------- attributes */
+/* -------------------------------------------------------------- validation */
 
 static bool is_attr_sane(const Gabion__Attr *attr)
 {
@@ -227,114 +134,6 @@ static bool is_attr_sane(const Gabion__Attr *attr)
     }
 }
 
-static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
-{
-    *ret_attr = *attr;
-    ret_attr->base.n_unknown_fields = 0;
-    ret_attr->base.unknown_fields = NULL;
-}
-
-int meta_client_find_name(struct meta_client *client,
-                          uint64_t parent,
-                          const char *name,
-                          Gabion__Attr *ret_attr,
-                          bool *ret_shared)
-{
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    const Gabion__AttrReply *reply;
-    void *message;
-    int rc;
-
-    request.parent = parent;
-    request.name = wire_text(name);
-    rc = read_shard(client, parent, "/gabion.Meta/Lookup", &request.base,
-                    &gabion__attr_reply__descriptor, &message);
-    if (rc != 0) {
-        return rc;
-    }
-    reply = message;
-    if (reply->attr == NULL || !is_attr_sane(reply->attr)) {
-        return reject(message);
-    }
-    copy_attr(reply->attr, ret_attr);
-    *ret_shared = reply->is_shared;
-    protobuf_c_message_free_unpacked(message, NULL);
-    return 0;
-}
-
-int meta_client_peek_name(struct meta_client *client,
-                          uint64_t parent,
-                          const char *name,
-                          Gabion__Attr *ret_attr,
-                          char ret_next[NAME_LENGTH_MAX + 1])
-{
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    const struct meta_call call = { .shard = meta_client_shard(client, parent),
-                                    .method = "/gabion.Meta/Lookup",
-                                    .reply_type =
-                                        &gabion__attr_reply__descriptor };
-    const Gabion__AttrReply *reply;
-    void *message;
-    int rc;
-
-    request.parent = parent;
-    request.name = wire_text(name);
-    request.wants_next = true;
-    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
-    rc = read_once(client, 0, call, &request.base, &message);
-    if (rc != 0) {
-        return rc;
-    }
-    reply = message;
-    if (reply->attr != NULL ? !is_attr_sane(reply->attr)
-                            : reply->next_name.len > NAME_LENGTH_MAX) {
-        return reject(message);
-    }
-    if (reply->attr != NULL) {
-        copy_attr(reply->attr, ret_attr);
-    } else {
-        (void)snprintf(
-            ret_next, NAME_LENGTH_MAX + 1, "%.*s", (int)reply->next_name.len,
-            reply->next_name.len > 0 ? (const char *)reply->next_name.data
-                                     : "");
-        rc = -ENOENT;
-    }
-    protobuf_c_message_free_unpacked(message, NULL);
-    return rc;
-}
-
-bool meta_client_attr_is_partial(const struct meta_client *client,
-                                 uint64_t parent,
-                                 const Gabion__Attr *attr)
-{
-    return attr->data_version == 0 || meta_client_shard(client, attr->ino) !=
-                                          meta_client_shard(client, parent);
-}
-
-int meta_client_lookup(struct meta_client *client,
-                       uint64_t parent,
-                       const char *name,
-                       Gabion__Attr *ret_attr)
-{
-    for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
-        Gabion__Attr attr;
-        bool is_shared;
-        int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
-
-        if (rc == 0 && meta_client_attr_is_partial(client, parent, &attr)) {
-            rc = meta_client_get_attr(client, attr.ino, &attr);
-            if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
-                continue; /* removed between the two requests */
-            }
-        }
-        if (rc == 0) {
-            *ret_attr = attr;
-        }
-        return rc;
-    }
-    return -EIO;
-}
-
 /* Sane attributes of requested inodes only, in the order of the request. */
 static bool are_attrs_sane(const Gabion__AttrReply *reply,
                            const Gabion__GetAttrRequest *request)
@@ -345,50 +144,10 @@ static bool are_attrs_sane(const Gabion__AttrReply *reply,
         n += reply->also[n]->ino == request->also[i] &&
              is_attr_sane(reply->also[n]);
     }
-    return n == reply->n_also && reply->attr != NULL &&
-           is_attr_sane(reply->attr) && reply->attr->ino == request->ino;
+    return request->awaits_turn ||
+           (n == reply->n_also && reply->attr != NULL &&
+            is_attr_sane(reply->attr) && reply->attr->ino == request->ino);
 }
-
-int meta_client_get_attrs(struct meta_client *client,
-                          uint64_t ino,
-                          uint64_t *also,
-                          size_t n,
-                          Gabion__AttrReply **ret_reply)
-{
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    void *reply;
-    int rc;
-
-    request.ino = ino;
-    request.also = also;
-    request.n_also = n;
-    rc = read_shard(client, ino, "/gabion.Meta/GetAttr", &request.base,
-                    &gabion__attr_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!are_attrs_sane(reply, &request)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
-}
-
-int meta_client_get_attr(struct meta_client *client,
-                         uint64_t ino,
-                         Gabion__Attr *ret_attr)
-{
-    Gabion__AttrReply *reply;
-    int rc = meta_client_get_attrs(client, ino, NULL, 0, &reply);
-
-    if (rc == 0) {
-        copy_attr(reply->attr, ret_attr);
-        gabion__attr_reply__free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
-/* ------------------------------------------------------------ other reads */
 
 /* Whether the kernel can take the entry. Drops the attributes of an inode in
  * another shard, which are not authoritative. */
@@ -444,78 +203,15 @@ static bool accept_dir_reply(const struct meta_client *client,
     return is_sane;
 }
 
-int meta_client_read_dir(struct meta_client *client,
-                         const Gabion__ReadDirRequest *query,
-                         Gabion__ReadDirReply **ret_reply)
-{
-    Gabion__ReadDirRequest request = *query;
-    void *reply;
-    int rc;
-
-    rc = read_shard(client, request.ino, "/gabion.Meta/ReadDir", &request.base,
-                    &gabion__read_dir_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!accept_dir_reply(client, &request, reply)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
-}
-
 static bool is_link_sane(const Gabion__ReadLinkReply *reply)
 {
     return reply->target.len > 0 && reply->target.len <= SYMLINK_LENGTH_MAX &&
            memchr(reply->target.data, '\0', reply->target.len) == NULL;
 }
 
-int meta_client_read_link(struct meta_client *client,
-                          uint64_t ino,
-                          Gabion__ReadLinkReply **ret_reply)
-{
-    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
-    void *reply;
-    int rc;
-
-    request.ino = ino;
-    rc = read_shard(client, ino, "/gabion.Meta/ReadLink", &request.base,
-                    &gabion__read_link_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!is_link_sane(reply)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
-}
-
 static bool is_lock_sane(const Gabion__FindLockReply *reply)
 {
     return reply->lock == NULL || validate_lock(reply->lock, NULL) == 0;
-}
-
-int meta_client_find_lock(struct meta_client *client,
-                          const Gabion__LockFile *lock,
-                          Gabion__FindLockReply **ret_reply)
-{
-    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
-    Gabion__LockFile wanted = *lock;
-    void *reply;
-    int rc;
-
-    request.lock = &wanted;
-    rc = read_shard(client, lock->ino, "/gabion.Meta/FindLock", &request.base,
-                    &gabion__find_lock_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!is_lock_sane(reply)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
 }
 
 static bool are_xattr_names_sane(const ProtobufCBinaryData *names, size_t n)
@@ -543,31 +239,351 @@ static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
            reply->value.len <= XATTR_VALUE_MAX;
 }
 
+static bool is_layout_sane(const Gabion__GetLayoutReply *reply,
+                           const Gabion__GetLayoutRequest *request)
+{
+    return validate_layout_reply(reply, NULL) == 0 && reply->attr != NULL &&
+           is_attr_sane(reply->attr) && reply->n_extent <= request->limit &&
+           (reply->n_extent > 0 || reply->end);
+}
+
+static bool is_result_sane(const Gabion__OpResult *result)
+{
+    if (result->error < 0 || result->error >= 4096) {
+        return false;
+    }
+    for (size_t i = 0; i < result->n_attr; i++) {
+        /* All zeros: the inode is gone. */
+        if (result->attr[i]->ino != 0 && !is_attr_sane(result->attr[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_submit_reply_sane(const Gabion__SubmitReply *reply,
+                                 const Gabion__SubmitRequest *request)
+{
+    bool is_sane = reply->n_result == request->n_op;
+
+    for (size_t i = 0; is_sane && i < reply->n_result; i++) {
+        is_sane = is_result_sane(reply->result[i]);
+    }
+    return is_sane;
+}
+
+static bool is_lookup_sane(const Gabion__AttrReply *reply,
+                           const Gabion__LookupRequest *request)
+{
+    return reply->attr != NULL
+               ? is_attr_sane(reply->attr)
+               : request->wants_next && reply->next_name.len <= NAME_LENGTH_MAX;
+}
+
+/* Whether the reply is valid, or of a method that its caller validates. */
+static bool accept_reply(const struct meta_client *client,
+                         const void *request,
+                         void *reply)
+{
+    const ProtobufCMessageDescriptor *type =
+        ((const ProtobufCMessage *)request)->descriptor;
+
+    if (type == &gabion__submit_request__descriptor) {
+        return is_submit_reply_sane(reply, request);
+    }
+    if (type == &gabion__lookup_request__descriptor) {
+        return is_lookup_sane(reply, request);
+    }
+    if (type == &gabion__get_attr_request__descriptor) {
+        return are_attrs_sane(reply, request);
+    }
+    if (type == &gabion__get_layout_request__descriptor) {
+        return is_layout_sane(reply, request);
+    }
+    if (type == &gabion__read_dir_request__descriptor) {
+        return accept_dir_reply(client, request, reply);
+    }
+    if (type == &gabion__inspect_request__descriptor) {
+        return validate_inspect_reply(request, reply, NULL) == 0;
+    }
+    if (type == &gabion__list_by_name_request__descriptor) {
+        return validate_list_by_name_reply(request, reply, NULL) == 0;
+    }
+    if (type == &gabion__read_link_request__descriptor) {
+        return is_link_sane(reply);
+    }
+    if (type == &gabion__get_xattr_request__descriptor) {
+        return is_xattr_sane(reply);
+    }
+    return type != &gabion__find_lock_request__descriptor ||
+           is_lock_sane(reply);
+}
+
+/* ------------------------------------------------------------------- calls */
+
+/* Run the call and validate its reply. `ret_reply` is the address of a pointer
+ * to the reply's type, which is NULL after an error. */
+static int run_call(struct meta_client *client,
+                    struct meta_call *call,
+                    void *ret_reply)
+{
+    ProtobufCMessage *reply = NULL;
+    int rc = meta_call_run(&client->caller, call, &reply);
+
+    if (rc == 0 && !accept_reply(client, call->request, reply)) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        rc = -EPROTO;
+    }
+    reply = rc == 0 ? reply : NULL;
+    memcpy(ret_reply, &reply, sizeof(ProtobufCMessage *));
+    return rc;
+}
+
+/* The address of a field that a request has by this name, or `unused`. */
+static void *field_of(ProtobufCMessage *request,
+                      const char *name,
+                      uint64_t *unused)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
+                                                        name);
+
+    return field != NULL ? (char *)request + field->offset : (void *)unused;
+}
+
+/* Send a read request to its shard, after attaching the session for `ino`. Sets
+ * the request's cluster, shard and, if it has one, session. */
+static int read_once(struct meta_client *client,
+                     uint64_t ino,
+                     struct meta_call call,
+                     ProtobufCMessage *request,
+                     void *ret_reply)
+{
+    uint64_t unused;
+    int rc = 0;
+
+    memset(ret_reply, 0, sizeof(ProtobufCMessage *));
+    call.request = request;
+    *(uint64_t *)field_of(request, "cluster", &unused) = client->cluster;
+    *(uint32_t *)field_of(request, "shard", &unused) = call.shard;
+    if (client->attach != NULL) {
+        rc = client->attach(client->context, call.shard, ino,
+                            field_of(request, "session", &unused));
+    }
+    return rc != 0 ? rc : run_call(client, &call, ret_reply);
+}
+
+int meta_client_read(struct meta_client *client,
+                     uint64_t ino,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     const ProtobufCMessageDescriptor *reply_type,
+                     void *ret_reply)
+{
+    int64_t deadline_ms = meta_client_deadline_ms(client);
+    int rc;
+
+    do {
+        uint64_t version = meta_client_slots_version(client);
+        const struct meta_call call = { .shard = meta_client_shard(client, ino),
+                                        .method = method,
+                                        .reply_type = reply_type };
+
+        rc = read_once(client, ino, call, request, ret_reply);
+        if (rc != -EBADSLT) {
+            return rc;
+        }
+        rc = meta_client_await_slots(client, version, deadline_ms);
+    } while (rc == 0);
+    return rc;
+}
+
+int meta_client_call(struct meta_client *client,
+                     uint32_t shard,
+                     const char *method,
+                     ProtobufCMessage *request,
+                     const ProtobufCMessageDescriptor *reply_type,
+                     void *ret_reply)
+{
+    const struct meta_call call = { .shard = shard,
+                                    .method = method,
+                                    .reply_type = reply_type };
+
+    return read_once(client, 0, call, request, ret_reply);
+}
+
+/* ------------------------------------------------------------- attributes */
+
+static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
+{
+    *ret_attr = *attr;
+    ret_attr->base.n_unknown_fields = 0;
+    ret_attr->base.unknown_fields = NULL;
+}
+
+int meta_client_find_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          bool *ret_shared)
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    int rc;
+
+    request.parent = parent;
+    request.name = wire_text(name);
+    rc = meta_client_read(client, parent, "/gabion.Meta/Lookup", &request.base,
+                          &gabion__attr_reply__descriptor, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    copy_attr(reply->attr, ret_attr);
+    *ret_shared = reply->is_shared;
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+int meta_client_peek_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          char ret_next[NAME_LENGTH_MAX + 1])
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    int rc;
+
+    request.parent = parent;
+    request.name = wire_text(name);
+    request.wants_next = true;
+    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
+    rc = meta_client_call(client, meta_client_shard(client, parent),
+                          "/gabion.Meta/Lookup", &request.base,
+                          &gabion__attr_reply__descriptor, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    if (reply->attr != NULL) {
+        copy_attr(reply->attr, ret_attr);
+    } else {
+        (void)snprintf(
+            ret_next, NAME_LENGTH_MAX + 1, "%.*s", (int)reply->next_name.len,
+            reply->next_name.len > 0 ? (const char *)reply->next_name.data
+                                     : "");
+        rc = -ENOENT;
+    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+bool meta_client_attr_is_partial(const struct meta_client *client,
+                                 uint64_t parent,
+                                 const Gabion__Attr *attr)
+{
+    return attr->data_version == 0 || meta_client_shard(client, attr->ino) !=
+                                          meta_client_shard(client, parent);
+}
+
+int meta_client_lookup(struct meta_client *client,
+                       uint64_t parent,
+                       const char *name,
+                       Gabion__Attr *ret_attr)
+{
+    for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
+        Gabion__Attr attr;
+        bool is_shared;
+        int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
+
+        if (rc == 0 && meta_client_attr_is_partial(client, parent, &attr)) {
+            rc = meta_client_get_attr(client, attr.ino, &attr);
+            if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
+                continue; /* removed between the two requests */
+            }
+        }
+        if (rc == 0) {
+            *ret_attr = attr;
+        }
+        return rc;
+    }
+    return -EIO;
+}
+
+int meta_client_get_attrs(struct meta_client *client,
+                          uint64_t ino,
+                          uint64_t *also,
+                          size_t n,
+                          Gabion__AttrReply **ret_reply)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+
+    request.ino = ino;
+    request.also = also;
+    request.n_also = n;
+    return meta_client_read(client, ino, "/gabion.Meta/GetAttr", &request.base,
+                            &gabion__attr_reply__descriptor, ret_reply);
+}
+
+int meta_client_get_attr(struct meta_client *client,
+                         uint64_t ino,
+                         Gabion__Attr *ret_attr)
+{
+    Gabion__AttrReply *reply;
+    int rc = meta_client_get_attrs(client, ino, NULL, 0, &reply);
+
+    if (rc == 0) {
+        copy_attr(reply->attr, ret_attr);
+        gabion__attr_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------ other reads */
+
+int meta_client_read_dir(struct meta_client *client,
+                         const Gabion__ReadDirRequest *query,
+                         Gabion__ReadDirReply **ret_reply)
+{
+    Gabion__ReadDirRequest request = *query;
+
+    return meta_client_read(client, request.ino, "/gabion.Meta/ReadDir",
+                            &request.base, &gabion__read_dir_reply__descriptor,
+                            ret_reply);
+}
+
+int meta_client_read_link(struct meta_client *client,
+                          uint64_t ino,
+                          Gabion__ReadLinkReply **ret_reply)
+{
+    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
+
+    request.ino = ino;
+    return meta_client_read(client, ino, "/gabion.Meta/ReadLink", &request.base,
+                            &gabion__read_link_reply__descriptor, ret_reply);
+}
+
+int meta_client_find_lock(struct meta_client *client,
+                          const Gabion__LockFile *lock,
+                          Gabion__FindLockReply **ret_reply)
+{
+    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
+    Gabion__LockFile wanted = *lock;
+
+    request.lock = &wanted;
+    return meta_client_read(client, lock->ino, "/gabion.Meta/FindLock",
+                            &request.base, &gabion__find_lock_reply__descriptor,
+                            ret_reply);
+}
+
 int meta_client_get_xattr(struct meta_client *client,
                           const Gabion__GetXattrRequest *query,
                           Gabion__GetXattrReply **ret_reply)
 {
     Gabion__GetXattrRequest request = *query;
-    void *reply;
-    int rc;
 
-    rc = read_shard(client, request.ino, "/gabion.Meta/GetXattr", &request.base,
-                    &gabion__get_xattr_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!is_xattr_sane(reply)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
-}
-
-static bool is_layout_sane(const Gabion__GetLayoutReply *reply, uint32_t limit)
-{
-    return validate_layout_reply(reply, NULL) == 0 && reply->attr != NULL &&
-           is_attr_sane(reply->attr) && reply->n_extent <= limit &&
-           (reply->n_extent > 0 || reply->end);
+    return meta_client_read(client, request.ino, "/gabion.Meta/GetXattr",
+                            &request.base, &gabion__get_xattr_reply__descriptor,
+                            ret_reply);
 }
 
 int meta_client_get_layout(struct meta_client *client,
@@ -575,21 +591,11 @@ int meta_client_get_layout(struct meta_client *client,
                            Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutRequest request = *query;
-    void *reply;
-    int rc;
 
     request.reads_compressed = true;
-    rc =
-        read_shard(client, request.ino, "/gabion.Meta/GetLayout", &request.base,
-                   &gabion__get_layout_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (!is_layout_sane(reply, query->limit)) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
+    return meta_client_read(client, request.ino, "/gabion.Meta/GetLayout",
+                            &request.base,
+                            &gabion__get_layout_reply__descriptor, ret_reply);
 }
 
 int meta_client_inspect(struct meta_client *client,
@@ -603,22 +609,12 @@ int meta_client_inspect(struct meta_client *client,
                                     .method = "/gabion.Meta/Inspect",
                                     .reply_type =
                                         &gabion__inspect_reply__descriptor };
-    void *reply;
-    int rc;
 
     request.query = queries;
     request.n_query = n;
-    rc = n > 1 ? read_once(client, ino, call, &request.base, &reply)
-               : read_shard(client, ino, call.method, &request.base,
-                            call.reply_type, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (validate_inspect_reply(&request, reply, NULL) != 0) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
+    return n > 1 ? read_once(client, ino, call, &request.base, ret_reply)
+                 : meta_client_read(client, ino, call.method, &request.base,
+                                    call.reply_type, ret_reply);
 }
 
 int meta_client_list_by_name(struct meta_client *client,
@@ -626,20 +622,10 @@ int meta_client_list_by_name(struct meta_client *client,
                              Gabion__ListByNameReply **ret_reply)
 {
     Gabion__ListByNameRequest request = *query;
-    void *reply;
-    int rc;
 
-    rc = read_shard(client, request.ino, "/gabion.Meta/ListByName",
-                    &request.base, &gabion__list_by_name_reply__descriptor,
-                    &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (validate_list_by_name_reply(&request, reply, NULL) != 0) {
-        return reject(reply);
-    }
-    *ret_reply = reply;
-    return 0;
+    return meta_client_read(client, request.ino, "/gabion.Meta/ListByName",
+                            &request.base,
+                            &gabion__list_by_name_reply__descriptor, ret_reply);
 }
 
 int meta_client_await_turn(struct meta_client *client, uint64_t ino)
@@ -650,8 +636,8 @@ int meta_client_await_turn(struct meta_client *client, uint64_t ino)
 
     request.ino = ino;
     request.awaits_turn = true;
-    rc = read_shard(client, ino, "/gabion.Meta/GetAttr", &request.base,
-                    &gabion__attr_reply__descriptor, &reply);
+    rc = meta_client_read(client, ino, "/gabion.Meta/GetAttr", &request.base,
+                          &gabion__attr_reply__descriptor, &reply);
     if (rc == 0) {
         gabion__attr_reply__free_unpacked(reply, NULL);
     }
@@ -671,15 +657,9 @@ int meta_client_renew_leases(struct meta_client *client,
         .deadline_ms = clock_mono_ms() + SHARED_LEASE_TERM_MS,
         .is_held = query->wait_ms > 0,
     };
-    ProtobufCMessage *message;
-    int rc;
 
     request.cluster = client->cluster;
-    rc = meta_call_run(&client->caller, &call, &message);
-    if (rc == 0) {
-        *ret_reply = (Gabion__RenewSharesReply *)message;
-    }
-    return rc;
+    return run_call(client, &call, ret_reply);
 }
 
 /* ----------------------------------------------------------------- changes */
@@ -708,30 +688,6 @@ int meta_client_pack_file(struct meta_client *client,
     return rc;
 }
 
-static bool is_result_sane(const Gabion__OpResult *result)
-{
-    if (result->error < 0 || result->error >= 4096) {
-        return false;
-    }
-    for (size_t i = 0; i < result->n_attr; i++) {
-        /* All zeros: the inode is gone. */
-        if (result->attr[i]->ino != 0 && !is_attr_sane(result->attr[i])) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool is_submit_reply_sane(const Gabion__SubmitReply *reply, size_t n)
-{
-    bool is_sane = reply->n_result == n;
-
-    for (size_t i = 0; is_sane && i < n; i++) {
-        is_sane = is_result_sane(reply->result[i]);
-    }
-    return is_sane;
-}
-
 int meta_client_submit(struct meta_client *client,
                        struct meta_submission *submission,
                        Gabion__SubmitReply **ret_reply)
@@ -742,7 +698,6 @@ int meta_client_submit(struct meta_client *client,
                               .request = &request.base,
                               .reply_type = &gabion__submit_reply__descriptor,
                               .deadline_ms = submission->deadline_ms };
-    ProtobufCMessage *message;
     int rc;
 
     request.cluster = client->cluster;
@@ -750,16 +705,7 @@ int meta_client_submit(struct meta_client *client,
     request.op = submission->ops;
     request.n_op = submission->n_ops;
     request.wants_grant = submission->wants_grant;
-    rc = meta_call_run(&client->caller, &call, &message);
+    rc = run_call(client, &call, ret_reply);
     submission->attempts = call.attempts;
-    if (rc != 0) {
-        return rc;
-    }
-    if (!is_submit_reply_sane((const Gabion__SubmitReply *)message,
-                              submission->n_ops)) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
-    }
-    *ret_reply = (Gabion__SubmitReply *)message;
-    return 0;
+    return rc;
 }

@@ -95,20 +95,21 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
  * protobuf_c_message_free_unpacked(&reply->base, NULL). */
 
 /* Send any read to the shard of an inode, or to a given shard, which may fail
- * with -EBADSLT. They set the request's cluster, shard and session. The caller
- * validates the reply. */
+ * with -EBADSLT. They set the request's cluster, shard and session. `ret_reply`
+ * is the address of a pointer to the reply's type. The caller validates the
+ * reply, unless a function below sends the same method. */
 MUST_CHECK int meta_client_read(struct meta_client *client,
                                 uint64_t ino,
                                 const char *method,
                                 ProtobufCMessage *request,
                                 const ProtobufCMessageDescriptor *reply_type,
-                                void **ret_reply);
+                                void *ret_reply);
 MUST_CHECK int meta_client_call(struct meta_client *client,
                                 uint32_t shard,
                                 const char *method,
                                 ProtobufCMessage *request,
                                 const ProtobufCMessageDescriptor *reply_type,
-                                void **ret_reply);
+                                void *ret_reply);
 
 /* Look up a name. The attributes come from the inode's own shard, which may
  * differ from the parent's. Additional error: -EIO the name refers to an inode

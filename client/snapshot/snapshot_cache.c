@@ -355,7 +355,6 @@ int snapshot_cache_attr(struct snapshot_cache *cache,
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     uint64_t also[NEIGHBORS_MAX];
     Gabion__AttrReply *reply;
-    void *message;
     int rc;
 
     request.snapshot = inode->snapshot;
@@ -364,22 +363,17 @@ int snapshot_cache_attr(struct snapshot_cache *cache,
     request.n_also = choose(cache, inode, PART_ATTR, also);
     rc = meta_client_read(cache->meta, request.ino, "/gabion.Meta/GetAttr",
                           &request.base, &gabion__attr_reply__descriptor,
-                          &message);
+                          &reply);
     if (rc != 0) {
         inode->attr.mode = S_IFDIR | 0555;
         inode->attr.nlink = 2;
         return rc == -EXDEV ? 0 : rc;
     }
-    reply = message;
     for (size_t i = 0; i < reply->n_also; i++) {
         put_part(cache, inode->snapshot, reply->also[i]->ino, PART_ATTR,
                  &reply->also[i]->base);
     }
-    if (reply->attr != NULL) {
-        inode->attr = *reply->attr;
-    } else {
-        rc = -EPROTO;
-    }
+    inode->attr = *reply->attr;
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
 }

@@ -125,7 +125,7 @@ static int get_annotation(struct query *query,
     struct client *client = query->caller->client;
     ProtobufCBinaryData value = { 0 };
     struct file *file;
-    void *reply = NULL;
+    Gabion__InspectReply *reply;
     int rc = fs_snapshot_open(client, id, &file);
 
     if (rc != 0) {
@@ -139,10 +139,7 @@ static int get_annotation(struct query *query,
                           &request.base, &gabion__inspect_reply__descriptor,
                           &reply);
     if (rc == 0) {
-        rc = validate_inspect_reply(&request, reply, NULL) == 0
-                 ? fs_export_annotation(
-                       ((Gabion__InspectReply *)reply)->info[0], file, &value)
-                 : -EPROTO;
+        rc = fs_export_annotation(reply->info[0], file, &value);
     }
     add_bytes(query, value);
     free(value.data);

@@ -65,20 +65,13 @@ static int read_attr(struct meta_client *meta,
                      ProtobufCMessage *request,
                      Gabion__Attr *attr)
 {
-    const Gabion__Attr *found;
-    void *reply;
+    Gabion__AttrReply *reply;
     int rc = meta_client_read(meta, attr->ino, method, request,
                               &gabion__attr_reply__descriptor, &reply);
 
-    if (rc != 0) {
-        return rc;
-    }
-    found = ((Gabion__AttrReply *)reply)->attr;
-    if (found != NULL) {
-        *attr = *found;
+    if (rc == 0) {
+        *attr = *reply->attr;
         attr->base.n_unknown_fields = 0;
-    } else {
-        rc = -EPROTO;
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
@@ -112,8 +105,7 @@ int snapshot_find_target(struct meta_client *meta,
                          char ret_target[PATH_MAX + 1])
 {
     Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
-    ProtobufCBinaryData target;
-    void *reply;
+    Gabion__ReadLinkReply *reply;
     int rc;
 
     request.snapshot = inode->snapshot;
@@ -121,14 +113,9 @@ int snapshot_find_target(struct meta_client *meta,
     rc = meta_client_read(meta, request.ino, "/gabion.Meta/ReadLink",
                           &request.base, &gabion__read_link_reply__descriptor,
                           &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    target = ((Gabion__ReadLinkReply *)reply)->target;
-    if (target.len > 0 && target.len <= SYMLINK_LENGTH_MAX) {
-        *(char *)mempcpy(ret_target, target.data, target.len) = '\0';
-    } else {
-        rc = -EPROTO;
+    if (rc == 0) {
+        *(char *)mempcpy(ret_target, reply->target.data, reply->target.len) =
+            '\0';
     }
     gabion__read_link_reply__free_unpacked(reply, NULL);
     return rc;
