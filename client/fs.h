@@ -24,7 +24,8 @@
  *   -ENOMEM
  *
  * A front end that caches file data or metadata itself, as the kernel does,
- * also needs client/fs_cache.h. */
+ * also needs client/fs_cache.h. That header has the calls that read and append.
+ */
 #pragma once
 
 #include <limits.h>
@@ -282,7 +283,7 @@ MUST_CHECK int fs_fsyncdir(struct fs_dir *dir);
 
 /* Open a regular file. It has at least the data that any client had closed
  * before (close-to-open consistency). Of the `flags` of open(2), the access
- * mode, O_TRUNC, O_SYNC, O_DSYNC and O_NOATIME apply.
+ * mode, O_TRUNC, O_SYNC and O_DSYNC apply.
  * Errors: -EISDIR; -EINVAL any other type of file */
 MUST_CHECK int fs_open(const struct fs_caller *caller,
                        uint64_t ino,
@@ -302,13 +303,6 @@ MUST_CHECK int fs_create(const struct fs_caller *caller,
                          int flags,
                          struct fs_created *ret_created);
 
-/* pread(2). `*ret_length` is less than `size` only at the end of the file. */
-MUST_CHECK int fs_read(struct fs_file *file,
-                       uint64_t offset,
-                       void *data,
-                       size_t size,
-                       size_t *ret_length);
-
 /* pwrite(2), all or nothing. The data is buffered: a failure to store it is
  * reported by a later write, flush, fsync or close. Errors: -EBADF, -EFBIG */
 MUST_CHECK int fs_write(const struct fs_caller *caller,
@@ -316,13 +310,6 @@ MUST_CHECK int fs_write(const struct fs_caller *caller,
                         uint64_t offset,
                         const void *data,
                         size_t size);
-
-/* Write at the end of the file, atomically with respect to the appends of all
- * clients. Errors: those of fs_write() */
-MUST_CHECK int fs_append(const struct fs_caller *caller,
-                         struct fs_file *file,
-                         const void *data,
-                         size_t size);
 
 /* fallocate(2), with its FALLOC_FL_* `mode`. Space is not reserved.
  * Errors: -EOPNOTSUPP any mode but allocating, punching a hole or zeroing */

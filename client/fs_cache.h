@@ -1,6 +1,6 @@
 /* Keeps a front end's own cache of attributes, listings and file pages
  * coherent. The FUSE daemon uses this for the kernel's caches; a front end
- * without a cache needs only client/fs.h.
+ * without a cache needs it only to read and append.
  *
  * Invalidating a page may wait for a read or write of it, so no calling thread
  * waits for an invalidation (client/inode/inode_pages.h). A function that needs
@@ -99,7 +99,7 @@ struct fs_io {
     bool may_continue;
 };
 
-/* As fs_read(), but the result is in `view`, which must be empty. It may refer
+/* pread(2). The result is in `view`, which must be empty. It may refer
  * to `buffer`, which has room for the whole read, and to the client's cache.
  * After success the caller passes the data on and calls read_view_close(). */
 MUST_CHECK int fs_cache_read(struct fs_file *file,
@@ -107,10 +107,11 @@ MUST_CHECK int fs_cache_read(struct fs_file *file,
                              void *buffer,
                              struct read_view *view);
 
-/* As fs_write() or fs_append(). Concurrent appends to a file must be parts of
- * one write, and are applied in the order of their offsets. On success `done`
- * is called with `caller->context`, once the pages that the write has bypassed
- * are gone. After an error it is not called. */
+/* As fs_write(). An append is atomic with respect to those of all clients.
+ * Concurrent appends to a file must be parts of one write, and are applied in
+ * the order of their offsets. On success `done` is called with
+ * `caller->context`, once the pages that the write has bypassed are gone. After
+ * an error it is not called. */
 typedef void fs_written_cb(void *context, size_t size);
 MUST_CHECK int fs_cache_write(const struct fs_caller *caller,
                               struct fs_file *file,

@@ -286,7 +286,7 @@ int fs_log_failure(const struct fs_file *handle, const char *what, int rc);
 
 /* ----------------------------------------------------------------- fs_io.c */
 
-/* The write that fs_write(), fs_append() and fs_cache_write() share. */
+/* The write that fs_write() and fs_cache_write() share. */
 MUST_CHECK int fs_write_io(const struct fs_caller *caller,
                            struct fs_file *handle,
                            const struct fs_io *io,

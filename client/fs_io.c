@@ -16,18 +16,12 @@
 
 /* -------------------------------------------------------------------- read */
 
-/* Where a read puts its data. */
-struct read_target {
-    void *buffer;           /* borrowed */
-    struct read_view *view; /* borrowed; NULL: all data is copied to `buffer` */
-    size_t length;          /* of that data */
-};
-
 /* Every read revalidates the file, because direct reads and page faults do not
  * request the attributes first. Under a lease that needs no RPC. */
 static int read_current(const struct fs_file *handle,
                         const struct fs_io *io,
-                        struct read_target *target)
+                        void *buffer,
+                        struct read_view *view)
 {
     Gabion__Attr attr;
     int rc = fs_attr_get(handle->client, handle->inode, &attr);
@@ -43,30 +37,11 @@ static int read_current(const struct fs_file *handle,
         inode_pages_begin_read(handle->inode);
         inode_pages_fill(handle->inode, attr.data_version);
     }
-    rc = target->view != NULL
-             ? file_read_view(handle->file, io->offset, io->size,
-                              target->buffer, target->view)
-             : file_read(handle->file, io->offset, io->size, target->buffer,
-                         &target->length);
+    rc = file_read_view(handle->file, io->offset, io->size, buffer, view);
     if (io->is_cached) {
         inode_pages_end_read(handle->inode);
     }
     return rc;
-}
-
-static int read_io(struct fs_file *file,
-                   const struct fs_io *io,
-                   struct read_target *target)
-{
-    int rc = fs_check_locks(file);
-
-    if (rc == 0) {
-        rc = read_current(file, io, target);
-    }
-    if (rc == 0 && !io->no_atime) {
-        (void)atime_writer_record(file->client->atimes, file->inode);
-    }
-    return fs_log_failure(file, "read", rc);
 }
 
 int fs_cache_read(struct fs_file *file,
@@ -74,27 +49,15 @@ int fs_cache_read(struct fs_file *file,
                   void *buffer,
                   struct read_view *view)
 {
-    struct read_target target = { .buffer = buffer, .view = view };
-
-    return read_io(file, io, &target);
-}
-
-int fs_read(struct fs_file *file,
-            uint64_t offset,
-            void *data,
-            size_t size,
-            size_t *ret_length)
-{
-    const struct fs_io io = { .offset = offset,
-                              .size = size,
-                              .no_atime = (file->flags & O_NOATIME) != 0 };
-    struct read_target target = { .buffer = data };
-    int rc = read_io(file, &io, &target);
+    int rc = fs_check_locks(file);
 
     if (rc == 0) {
-        *ret_length = target.length;
+        rc = read_current(file, io, buffer, view);
     }
-    return rc;
+    if (rc == 0 && !io->no_atime) {
+        (void)atime_writer_record(file->client->atimes, file->inode);
+    }
+    return fs_log_failure(file, "read", rc);
 }
 
 /* ------------------------------------------------------------------- write */
@@ -168,11 +131,6 @@ int fs_write_io(const struct fs_caller *caller,
     return rc;
 }
 
-static bool is_sync(const struct fs_file *handle)
-{
-    return (handle->flags & (O_SYNC | O_DSYNC)) != 0;
-}
-
 int fs_write(const struct fs_caller *caller,
              struct fs_file *file,
              uint64_t offset,
@@ -181,19 +139,8 @@ int fs_write(const struct fs_caller *caller,
 {
     const struct fs_io io = { .offset = offset,
                               .size = size,
-                              .is_sync = is_sync(file) };
-
-    return fs_is_writable(file) ? fs_write_io(caller, file, &io, data) : -EBADF;
-}
-
-int fs_append(const struct fs_caller *caller,
-              struct fs_file *file,
-              const void *data,
-              size_t size)
-{
-    const struct fs_io io = { .size = size,
-                              .is_sync = is_sync(file),
-                              .is_append = true };
+                              .is_sync =
+                                  (file->flags & (O_SYNC | O_DSYNC)) != 0 };
 
     return fs_is_writable(file) ? fs_write_io(caller, file, &io, data) : -EBADF;
 }

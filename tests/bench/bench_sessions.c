@@ -21,6 +21,7 @@
 #include "common/buf.h"
 #include "common/log.h"
 #include "common/thread/cpu_load.h"
+#include "tests/lib/fs_calls.h"
 
 #include "client/client.h"
 #include "client/fs.h"

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "tests/lib/fs_calls.h"
 #include "tests/lib/node_world.h"
 
 struct fs_caller a;

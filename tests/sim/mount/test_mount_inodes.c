@@ -19,6 +19,7 @@
 #include <check.h>
 
 #include "common/acl.h"
+#include "tests/lib/fs_calls.h"
 #include "tests/lib/mount_sim_request.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/calls_sim.h"

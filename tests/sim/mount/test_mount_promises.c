@@ -11,6 +11,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "tests/lib/fs_calls.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/pair_sim.h"
 #include "tests/sim/mount/space_sim.h"

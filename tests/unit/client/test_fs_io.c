@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tests/lib/fs_calls.h"
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
@@ -31,7 +32,6 @@ START_TEST(flushed_data_is_seen_by_another_client)
     reader = open_file(&b, find(&b, "f"), O_RDONLY);
     expect_text(reader, "old");
     FAILS(fs_write(&b, reader, 0, "x", 1), EBADF);
-    FAILS(fs_append(&b, reader, "x", 1), EBADF);
 
     writer = open_file(&a, ino, O_RDWR | O_TRUNC);
     expect_text(writer, "");

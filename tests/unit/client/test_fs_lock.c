@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "tests/lib/fs_calls.h"
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
