@@ -126,7 +126,10 @@ static int compare_and_apply(struct restoration *work, struct client *client)
     return rc;
 }
 
-static int restore(struct restoration *work)
+/* Connecting closes the session of a command that was killed on this machine.
+ * The snapshot follows that, so that it misses no op that was still in flight.
+ */
+static int restore(struct restoration *work, bool is_rollback)
 {
     const struct command_run *run = work->run;
     const struct client_config config = { .seeds = run->arguments->seeds,
@@ -142,6 +145,10 @@ static int restore(struct restoration *work)
 
     run->msg->text[0] = '\0';
     rc = fs_connect(&config, run->is_interrupted, &client, run->msg);
+    if (rc == 0 && is_rollback) {
+        rc = command_take_snapshot(run, &work->target, "before-rollback",
+                                   &work->before);
+    }
     if (rc == 0) {
         rc = compare_and_apply(work, client);
     }
@@ -204,7 +211,7 @@ int command_restore(const struct command_run *run)
     if (rc == 0) {
         rc = check_target(&work);
     }
-    return rc != 0 ? rc : restore(&work);
+    return rc != 0 ? rc : restore(&work, false);
 }
 
 int command_rollback(const struct command_run *run)
@@ -220,12 +227,9 @@ int command_rollback(const struct command_run *run)
         return rc;
     }
     work.target = work.version.live;
-    rc = work.target.ino != 0
-             ? command_take_snapshot(run, &work.target, "before-rollback",
-                                     &work.before)
-             : check_target(&work);
+    rc = work.target.ino != 0 ? 0 : check_target(&work);
     if (rc == 0) {
-        rc = restore(&work);
+        rc = restore(&work, work.target.ino != 0);
     }
     gabion__snapshot__free_unpacked(work.before, NULL);
     return rc;

@@ -4,6 +4,7 @@
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 3
 data=$mnt/data
+export XDG_STATE_HOME=$work/state # for the sessions of killed commands
 
 # must_equal DIR WHAT
 must_equal() {

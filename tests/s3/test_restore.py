@@ -54,6 +54,19 @@ class Restore(s3test.TestCase):
             run(*command, self.directory)
             self.assertEqual(sample_bucket.describe(self), before, command)
 
+    def test_a_rollback_skips_locked_objects(self):
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        directory = s3test.MOUNTED_BUCKETS / self.bucket
+        s3test.gabion("snapshot", "create", directory, "s")
+        self.put("locked", b"1", ObjectLockLegalHoldStatus="ON")
+        self.put("other", b"2")
+        with self.assertRaisesRegex(AssertionError, "(?s)with 1: .*/locked: Operation not perm"):
+            s3test.gabion("snapshot", "rollback", f"{directory}@s")
+        for name in os.listdir(directory / ".snapshots"):
+            s3test.gabion("snapshot", "delete", f"{directory}@{name}")
+        self.assertEqual(self.get("locked"), b"1")
+        self.assertFalse((directory / "other").exists())
+
     def test_encryption_lock_and_lifecycle_settings_come_back(self):
         self.enable_versioning()
         self.s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={
