@@ -53,7 +53,7 @@ static void add_extent(struct file_fake *fake,
 
 static uint8_t *copy_of(const uint8_t *data, uint64_t length)
 {
-    uint8_t *copy = malloc(length);
+    uint8_t *copy = malloc(length + 1); /* malloc(0) may return NULL */
 
     assert(copy != NULL);
     memcpy(copy, data, length);

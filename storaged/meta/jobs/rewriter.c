@@ -583,7 +583,7 @@ static void pack_requested(struct rewriter *rewriter,
 static int64_t request_step(void *context)
 {
     struct rewriter *rewriter = context;
-    struct packer_file files[REQUESTS_MAX];
+    struct packer_file files[REQUESTS_MAX] = { { 0 } };
     struct pack_requests taken;
 
     (void)pthread_mutex_lock(&rewriter->lock);
