@@ -16,7 +16,9 @@
 #include "client/client.h"
 
 #define MOUNTS_MAX 8u
-#define N_FILES    200u
+
+/* They take 500 ms, and a simulated message can take 200. */
+#define N_FILES 1000u
 
 #define OK(call) ck_assert_int_eq((call), 0)
 
