@@ -83,10 +83,12 @@ static int find_locked(struct name_cache *cache,
         query->attr = entry->attr->attr;
         query->attr_stamp = entry->attr->stamp;
     }
+    if (!query->is_listing && entry->cookie != 0) {
+        dir->usage.position = entry->cookie;
+    }
     if (entry->is_unused && !query->is_listing && entry->stamp < query->began) {
         entry->is_unused = false;
         dir->usage.n_hits++;
-        dir->usage.position = entry->cookie;
         name_walk_earn(cache, dir, 1);
     }
     return entry->target.ino != 0 ? 0 : -ENOENT;

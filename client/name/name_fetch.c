@@ -36,6 +36,9 @@
  */
 #define SMALL_DIR 64u
 
+/* A lookup follows the listing if it skips at most this many cookies. */
+#define COOKIES_NEAR 1024u
+
 /* The minimum number of siblings whose attributes are checked for a batch. */
 #define SIBLINGS_MIN 32u
 
@@ -203,13 +206,13 @@ static struct plan plan_lookup(struct name_cache *cache,
                                struct name_dir *dir,
                                const char *name)
 {
+    const struct name_entry *entry = name_entry_find(cache, dir->ino, name);
     struct name_usage *usage = &dir->usage;
     bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
     uint64_t after = dir->filter != NULL ? usage->position : dir->scanned;
 
     if (!is_current && dir->version != 0 &&
-        (name_dir_lacks(dir, name) ||
-         name_entry_is_live(name_entry_find(cache, dir->ino, name)))) {
+        (name_dir_lacks(dir, name) || name_entry_is_live(entry))) {
         return plan_update(dir);
     }
     if (dir->cover == NAME_LEASED && dir->scanned != NAME_COOKIE_END &&
@@ -217,6 +220,13 @@ static struct plan plan_lookup(struct name_cache *cache,
         return (struct plan){ dir->scanned, SCAN_PAGE, false };
     }
     usage->n_misses++;
+    /* The copy has started afresh while a program follows its listing. */
+    if (entry != NULL && dir->version != 0 && usage->position != 0 &&
+        entry->cookie > usage->position &&
+        entry->cookie - usage->position <= COOKIES_NEAR) {
+        usage->position = 0;
+        return (struct plan){ entry->cookie - 1, NAME_PAGE_MAX, true };
+    }
     if (dir->scanned == 0 || (!is_current && dir->version == 0)) {
         return plan_first(cache, dir);
     }

@@ -361,6 +361,22 @@ START_TEST(a_log_reports_all_changes_or_none)
 }
 END_TEST
 
+START_TEST(a_new_leader_costs_a_walk_one_page)
+{
+    fill(dir, 1000);
+    check_listing(dir);
+    n_rpcs = 0;
+    for (unsigned i = 0; i < 1000; i++) {
+        if (i == 600) {
+            meta_fixture_reopen(&shard);
+            inode_recall_all(inodes, 0);
+        }
+        (void)check_name(dir, name_of(i));
+    }
+    ck_assert_uint_le(n_rpcs, 3);
+}
+END_TEST
+
 static void remove_here(void)
 {
     toggle_here("0", false);
@@ -517,6 +533,7 @@ int main(void)
     tcase_add_test(tcase, a_walk_fetches_many_directories_at_once);
     tcase_add_test(tcase, a_subtree_omits_a_leased_directory_without_a_recall);
     tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 4);
+    tcase_add_test(tcase, a_new_leader_costs_a_walk_one_page);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
