@@ -118,6 +118,19 @@ for _ in 1 2 3 4 5; do # the kernel may look it up once more, or not
     rm "$mnt/tree/d00/lock"
 done
 
+# A change by another mount costs one RPC, not the directory's listing.
+stat_while_adding() {
+    local i
+    for i in {1..10}; do
+        take "$other/busy/new$i"
+        stat "$mnt"/busy/{1..3000..50} "$mnt/busy/new$i"
+    done
+}
+mkdir "$other/busy"
+touch "$other"/busy/{1..3000}
+ls -l "$mnt/busy" >"$work/out"
+count "stat in a busy directory" 100 stat_while_adding
+
 MOUNT_OPTIONS=attr_timeout=400
 remount
 touch "$other/tree/d00/new"
