@@ -56,6 +56,10 @@ static int look_up_once(struct lookup *lookup)
     if (lookup->inode != NULL &&
         (rc == -ENOENT || (rc == 0 && lookup->attr.nlink == 0))) {
         inode_recall(lookup->client->inodes, lookup->query.parent);
+        if (session_has_trash(client->session)) {
+            /* It may have been restored while it is open here. */
+            (void)inode_disown(client->inodes, query->target.ino);
+        }
         rc = -EAGAIN;
     }
     if (rc != 0) {

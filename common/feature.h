@@ -32,5 +32,9 @@
 /* Shards keep the rows that snapshots see. */
 #define FEATURE_LEVEL_HISTORY FEATURE_LEVEL_GRANTS
 
+/* Shards can keep removed files, and queue the requests for file locks. */
+#define FEATURE_LEVEL_TRASH      FEATURE_LEVEL_GRANTS
+#define FEATURE_LEVEL_LOCK_QUEUE FEATURE_LEVEL_GRANTS
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS

@@ -55,6 +55,7 @@ static const char overview[] =
     "  scrub      show or start the nodes' checksum verification\n"
     "  repair     wait until missing blocks have been rebuilt\n"
     "  rebalance  wait until data has moved after a change of nodes\n"
+    "  trash      keep removed files, and bring them back\n"
     "  backup     back up the metadata and small files\n"
     "\n"
     "Disaster recovery, with the nodes stopped:\n"

@@ -47,6 +47,7 @@ proto_sources = files(
   'time/clock_vote.c',
   'usage/quota.c',
   'usage/usage_client.c',
+  'trash/trash_rules.c',
   'validate/validate.c',
   'validate/validate_find.c',
   'validate/validate_loan.c',

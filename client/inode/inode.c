@@ -156,6 +156,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
     bool is_free =
         inode->refs == 0 && inode->lookups == 0 && inode->n_open == 0;
 
+    inode_disown_removed_locked(inode);
     inode_check_locked(inode);
     if (is_free) {
         assert(inode->n_owned_uses == 0);

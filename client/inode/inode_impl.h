@@ -215,6 +215,10 @@ bool inode_is_unlinked_here_locked(const struct inode *inode);
 
 bool inode_is_owned_locked(const struct inode *inode);
 
+/* Disown a closed inode whose removal has reached the shard. No lease covers it
+ * any more, and it may come back from the trash. */
+void inode_disown_removed_locked(struct inode *inode);
+
 /* inode_pages.c -------------------------------------------------------------
  */
 

@@ -99,6 +99,31 @@ bool inode_await_disowned(struct inode_table *table,
     return is_done;
 }
 
+static void disown_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    state_move(&inode_own_machine, &inode->own_state,
+               inode->n_owned_uses > 0 ? OWN_DRAINING : OWN_NONE);
+    inode->own_epoch = 0;
+    inode->listed_epoch = 0;
+    inode_outdate_attr_locked(inode);
+    inode_drop_xattrs_locked(inode);
+    if (inode->own_state == OWN_DRAINING) {
+        inode->draining_shard = table->shards[ino_slot(inode->ino)];
+        table->terms[inode->draining_shard].n_draining++;
+    }
+}
+
+void inode_disown_removed_locked(struct inode *inode)
+{
+    if (inode->own_state == OWN_BY_DIRECTORY &&
+        inode->link_state != LINK_NAMED && inode->attr.nlink == 0 &&
+        inode->n_open + inode->n_changing + inode->n_deferred == 0) {
+        disown_locked(inode);
+    }
+}
+
 bool inode_disown(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode;
@@ -108,16 +133,7 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     inode = inode_find_locked(table, ino);
     was_own = inode != NULL && inode->own_epoch != 0;
     if (was_own) {
-        state_move(&inode_own_machine, &inode->own_state,
-                   inode->n_owned_uses > 0 ? OWN_DRAINING : OWN_NONE);
-        inode->own_epoch = 0;
-        inode->listed_epoch = 0;
-        inode_outdate_attr_locked(inode);
-        inode_drop_xattrs_locked(inode);
-    }
-    if (was_own && inode->own_state == OWN_DRAINING) {
-        inode->draining_shard = table->shards[ino_slot(ino)];
-        table->terms[inode->draining_shard].n_draining++;
+        disown_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (was_own) {

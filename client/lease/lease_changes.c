@@ -178,7 +178,8 @@ int leases_remove(struct leases *leases,
     (void)pthread_mutex_lock(&leases->change_lock);
     rc = remove_locked(leases, parent, name, is_directory, &file);
     (void)pthread_mutex_unlock(&leases->change_lock);
-    if (file != 0 && !inode_has_file_lease(leases->config.inodes, file) &&
+    if (file != 0 && !session_has_trash(leases->config.session) &&
+        !inode_has_file_lease(leases->config.inodes, file) &&
         lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
         !inode_discard_on_forget(leases->config.inodes, file)) {
         file_store_discard(leases->config.files, file);

@@ -175,6 +175,9 @@ static void set_next_beat(struct session *session,
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
         session_take_grant_locked(shard, beat->reply->grant);
+        session->has_trash = beat->request.shard == 0
+                                 ? beat->reply->has_trash
+                                 : session->has_trash || beat->reply->has_trash;
         shard->n_writers = beat->reply->n_writers;
         shard->is_at_rest = is_at_rest;
         pause_ms = regular_pause_ms(shard, now_ms);
@@ -196,6 +199,16 @@ uint32_t session_n_writers(struct session *session, uint32_t shard)
     n = session->shards[shard].n_writers;
     (void)pthread_mutex_unlock(&session->lock);
     return n;
+}
+
+bool session_has_trash(struct session *session)
+{
+    bool has;
+
+    (void)pthread_mutex_lock(&session->lock);
+    has = session->has_trash;
+    (void)pthread_mutex_unlock(&session->lock);
+    return has;
 }
 
 uint32_t session_feature_level(struct session *session, uint32_t shard)

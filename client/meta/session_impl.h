@@ -141,6 +141,7 @@ struct session {
     uint64_t previous;   /* the session that was lost last; 0: none */
     bool is_evicted;     /* also read atomically, without the lock */
     uint64_t serial;     /* of the last object id allocated */
+    bool has_trash;      /* see session_has_trash() */
     bool is_renewing;    /* a thread is opening a new session */
     int renewal_rc;      /* result of the last renewal */
     uint64_t n_lost;     /* see session_n_lost() */

@@ -6,10 +6,11 @@
 #include "common/log.h"
 #include "ctl/util/shard_call.h"
 
-int shard_session_submit(struct shard_session *session,
-                         Gabion__Op *op,
-                         uint64_t *ret_ino,
-                         struct errmsg *msg)
+int shard_session_submit_all(struct shard_session *session,
+                             Gabion__Op **ops,
+                             size_t n,
+                             Gabion__SubmitReply **ret_reply,
+                             struct errmsg *msg)
 {
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     struct call_spec spec = {
@@ -18,29 +19,49 @@ int shard_session_submit(struct shard_session *session,
         .request = &request.base,
         .reply_type = &gabion__submit_reply__descriptor,
     };
-    const Gabion__SubmitReply *reply;
     ProtobufCMessage *message = NULL;
     int rc;
 
-    op->session = session->number;
-    op->sequence = ++session->sequence;
-    op->now_ns = clock_real_ns();
+    for (size_t i = 0; i < n; i++) {
+        ops[i]->session = session->number;
+        ops[i]->sequence = ++session->sequence;
+        ops[i]->now_ns = clock_real_ns();
+    }
     request.cluster = session->map->id;
     request.shard = session->shard;
-    request.op = &op;
-    request.n_op = 1;
+    request.op = ops;
+    request.n_op = n;
     rc = shard_call(session->rpc, session->map, &spec, &message, msg);
     if (rc != 0) {
         return rc;
     }
-    reply = (const Gabion__SubmitReply *)message;
-    rc = reply->n_result == 1 ? -reply->result[0]->error : -EPROTO;
+    *ret_reply = (Gabion__SubmitReply *)message;
+    if ((*ret_reply)->n_result != n) {
+        errmsg_set(msg, "cannot %s: %s", session->purpose, err_text(-EPROTO));
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    return 0;
+}
+
+int shard_session_submit(struct shard_session *session,
+                         Gabion__Op *op,
+                         uint64_t *ret_ino,
+                         struct errmsg *msg)
+{
+    Gabion__SubmitReply *reply = NULL;
+    int rc = shard_session_submit_all(session, &op, 1, &reply, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -reply->result[0]->error;
     if (rc == 0) {
         *ret_ino = reply->result[0]->ino;
     } else {
         errmsg_set(msg, "cannot %s: %s", session->purpose, err_text(rc));
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__submit_reply__free_unpacked(reply, NULL);
     return rc;
 }
 

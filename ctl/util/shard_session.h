@@ -32,5 +32,14 @@ MUST_CHECK int shard_session_submit(struct shard_session *session,
                                     uint64_t *ret_ino,
                                     struct errmsg *msg);
 
+/* Have the shard apply `n` ops in order. The caller frees `*ret_reply`, which
+ * has a result for each. Errors, described in `msg`: -EPROTO; those of
+ * shard_call() */
+MUST_CHECK int shard_session_submit_all(struct shard_session *session,
+                                        Gabion__Op **ops,
+                                        size_t n,
+                                        Gabion__SubmitReply **ret_reply,
+                                        struct errmsg *msg);
+
 /* Close the session, if it has a number. If that fails, it expires. */
 void shard_session_close(struct shard_session *session);

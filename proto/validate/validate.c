@@ -633,6 +633,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_CHANGE_HOLD:
     case GABION__OP__BODY_CHANGE_CATALOG:
     case GABION__OP__BODY_END_RETENTION:
+    case GABION__OP__BODY_CHANGE_TRASH:
     case GABION__OP__BODY_LEAP:
     case GABION__OP__BODY_CHANGE_USAGE:
     case GABION__OP__BODY_MIGRATE:

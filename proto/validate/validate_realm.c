@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "proto/ino.h"
+#include "proto/trash_key.h"
 #include "proto/validate_internal.h"
 
 static bool is_same_realm(uint64_t ino, uint64_t other)
@@ -55,8 +56,11 @@ int validate_realms(const Gabion__Op *op, struct errmsg *msg)
         is_valid = is_same_realm(op->create->ino, op->create->parent) ||
                    S_ISDIR(op->create->mode);
         break;
-    case GABION__OP__BODY_LINK:
-        is_valid = is_same_realm(op->link->ino, op->link->parent);
+    case GABION__OP__BODY_LINK: /* the trash may have the root of a realm */
+        is_valid = is_same_realm(trash_key_is_valid(&op->link->restores)
+                                     ? trash_key_parent(&op->link->restores)
+                                     : op->link->ino,
+                                 op->link->parent);
         break;
     case GABION__OP__BODY_RENAME:
         is_valid = is_same_realm(op->rename->parent, op->rename->new_parent);

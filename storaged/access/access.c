@@ -72,6 +72,8 @@ static const struct rule {
     { "/gabion.Meta/ListMounts", LEVEL_ADMINS },
     { "/gabion.Meta/ListObjects", LEVEL_ADMINS },
     { "/gabion.Meta/ListQuotas", LEVEL_ADMINS },
+    { "/gabion.Meta/ReadTrash", LEVEL_ADMINS },
+    { "/gabion.Meta/Trash", LEVEL_ADMINS },
     { "/gabion.Meta/Repair", LEVEL_ADMINS },
     { "/gabion.Meta/Hold", LEVEL_ADMINS },
     { "/gabion.Meta/Pause", LEVEL_ADMINS },

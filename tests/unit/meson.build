@@ -222,6 +222,7 @@ unit_tests = {
   'storaged/meta/shard/test_shard_repair.c': ['lib/file_damage.c', 'lib/metadata_mounts.c',
     'lib/metadata_world.c', 'lib/cut_links.c'],
   'storaged/meta/shard/test_shard_store.c': ['lib/shard_world.c'],
+  'storaged/meta/trash/test_trash_rows.c': ['lib/meta_fixture.c'],
   'storaged/meta/txn/test_txn_coordinator.c': [],
   'storaged/meta/txn/test_txn_plan.c': [],
   'storaged/raft/test_raft_batch.c': ['lib/group_world.c'],

@@ -22,6 +22,7 @@
 #include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_hold.h"
 #include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/usage_change.h"
 
 #define ACK_STEP 64u
@@ -270,6 +271,11 @@ uint32_t apply_feature_level(const Gabion__Op *op)
     if (op->body_case == GABION__OP__BODY_CHANGE_USAGE) {
         return FEATURE_LEVEL_USAGE;
     }
+    if (op->body_case == GABION__OP__BODY_CHANGE_TRASH ||
+        (op->body_case == GABION__OP__BODY_LINK &&
+         op->link->restores.len > 0)) {
+        return FEATURE_LEVEL_TRASH;
+    }
     if (publishes_acl_or_policy(op)) {
         return FEATURE_LEVEL_SHARED_OBJECTS;
     }
@@ -391,6 +397,8 @@ static int dispatch_own(struct apply *apply)
         return meta_retention_end_due(apply->db, op->end_retention->agreed_ms);
     case GABION__OP__BODY_CHANGE_USAGE:
         return usage_change_apply(apply->db, op->change_usage);
+    case GABION__OP__BODY_CHANGE_TRASH:
+        return trash_change(apply->db, op->change_trash);
     case GABION__OP__BODY_SET_MAP:
         return apply_set_map(apply, op->set_map);
     case GABION__OP__BODY_CHANGE_CATALOG:

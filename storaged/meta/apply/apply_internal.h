@@ -89,9 +89,6 @@ MUST_CHECK int apply_get_directory(struct apply *apply,
  * while some session may have it open. */
 MUST_CHECK int apply_release(struct apply *apply, struct meta_inode *inode);
 
-/* Write an existing inode with nlink 0 as a new orphan. */
-MUST_CHECK int apply_make_orphan(struct apply *apply, struct meta_inode *inode);
-
 /* ACLs that a new inode inherits from its parent. apply_inherit_acl() computes
  * them and sets the permissions in `inode->mode` and `inode->n_xattrs`.
  * apply_write_acl() stores them once the inode exists. */
@@ -128,6 +125,12 @@ void apply_count_entry(const struct apply *apply,
  * then writes the inode with apply_put_dropped(). */
 void apply_drop_link(const struct apply *apply, struct meta_inode *inode);
 MUST_CHECK int apply_put_dropped(struct apply *apply, struct meta_inode *inode);
+
+/* Add a link in `parent`. A directory gets one only when it leaves the trash.
+ */
+void apply_add_link(const struct apply *apply,
+                    struct meta_inode *inode,
+                    uint64_t parent);
 
 /* Check that the inode can get another link. Errors: -EPERM, -ENOENT,
  * -EMLINK */

@@ -10,6 +10,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/parents.h"
 
 #define FLAG_NOREPLACE 1u
@@ -255,6 +256,20 @@ int apply_check_link(const struct meta_inode *inode)
     return inode->nlink < LINKS_MAX ? 0 : -EMLINK;
 }
 
+void apply_add_link(const struct apply *apply,
+                    struct meta_inode *inode,
+                    uint64_t parent)
+{
+    inode->ctime_ns = apply->op->now_ns;
+    if (meta_inode_is_directory(inode)) {
+        assert(inode->nlink == 0 && inode->size == 0);
+        inode->nlink = 2;
+        inode->parent = parent;
+    } else {
+        inode->nlink++;
+    }
+}
+
 int apply_link(struct apply *apply, const Gabion__Link *op)
 {
     struct meta_inode inode;
@@ -278,12 +293,16 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (rc != -ENOENT) {
         return rc;
     }
-    rc = apply_check_link(&inode);
+    rc = op->restores.len > 0
+             ? trash_check_restore(apply->db, &inode, &op->restores)
+             : apply_check_link(&inode);
+    if (rc == 0 && op->restores.len > 0) {
+        rc = trash_take(apply->db, op->ino, &op->restores);
+    }
     if (rc != 0) {
         return rc;
     }
-    inode.nlink++;
-    inode.ctime_ns = apply->op->now_ns;
+    apply_add_link(apply, &inode, op->parent);
     rc = parents_add(apply->db, &inode, op->parent, &op->name);
     if (rc == 0) {
         rc = meta_inode_put(apply->db, &inode);
@@ -332,7 +351,13 @@ int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
     if (inode->lease != 0 && meta_inode_is_directory(inode)) {
         rc = meta_inode_lease(apply->db, inode, 0);
     }
-    return rc != 0 ? rc : apply_release(apply, inode);
+    if (rc == 0) {
+        rc = trash_check_kept(apply->db, inode->ino);
+    }
+    if (rc == -ENOENT) {
+        return apply_release(apply, inode);
+    }
+    return rc != 0 ? rc : meta_inode_put(apply->db, inode);
 }
 
 static int drop_link(struct apply *apply,
@@ -343,6 +368,10 @@ static int drop_link(struct apply *apply,
 
     apply_drop_link(apply, inode);
     rc = parents_drop(apply->db, inode, dentry->parent, &dentry->name);
+    if (rc == 0) {
+        rc = trash_record(apply->db, inode, dentry->parent, &dentry->name,
+                          apply->op->now_ns);
+    }
     return rc != 0 ? rc : apply_put_dropped(apply, inode);
 }
 

@@ -7,6 +7,7 @@
 
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/parents.h"
 
 /* An inode that steps change: in memory until all have been gone through. */
@@ -232,19 +233,34 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
                : 0;
 }
 
+/* The inode's lock keeps the entry until the step is executed. An earlier op of
+ * the batch that drops a name might free the inode. */
+static int leave_trash(const struct work *work,
+                       const Gabion__TxnStep *step,
+                       const struct work_inode *inode)
+{
+    struct meta_db *db = work->apply->db;
+
+    if (work->is_execution) {
+        return trash_take(db, step->ino, &step->restores);
+    }
+    return inode->is_dropped
+               ? -ENOENT
+               : trash_check_restore(db, &inode->inode, &step->restores);
+}
+
 static int do_link(struct work *work, const Gabion__TxnStep *step)
 {
     struct work_inode *inode;
     int rc = get(work, step->ino, &inode);
 
     if (rc == 0) {
-        rc = meta_inode_is_retained(&inode->inode)
-                 ? -EPERM
-                 : apply_check_link(&inode->inode);
+        rc = meta_inode_is_retained(&inode->inode) ? -EPERM
+             : step->restores.len > 0 ? leave_trash(work, step, inode)
+                                      : apply_check_link(&inode->inode);
     }
     if (rc == 0) {
-        inode->inode.nlink++;
-        inode->inode.ctime_ns = work->apply->op->now_ns;
+        apply_add_link(work->apply, &inode->inode, step->gained_parent);
         inode->is_changed = true;
     }
     return rc == 0 && work->is_execution
@@ -283,10 +299,15 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
     apply_drop_link(work->apply, &inode->inode);
     inode->is_changed = true;
     inode->is_dropped = true;
-    return work->is_execution
-               ? parents_drop(work->apply->db, &inode->inode, step->lost_parent,
-                              &step->lost_name)
-               : 0;
+    if (!work->is_execution) {
+        return 0;
+    }
+    rc = parents_drop(work->apply->db, &inode->inode, step->lost_parent,
+                      &step->lost_name);
+    return rc != 0
+               ? rc
+               : trash_record(work->apply->db, &inode->inode, step->lost_parent,
+                              &step->lost_name, work->apply->op->now_ns);
 }
 
 static int do_move(struct work *work, const Gabion__TxnStep *step)

@@ -30,6 +30,7 @@
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/meta/history/history_list.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/usage_shares.h"
 
 #define RESERVE_MAX 1048576u
@@ -330,6 +331,9 @@ static int apply_free_inode(struct apply *apply,
     if (rc == 0 && inode->n_xattrs > 0) {
         rc = meta_xattr_delete_all(db, inode->ino);
     }
+    if (rc == 0 && meta_inode_is_directory(inode)) {
+        rc = trash_delete_rule(db, inode->ino);
+    }
     if (rc == 0 && S_ISLNK(inode->mode)) {
         rc = delete_symlink(db, inode->ino);
     }
@@ -349,18 +353,6 @@ static bool is_closed(const struct apply *apply)
     return !apply->op->held_open &&
            (db->n_sessions == 0 ||
             (db->n_sessions == 1 && db->sessions[0].id == apply->op->session));
-}
-
-int apply_make_orphan(struct apply *apply, struct meta_inode *inode)
-{
-    struct meta_db *db = apply->db;
-    int rc;
-
-    inode->orphan = db->counters.next_orphan++;
-    rc = meta_db_run(db, META_ORPHAN_INSERT,
-                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
-                     2);
-    return rc != 0 ? rc : meta_inode_put(db, inode);
 }
 
 int apply_release(struct apply *apply, struct meta_inode *inode)
@@ -383,7 +375,7 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
         return rc;
     }
     *inode = freed;
-    return apply_make_orphan(apply, inode);
+    return meta_inode_make_orphan(apply->db, inode);
 }
 
 /* Delete a part of the file's cuts, unless a transaction has locked it. */

@@ -44,6 +44,7 @@
 #include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/parents.h"
 
 /* A step being applied. */
@@ -279,6 +280,9 @@ static int import_chunk(const struct step *step)
     }
     if (rc == 0 && chunk->is_last && !chunk->has_exact_parents) {
         rc = parents_restart_pass(step->apply->db);
+    }
+    if (rc == 0 && chunk->has_trash) {
+        rc = trash_turn(step->apply->db, true);
     }
     if (rc == 0 && chunk->is_last) {
         raise_counters(counters, chunk->next_sequence);

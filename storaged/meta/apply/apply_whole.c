@@ -26,7 +26,7 @@ int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
     }
     rc = meta_inode_insert(apply->db, &inode);
     if (rc == 0) {
-        rc = apply_make_orphan(apply, &inode);
+        rc = meta_inode_make_orphan(apply->db, &inode);
     }
     if (rc == 0) {
         rc = meta_extra_put(apply->db, &inode, &extra);

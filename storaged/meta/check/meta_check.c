@@ -159,11 +159,6 @@ static const char *const rules[] = {
     " (SELECT coalesce(max(mark), 0) FROM rewrite))",
 
     /* What else an inode has. */
-    "SELECT printf('inode %d: nlink %d, orphan %d', i.ino, i.nlink, i.orphan)"
-    " FROM inode i"
-    " LEFT JOIN orphan o ON o.number = i.orphan AND o.ino = i.ino"
-    " WHERE (i.nlink = 0) <> (o.number IS NOT NULL) OR (i.orphan <> 0) <>"
-    " (o.number IS NOT NULL)",
     "SELECT printf('orphan %d: inode %d is missing or not an orphan', o.number, o.ino)"
     " FROM orphan o"
     " LEFT JOIN inode i ON i.ino = o.ino"
@@ -305,6 +300,30 @@ static const char *const whole_rules[] = {
     " mode, nlink)"
     " FROM inode_extra JOIN inode USING (ino)"
     " WHERE draft <> 0 AND (nlink <> 0 OR NOT " META_IS_REGULAR("mode") ")",
+};
+
+#define ORPHAN_RULE(is_unused) \
+    "SELECT printf('inode %d: nlink %d, orphan %d', i.ino, i.nlink, i.orphan)" \
+    " FROM inode i" \
+    " LEFT JOIN orphan o ON o.number = i.orphan AND o.ino = i.ino" \
+    " WHERE (" is_unused ") <> (o.number IS NOT NULL) OR (i.orphan <> 0) <>" \
+    " (o.number IS NOT NULL)"
+
+/* The rules below FEATURE_LEVEL_TRASH, and from that level on. */
+static const char orphan_rule[] = ORPHAN_RULE("i.nlink = 0");
+static const char *const trash_rules[] = {
+    ORPHAN_RULE("i.nlink = 0 AND i.ino NOT IN (SELECT ino FROM trash)"),
+    "SELECT printf('inode %d: is in the trash, but does not exist or is a"
+    " directory with a name', ino)"
+    " FROM trash LEFT JOIN inode USING (ino)"
+    " WHERE mode IS NULL OR (" META_IS_DIRECTORY("mode") " AND nlink > 0)",
+    "SELECT printf('inode %d: has a trash rule, but does not exist', ino)"
+    " FROM trash_rule"
+    " WHERE ino NOT IN (SELECT ino FROM inode)",
+    "SELECT printf('trash: the totals of %d entries and %d bytes are wrong', n,"
+    " size)"
+    " FROM trash_total"
+    " WHERE (n, size) <> (SELECT count(*), coalesce(sum(size), 0) FROM trash)",
 };
 
 /* The additional rule at FEATURE_LEVEL_WHOLE_FILES only. */
@@ -481,6 +500,12 @@ static int run_rules(struct check *check)
     }
     if (rc == 0) {
         rc = meta_migrate_read_level(&check->sql, &level);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_TRASH) {
+        rc = run_list(check, trash_rules,
+                      sizeof trash_rules / sizeof trash_rules[0]);
+    } else if (rc == 0) {
+        rc = meta_check_rule(check->sql.handle, orphan_rule, check->findings);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
         rc = run_list(check, whole_rules,

@@ -206,6 +206,16 @@ static int load_txns(struct meta_db *db)
     return rc == -ENOENT ? 0 : rc;
 }
 
+static int load_trash(struct meta_db *db)
+{
+    int64_t n = 0;
+    int rc = meta_sql_integer(
+        &db->writer, "SELECT count(*) FROM meta WHERE key = 'trash'", &n);
+
+    atomic_store(&db->has_trash, n > 0);
+    return rc;
+}
+
 int meta_db_load(struct meta_db *db)
 {
     int rc = load_counters(db);
@@ -218,6 +228,9 @@ int meta_db_load(struct meta_db *db)
     }
     if (rc == 0) {
         rc = load_txns(db);
+    }
+    if (rc == 0) {
+        rc = load_trash(db);
     }
     if (rc == 0) {
         rc = meta_locks_load(db);

@@ -64,7 +64,8 @@
  *      within cuts; allocated is the sum of their lengths
  *   I4 an object's live is the sum of the lengths of the extents on it, old
  *      ones included, plus its size for each loan; or its size if it is kept
- *   I5 an inode has nlink 0 if and only if it has an orphan row
+ *   I5 an inode has an orphan row if and only if it has nlink 0 and no entry in
+ *      the trash (trash_rows.h)
  *   I6 a lock belongs to an intent and an intent has locks; an intent of this
  *      shard's own transactions has its record
  *   I7 a live object with missing blocks has a repair row; a repair row belongs
@@ -271,6 +272,13 @@ enum meta_statement {
     META_KEPT_INSERT,
     META_KEPT_DELETE,
     META_KEPT_COUNT,
+    META_TRASH_GET,
+    META_TRASH_ANY,
+    META_TRASH_INSERT,
+    META_TRASH_DATE,
+    META_TRASH_DELETE,
+    META_TRASH_RULE_PUT,
+    META_TRASH_RULE_DELETE,
     META_RETENTION_GET,
     META_RETENTION_PUT,
     META_RETENTION_DELETE,
@@ -351,6 +359,7 @@ struct meta_db {
     struct history history;
     sqlite3_stmt *dated[META_STATEMENTS]; /* borrowed: see meta_schema_date() */
     struct meta_locks locks;
+    atomic_bool has_trash; /* the table `meta` has the key "trash" */
     struct meta_txn *txns; /* owned: all transactions, ascending by number */
     size_t n_txns;
     size_t txns_capacity;

@@ -342,3 +342,14 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->is_retained = meta_inode_is_retained(inode);
     return attr;
 }
+
+int meta_inode_make_orphan(struct meta_db *db, struct meta_inode *inode)
+{
+    int rc;
+
+    inode->orphan = db->counters.next_orphan++;
+    rc = meta_db_run(db, META_ORPHAN_INSERT,
+                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
+                     2);
+    return rc != 0 ? rc : meta_inode_put(db, inode);
+}

@@ -102,6 +102,10 @@ MUST_CHECK int meta_inode_put_atime(struct meta_db *db,
 MUST_CHECK int meta_inode_put_parent(struct meta_db *db,
                                      const struct meta_inode *inode);
 
+/* Write an existing inode with nlink 0 as a new orphan. */
+MUST_CHECK int meta_inode_make_orphan(struct meta_db *db,
+                                      struct meta_inode *inode);
+
 /* Set `has_annotation` in the inode and in its cached copy. */
 void meta_inode_note_annotation(struct meta_db *db,
                                 struct meta_inode *inode,

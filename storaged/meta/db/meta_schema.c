@@ -415,6 +415,22 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_KEPT_COUNT] = "UPDATE object SET live = live + ?3 * size"
                         " WHERE session = ?1 AND serial = ?2",
     [META_KEPT_DELETE] = "DELETE FROM kept WHERE session = ?1 AND serial = ?2",
+    [META_TRASH_GET] =
+        "SELECT removed_ns FROM trash WHERE ino = ?1 AND key = ?2",
+    [META_TRASH_ANY] = "SELECT 1 FROM trash WHERE ino = ?1",
+    [META_TRASH_INSERT] =
+        "INSERT OR REPLACE INTO trash VALUES (?1, ?4, ?2, ?3, 0, 0)",
+    /* A mount may commit a file's data just after its removal. */
+    [META_TRASH_DATE] =
+        "UPDATE trash SET since_ms = ?2, until_ms = ?3,"
+        " size = coalesce((SELECT allocated FROM inode WHERE ino = ?1"
+        " AND nlink = 0 AND NOT EXISTS (SELECT 1 FROM trash t WHERE t.ino = ?1"
+        " AND t.key <> ?4 AND t.size > 0)), 0)"
+        " WHERE ino = ?1 AND key = ?4",
+    [META_TRASH_DELETE] = "DELETE FROM trash WHERE ino = ?1 AND key = ?2",
+    [META_TRASH_RULE_PUT] =
+        "INSERT OR REPLACE INTO trash_rule VALUES (?1, ?2, ?3, ?4)",
+    [META_TRASH_RULE_DELETE] = "DELETE FROM trash_rule WHERE ino = ?1",
     [META_RETENTION_GET] = META_RETENTION_QUERY,
     [META_RETENTION_PUT] =
         "INSERT OR REPLACE INTO retention VALUES (?1, ?2, ?3, ?4, ?5, ?6)",

@@ -18,6 +18,7 @@
 #include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/trash/trash_expiry.h"
 
 /* Most changes wake the collector. One pass serves all of this period. */
 #define GATHER_MS 250
@@ -72,6 +73,7 @@ struct garbage {
     size_t waiting_index;        /* this pass's position in `waiting` */
 
     struct hold_expiry holds;
+    int64_t trash_wait_ms;     /* see trash_expiry_run() */
     int64_t retention_wait_ms; /* from retention_expiry_run() */
     struct loans_schedule loans;
     int64_t loans_wait_ms; /* the result of the last loans_collect() */
@@ -492,7 +494,7 @@ static int note_mark(struct garbage *garbage)
 }
 
 /* Objects whose last loan ends become garbage. */
-static void collect_loans(struct garbage *garbage)
+static void collect_loans_and_trash(struct garbage *garbage)
 {
     const struct object_query query = { garbage->config.rpc,
                                         garbage->config.map, is_stopping,
@@ -500,6 +502,9 @@ static void collect_loans(struct garbage *garbage)
 
     garbage->loans_wait_ms =
         loans_collect(&garbage->loans, garbage->config.shard, &query);
+    garbage->trash_wait_ms =
+        trash_expiry_run(garbage->config.shard, &query,
+                         retention_expiry_now_ms(garbage->config.time));
 }
 
 static int pass(struct garbage *garbage)
@@ -521,7 +526,7 @@ static int pass(struct garbage *garbage)
     if (rc != 0) {
         return rc;
     }
-    collect_loans(garbage);
+    collect_loans_and_trash(garbage);
     end_back_offs(garbage);
     garbage->has_unconfirmed = false;
     do {
@@ -579,7 +584,7 @@ static int64_t garbage_step(void *context)
     }
     return earlier(
         garbage->has_unconfirmed ? GARBAGE_PERIOD_MS : next_retry_ms(garbage),
-        earlier(garbage->loans_wait_ms,
+        earlier(earlier(garbage->loans_wait_ms, garbage->trash_wait_ms),
                 earlier(garbage->holds.wait_ms, garbage->retention_wait_ms)));
 }
 

@@ -68,6 +68,7 @@ static int end_chunks(struct meta_reader *reader,
     }
     chunk->has_exact_parents = are_exact;
     chunk->is_last = true;
+    chunk->has_trash = atomic_load(&reader->db->has_trash);
     chunk->next_sequence = (uint64_t)next_sequence;
     if (rc == 0) {
         rc = meta_read_sessions(reader, &chunk->session, &chunk->n_session);

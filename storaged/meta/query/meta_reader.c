@@ -205,6 +205,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " AND (e.ino, e.offset) > (?3, ?4)"
         " AND i.allocated <= 16384" /* META_INLINE_MAX */
         " ORDER BY e.ino, e.offset LIMIT ?5",
+    [READ_TRASH_TOTAL] = "SELECT n, size FROM trash_total",
     [READ_RETENTION] = META_RETENTION_QUERY,
     [READ_RETENTION_END] = "SELECT until_ms, ino FROM retention"
                            " WHERE is_running ORDER BY until_ms",

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "proto/hold_client.h"
+#include "proto/trash_key.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -20,7 +21,8 @@ static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
     const ProtobufCMessageDescriptor *type = &gabion__hold_reply__descriptor;
 
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (rc == -EREMCHG || rc == -ECANCELED ||
+        rc == -EINPROGRESS) { /* the caller repeats the request */
         meta_reply_not_leader(rpc, type, shard_leader_node(shard));
     } else {
         meta_reply_error(rpc, type, -rc, NULL);
@@ -39,18 +41,13 @@ static void submitted(struct shard_request *submission)
     free(pending);
 }
 
-/* Errors: -EINVAL; -EOPNOTSUPP the shard has not migrated; -EREMCHG */
-static int check(struct shard *shard, const Gabion__ChangeHold *change)
+/* Errors: -EOPNOTSUPP the shard has not migrated; -EREMCHG */
+static int check(struct shard *shard)
 {
     const struct meta_db *db;
     struct raft_view view;
     int rc;
 
-    if (change == NULL || change->action < GABION__HOLD_ACTION__HOLD_OPEN ||
-        change->action > GABION__HOLD_ACTION__HOLD_END_ALL ||
-        change->ms > (uint64_t)HOLD_S_MAX * 1000) {
-        return -EINVAL;
-    }
     db = shard_view(shard, &view) == 0 && view.is_leader ? shard_hold(shard)
                                                          : NULL;
     if (db == NULL) {
@@ -61,26 +58,57 @@ static int check(struct shard *shard, const Gabion__ChangeHold *change)
     return rc;
 }
 
-void hold_service_serve(struct shard *shard, struct rpc_request *rpc)
+static void submit(struct shard *shard, struct rpc_request *rpc, Gabion__Op *op)
 {
-    const Gabion__HoldRequest *request =
-        (const Gabion__HoldRequest *)rpc_request_message(rpc);
-    int rc = check(shard, request->change);
+    int rc = check(shard);
     struct pending *pending = rc == 0 ? malloc(sizeof *pending) : NULL;
-    Gabion__Op op = GABION__OP__INIT;
-    Gabion__Op *ops = &op;
 
     if (pending == NULL) {
         reply(shard, rpc, rc != 0 ? rc : -ENOMEM);
         return;
     }
-    op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_CHANGE_HOLD;
-    op.change_hold = request->change;
+    op->now_ns = clock_real_ns();
     *pending = (struct pending){
-        .submission = { .ops = &ops, .n_ops = 1, .done = submitted },
+        .submission = { .ops = &op, .n_ops = 1, .done = submitted },
         .shard = shard,
         .rpc = rpc,
     };
     shard_submit(shard, &pending->submission);
+}
+
+void hold_service_serve(struct shard *shard, struct rpc_request *rpc)
+{
+    Gabion__ChangeHold *change =
+        ((const Gabion__HoldRequest *)rpc_request_message(rpc))->change;
+    Gabion__Op op = GABION__OP__INIT;
+
+    if (change == NULL || change->action < GABION__HOLD_ACTION__HOLD_OPEN ||
+        change->action > GABION__HOLD_ACTION__HOLD_END_ALL ||
+        change->ms > (uint64_t)HOLD_S_MAX * 1000) {
+        reply(shard, rpc, -EINVAL);
+        return;
+    }
+    op.body_case = GABION__OP__BODY_CHANGE_HOLD;
+    op.change_hold = change;
+    submit(shard, rpc, &op);
+}
+
+void hold_service_serve_trash(struct shard *shard, struct rpc_request *rpc)
+{
+    Gabion__ChangeTrash *change =
+        ((const Gabion__TrashRequest *)rpc_request_message(rpc))->change;
+    Gabion__Op op = GABION__OP__INIT;
+    bool is_valid = change != NULL && change->n_entry <= TRASH_PAGE_MAX;
+
+    for (size_t i = 0; is_valid && i < change->n_entry; i++) {
+        is_valid = change->entry[i]->until_ms >= 0 &&
+                   trash_key_is_valid(&change->entry[i]->key);
+    }
+    if (!is_valid) {
+        reply(shard, rpc, -EINVAL);
+        return;
+    }
+    op.body_case = GABION__OP__BODY_CHANGE_TRASH;
+    op.change_trash = change;
+    submit(shard, rpc, &op);
 }

@@ -1,4 +1,5 @@
-/* "/gabion.Meta/Hold" (proto/metadata.proto). */
+/* The RPCs that keep or release deleted data, which a full shard accepts too:
+ * "/gabion.Meta/Hold" and "/gabion.Meta/Trash" (proto/metadata.proto). */
 #pragma once
 
 #include "common/rpc/rpc_server.h"
@@ -6,3 +7,4 @@
 
 /* Take over the request, and reply once its op is applied. Does not block. */
 void hold_service_serve(struct shard *shard, struct rpc_request *rpc);
+void hold_service_serve_trash(struct shard *shard, struct rpc_request *rpc);

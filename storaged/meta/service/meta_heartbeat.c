@@ -8,6 +8,7 @@
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/trash/rows/trash_rows.h"
 
 /* Add the orphans to the reply, in one allocation that begins with the array of
  * pointers. Errors: -ENOMEM */
@@ -82,6 +83,17 @@ static int record(const struct meta_heartbeat_target *target,
     return 0;
 }
 
+static bool has_trash(struct shard *shard)
+{
+    const struct meta_db *db = shard_hold(shard);
+    bool has = db == NULL || trash_is_on(db);
+
+    if (db != NULL) {
+        shard_release(shard);
+    }
+    return has;
+}
+
 static int run_as_leader(const struct meta_heartbeat_target *target,
                          struct meta_heartbeat *heartbeat)
 {
@@ -95,6 +107,7 @@ static int run_as_leader(const struct meta_heartbeat_target *target,
     if (rc == 0) {
         reply->expiry_ms = (uint32_t)target->expiry_ms;
         reply->n_writers = sessions_count_writers(target->sessions, session);
+        reply->has_trash = has_trash(target->shard);
         reply->feature_level = shard_feature_level(target->shard);
         reply->grant = meta_admission_grant(target->admission, session,
                                             heartbeat->request->wants_grant);

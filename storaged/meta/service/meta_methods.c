@@ -171,6 +171,11 @@ static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
     }
 }
 
+static void serve_trash(struct meta_service *service, struct rpc_request *rpc)
+{
+    hold_service_serve_trash(service->shard, rpc);
+}
+
 static void serve_hold(struct meta_service *service, struct rpc_request *rpc)
 {
     hold_service_serve(service->shard, rpc);
@@ -281,6 +286,9 @@ static const struct {
     { { "/gabion.Meta/Hold", &gabion__hold_request__descriptor,
         &gabion__hold_reply__descriptor },
       serve_hold },
+    { { "/gabion.Meta/Trash", &gabion__trash_request__descriptor,
+        &gabion__hold_reply__descriptor },
+      serve_trash },
     { { "/gabion.Meta/ListMounts", &gabion__list_mounts_request__descriptor,
         &gabion__list_mounts_reply__descriptor },
       serve_mounts },

@@ -21,6 +21,7 @@
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/catalog.h"
+#include "storaged/meta/trash/trash_read.h"
 
 /* How long a read waits for a transaction or a lease, and the bounds of the
  * exponential backoff between its attempts. */
@@ -41,6 +42,7 @@ union reply {
     Gabion__ChangesReply *changes;
     Gabion__LocateReply *locations;
     Gabion__FindLockReply *lock;
+    Gabion__ReadTrashReply *trash;
     Gabion__ListObjectsReply *objects;
     Gabion__FindExtentsReply *extents;
     Gabion__FindNamesReply *names;
@@ -231,6 +233,13 @@ static int find_lock(struct meta_reader *reader,
                    : meta_read_file_lock(reader, request, &ret_reply->lock);
 }
 
+static int read_trash(struct meta_reader *reader,
+                      const void *message,
+                      union reply *ret_reply)
+{
+    return trash_read(reader, message, &ret_reply->trash);
+}
+
 static int list_objects(struct meta_reader *reader,
                         const void *message,
                         union reply *ret_reply)
@@ -350,6 +359,9 @@ static const struct call calls[META_READS_METHODS] = {
     { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
         &gabion__find_lock_reply__descriptor },
       find_lock },
+    { { "/gabion.Meta/ReadTrash", &gabion__read_trash_request__descriptor,
+        &gabion__read_trash_reply__descriptor },
+      read_trash },
     { { "/gabion.Meta/ListObjects", &gabion__list_objects_request__descriptor,
         &gabion__list_objects_reply__descriptor },
       list_objects },
@@ -518,6 +530,10 @@ int meta_reads_get_stats(struct meta_reads *reads,
         rc = meta_read_stats(reader, ret_reply);
         if (rc == 0) {
             catalog_add_stats(reader, *ret_reply);
+            rc = trash_read_stats(reader, *ret_reply);
+            if (rc != 0) {
+                gabion__shard_stats_reply__free_unpacked(*ret_reply, NULL);
+            }
         }
         shard_reader_release(reads->shard, reader);
     }

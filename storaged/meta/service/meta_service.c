@@ -64,6 +64,7 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_UNLINK:
         case GABION__OP__BODY_RENAME:
         case GABION__OP__BODY_CHANGE_HISTORY:
+        case GABION__OP__BODY_CHANGE_TRASH:
         case GABION__OP__BODY_TXN_COMMIT:
             reaper_wake(service->reaper);
             garbage_wake(service->garbage);

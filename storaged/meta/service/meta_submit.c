@@ -90,14 +90,18 @@ static int check_ops(const Gabion__SubmitRequest *request,
     return 0;
 }
 
-/* Whether a client that is no administrator claims to manage retention. */
+/* Whether a client that is no administrator claims to manage retention or the
+ * trash. */
 static bool exceeds_role(const struct rpc_request *rpc,
                          const Gabion__SubmitRequest *request)
 {
     struct rpc_caller caller;
 
     for (size_t i = 0; i < request->n_op; i++) {
-        if (request->op[i]->manages_retention) {
+        const Gabion__Op *op = request->op[i];
+
+        if (op->manages_retention || (op->body_case == GABION__OP__BODY_LINK &&
+                                      op->link->restores.len > 0)) {
             return rpc_request_caller(rpc, &caller) == 0 &&
                    caller.role.kind == ROLE_CLIENT;
         }
@@ -402,8 +406,9 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     if (exceeds_role(rpc, request)) {
-        meta_reply_error(rpc, type, EACCES,
-                         "only administrators may manage retention");
+        meta_reply_error(
+            rpc, type, EACCES,
+            "only administrators may manage retention or the trash");
         return;
     }
     if (session != 0 && sessions_touch(submit->config.sessions, session) < 0) {

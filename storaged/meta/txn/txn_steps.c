@@ -195,6 +195,7 @@ static size_t list_steps(const Gabion__Op *op,
         const Gabion__Link *link = op->link;
 
         ret_steps[0] = inode_step(TXN_STEP_LINK, link->ino, type);
+        ret_steps[0].restores = link->restores;
         ret_steps[1] =
             new_name_step(link->parent, &link->name, link->ino, type);
     } else {

@@ -252,6 +252,8 @@ static const struct {
     { "/gabion.Cluster/Renew", true, true },
     { "/gabion.Meta/ListObjects", false, true },
     { "/gabion.Meta/Hold", false, true },
+    { "/gabion.Meta/ReadTrash", false, true },
+    { "/gabion.Meta/Trash", false, true },
     { "/gabion.Meta/Pause", false, true },
     { "/gabion.Meta/ListSnapshots", true, true },
     { "/gabion.Meta/ChangeSnapshot", false, true },

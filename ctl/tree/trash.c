@@ -1,0 +1,255 @@
+#include "ctl/tree/trash.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/terminal/path_print.h"
+#include "ctl/tree/trash_view.h"
+#include "ctl/util/help_options.h"
+#include "ctl/util/json.h"
+#include "ctl/util/size_text.h"
+#include "proto/ino.h"
+
+/* clang-format off */
+static const char help[] =
+    "gabion trash set DIR --keep TIME | --off\n"
+    "gabion trash list [PATH] [--since AGE] [--before AGE] [--rules]\n"
+    "gabion trash restore PATH [--to DEST] [--since AGE] [--before AGE]\n"
+    "                          [--inode NUMBER]\n"
+    "gabion trash empty PATH [--before AGE]\n"
+    "\n"
+    "Keep what is removed or replaced below a directory, and bring it back.\n"
+    "\n"
+    "restore brings back the newest entry of each path at or below PATH, and replaces\n"
+    "nothing. If PATH is a file that exists, the old one appears beside it. empty\n"
+    "deletes the entries at or below PATH permanently.\n"
+    "\n"
+    TREE_PATHS
+    "\n"
+    "  --keep TIME      how long to keep removed files, such as 7d; 0 exempts DIR\n"
+    "                   from the trash of a directory above it\n"
+    "  --off            delete the rule of DIR; entries stay until they expire\n"
+    "  --since AGE      only what was removed in the last AGE, such as 30m\n"
+    "  --before AGE     only what was removed more than AGE ago\n"
+    "  --rules          list the directories that have a rule instead\n"
+    "  --to DEST        restore PATH as DEST\n"
+    "  --inode NUMBER   restore this version of the file, as listed\n"
+    JSON_OPTION
+    CLUSTER_OPTIONS
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Example:\n"
+    "  gabion trash restore /mnt/gabion/home/ann/thesis --since 1h\n";
+/* clang-format on */
+
+/* -------------------------------------------------------------------- list */
+
+static int64_t expires_s(const struct trash_item *item)
+{
+    return item->entry->until_ms != 0
+               ? item->entry->until_ms / 1000
+               : clock_real_ns() / 1000000000 + item->keep_s;
+}
+
+static const char *type_name(uint32_t mode)
+{
+    switch (mode & S_IFMT) {
+    case S_IFREG:
+        return "file";
+    case S_IFDIR:
+        return "directory";
+    case S_IFLNK:
+        return "symlink";
+    default:
+        return "special";
+    }
+}
+
+static json_t *item_json(const struct trash_item *item)
+{
+    const Gabion__Attr *attr = item->entry->attr;
+
+    return json_pack(
+        "{so ss so so so sI sI}", "path", json_text(item->path), "type",
+        type_name(attr->mode), "size", json_uint(attr->size), "inode",
+        json_uint(ino_to_st_ino(attr->ino)), "uid", json_uint(attr->uid),
+        "removed_s", (json_int_t)(item->entry->removed_ns / 1000000000),
+        "expires_s", (json_int_t)expires_s(item));
+}
+
+static void print_time(time_t time_s, FILE *file)
+{
+    char text[32] = "";
+    struct tm parts;
+
+    if (localtime_r(&time_s, &parts) != NULL) {
+        (void)strftime(text, sizeof text, "%F %T", &parts);
+    }
+    (void)fprintf(file, "%-19s  ", text);
+}
+
+static void print_item(const struct trash_item *item, bool is_first, FILE *file)
+{
+    const Gabion__Attr *attr = item->entry->attr;
+    const struct size_text size = size_text(attr->size);
+
+    if (is_first) {
+        (void)fprintf(file, "%-19s  %-19s  %9s  %16s  PATH\n", "REMOVED",
+                      "EXPIRES", "SIZE", "INODE");
+    }
+    print_time(item->entry->removed_ns / 1000000000, file);
+    print_time(expires_s(item), file);
+    (void)fprintf(file, "%9s  %16" PRIu64 "  ",
+                  S_ISREG(attr->mode) ? size.text : type_name(attr->mode),
+                  ino_to_st_ino(attr->ino));
+    path_print(item->path, file);
+    (void)fputc('\n', file);
+}
+
+static int list_entries(struct trash_view *view, json_t **array)
+{
+    const struct tree_call *call = view->call;
+    size_t n = 0;
+    int rc = trash_view_load(view);
+
+    for (size_t i = 0; rc == 0 && i < view->n_items; i++) {
+        if (!trash_view_selects(view, &view->items[i])) {
+            continue;
+        }
+        if (call->json) {
+            json_append(array, item_json(&view->items[i]));
+        } else {
+            print_item(&view->items[i], n++ == 0, call->file);
+        }
+    }
+    if (rc == 0 && n == 0 && !call->json) {
+        (void)fputs("nothing in the trash matches\n", call->file);
+    }
+    return rc;
+}
+
+static void print_period(uint32_t keep_s, FILE *file)
+{
+    static const uint32_t units_s[] = { 86400, 3600, 60, 1 };
+    size_t i = 0;
+
+    while (keep_s % units_s[i] != 0) {
+        i++;
+    }
+    (void)fprintf(file, "%6" PRIu32 "%c  ", keep_s / units_s[i], "dhms"[i]);
+}
+
+static int list_rule(const struct trash_view *view,
+                     const Gabion__TrashRule *rule,
+                     json_t **array)
+{
+    const struct tree_call *call = view->call;
+    char path[PATH_MAX];
+    int rc =
+        tree_path_of(call->rpc, call->map, rule->ino, NULL, path, view->msg);
+
+    if (rc != 0 || !(trash_path_is_in(path, view->top.path) ||
+                     trash_path_is_in(view->top.path, path))) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    if (call->json) {
+        json_append(array, json_pack("{so so}", "path", json_text(path),
+                                     "keep_s", json_uint(rule->keep_s)));
+    } else {
+        print_period(rule->keep_s, call->file);
+        path_print(path, call->file);
+        (void)fputc('\n', call->file);
+    }
+    return 0;
+}
+
+static int list_rules(const struct trash_view *view, json_t **array)
+{
+    struct trash_pages rules = { NULL, 0 };
+    int rc = trash_view_read(view, true, &rules);
+
+    for (size_t i = 0; rc == 0 && i < rules.n; i++) {
+        for (size_t j = 0; rc == 0 && j < rules.pages[i]->n_rule; j++) {
+            const Gabion__TrashRule *rule = rules.pages[i]->rule[j];
+
+            rc = rule->is_set ? list_rule(view, rule, array) : 0;
+        }
+    }
+    trash_pages_close(&rules);
+    return rc;
+}
+
+static int list(const struct tree_call *call, struct errmsg *msg)
+{
+    bool lists_rules = tree_call_option(call, "rules") != NULL;
+    json_t *array = json_array();
+    struct trash_view view;
+    int rc = trash_view_open(&view, call, msg);
+
+    if (rc == 0) {
+        rc = lists_rules ? list_rules(&view, &array)
+                         : list_entries(&view, &array);
+    }
+    if (rc == 0 && call->json) {
+        json_print(json_pack("{sO}", lists_rules ? "rules" : "entries", array),
+                   call->file);
+    }
+    json_decref(array);
+    trash_view_close(&view);
+    return rc;
+}
+
+/* ------------------------------------------------------------------- empty */
+
+static int empty(const struct tree_call *call, struct errmsg *msg)
+{
+    struct trash_view view;
+    uint64_t n = 0;
+    uint64_t size = 0;
+    int rc = trash_view_open(&view, call, msg);
+
+    if (rc == 0) {
+        rc = trash_view_load(&view);
+    }
+    for (size_t i = 0; rc == 0 && i < view.n_items; i++) {
+        struct trash_item *item = &view.items[i];
+
+        item->is_chosen = trash_view_selects(&view, item);
+        if (item->is_chosen) {
+            item->entry->until_ms = 0;
+            size += item->entry->attr->allocated;
+            n++;
+        }
+    }
+    if (rc == 0) {
+        rc = trash_view_store(&view);
+    }
+    if (rc == 0 && call->json) {
+        json_print(json_pack("{so so}", "deleted", json_uint(n), "bytes",
+                             json_uint(size)),
+                   call->file);
+    } else if (rc == 0) {
+        (void)fprintf(call->file, "deleted %" PRIu64 " %s of %s\n", n,
+                      n == 1 ? "entry" : "entries", size_text(size).text);
+    }
+    trash_view_close(&view);
+    return rc;
+}
+
+static const struct tree_command commands[] = {
+    { "set", { "directory" }, 0, { "keep=", "off" }, trash_set },
+    { "list", { NULL }, 1, { "since=", "before=", "rules" }, list },
+    { "restore",
+      { "path" },
+      0,
+      { "to=", "since=", "before=", "inode=" },
+      trash_restore },
+    { "empty", { "path" }, 0, { "before=" }, empty },
+};
+
+const struct tree_group trash_group = { "trash", help, commands,
+                                        sizeof commands / sizeof commands[0] };

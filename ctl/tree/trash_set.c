@@ -1,0 +1,194 @@
+/* `gabion trash set`. The shards record removed names while any directory keeps
+ * them. Every step may be repeated, and their order is such that an interrupted
+ * or concurrent command leaves recording on rather than off. */
+#include <errno.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "common/config.h"
+#include "common/terminal/path_print.h"
+#include "ctl/tree/trash.h"
+#include "ctl/tree/trash_view.h"
+#include "ctl/util/json.h"
+
+#define KEEP_S_MAX (3650u * 86400u)
+
+/* Mounts learn of the trash by their heartbeats, which are up to 5 s apart.
+ * Until then they drop the data of a new file that is removed at once. */
+#define MOUNTS_LEARN_S 6u
+
+static int parse(const struct tree_call *call,
+                 Gabion__TrashRule *rule,
+                 struct errmsg *msg)
+{
+    const char *keep = tree_call_option(call, "keep");
+
+    rule->is_set = keep != NULL;
+    if (rule->is_set == (tree_call_option(call, "off") != NULL)) {
+        errmsg_set(msg, "give either --keep TIME or --off");
+        return -EINVAL;
+    }
+    if (keep != NULL &&
+        config_parse_seconds(keep, 0, KEEP_S_MAX, &rule->keep_s) != 0) {
+        errmsg_set(
+            msg,
+            "--keep needs a duration from 0 to 3650d, such as 7d, not '%s'",
+            keep);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int find_any_rule(const struct trash_view *view, bool *ret_has)
+{
+    struct trash_pages rules = { NULL, 0 };
+    int rc = trash_view_read(view, true, &rules);
+
+    *ret_has = false;
+    for (size_t i = 0; i < rules.n; i++) {
+        for (size_t j = 0; j < rules.pages[i]->n_rule; j++) {
+            *ret_has |= rules.pages[i]->rule[j]->keep_s > 0;
+        }
+    }
+    trash_pages_close(&rules);
+    return rc;
+}
+
+static int turn(const struct trash_view *view, bool is_on)
+{
+    Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
+
+    change.turns_on = is_on;
+    change.turns_off = !is_on;
+    return trash_view_change(view, &change);
+}
+
+static int follow_rules(const struct trash_view *view)
+{
+    bool has_rule;
+    int rc = find_any_rule(view, &has_rule);
+
+    if (rc == 0 && !has_rule) {
+        rc = turn(view, false);
+        if (rc == 0) {
+            rc = find_any_rule(view, &has_rule);
+        }
+    }
+    return rc == 0 && has_rule ? turn(view, true) : rc;
+}
+
+/* Store the rule. Its ancestors are kept as long, since its paths lead through
+ * them. */
+static int put_rule(struct trash_view *view, const Gabion__TrashRule *wanted)
+{
+    Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
+    Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
+    int rc = trash_rules_get(&view->rules, view->top.ino, &rule);
+
+    change.rule = &rule;
+    rule.is_set = wanted->is_set;
+    rule.keep_s = wanted->keep_s;
+    if (rc == 0) {
+        rc = trash_view_change(view, &change);
+    }
+    for (size_t n = 0; rc == 0 && rule.parent != 0 && n < PATH_MAX; n++) {
+        rc = trash_rules_get(&view->rules, rule.parent, &rule);
+        if (rc == 0 && rule.own_keep_s < wanted->keep_s) {
+            rule.own_keep_s = wanted->keep_s;
+            rc = trash_view_change(view, &change);
+        }
+    }
+    return rc;
+}
+
+/* Apply the present periods to what is in the trash already. */
+static int date_entries(struct trash_view *view)
+{
+    int rc = trash_view_load(view);
+
+    for (size_t i = 0; rc == 0 && i < view->n_items; i++) {
+        struct trash_item *item = &view->items[i];
+        int64_t until_ms;
+
+        rc = trash_rules_keep(&view->rules, item->entry, &item->keep_s);
+        until_ms = item->entry->since_ms + INT64_C(1000) * item->keep_s;
+        item->is_chosen = item->keep_s > 0 && item->entry->until_ms != 0 &&
+                          item->entry->until_ms != until_ms;
+        item->entry->until_ms = until_ms;
+    }
+    return rc != 0 ? rc : trash_view_store(view);
+}
+
+static int set(struct trash_view *view, const Gabion__TrashRule *rule)
+{
+    bool was_on;
+    int rc = find_any_rule(view, &was_on);
+
+    if (rc == 0 && rule->keep_s > 0) {
+        rc = turn(view, true);
+    }
+    if (rc == 0) {
+        rc = put_rule(view, rule);
+    }
+    if (rc == 0) {
+        rc = follow_rules(view);
+    }
+    if (rc == 0 && rule->keep_s > 0) {
+        rc = date_entries(view);
+    }
+    if (rc == 0 && rule->keep_s > 0 && !was_on) {
+        const struct timespec pause = { .tv_sec = MOUNTS_LEARN_S };
+
+        (void)nanosleep(&pause, NULL);
+    }
+    return trash_view_fail(view, rc);
+}
+
+static void print(const struct tree_call *call,
+                  const char *path,
+                  const Gabion__TrashRule *rule)
+{
+    if (call->json) {
+        json_print(
+            json_pack("{so so}", "path", json_text(path), "keep_s",
+                      rule->is_set ? json_uint(rule->keep_s) : json_null()),
+            call->file);
+        return;
+    }
+    path_print(path, call->file);
+    if (rule->keep_s > 0) {
+        (void)fprintf(call->file, ": removed files are kept for %s\n",
+                      tree_call_option(call, "keep"));
+    } else {
+        (void)fputs(rule->is_set ? ": removed files are not kept\n"
+                                 : ": removed files are kept only if a "
+                                   "directory above it has a trash\n",
+                    call->file);
+    }
+}
+
+int trash_set(const struct tree_call *call, struct errmsg *msg)
+{
+    Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
+    struct trash_view view;
+    int rc = parse(call, &rule, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = trash_view_open(&view, call, msg);
+    if (rc == 0 && !S_ISDIR(view.top.type)) {
+        errmsg_set(msg, "%s %s", view.top.path,
+                   view.top.ino == 0 ? "does not exist in the Gabion filesystem"
+                                     : "is not a directory");
+        rc = -ENOTDIR;
+    }
+    if (rc == 0) {
+        rc = set(&view, &rule);
+    }
+    if (rc == 0) {
+        print(call, view.top.path, &rule);
+    }
+    trash_view_close(&view);
+    return rc;
+}

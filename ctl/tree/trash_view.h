@@ -1,0 +1,73 @@
+/* The cluster's trash as one list of paths. All errors are described in the
+ * `msg` that the view was opened with. */
+#pragma once
+
+#include "common/terminal/progress.h"
+#include "ctl/tree/tree_command.h"
+#include "ctl/tree/tree_path.h"
+#include "proto/trash/trash_rules.h"
+
+struct trash_item {
+    Gabion__TrashEntry *entry; /* borrowed from the view's pages */
+    char *path;                /* owned */
+    uint32_t keep_s;           /* by the rules, if the entry has no end yet */
+    bool is_chosen;            /* for the view's user */
+};
+
+struct trash_pages {
+    Gabion__ReadTrashReply **pages; /* owned */
+    size_t n;
+};
+
+struct trash_view {
+    const struct tree_call *call; /* borrowed */
+    struct errmsg *msg;           /* borrowed */
+    struct tree_path top;         /* the first operand */
+    int64_t since_ns, before_ns;  /* the options of these names */
+    struct trash_rules rules;
+    struct progress progress;
+
+    /* Those at, below and above `top`: by path, and then the newest first. */
+    struct trash_item *items; /* owned */
+    size_t n_items;
+    struct trash_pages entries;
+    struct hash_table directories; /* owned; private */
+};
+
+/* Check the command's options and find its path, which need not exist. Close
+ * the view also after an error.
+ * Errors: -EINVAL; -EOPNOTSUPP; those of tree_path_find() */
+MUST_CHECK int trash_view_open(struct trash_view *view,
+                               const struct tree_call *call,
+                               struct errmsg *msg);
+void trash_view_close(struct trash_view *view);
+
+/* Fill in the items, once. Errors: -ENOMEM, -EPROTO; those of shard_call() */
+MUST_CHECK int trash_view_load(struct trash_view *view);
+
+/* Whether the item is at or below `top`, and was removed in the period that the
+ * options select. */
+bool trash_view_selects(const struct trash_view *view,
+                        const struct trash_item *item);
+
+/* Send the times of the chosen items to their shards: see ChangeTrash.entry.
+ * Errors: those of shard_call() */
+MUST_CHECK int trash_view_store(struct trash_view *view);
+
+/* Apply a change at all shards or, if it has a rule, at that of its directory.
+ * Errors: those of shard_call() */
+MUST_CHECK int trash_view_change(const struct trash_view *view,
+                                 Gabion__ChangeTrash *change);
+
+/* Append the pages of all entries, or of all rules, to `pages`.
+ * Errors: as for trash_view_load() */
+MUST_CHECK int trash_view_read(const struct trash_view *view,
+                               bool lists_rules,
+                               struct trash_pages *pages);
+void trash_pages_close(struct trash_pages *pages);
+
+/* Describe `rc`, unless it is 0 or has been described, and return it. */
+int trash_view_fail(const struct trash_view *view, int rc);
+
+/* Whether `path` is `top` or below it. */
+bool trash_path_is_in(const char *path, const char *top);

@@ -1,0 +1,5 @@
+storaged_sources += files(
+  'rows/trash_rows.c',
+  'trash_expiry.c',
+  'trash_read.c',
+)

@@ -1,0 +1,194 @@
+#include "storaged/meta/trash/rows/trash_rows.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "proto/trash_key.h"
+#include "storaged/meta/db/meta_db_internal.h"
+
+static bool has_tables(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_TRASH;
+}
+
+bool trash_is_on(const struct meta_db *db)
+{
+    return atomic_load(&db->has_trash) && has_tables(db);
+}
+
+int trash_turn(struct meta_db *db, bool is_on)
+{
+    atomic_store(&db->has_trash, is_on);
+    return meta_sql_exec(
+        &db->writer, is_on ? "INSERT OR REPLACE INTO meta VALUES ('trash', 1)"
+                           : "DELETE FROM meta WHERE key = 'trash'");
+}
+
+/* Return the statement with `values` and then `key` as its parameters. */
+static sqlite3_stmt *bind_entry(struct meta_db *db,
+                                enum meta_statement which,
+                                const int64_t values[],
+                                size_t n,
+                                const ProtobufCBinaryData *key)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, which);
+
+    assert(has_tables(db));
+    meta_sql_bind(statement, values, n);
+    meta_sql_bind_bytes(statement, (int)n + 1, key->data, key->len);
+    return statement;
+}
+
+int trash_take(struct meta_db *db, uint64_t ino, const ProtobufCBinaryData *key)
+{
+    return meta_sql_run(
+        bind_entry(db, META_TRASH_DELETE, (int64_t[]){ (int64_t)ino }, 1, key));
+}
+
+int trash_record(struct meta_db *db,
+                 const struct meta_inode *inode,
+                 uint64_t parent,
+                 const ProtobufCBinaryData *name,
+                 int64_t now_ns)
+{
+    const int64_t values[] = { (int64_t)inode->ino, now_ns,
+                               inode->nlink == 0 ? (int64_t)inode->allocated
+                                                 : 0 };
+    uint8_t space[TRASH_KEY_MAX];
+    ProtobufCBinaryData key;
+
+    /* A transaction that an earlier release has planned carries no name. */
+    if (!trash_is_on(db) || name->len == 0 || name->len > NAME_LENGTH_MAX) {
+        return 0;
+    }
+    key = trash_key(parent, name, space);
+    return meta_sql_run(bind_entry(db, META_TRASH_INSERT, values, 3, &key));
+}
+
+int trash_check_kept(struct meta_db *db, uint64_t ino)
+{
+    return has_tables(db)
+               ? meta_db_integer(db, META_TRASH_ANY,
+                                 (int64_t[]){ (int64_t)ino }, 1, NULL)
+               : -ENOENT;
+}
+
+/* Errors: -ENOENT */
+static int get_time(struct meta_db *db,
+                    uint64_t ino,
+                    const ProtobufCBinaryData *key,
+                    int64_t *ret_removed_ns)
+{
+    sqlite3_stmt *row =
+        bind_entry(db, META_TRASH_GET, (int64_t[]){ (int64_t)ino }, 1, key);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        *ret_removed_ns = sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int trash_check_restore(struct meta_db *db,
+                        const struct meta_inode *inode,
+                        const ProtobufCBinaryData *key)
+{
+    int64_t unused;
+
+    if (!has_tables(db) ||
+        (meta_inode_is_directory(inode) && inode->nlink > 0)) {
+        return -ENOENT;
+    }
+    return inode->nlink < LINKS_MAX ? get_time(db, inode->ino, key, &unused)
+                                    : -EMLINK;
+}
+
+/* ------------------------------------------------------------- ChangeTrash */
+
+/* Errors: -EINPROGRESS, -EBADSLT */
+static int check_free(const struct meta_db *db, uint64_t ino)
+{
+    int rc = meta_slots_check(&db->slots, ino);
+
+    return rc == 0 && meta_lock_on_inode(db, ino, NULL) ? -EINPROGRESS : rc;
+}
+
+int trash_delete_rule(struct meta_db *db, uint64_t ino)
+{
+    return has_tables(db) ? meta_db_run(db, META_TRASH_RULE_DELETE,
+                                        (int64_t[]){ (int64_t)ino }, 1)
+                          : 0;
+}
+
+static int put_rule(struct meta_db *db, const Gabion__TrashRule *rule)
+{
+    const int64_t values[] = { (int64_t)rule->ino, rule->is_set,
+                               rule->is_set ? rule->keep_s : 0,
+                               rule->own_keep_s };
+    struct meta_inode inode;
+    int rc = check_free(db, rule->ino);
+
+    if (rc != 0 || (!rule->is_set && rule->own_keep_s == 0)) {
+        return rc != 0 ? rc : trash_delete_rule(db, rule->ino);
+    }
+    rc = meta_inode_get(db, rule->ino, &inode);
+    if (rc != 0 || !meta_inode_is_directory(&inode)) {
+        return rc != 0 ? rc : -ENOENT;
+    }
+    return meta_db_run(db, META_TRASH_RULE_PUT, values, 4);
+}
+
+/* A mount may still have the inode open, so only the reaper frees it. */
+static int delete_entry(struct meta_db *db, const Gabion__TrashEntry *entry)
+{
+    struct meta_inode inode;
+    int rc = trash_take(db, entry->ino, &entry->key);
+
+    if (rc == 0) {
+        rc = trash_check_kept(db, entry->ino);
+    }
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    rc = meta_inode_get(db, entry->ino, &inode);
+    if (rc != 0 || inode.nlink > 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    return meta_inode_make_orphan(db, &inode);
+}
+
+static int change_entry(struct meta_db *db, const Gabion__TrashEntry *entry)
+{
+    const int64_t values[] = { (int64_t)entry->ino, entry->since_ms,
+                               entry->until_ms };
+    int64_t removed_ns = 0;
+    int rc = get_time(db, entry->ino, &entry->key, &removed_ns);
+
+    if (rc != 0 || removed_ns != entry->removed_ns) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    return entry->until_ms == 0
+               ? delete_entry(db, entry)
+               : meta_sql_run(
+                     bind_entry(db, META_TRASH_DATE, values, 3, &entry->key));
+}
+
+int trash_change(struct meta_db *db, const Gabion__ChangeTrash *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_entry; i++) {
+        rc = check_free(db, op->entry[i]->ino);
+    }
+    if (rc == 0 && op->rule != NULL) {
+        rc = put_rule(db, op->rule);
+    }
+    if (rc == 0 && (op->turns_on || op->turns_off)) {
+        rc = trash_turn(db, op->turns_on);
+    }
+    for (size_t i = 0; rc == 0 && i < op->n_entry; i++) {
+        rc = change_entry(db, op->entry[i]);
+    }
+    return rc;
+}

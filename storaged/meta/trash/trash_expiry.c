@@ -1,0 +1,162 @@
+#include "storaged/meta/trash/trash_expiry.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/trash/trash_rules.h"
+#include "proto/trash_key.h"
+#include "storaged/meta/trash/trash_read.h"
+
+/* The collector's other work waits for at most this many ops. */
+#define OPS_MAX 32u
+
+#define CALL_MS       2000
+#define RETRY_MS      2000
+#define LOG_PERIOD_MS 60000
+
+/* The agreed time may step, or come back after a disagreement. */
+#define WAIT_MS_MAX 10000
+
+struct run {
+    struct shard *shard; /* borrowed */
+    struct trash_rules rules;
+    int64_t now_ms;   /* agreed, at `began_ms` */
+    int64_t began_ms; /* clock_mono_ms() */
+    int64_t wait_ms;
+    unsigned n_ops;
+    int walk_rc; /* after a failure, new entries wait for the next run */
+    Gabion__TrashEntry after;
+    uint8_t after_key[TRASH_KEY_MAX];
+};
+
+/* Set the entry's new times. Returns whether it is to be changed. */
+static bool decide(struct run *run, Gabion__TrashEntry *entry)
+{
+    uint32_t keep_s = 0;
+
+    if (entry->until_ms > run->now_ms) {
+        run->wait_ms = MIN(run->wait_ms, entry->until_ms - run->now_ms);
+        return false;
+    }
+    if (entry->until_ms != 0) {
+        entry->until_ms = 0;
+        return true;
+    }
+    if (run->walk_rc == 0) {
+        run->walk_rc = trash_rules_keep(&run->rules, entry, &keep_s);
+    }
+    if (run->walk_rc != 0 || (keep_s > 0 && run->now_ms == 0)) {
+        return false;
+    }
+    if (keep_s > 0) {
+        entry->since_ms = run->now_ms + clock_mono_ms() - run->began_ms;
+        entry->until_ms = entry->since_ms + INT64_C(1000) * keep_s;
+    }
+    return true;
+}
+
+static int change_page(struct run *run, const Gabion__ReadTrashReply *page)
+{
+    Gabion__ChangeTrash op = GABION__CHANGE_TRASH__INIT;
+    Gabion__TrashEntry *changed[TRASH_PAGE_MAX];
+
+    run->after = *page->entry[page->n_entry - 1];
+    run->after.key.data =
+        memcpy(run->after_key, run->after.key.data, run->after.key.len);
+    op.entry = changed;
+    for (size_t i = 0; i < page->n_entry; i++) {
+        Gabion__TrashEntry *entry = page->entry[i];
+
+        if (decide(run, entry)) {
+            gabion__attr__free_unpacked(entry->attr, NULL);
+            entry->attr = NULL;
+            changed[op.n_entry++] = entry;
+        }
+    }
+    trash_rules_close(&run->rules);
+    if (op.n_entry == 0) {
+        return 0;
+    }
+    run->n_ops++;
+    return shard_run_op(run->shard, clock_real_ns(),
+                        GABION__OP__BODY_CHANGE_TRASH, &op);
+}
+
+/* `*ret_page` stays NULL if the trash is empty. */
+static int read_page(const struct run *run, Gabion__ReadTrashReply **ret_page)
+{
+    Gabion__ShardStatsReply stats = { .trash_entries = 0 };
+    struct meta_reader *reader;
+    int rc = shard_reader_take(run->shard, &reader);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = trash_read_stats(reader, &stats);
+    if (rc == 0 && stats.trash_entries > 0) {
+        rc = trash_read_due(reader, &run->after, run->now_ms, ret_page);
+    }
+    shard_reader_release(run->shard, reader);
+    return rc;
+}
+
+/* Each op wakes the collector, so another run follows one that has any. */
+static int run_pages(struct run *run)
+{
+    bool has_more = true;
+    int rc = 0;
+
+    while (rc == 0 && has_more && run->n_ops < OPS_MAX) {
+        Gabion__ReadTrashReply *page = NULL;
+
+        rc = read_page(run, &page);
+        if (page == NULL) {
+            run->wait_ms = -1;
+            return rc;
+        }
+        rc = -page->error;
+        if (rc == 0 && page->n_entry > 0) {
+            rc = change_page(run, page);
+        }
+        has_more = page->n_entry == TRASH_PAGE_MAX;
+        gabion__read_trash_reply__free_unpacked(page, NULL);
+    }
+    return rc != 0 ? rc : run->walk_rc;
+}
+
+static bool is_transient(int rc)
+{
+    return rc == -EREMCHG || rc == -ECANCELED || rc == -EINPROGRESS ||
+           rc == -EBADSLT || rc == -EAGAIN;
+}
+
+int64_t trash_expiry_run(struct shard *shard,
+                         const struct object_query *query,
+                         int64_t now_ms)
+{
+    static struct log_limit limit;
+    struct run run = {
+        .shard = shard,
+        .rules = { .call = { .rpc = query->rpc,
+                             .map = query->map,
+                             .should_abort = query->should_abort,
+                             .context = query->context },
+                   .timeout_ms = CALL_MS },
+        .now_ms = now_ms,
+        .began_ms = clock_mono_ms(),
+        .wait_ms = WAIT_MS_MAX,
+    };
+    uint64_t n_dropped;
+    int rc = run_pages(&run);
+
+    if (rc != 0 && !is_transient(rc) &&
+        log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
+        log_warn("cannot examine the trash, will retry shard=%" PRIu32
+                 " error=\"%s\"",
+                 shard_number(shard), err_text(rc));
+    }
+    return rc != 0 ? RETRY_MS : run.wait_ms;
+}

@@ -1,0 +1,229 @@
+#include "storaged/meta/trash/trash_read.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "proto/trash_key.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+#define ENTRIES                                                           \
+    "SELECT t.ino, key, removed_ns, since_ms, until_ms, i.* FROM trash t" \
+    " CROSS JOIN inode i ON i.ino = t.ino WHERE "
+#define FIRST_INODE_COLUMN 5
+
+static const char entries_by_key[] =
+    ENTRIES "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key";
+static const char entries_by_end[] = ENTRIES
+    "(until_ms, t.ino, key) > (?2, ?1, ?3)"
+    " AND t.ino NOT IN (SELECT ino FROM lock) ORDER BY until_ms, t.ino, key";
+
+/* Both have the columns of add_rule(). */
+static const char stored_rules[] =
+    "SELECT ino, is_set, keep_s, own_keep_s, 0, NULL FROM trash_rule"
+    " WHERE ino > ?1 ORDER BY ino";
+static const char one_rule[] =
+    "SELECT ?1, is_set, keep_s, own_keep_s,"
+    " (SELECT parent FROM inode WHERE ino = ?1),"
+    " (SELECT key FROM trash WHERE ino = ?1)"
+    " FROM (SELECT 1) LEFT JOIN trash_rule ON ino = ?1";
+
+struct query {
+    const char *text;
+    Gabion__TrashEntry after;
+    int64_t now_ms;
+};
+
+/* Frozen slots count, because their next shard does not list them yet. */
+static bool is_here(const struct meta_reader *reader, sqlite3_stmt *row)
+{
+    enum meta_slot_state state = meta_slots_state(
+        &reader->slots, (uint64_t)sqlite3_column_int64(row, 0));
+
+    return state == META_SLOT_SERVED || state == META_SLOT_FROZEN;
+}
+
+static int add_entry(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
+{
+    Gabion__TrashEntry *entry = ARRAY_GROW(&reply->entry, reply->n_entry) == 0
+                                    ? malloc(sizeof *entry)
+                                    : NULL;
+    struct meta_inode inode;
+
+    if (entry == NULL) {
+        return -ENOMEM;
+    }
+    reply->entry[reply->n_entry++] = entry;
+    meta_inode_from_row(row, FIRST_INODE_COLUMN, &inode);
+    gabion__trash_entry__init(entry);
+    entry->ino = inode.ino;
+    entry->removed_ns = sqlite3_column_int64(row, 2);
+    entry->since_ms = sqlite3_column_int64(row, 3);
+    entry->until_ms = sqlite3_column_int64(row, 4);
+    entry->attr = meta_inode_attr(&inode);
+    if (entry->attr == NULL ||
+        meta_reader_copy_bytes(&entry->key, row, 1) != 0) {
+        return -ENOMEM;
+    }
+    return trash_key_is_valid(&entry->key) ? 0 : -EBADMSG;
+}
+
+static int add_rule(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
+{
+    Gabion__TrashRule *rule = ARRAY_GROW(&reply->rule, reply->n_rule) == 0
+                                  ? malloc(sizeof *rule)
+                                  : NULL;
+    ProtobufCBinaryData key = { 0, NULL };
+    int rc;
+
+    if (rule == NULL) {
+        return -ENOMEM;
+    }
+    reply->rule[reply->n_rule++] = rule;
+    gabion__trash_rule__init(rule);
+    rule->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    rule->is_set = sqlite3_column_int(row, 1) != 0;
+    rule->keep_s = (uint32_t)sqlite3_column_int64(row, 2);
+    rule->own_keep_s = (uint32_t)sqlite3_column_int64(row, 3);
+    rc = meta_reader_copy_bytes(&key, row, 5);
+    if (rule->ino != META_ROOT_INO) {
+        rule->parent = trash_key_is_valid(&key)
+                           ? trash_key_parent(&key)
+                           : (uint64_t)sqlite3_column_int64(row, 4);
+    }
+    free(key.data);
+    return rc;
+}
+
+static int list_ancestors(struct meta_reader *reader,
+                          sqlite3_stmt *row,
+                          uint64_t ino,
+                          Gabion__ReadTrashReply *reply)
+{
+    int rc = meta_slots_check(&reader->slots, ino);
+
+    while (rc == 0 && ino != 0 && meta_reader_owns(reader, ino) &&
+           reply->n_rule < TRASH_PAGE_MAX) {
+        meta_sql_bind(row, (int64_t[]){ (int64_t)ino }, 1);
+        rc = meta_sql_row(row);
+        if (rc == 0) {
+            rc = add_rule(reply, row);
+            (void)sqlite3_reset(row);
+        }
+        ino = rc == 0 ? reply->rule[reply->n_rule - 1]->parent : 0;
+    }
+    return rc == 0 && reply->n_rule == 0 ? -EBADSLT : rc;
+}
+
+static int list_page(const struct meta_reader *reader,
+                     sqlite3_stmt *rows,
+                     const struct query *query,
+                     Gabion__ReadTrashReply *reply)
+{
+    const Gabion__TrashEntry *after = &query->after;
+    bool has_rules = query->text == stored_rules;
+    bool is_last = false;
+    int rc = 0;
+
+    meta_sql_bind(rows, (int64_t[]){ (int64_t)after->ino, after->until_ms },
+                  has_rules ? 1 : 2);
+    if (!has_rules) {
+        meta_sql_bind_bytes(rows, 3, after->key.data, after->key.len);
+    }
+    while (rc == 0 && !is_last && (rc = meta_sql_row(rows)) == 0) {
+        if (is_here(reader, rows)) {
+            rc = has_rules ? add_rule(reply, rows) : add_entry(reply, rows);
+            is_last = reply->n_entry + reply->n_rule == TRASH_PAGE_MAX ||
+                      sqlite3_column_int64(rows, 4) > query->now_ms;
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* A reader_body. */
+static int fill(struct meta_reader *reader,
+                const void *query_ptr,
+                void *reply_ptr)
+{
+    const struct query *query = query_ptr;
+    Gabion__ReadTrashReply *reply = reply_ptr;
+    Gabion__SlotState *state;
+    sqlite3_stmt *rows;
+    int rc = meta_slots_read_state(&reader->sql, &state);
+
+    if (rc != 0) {
+        return rc;
+    }
+    reply->moved = state->moved;
+    gabion__slot_state__free_unpacked(state, NULL);
+    rc = meta_sql_query(&reader->sql, query->text, NULL, 0, &rows);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = query->text == one_rule
+             ? list_ancestors(reader, rows, query->after.ino, reply)
+             : list_page(reader, rows, query, reply);
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+static int run(struct meta_reader *reader,
+               const struct query *query,
+               Gabion__ReadTrashReply **ret_reply)
+{
+    Gabion__ReadTrashReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__read_trash_reply__init(reply);
+    rc = meta_reader_prepare_holds(reader);
+    if (rc == 0) {
+        rc = meta_reader_run(reader, fill, NULL, query, reply);
+    }
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}
+
+int trash_read(struct meta_reader *reader,
+               const Gabion__ReadTrashRequest *request,
+               Gabion__ReadTrashReply **ret_reply)
+{
+    struct query query = { request->lists_rules ? stored_rules : entries_by_key,
+                           { .ino = request->after_ino,
+                             .key = request->after_key },
+                           INT64_MAX };
+
+    if (request->directory != 0) {
+        query.text = one_rule;
+        query.after.ino = request->directory;
+    }
+    return run(reader, &query, ret_reply);
+}
+
+int trash_read_due(struct meta_reader *reader,
+                   const Gabion__TrashEntry *after,
+                   int64_t now_ms,
+                   Gabion__ReadTrashReply **ret_reply)
+{
+    return run(reader, &(struct query){ entries_by_end, *after, now_ms },
+               ret_reply);
+}
+
+int trash_read_stats(struct meta_reader *reader, Gabion__ShardStatsReply *stats)
+{
+    sqlite3_stmt *row;
+    int rc = meta_reader_prepare_holds(reader);
+
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? 0 : rc;
+    }
+    row = meta_reader_statement(reader, READ_TRASH_TOTAL, NULL, 0);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        stats->trash_entries = (uint64_t)sqlite3_column_int64(row, 0);
+        stats->trash_size = (uint64_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
