@@ -18,7 +18,6 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
-#include "common/container.h"
 #include "common/thread/worker.h"
 
 #include "client/fs_impl.h"
@@ -71,60 +70,12 @@ struct fs_appends {
 
 /* --------------------------------------------------------- the append lock */
 
-/* A thread that sleeps while the lock is retried in the background. */
-struct waiter {
-    struct file_lock_wait wait;
-    const struct fs_caller *caller; /* borrowed */
-    pthread_mutex_t mutex;          /* guards what follows */
-    pthread_cond_t finished;
-    bool is_finished;
-    int rc;
-    struct file_lock_grant *view; /* borrowed */
-};
-
-static bool is_wait_cancelled(struct file_lock_wait *wait)
+static bool is_wait_cancelled(const void *caller, bool is_over)
 {
-    return fs_wait_is_interrupted(
-        CONTAINER_OF(wait, struct waiter, wait)->caller);
-}
-
-static void wait_done(struct file_lock_wait *wait,
-                      int rc,
-                      const struct file_lock_grant *view)
-{
-    struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
-
-    fs_wait_end(waiter->caller);
-    (void)pthread_mutex_lock(&waiter->mutex);
-    waiter->rc = rc;
-    if (rc == 0) {
-        *waiter->view = *view;
+    if (is_over) {
+        fs_wait_end(caller);
     }
-    waiter->is_finished = true;
-    (void)pthread_cond_signal(&waiter->finished);
-    (void)pthread_mutex_unlock(&waiter->mutex);
-}
-
-static int wait_for_lock(const struct fs_caller *caller,
-                         struct append_lock *lock,
-                         struct file_lock_grant *ret_view)
-{
-    struct waiter waiter = { .wait = { .lock = lock->lock,
-                                       .holder = &lock->holder,
-                                       .is_cancelled = is_wait_cancelled,
-                                       .done = wait_done },
-                             .caller = caller,
-                             .mutex = PTHREAD_MUTEX_INITIALIZER,
-                             .finished = PTHREAD_COND_INITIALIZER,
-                             .view = ret_view };
-
-    file_locks_wait(caller->client->locks, &waiter.wait);
-    (void)pthread_mutex_lock(&waiter.mutex);
-    while (!waiter.is_finished) {
-        (void)pthread_cond_wait(&waiter.finished, &waiter.mutex);
-    }
-    (void)pthread_mutex_unlock(&waiter.mutex);
-    return waiter.rc;
+    return !is_over && fs_wait_is_interrupted(caller);
 }
 
 /* Find the end of the file, now that no other client can append. Pending writes
@@ -175,11 +126,9 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 {
     struct client *client = caller->client;
     struct file_lock_grant view = { .attr.ino = 0 };
-    int rc = file_locks_set(client->locks, &lock->lock, &lock->holder, &view);
+    int rc = file_locks_acquire(client->locks, &lock->lock, &lock->holder,
+                                is_wait_cancelled, caller, &view);
 
-    if (rc == -EBUSY) {
-        rc = wait_for_lock(caller, lock, &view);
-    }
     return rc != 0 ? rc : find_end(client, lock, &view);
 }
 

@@ -235,6 +235,10 @@ int64_t inode_export_name(struct inode *named,
  * far, and the kernel's cached attributes, but not its cached names. */
 void inode_recall(struct inode_table *table, uint64_t ino);
 
+/* Wake `watcher`, which is borrowed, at each recall. NULL ends that. */
+void inode_table_watch_recalls(struct inode_table *table,
+                               struct worker *watcher);
+
 /* Whether the inode's shared lease was recalled in the last few seconds, and
  * its data version before that differed from the current `data_version`. */
 bool inode_is_contended(struct inode *inode, uint64_t data_version);

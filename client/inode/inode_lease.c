@@ -272,6 +272,14 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
     (void)pthread_mutex_unlock(&table->lock);
 }
 
+void inode_table_watch_recalls(struct inode_table *table,
+                               struct worker *watcher)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    table->watcher = watcher;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
 void inode_recall(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode;
@@ -287,6 +295,9 @@ void inode_recall(struct inode_table *table, uint64_t ino)
         inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
     } else {
         inode_history_locked(table, ino)->recalled = ++table->clock;
+    }
+    if (table->watcher != NULL) {
+        worker_wake(table->watcher);
     }
     (void)pthread_mutex_unlock(&table->lock);
     inode_invalidate_kernel_attr(table, ino);

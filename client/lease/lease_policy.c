@@ -38,6 +38,9 @@
  * changes in turn must not evict each other. */
 #define HISTORY_WAYS 4u
 
+/* The lease of a file's locks has a record of its own. */
+#define LOCKS_OF(ino) ((ino) | UINT64_C(1) << 63)
+
 /* ------------------------------------------------------------------ history */
 
 static int64_t relevant_until(const struct lease_history *seen)
@@ -130,7 +133,11 @@ void lease_note_turn(struct leases *leases, const struct lease *lease)
             leases, lease->kind == LEASE_FILE ? LEASE_FILE : LEASE_DIRECTORY,
             CREDIT_RESET);
     }
-    if (lease->kind != LEASE_NOTHING || lease->has_locks) {
+    if (lease->has_locks) {
+        /* A single lock at the shard costs as many ops as a turn. */
+        set_contended(leases, LOCKS_OF(lease->ino), 0);
+        set_contended(leases, lease->ino, 0);
+    } else if (lease->kind != LEASE_NOTHING) {
         set_contended(
             leases, lease->ino,
             lease_table_count_changes(lease) < USEFUL_CHANGES ? SKIPS_MIN : 0);
@@ -165,7 +172,10 @@ static bool take(struct leases *leases,
                  : -EAGAIN;
 
     if (rc != 0 && rc != -EAGAIN) {
-        set_contended(leases, wish->ino, rc == -EBUSY ? SKIPS_MIN : SKIPS_MAX);
+        set_contended(leases,
+                      wish->kind == LEASE_NOTHING ? LOCKS_OF(wish->ino)
+                                                  : wish->ino,
+                      rc == -EBUSY ? SKIPS_MIN : SKIPS_MAX);
     }
     return rc == 0;
 }
@@ -300,8 +310,8 @@ void leases_acquire_locks(struct leases *leases,
         .ino = ino, .is_alone = true, .locks_taken = taken, .context = context
     };
 
-    if (extend_run(leases, ino) >= RUN_MIN) {
-        (void)take(leases, &wish, get_contention(leases, ino, true));
+    if (extend_run(leases, LOCKS_OF(ino)) >= RUN_MIN) {
+        (void)take(leases, &wish, get_contention(leases, LOCKS_OF(ino), true));
     }
 }
 

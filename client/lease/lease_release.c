@@ -43,8 +43,15 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     const struct leases_config *config = &leases->config;
     int rc = 0;
 
-    for (size_t i = 0; i < batch->n_recalled; i++) {
-        lease_note_turn(leases, batch->leases[i]);
+    /* Locks first: a program may need its file lease to get to the unlock. */
+    for (size_t i = 0; i < batch->n_recalled && rc == 0; i++) {
+        struct lease *lease = batch->leases[i];
+
+        lease_note_turn(leases, lease);
+        rc = config->recalled != NULL
+                 ? config->recalled(config->context, lease->ino)
+                 : 0;
+        lease->has_locks = lease->has_locks && rc != 0;
     }
     (void)pthread_mutex_lock(&leases->change_lock);
     for (size_t i = 0; i < batch->n; i++) {
@@ -52,16 +59,12 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
     leases_await_disowned(leases, batch->shard);
-    for (size_t i = 0; i < batch->n_recalled && rc == 0; i++) {
-        struct lease *lease = batch->leases[i];
+    for (size_t i = 0; i < batch->n_recalled; i++) {
+        const struct lease *lease = batch->leases[i];
 
         if (lease->kind == LEASE_DIRECTORY) {
             inode_recall(config->inodes, lease->ino); /* now it is contended */
         }
-        rc = config->recalled != NULL
-                 ? config->recalled(config->context, lease->ino)
-                 : 0;
-        lease->has_locks = lease->has_locks && rc != 0;
     }
     return rc;
 }

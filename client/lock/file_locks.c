@@ -56,7 +56,7 @@ void file_locks_release_owner(struct file_locks *locks,
     file = leased_locks_find_locked(locks, ino);
     if (file != NULL && file->ranges != NULL) {
         lock_ranges_drop_owner(&file->ranges, owner);
-        lock_retry_wake_locked(locks, ino);
+        lock_waits_wake_locked(locks, ino);
     }
     if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
         (void)held_release_locked(locks, ino, owner, false);
@@ -90,7 +90,7 @@ static struct leased_file *drop_own_locked(
 
     if (file != NULL) {
         lock_ranges_drop_holder(&file->ranges, holder);
-        lock_retry_wake_locked(locks, ino);
+        lock_waits_wake_locked(locks, ino);
     }
     return file;
 }
@@ -159,7 +159,7 @@ static int await_giving_locked(struct file_locks *locks, uint64_t ino)
         if (meta_client_is_interrupted(locks->config.meta)) {
             return -EINTR;
         }
-        lock_retry_pause_locked(locks);
+        lock_waits_pause_locked(locks);
     }
 }
 
@@ -174,6 +174,7 @@ static int take(struct file_locks *locks,
                 struct file_lock_holder *holder,
                 struct file_lock_grant *ret_view)
 {
+    struct file_lock_wait *wait;
     struct held *held;
     int rc;
 
@@ -192,6 +193,14 @@ static int take(struct file_locks *locks,
     rc = held_submit(locks, lock, ret_view);
     (void)pthread_mutex_lock(&locks->lock);
     held->n_trying--;
+    wait = lock_waits_find_locked(locks, lock);
+    if (rc == 0) {
+        leased_locks_extend_run_locked(locks, lock->ino, wait != NULL);
+        lock_waits_wake_locked(locks, lock->ino);
+    }
+    if (wait != NULL) {
+        wait->is_queued = rc != 0;
+    }
     held->is_held = held->is_held || !is_refusal(rc);
     if (rc == 0 &&
         !session_is_current(locks->config.session, ret_view->session)) {
@@ -217,37 +226,15 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
         held_mark_locked(locks, lock, false, 0);
         held_prune_locked(locks, lock->ino);
     }
-    lock_retry_wake_locked(locks, lock->ino);
+    lock_waits_wake_locked(locks, lock->ino);
     (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
 
-/* Errors: -EREMOTE the file's locks are not leased; -EBUSY; -ENOMEM */
-static int set_own_locked(struct file_locks *locks,
-                          const Gabion__LockFile *lock,
-                          struct file_lock_holder *holder)
-{
-    struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
-    int rc;
-
-    if (file == NULL) {
-        return -EREMOTE;
-    }
-    if (lock->type != FILE_LOCK_NONE &&
-        lock_ranges_find(file->ranges, lock) != NULL) {
-        return -EBUSY;
-    }
-    rc = lock_ranges_set(&file->ranges, lock, holder);
-    __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
-    if (lock->type == FILE_LOCK_NONE) {
-        lock_retry_wake_locked(locks, lock->ino);
-    }
-    return rc;
-}
-
-int file_locks_set_leased(struct file_locks *locks,
-                          const Gabion__LockFile *lock,
-                          struct file_lock_holder *holder)
+static int set_leased(struct file_locks *locks,
+                      const Gabion__LockFile *lock,
+                      struct file_lock_holder *holder,
+                      struct file_lock_grant *ret_view)
 {
     int rc = 0;
 
@@ -259,10 +246,17 @@ int file_locks_set_leased(struct file_locks *locks,
         rc = await_giving_locked(locks, lock->ino);
     }
     if (rc == 0) {
-        rc = set_own_locked(locks, lock, holder);
+        rc = leased_locks_set_locked(locks, lock, holder, ret_view);
     }
     (void)pthread_mutex_unlock(&locks->lock);
     return rc;
+}
+
+int file_locks_set_leased(struct file_locks *locks,
+                          const Gabion__LockFile *lock,
+                          struct file_lock_holder *holder)
+{
+    return set_leased(locks, lock, holder, NULL);
 }
 
 int file_locks_set(struct file_locks *locks,
@@ -274,11 +268,10 @@ int file_locks_set(struct file_locks *locks,
 
     ret_view->attr.ino = 0;
     do {
-        rc = file_locks_set_leased(locks, lock, holder);
+        rc = set_leased(locks, lock, holder, ret_view);
         if (rc == -EREMOTE && lock->type == FILE_LOCK_NONE) {
             rc = give(locks, lock);
-        } else if (rc == -EREMOTE &&
-                   !leased_locks_acquire(locks, lock->ino, ret_view)) {
+        } else if (rc == -EREMOTE && !leased_locks_acquire(locks, lock)) {
             rc = take(locks, lock, holder, ret_view);
         }
     } while (rc == -EREMOTE);
@@ -321,11 +314,22 @@ int file_locks_find(struct file_locks *locks,
                     const Gabion__LockFile *lock,
                     Gabion__LockFile *ret_found)
 {
+    bool unused;
+
+    return file_locks_query(locks, lock, ret_found, &unused);
+}
+
+int file_locks_query(struct file_locks *locks,
+                     const Gabion__LockFile *lock,
+                     Gabion__LockFile *ret_found,
+                     bool *ret_is_watched)
+{
     Gabion__FindLockReply *reply;
     int rc;
 
     gabion__lock_file__init(ret_found);
     rc = find_own(locks, lock, ret_found);
+    *ret_is_watched = true;
     if (rc == -EREMOTE) {
         rc = meta_client_find_lock(locks->config.meta, lock, &reply);
     } else {
@@ -334,6 +338,7 @@ int file_locks_find(struct file_locks *locks,
     if (rc != 0) {
         return rc;
     }
+    *ret_is_watched = reply->is_watched;
     if (reply->lock != NULL) {
         describe(reply->lock,
                  reply->session == session_number(locks->config.session),
@@ -363,6 +368,7 @@ void file_locks_session_lost(struct file_locks *locks)
         held_drop_locked(locks, held);
     }
     leased_locks_session_lost_locked(locks);
+    lock_waits_unqueue_locked(locks, 0);
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
@@ -406,7 +412,7 @@ int file_locks_new(const struct file_locks_config *config,
     locks->config = *config;
     (void)pthread_mutex_init(&locks->lock, NULL);
     clock_cond_init(&locks->changed);
-    rc = worker_start(&locks->retrier, "lock-retry", lock_retry_step, locks, 0);
+    rc = worker_start(&locks->retrier, "lock-waits", lock_waits_step, locks, 0);
     if (rc != 0) {
         file_locks_free(locks);
         return rc;
@@ -423,6 +429,7 @@ void file_locks_free(struct file_locks *locks)
     file_locks_stop(locks);
     leased_locks_free(locks);
     lost_locks_free(locks);
+    free(locks->abandoned);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         free(HASH_ENTRY(link, struct held, link));
     }

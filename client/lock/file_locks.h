@@ -3,8 +3,7 @@
  * The file's shard grants and stores locks, unless this mount is the file's
  * only user and has leased its locks (leased_locks.c). This module tracks held
  * locks, so that a close releases them, and waiting requests. A background
- * worker retries waiting requests, and releases that did not
- * reach the shard.
+ * worker serves those in the order of their arrival (docs/design/locks.md).
  *
  * Locks end with the session. A holder learns this from file_locks_check(), and
  * must not continue unaware, because other mounts may have changed the file
@@ -74,7 +73,7 @@ MUST_CHECK int file_locks_set(struct file_locks *locks,
 
 /* As file_locks_set(), but only if this mount has leased the file's locks. No
  * other mount then gets a lock before it can see everything written here.
- * Additional error: -EREMOTE the locks are not leased; nothing was done */
+ * Additional error: -EREMOTE nothing was done; call file_locks_set() */
 MUST_CHECK int file_locks_set_leased(struct file_locks *locks,
                                      const Gabion__LockFile *lock,
                                      struct file_lock_holder *holder);
@@ -91,6 +90,8 @@ struct file_lock_wait {
     struct file_lock_wait *next; /* private */
     int64_t due_ms;              /* private: time of the next attempt */
     int64_t pause_ms;            /* private: backoff after that attempt */
+    inode_stamp watched; /* private: of the shared lease that wakes it, or 0 */
+    bool is_queued;      /* private: the shard may have a place for it */
     Gabion__LockFile lock;
     struct file_lock_holder *holder; /* borrowed */
     /* Whether the request has been cancelled. The worker calls this repeatedly,
@@ -105,9 +106,20 @@ struct file_lock_wait {
                  const struct file_lock_grant *view);
 };
 
-/* Retry the lock in the background until it is granted. The caller owns `wait`,
+/* Wait for the lock in the background. The caller owns `wait`,
  * which must stay valid until the worker calls done(). */
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait);
+
+/* As file_locks_set(), but sleep while the lock is busy. `is_cancelled` runs on
+ * the worker, and for the last time with `is_over`. Additional errors: those of
+ * file_lock_wait.done */
+MUST_CHECK int file_locks_acquire(struct file_locks *locks,
+                                  const Gabion__LockFile *lock,
+                                  struct file_lock_holder *holder,
+                                  bool (*is_cancelled)(const void *context,
+                                                       bool is_over),
+                                  const void *context,
+                                  struct file_lock_grant *ret_view);
 
 /* Whether the owner may hold locks at the file's shard: flock(2) locks if
  * `whole`, otherwise fcntl(2) locks. The next holder, on any mount, must see

@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "common/hash_table.h"
+#include "common/state_machine.h"
 #include "common/thread/worker.h"
 
 #include "client/lock/file_locks.h"
@@ -27,13 +28,30 @@ struct held {
     int64_t due_ms;                  /* if closed: next release attempt */
 };
 
+enum lock_lease_state {
+    LOCKS_CHANGING, /* the lease is being taken or returned: callers wait */
+    LOCKS_LEASED,
+    LOCKS_DRAINING /* recalled: callers wait once no lock is left */
+};
+
 /* A file whose locks this mount has leased, or is about to lease. */
 struct leased_file {
     struct hash_link link;
     uint64_t ino;
-    struct lock_range *ranges; /* owned: the locked ranges */
-    bool is_changing; /* lease being acquired or released: callers wait */
+    struct lock_range *ranges;   /* owned: the locked ranges */
+    struct file_lock_grant view; /* for the first lock; then attr.ino is 0 */
+    state_id state;              /* enum lock_lease_state */
 };
+
+/* A file's recent grants by the shard, and recalls. */
+struct lock_run {
+    uint64_t ino;
+    uint64_t length;
+    int64_t last_ms;
+    bool has_waited; /* the last grant came from the queue */
+};
+
+#define LOCK_RUNS 64u
 
 struct file_locks {
     struct file_locks_config config;
@@ -44,9 +62,19 @@ struct file_locks {
     struct hash_table own;        /* owned: struct leased_file, by inode */
     size_t n_unreleased;          /* entries of `held` with no holder */
     struct file_lock_wait *waits; /* in order of arrival */
-    struct lost_lock *lost;       /* owned: see lost_locks.c */
-    size_t n_lost;                /* atomic: entries of `lost` */
+    Gabion__LockFile *abandoned;  /* owned by the worker: places to give up */
+    size_t n_abandoned;
+    struct lock_run runs[LOCK_RUNS]; /* by hash of the inode */
+    struct lost_lock *lost;          /* owned: see lost_locks.c */
+    size_t n_lost;                   /* atomic: entries of `lost` */
 };
+
+/* file_locks_find(). `*ret_is_watched`: see FindLockReply; the waits for leased
+ * locks are always woken. */
+MUST_CHECK int file_locks_query(struct file_locks *locks,
+                                const Gabion__LockFile *lock,
+                                Gabion__LockFile *ret_found,
+                                bool *ret_is_watched);
 
 /* lost_locks.c ---------------------------------------------------------------
  */
@@ -124,17 +152,24 @@ MUST_CHECK int held_record_locked(struct file_locks *locks,
  * shard could not be notified */
 MUST_CHECK int held_release_file_locked(struct file_locks *locks, uint64_t ino);
 
-/* lock_retry.c --------------------------------------------------------------
+/* lock_waits.c --------------------------------------------------------------
  */
 
 /* The worker_step of `retrier`; its context is the struct file_locks. */
-int64_t lock_retry_step(void *context);
+int64_t lock_waits_step(void *context);
 
 /* Wait briefly, or until `changed` is signaled. */
-void lock_retry_pause_locked(struct file_locks *locks);
+void lock_waits_pause_locked(struct file_locks *locks);
 
 /* Make the requests that wait for a lock on the file retry immediately. */
-void lock_retry_wake_locked(struct file_locks *locks, uint64_t ino);
+void lock_waits_wake_locked(struct file_locks *locks, uint64_t ino);
+
+/* The wait whose member `lock` is, or NULL. */
+struct file_lock_wait *lock_waits_find_locked(const struct file_locks *locks,
+                                              const Gabion__LockFile *lock);
+
+/* The shard has dropped this mount's places for the file; 0: for all files. */
+void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino);
 
 /* leased_locks.c
  * ----------------------------------------------------------------
@@ -145,11 +180,21 @@ void lock_retry_wake_locked(struct file_locks *locks, uint64_t ino);
 struct leased_file *leased_locks_find_locked(struct file_locks *locks,
                                              uint64_t ino);
 
-/* Lease the file's locks if that is possible and worthwhile. `ret_view` is
- * filled in on success. */
+/* Lease the file's locks if that is possible and worthwhile. */
 bool leased_locks_acquire(struct file_locks *locks,
-                          uint64_t ino,
-                          struct file_lock_grant *ret_view);
+                          const Gabion__LockFile *lock);
+
+/* Apply the lock under the lease. Errors: -EBUSY; -ENOMEM; -EREMOTE there is no
+ * lease, or this is its first lock and `ret_view` is NULL */
+MUST_CHECK int leased_locks_set_locked(struct file_locks *locks,
+                                       const Gabion__LockFile *lock,
+                                       struct file_lock_holder *holder,
+                                       struct file_lock_grant *ret_view);
+
+/* Record a grant by the shard, or a recall. */
+void leased_locks_extend_run_locked(struct file_locks *locks,
+                                    uint64_t ino,
+                                    bool has_waited);
 
 /* Release the lease after the file's last close. */
 void leased_locks_release_locked(struct file_locks *locks,

@@ -154,7 +154,7 @@ int held_release_locked(struct file_locks *locks,
     }
     (void)pthread_mutex_lock(&locks->lock);
     held_mark_locked(locks, &lock, false, rc);
-    lock_retry_wake_locked(locks, ino);
+    lock_waits_wake_locked(locks, ino);
     return rc;
 }
 

@@ -3,12 +3,33 @@
  *
  * When another mount requests a lock, the shard recalls the lease. This mount
  * then registers the current locks at the shard and releases the lease. */
+#include <errno.h>
 #include <stdlib.h>
+
+#include "common/clock.h"
 
 #include "client/lock/file_locks_internal.h"
 
 /* Maximum number of leased files. */
 #define LEASED_FILES_MAX 1024u
+
+/* How long a recall waits for a moment without locks, in which the lease can
+ * pass directly to the next mount; and how long if mounts take turns. */
+#define DRAIN_MS          10
+#define DRAIN_IN_TURNS_MS 50
+
+/* Mounts take turns at a file once one has had this many grants, less than
+ * RUN_MS apart. */
+#define RUN_FOR_TURNS 8u
+#define RUN_MS        1000
+
+static const struct state_machine machine = {
+    "lock_lease",
+    { [LOCKS_CHANGING] = { "changing", STATE_BIT(LOCKS_LEASED) },
+      [LOCKS_LEASED] = { "leased", STATE_BIT(LOCKS_DRAINING) |
+                                       STATE_BIT(LOCKS_CHANGING) },
+      [LOCKS_DRAINING] = { "draining", STATE_BIT(LOCKS_CHANGING) } }
+};
 
 static struct leased_file *find_locked(struct file_locks *locks, uint64_t ino)
 {
@@ -21,8 +42,10 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
 {
     struct leased_file *file;
 
-    while ((file = find_locked(locks, ino)) != NULL && file->is_changing) {
-        lock_retry_pause_locked(locks);
+    while ((file = find_locked(locks, ino)) != NULL &&
+           (file->state == LOCKS_CHANGING ||
+            (file->state == LOCKS_DRAINING && file->ranges == NULL))) {
+        lock_waits_pause_locked(locks);
     }
     return file;
 }
@@ -35,7 +58,90 @@ static void remove_locked(struct file_locks *locks, struct leased_file *file)
     (void)pthread_cond_broadcast(&locks->changed);
 }
 
+/* Whether a lock blocks the request, or an earlier request that can be granted.
+ */
+static bool is_blocked_locked(const struct file_locks *locks,
+                              const struct leased_file *file,
+                              const Gabion__LockFile *lock)
+{
+    for (const struct file_lock_wait *wait = locks->waits;
+         wait != NULL && &wait->lock != lock; wait = wait->next) {
+        const struct lock_range wanted = { .lock = wait->lock };
+
+        if (wait->lock.ino == lock->ino &&
+            lock_ranges_find(&wanted, lock) != NULL &&
+            lock_ranges_find(file->ranges, &wait->lock) == NULL) {
+            return true;
+        }
+    }
+    return lock_ranges_find(file->ranges, lock) != NULL;
+}
+
+int leased_locks_set_locked(struct file_locks *locks,
+                            const Gabion__LockFile *lock,
+                            struct file_lock_holder *holder,
+                            struct file_lock_grant *ret_view)
+{
+    struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
+
+    if (file == NULL) {
+        return -EREMOTE;
+    }
+    if (lock->type != FILE_LOCK_NONE) {
+        if (is_blocked_locked(locks, file, lock)) {
+            return -EBUSY;
+        }
+        if (file->view.attr.ino != 0) {
+            if (ret_view == NULL) {
+                return -EREMOTE;
+            }
+            *ret_view = file->view;
+            file->view.attr.ino = 0;
+        }
+        leases_note_locking(locks->config.leases, lock->ino);
+    }
+    __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
+    lock_waits_wake_locked(locks, lock->ino);
+    return lock_ranges_set(&file->ranges, lock, holder);
+}
+
 /* ------------------------------------------------------------------ taking */
+
+static struct lock_run *get_run_locked(struct file_locks *locks, uint64_t ino)
+{
+    struct lock_run *run = &locks->runs[hash_u64(ino) % LOCK_RUNS];
+
+    if (run->ino != ino || clock_mono_ms() - run->last_ms >= RUN_MS) {
+        *run = (struct lock_run){ .ino = ino };
+    }
+    return run;
+}
+
+void leased_locks_extend_run_locked(struct file_locks *locks,
+                                    uint64_t ino,
+                                    bool has_waited)
+{
+    struct lock_run *run = get_run_locked(locks, ino);
+
+    *run =
+        (struct lock_run){ ino, run->length + 1, clock_mono_ms(), has_waited };
+}
+
+/* While the file has a queue, only the request at its head can get the lease.
+ */
+static bool may_lease_locked(struct file_locks *locks,
+                             const Gabion__LockFile *lock)
+{
+    const struct lock_run *run = get_run_locked(locks, lock->ino);
+
+    for (const struct file_lock_wait *wait = locks->waits; wait != NULL;
+         wait = wait->next) {
+        if (wait->lock.ino == lock->ino && wait->is_queued) {
+            return &wait->lock == lock && run->length >= RUN_FOR_TURNS;
+        }
+    }
+    return !run->has_waited;
+}
 
 /* Release the lease of any file that has no locks. */
 static void make_room_locked(struct file_locks *locks)
@@ -43,7 +149,7 @@ static void make_room_locked(struct file_locks *locks)
     HASH_TABLE_FOR_EACH (link, &locks->own) {
         struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
-        if (file->ranges == NULL && !file->is_changing) {
+        if (file->ranges == NULL && file->state == LOCKS_LEASED) {
             leased_locks_release_locked(locks, file);
             return;
         }
@@ -64,7 +170,6 @@ static struct leased_file *add_locked(struct file_locks *locks, uint64_t ino)
     file = calloc(1, sizeof *file);
     if (file != NULL) {
         file->ino = ino;
-        file->is_changing = true;
         hash_table_insert(&locks->own, &file->link, hash_u64(ino));
     }
     return file;
@@ -73,8 +178,7 @@ static struct leased_file *add_locked(struct file_locks *locks, uint64_t ino)
 /* The context of taken(). */
 struct taking {
     struct file_locks *locks;
-    struct leased_file *file;     /* stays while it is changing */
-    struct file_lock_grant *view; /* to be filled in */
+    struct leased_file *file; /* stays while it is changing */
     bool is_taken;
 };
 
@@ -90,19 +194,19 @@ static void taken(void *context,
     (void)pthread_mutex_lock(&locks->lock);
     if (session_is_current(locks->config.session, session)) {
         taking->is_taken = true;
-        taking->view->request_stamp = request_stamp;
-        taking->view->attr = *attr;
-        taking->file->is_changing = false;
+        taking->file->view.request_stamp = request_stamp;
+        taking->file->view.attr = *attr;
+        state_move(&machine, &taking->file->state, LOCKS_LEASED);
+        lock_waits_unqueue_locked(locks, attr->ino);
         (void)pthread_cond_broadcast(&locks->changed);
     }
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
 bool leased_locks_acquire(struct file_locks *locks,
-                          uint64_t ino,
-                          struct file_lock_grant *ret_view)
+                          const Gabion__LockFile *lock)
 {
-    struct taking taking = { .locks = locks, .view = ret_view };
+    struct taking taking = { .locks = locks };
 
     if (locks->config.leases == NULL) {
         return false;
@@ -111,12 +215,13 @@ bool leased_locks_acquire(struct file_locks *locks,
     if (locks->own.n_entries == LEASED_FILES_MAX) {
         make_room_locked(locks);
     }
-    taking.file = add_locked(locks, ino);
+    taking.file =
+        may_lease_locked(locks, lock) ? add_locked(locks, lock->ino) : NULL;
     (void)pthread_mutex_unlock(&locks->lock);
     if (taking.file == NULL) {
         return false;
     }
-    leases_acquire_locks(locks->config.leases, ino, taken, &taking);
+    leases_acquire_locks(locks->config.leases, lock->ino, taken, &taking);
     if (!taking.is_taken) {
         (void)pthread_mutex_lock(&locks->lock);
         remove_locked(locks, taking.file);
@@ -146,6 +251,34 @@ static int register_locked(struct file_locks *locks,
     return rc;
 }
 
+/* Queue the requests that those locks block, ahead of the mount that has
+ * recalled the lease. One that fails queues itself later. */
+static void register_waits_locked(struct file_locks *locks,
+                                  const struct leased_file *file)
+{
+    struct file_lock_wait *wait = locks->waits;
+    int rc = -EBUSY;
+
+    while (wait != NULL && rc == -EBUSY) {
+        const Gabion__LockFile lock = wait->lock;
+
+        if (lock.ino != file->ino || wait->is_queued ||
+            lock_ranges_find(file->ranges, &lock) == NULL) {
+            wait = wait->next;
+            continue;
+        }
+        /* It is granted only if the session, with its locks, ends meanwhile. */
+        wait->is_queued = true;
+        (void)pthread_mutex_unlock(&locks->lock);
+        rc = held_register(locks, &lock);
+        (void)pthread_mutex_lock(&locks->lock);
+        if (rc == 0) {
+            rc = held_record_locked(locks, &lock, wait->holder);
+        }
+        wait = wait->next; /* no wait for the file ends while it is changing */
+    }
+}
+
 int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
     struct leased_file *file;
@@ -153,14 +286,26 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 
     (void)pthread_mutex_lock(&locks->lock);
     file = find_locked(locks, ino);
-    if (file != NULL && !file->is_changing) {
-        file->is_changing = true;
-        rc = register_locked(locks, file);
-        file->is_changing = false;
-        if (rc == 0) {
-            remove_locked(locks, file);
+    if (file != NULL && file->state == LOCKS_LEASED) {
+        int64_t until_ms = clock_mono_ms() +
+                           (get_run_locked(locks, ino)->length >= RUN_FOR_TURNS
+                                ? DRAIN_IN_TURNS_MS
+                                : DRAIN_MS);
+
+        state_move(&machine, &file->state, LOCKS_DRAINING);
+        while (file->ranges != NULL &&
+               clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         }
-        (void)pthread_cond_broadcast(&locks->changed);
+        state_move(&machine, &file->state, LOCKS_CHANGING);
+        rc = register_locked(locks, file);
+        if (rc == 0) {
+            register_waits_locked(locks, file);
+            remove_locked(locks, file);
+        } else {
+            state_move(&machine, &file->state, LOCKS_LEASED);
+        }
+        leased_locks_extend_run_locked(locks, ino, false);
+        lock_waits_wake_locked(locks, ino);
     }
     (void)pthread_mutex_unlock(&locks->lock);
     return rc;
@@ -171,7 +316,10 @@ void leased_locks_release_locked(struct file_locks *locks,
 {
     uint64_t ino = file->ino;
 
-    file->is_changing = true;
+    if (file->state != LOCKS_LEASED) {
+        return; /* a recall releases it */
+    }
+    state_move(&machine, &file->state, LOCKS_CHANGING);
     (void)pthread_mutex_unlock(&locks->lock);
     leases_release_locks(locks->config.leases, ino);
     (void)pthread_mutex_lock(&locks->lock);
@@ -191,8 +339,10 @@ void leased_locks_session_lost_locked(struct file_locks *locks)
              range = range->next) {
             lost_locks_add_locked(locks, &range->lock, range->holder);
         }
-        if (!file->is_changing) {
+        if (file->state == LOCKS_LEASED) {
             remove_locked(locks, file);
+        } else if (file->state == LOCKS_DRAINING) {
+            lock_ranges_clear(&file->ranges);
         }
     }
 }

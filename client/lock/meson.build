@@ -1,7 +1,7 @@
 client_sources += files(
   'file_locks.c',
   'held_locks.c',
-  'lock_retry.c',
+  'lock_waits.c',
   'lock_ranges.c',
   'lost_locks.c',
   'wal_locks.c',

@@ -1,6 +1,5 @@
 /* Mutexes, as locks on single bytes of a directory. The kernel does not pass
  * locks on directories to a mount, so programs cannot interfere. */
-#include <semaphore.h>
 #include <stdlib.h>
 
 #include "common/clock.h"
@@ -8,48 +7,20 @@
 #include "client/whole/whole_impl.h"
 
 struct fs_mutex {
-    struct file_lock_wait wait; /* first, so that its callbacks can cast it */
-    struct client *client;      /* borrowed */
+    Gabion__LockFile lock;
+    struct client *client; /* borrowed */
     struct file_lock_holder holder;
-    int64_t deadline_ms; /* of the wait */
-    sem_t ended;         /* posted when the wait ends */
-    int rc;              /* its result */
 };
 
-static bool is_overdue(struct file_lock_wait *wait)
+static bool is_overdue(const void *deadline_ms, bool is_over)
 {
-    return clock_mono_ms() >= ((struct fs_mutex *)wait)->deadline_ms;
-}
-
-static void end_wait(struct file_lock_wait *wait,
-                     int rc,
-                     const struct file_lock_grant *view)
-{
-    struct fs_mutex *mutex = (struct fs_mutex *)wait;
-
-    (void)view;
-    mutex->rc = rc == -EINTR && is_overdue(wait) ? -ETIMEDOUT : rc;
-    (void)sem_post(&mutex->ended);
-}
-
-static int await_lock(struct fs_mutex *mutex)
-{
-    mutex->wait.holder = &mutex->holder;
-    mutex->wait.is_cancelled = is_overdue;
-    mutex->wait.done = end_wait;
-    (void)sem_init(&mutex->ended, 0, 0);
-    file_locks_wait(mutex->client->locks, &mutex->wait);
-    while (sem_wait(&mutex->ended) != 0) {
-        /* Interrupted by a signal. */
-    }
-    (void)sem_destroy(&mutex->ended);
-    return mutex->rc;
+    return !is_over && clock_mono_ms() >= *(const int64_t *)deadline_ms;
 }
 
 /* Closing the holder releases a lock that may still be held. */
 static void free_mutex(struct fs_mutex *mutex)
 {
-    file_locks_close(mutex->client->locks, mutex->wait.lock.ino, &mutex->holder,
+    file_locks_close(mutex->client->locks, mutex->lock.ino, &mutex->holder,
                      false);
     free(mutex);
 }
@@ -61,6 +32,7 @@ static int acquire(struct client *client,
                    struct fs_mutex **ret_mutex)
 {
     struct fs_mutex *mutex = calloc(1, sizeof *mutex);
+    const int64_t deadline_ms = meta_client_deadline_ms(client->meta);
     struct file_lock_grant unused;
     Gabion__LockFile *lock;
     int rc;
@@ -70,21 +42,20 @@ static int acquire(struct client *client,
     }
     mutex->client = client;
     mutex->holder.is_idle = true; /* there is no file data to fence */
-    mutex->deadline_ms = meta_client_deadline_ms(client->meta);
-    lock = &mutex->wait.lock;
+    lock = &mutex->lock;
     gabion__lock_file__init(lock);
     lock->ino = directory;
     lock->owner = inode_table_now(client->inodes); /* a unique number */
     lock->type = FILE_LOCK_EXCLUSIVE;
     lock->first = slot & INT64_MAX;
     lock->last = lock->first;
-    rc = file_locks_set(client->locks, lock, &mutex->holder, &unused);
-    if (rc == -EBUSY && waits) {
-        rc = await_lock(mutex);
-    }
+    rc = waits ? file_locks_acquire(client->locks, lock, &mutex->holder,
+                                    is_overdue, &deadline_ms, &unused)
+               : file_locks_set(client->locks, lock, &mutex->holder, &unused);
     if (rc != 0) {
         free_mutex(mutex);
-        return rc;
+        return rc == -EINTR && is_overdue(&deadline_ms, false) ? -ETIMEDOUT
+                                                               : rc;
     }
     *ret_mutex = mutex;
     return 0;
@@ -116,7 +87,7 @@ void fs_whole_unlock(struct fs_mutex *mutex)
     if (mutex == NULL) {
         return;
     }
-    lock = &mutex->wait.lock;
+    lock = &mutex->lock;
     lock->type = FILE_LOCK_NONE;
     lock->first = 0;
     lock->last = INT64_MAX;

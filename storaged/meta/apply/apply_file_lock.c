@@ -7,7 +7,10 @@
  * If only one mount uses a file's locks, its session *leases* them (a row of a
  * separate kind) and grants them locally. When another session requests a lock,
  * the holder reports its locks to the shard. The request waits meanwhile, as it
- * does for a directory lease. */
+ * does for a directory lease.
+ *
+ * A request that waits for a lock is a row too, whose `pid` is its position in
+ * the file's queue (docs/design/locks.md). */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"
@@ -42,26 +45,55 @@ static int run_on_range(struct apply *apply,
     return meta_sql_row(statement);
 }
 
-/* Errors: -EBUSY another owner has locked some of it; -ENOLCK */
-static int check_free(struct apply *apply, const Gabion__LockFile *op)
+static int run_on_request(struct apply *apply,
+                          enum meta_statement which,
+                          const Gabion__LockFile *op)
+{
+    return run_on_range(apply, which, op, (int64_t)op->first, (int64_t)op->last,
+                        NULL);
+}
+
+/* Errors: -EBUSY the query finds a conflict */
+static int check_conflict(struct apply *apply,
+                          enum meta_statement which,
+                          const Gabion__LockFile *op)
 {
     sqlite3_stmt *row;
-    int64_t n = 0;
-    int rc = run_on_range(apply, META_FILE_LOCK_OTHER, op, (int64_t)op->first,
+    int rc = run_on_range(apply, which, op, (int64_t)op->first,
                           (int64_t)op->last, &row);
 
     if (rc == 0) {
         (void)sqlite3_reset(row);
         return -EBUSY;
     }
-    if (rc == -ENOENT) {
-        rc = run_on_range(apply, META_FILE_LOCK_COUNT, op, 0, 0, &row);
-    }
-    if (rc == 0) {
-        n = sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Errors: -ENOLCK */
+static int check_room(struct apply *apply, uint64_t ino)
+{
+    uint64_t n = 0;
+    int rc = meta_db_integer(apply->db, META_FILE_LOCK_COUNT,
+                             (int64_t[]){ (int64_t)ino }, 1, &n);
+
     return rc == 0 && n >= FILE_LOCKS_MAX ? -ENOLCK : rc;
+}
+
+static bool has_queues(const struct apply *apply)
+{
+    return meta_db_feature_level(apply->db) >= FEATURE_LEVEL_LOCK_QUEUE;
+}
+
+/* Recall the file's shared leases if a waiting request can be granted. */
+static int wake_waiters(struct apply *apply, uint64_t ino)
+{
+    int rc = meta_db_integer(apply->db, META_LOCK_WAIT_ANY_READY,
+                             (int64_t[]){ (int64_t)ino }, 1, NULL);
+
+    if (rc == 0) {
+        meta_db_notify_change(apply->db, ino);
+    }
+    return rc == -ENOENT ? 0 : rc;
 }
 
 /* Remove the owner's locks on the range. */
@@ -73,8 +105,7 @@ static int clear(struct apply *apply, const Gabion__LockFile *op)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < sizeof steps / sizeof steps[0]; i++) {
-        rc = run_on_range(apply, steps[i], op, (int64_t)op->first,
-                          (int64_t)op->last, NULL);
+        rc = run_on_request(apply, steps[i], op);
     }
     return rc;
 }
@@ -121,15 +152,35 @@ static int check_lease(struct apply *apply, uint64_t ino)
     return -EINPROGRESS;
 }
 
-int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
+/* A lock that the holder of the lease registers has been granted already, so it
+ * passes the queue. Errors: -EBUSY, -ENOLCK */
+static int check_turn(struct apply *apply, const Gabion__LockFile *op)
+{
+    int rc = check_conflict(apply, META_FILE_LOCK_OTHER, op);
+
+    if (rc == 0) {
+        rc = get_lease(apply, op->ino, NULL);
+    }
+    if (rc == -ENOENT) {
+        rc = check_conflict(apply, META_LOCK_WAIT_EARLIER, op);
+    }
+    return rc != 0 ? rc : check_room(apply, op->ino);
+}
+
+/* The request is refused, but the op has an effect, so its handler succeeds. */
+static int enqueue(struct apply *apply, const Gabion__LockFile *op)
+{
+    int rc = check_room(apply, op->ino);
+
+    apply->result->error = EBUSY;
+    return rc != 0 ? rc : run_on_request(apply, META_LOCK_WAIT_INSERT, op);
+}
+
+static int grant(struct apply *apply, const Gabion__LockFile *op)
 {
     struct meta_inode inode;
     int rc = meta_inode_get(apply->db, op->ino, &inode);
 
-    if (op->type == TYPE_NONE) {
-        /* The inode may be gone before the last lock on it. */
-        return rc != 0 && rc != -ENOENT ? rc : clear(apply, op);
-    }
     if (rc == 0 && !meta_inode_is_directory(&inode)) {
         rc = apply_check_lease(apply, &inode);
     }
@@ -137,7 +188,10 @@ int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
         rc = check_lease(apply, op->ino);
     }
     if (rc == 0) {
-        rc = check_free(apply, op);
+        rc = check_turn(apply, op);
+    }
+    if (rc == 0 && op->waits) {
+        rc = run_on_request(apply, META_LOCK_WAIT_DELETE, op);
     }
     if (rc == 0) {
         rc = clear(apply, op);
@@ -148,25 +202,42 @@ int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
 
+/* The inode may be gone before the last lock on it. */
+int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
+{
+    int rc;
+
+    if (op->ends_wait && has_queues(apply)) {
+        rc = run_on_request(apply, META_LOCK_WAIT_DELETE, op);
+    } else {
+        rc = op->type == TYPE_NONE ? clear(apply, op) : grant(apply, op);
+    }
+    if (rc == -EBUSY && op->waits && has_queues(apply)) {
+        return enqueue(apply, op);
+    }
+    return rc != 0 ? rc : wake_waiters(apply, op->ino);
+}
+
+/* The session serves its own requests from now on. Others must recall the
+ * lease. */
 int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
 {
-    struct meta_db *db = apply->db;
+    const int64_t values[] = { (int64_t)op->ino, (int64_t)apply->op->session };
     uint64_t holder = 0;
-    int rc = get_lease(apply, op->ino, &holder);
+    int rc = op->is_wanted
+                 ? 0
+                 : meta_db_run(apply->db, META_FILE_LOCK_TAKE, values, 2);
 
-    if (rc != -ENOENT) {
-        return rc == 0 && holder != apply->op->session ? -EBUSY : rc;
+    if (rc == 0) {
+        rc = get_lease(apply, op->ino, &holder);
     }
-    if (op->is_wanted) {
+    if (rc == -ENOENT || (rc == 0 && holder != apply->op->session)) {
         return -EBUSY;
     }
-    rc = meta_db_run(
-        db, META_FILE_LOCK_TAKE,
-        (int64_t[]){ (int64_t)op->ino, (int64_t)apply->op->session }, 2);
-    if (rc == 0 && sqlite3_changes(db->writer.handle) == 0) {
-        rc = -EBUSY; /* others have locked some of it */
+    if (rc == 0) {
+        rc = meta_db_run(apply->db, META_LOCK_WAIT_DELETE_ALL, values, 2);
     }
-    return rc;
+    return rc != 0 ? rc : wake_waiters(apply, op->ino);
 }
 
 int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
@@ -227,6 +298,13 @@ int apply_release_file_locks(struct apply *apply, uint64_t ino)
 
 int apply_end_file_locks(struct apply *apply, uint64_t session)
 {
-    return meta_db_run(apply->db, META_FILE_LOCK_END,
-                       (int64_t[]){ (int64_t)session }, 1);
+    sqlite3_stmt *files = meta_db_statement(apply->db, META_LOCK_WAIT_FILES);
+    int rc = meta_db_run(apply->db, META_FILE_LOCK_END,
+                         (int64_t[]){ (int64_t)session }, 1);
+
+    while (rc == 0 && (rc = meta_sql_row(files)) == 0) {
+        rc = wake_waiters(apply, (uint64_t)sqlite3_column_int64(files, 0));
+    }
+    (void)sqlite3_reset(files);
+    return rc == -ENOENT ? 0 : rc;
 }

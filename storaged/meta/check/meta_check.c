@@ -194,12 +194,13 @@ static const char *const rules[] = {
     " a.ino, a.first, b.first)"
     " FROM file_lock a JOIN file_lock b ON a.ino = b.ino AND a.kind = b.kind"
     " AND (a.session, a.owner, a.first) < (b.session, b.owner, b.first)"
-    " WHERE a.first <= b.last AND b.first <= a.last AND (a.type = 2 OR"
+    " WHERE a.kind < 3"
+    " AND a.first <= b.last AND b.first <= a.last AND (a.type = 2 OR"
     " b.type = 2 OR (a.session, a.owner) = (b.session, b.owner))",
     "SELECT printf('inode %d: locked by session %x, leased to session %x', ino,"
     " b.session, a.session)"
     " FROM file_lock a JOIN file_lock b USING (ino)"
-    " WHERE a.kind = 2 AND b.session <> a.session",
+    " WHERE a.kind = 2 AND b.kind < 3 AND b.session <> a.session",
 
     /* Transactions. */
     "SELECT printf('transaction %d of this shard: prepared, but there is no"

@@ -45,7 +45,8 @@
  *   orphan(number)         inodes without a name, until they are reaped
  *   file_lock(ino, kind, session, owner, first)   application locks by fcntl
  *                          (kind 0) and flock (1); kind 2: the session has
- *                          leased the file's locks. See apply_file_lock.c
+ *                          leased the file's locks; 3 and 4: requests that
+ *                          wait. See apply_file_lock.c
  *   cluster_map(id)        one row, in shard 0: version, and the packed map
  *   txn(number)            transactions that this shard coordinates
  *   intent(coordinator, number, part)   parts prepared in this shard
@@ -124,6 +125,22 @@
     " AND (session <> ?3 OR owner <> ?4) AND (type = 2 OR ?7 = 2)" \
     " ORDER BY first LIMIT 1"
 
+/* SQL condition: no lock conflicts with the waiting request `w`. */
+#define META_LOCK_WAIT_IS_READY                                            \
+    "NOT EXISTS (SELECT 1 FROM file_lock h WHERE h.ino = w.ino"            \
+    " AND h.kind = w.kind - 3 AND h.first <= w.last AND h.last >= w.first" \
+    " AND (h.session <> w.session OR h.owner <> w.owner)"                  \
+    " AND (h.type = 2 OR w.type = 2))"
+
+/* As META_FILE_LOCK_CONFLICT, for such a request that has come earlier. */
+#define META_LOCK_WAIT_CONFLICT                                              \
+    "SELECT 0, 0, type, first, last, 0 FROM file_lock w"                     \
+    " WHERE ino = ?1 AND kind = ?2 + 3 AND first <= ?6 AND last >= ?5"       \
+    " AND (session <> ?3 OR owner <> ?4) AND (type = 2 OR ?7 = 2)"           \
+    " AND coalesce(pid < (SELECT pid FROM file_lock WHERE ino = ?1"          \
+    " AND kind = ?2 + 3 AND session = ?3 AND owner = ?4 AND first = ?5), 1)" \
+    " AND " META_LOCK_WAIT_IS_READY
+
 /* The writer's statements. */
 enum meta_statement {
     META_BEGIN,
@@ -198,6 +215,12 @@ enum meta_statement {
     META_FILE_LOCK_TAKE,
     META_FILE_LOCK_RELEASE,
     META_FILE_LOCK_END,
+    META_LOCK_WAIT_EARLIER,
+    META_LOCK_WAIT_INSERT,
+    META_LOCK_WAIT_DELETE,
+    META_LOCK_WAIT_DELETE_ALL,
+    META_LOCK_WAIT_ANY_READY,
+    META_LOCK_WAIT_FILES,
     META_MAP_GET,
     META_MAP_PUT,
     META_TXN_ALL,

@@ -245,7 +245,8 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_FILE_LOCK_OTHER] = META_FILE_LOCK_CONFLICT,
     [META_FILE_LOCK_COUNT] = "SELECT count(*) FROM file_lock WHERE ino = ?1",
     [META_FILE_LOCK_FOREIGN] = "SELECT session FROM file_lock"
-                               " WHERE ino = ?1 AND session <> ?2 LIMIT 1",
+                               " WHERE ino = ?1 AND kind < 3"
+                               " AND session <> ?2 LIMIT 1",
     [META_FILE_LOCK_SPLIT] =
         "INSERT INTO file_lock SELECT ino, kind, session, owner, ?6 + 1, last,"
         " type, pid FROM file_lock WHERE " OWN_FILE_LOCK
@@ -265,10 +266,27 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_FILE_LOCK_TAKE] =
         "INSERT INTO file_lock SELECT ?1, 2, ?2, 0, 0, 0, 2, 0"
         " WHERE NOT EXISTS (SELECT 1 FROM file_lock WHERE ino = ?1"
-        " AND (kind = 2 OR session <> ?2))",
+        " AND (kind = 2 OR (kind < 2 AND session <> ?2)))"
+        " AND coalesce(?2 = (SELECT session FROM file_lock WHERE ino = ?1"
+        " AND kind > 2 ORDER BY pid LIMIT 1), 1)",
     [META_FILE_LOCK_RELEASE] = "DELETE FROM file_lock"
                                " WHERE ino = ?1 AND kind = 2 AND session = ?2",
     [META_FILE_LOCK_END] = "DELETE FROM file_lock WHERE session = ?1",
+    [META_LOCK_WAIT_EARLIER] = META_LOCK_WAIT_CONFLICT,
+    [META_LOCK_WAIT_INSERT] =
+        "INSERT INTO file_lock SELECT ?1, ?2 + 3, ?3, ?4, ?5, ?6, ?7,"
+        " coalesce(max(pid), 0) + 1 FROM file_lock WHERE ino = ?1 AND kind > 2"
+        " ON CONFLICT DO UPDATE SET last = ?6, type = ?7",
+    [META_LOCK_WAIT_DELETE] =
+        "DELETE FROM file_lock WHERE ino = ?1 AND kind = ?2 + 3"
+        " AND session = ?3 AND owner = ?4 AND first = ?5",
+    [META_LOCK_WAIT_DELETE_ALL] =
+        "DELETE FROM file_lock WHERE ino = ?1 AND kind > 2 AND session = ?2",
+    [META_LOCK_WAIT_ANY_READY] =
+        "SELECT 1 FROM file_lock w WHERE ino = ?1 AND kind > 2"
+        " AND " META_LOCK_WAIT_IS_READY,
+    [META_LOCK_WAIT_FILES] =
+        "SELECT DISTINCT ino FROM file_lock WHERE kind > 2",
     [META_MAP_GET] = "SELECT version, map FROM cluster_map WHERE id = 1",
     [META_MAP_PUT] = "INSERT OR REPLACE INTO cluster_map(id, version, map)"
                      " VALUES (1, ?1, ?2)",

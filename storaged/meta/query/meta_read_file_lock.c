@@ -40,12 +40,13 @@ int meta_reader_check_lock_lease(struct meta_reader *reader,
 }
 
 static int fill(struct meta_reader *reader,
+                enum reader_statement which,
                 const Gabion__FindLockRequest *request,
                 Gabion__FindLockReply *reply)
 {
     const Gabion__LockFile *wanted = request->lock;
     sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_FILE_LOCK,
+        reader, which,
         (int64_t[]){ (int64_t)wanted->ino, wanted->whole,
                      (int64_t)request->session, (int64_t)wanted->owner,
                      (int64_t)wanted->first, (int64_t)wanted->last,
@@ -54,7 +55,7 @@ static int fill(struct meta_reader *reader,
     int rc = meta_sql_row(row);
 
     if (rc != 0) {
-        return rc == -ENOENT ? 0 : rc;
+        return rc;
     }
     reply->session = (uint64_t)sqlite3_column_int64(row, 0);
     reply->lock = lock_of_row(row, wanted);
@@ -73,7 +74,13 @@ static int find(struct meta_reader *reader,
         rc = meta_reader_check_lock_lease(reader, request->lock->ino,
                                           request->session);
     }
-    return rc != 0 ? rc : fill(reader, request, reply);
+    if (rc == 0) {
+        rc = fill(reader, READ_FILE_LOCK, request, reply);
+    }
+    if (rc == -ENOENT && request->lock->waits) {
+        rc = fill(reader, READ_LOCK_WAIT, request, reply);
+    }
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int meta_read_file_lock(struct meta_reader *reader,

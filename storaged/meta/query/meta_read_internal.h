@@ -30,6 +30,7 @@ enum reader_statement {
     READ_XATTR,
     READ_XATTR_NAMES,
     READ_FILE_LOCK,
+    READ_LOCK_WAIT,
     READ_FILE_LOCK_LEASE,
     READ_LOCK_COUNT,
     READ_EXTENTS,

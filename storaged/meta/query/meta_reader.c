@@ -54,6 +54,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_SYMLINK] = "SELECT target FROM symlink WHERE ino = ?1",
     [READ_XATTR] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
     [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
+    [READ_LOCK_WAIT] = META_LOCK_WAIT_CONFLICT,
     [READ_FILE_LOCK] = META_FILE_LOCK_CONFLICT,
     [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2 AND session <> ?2",

@@ -48,12 +48,20 @@ static void op_reads(void *context, const Gabion__Op *op, uint64_t ino)
     shared_leases_observe(context, lease_rules_session(op), ino);
 }
 
+/* Such an op recalls leases only to wake the requests that wait for locks. */
+static bool only_wakes_waiters(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_LOCK_FILE ||
+           op->body_case == GABION__OP__BODY_CLOSE_SESSION;
+}
+
 static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
 {
     if (op->body_case != GABION__OP__BODY_TXN_COMMIT &&
         op->body_case != GABION__OP__BODY_TXN_FINISH) {
         shared_leases_change(context, lease_rules_session(op), ino,
-                             op->body_case != GABION__OP__BODY_NOTE_READS);
+                             op->body_case != GABION__OP__BODY_NOTE_READS &&
+                                 !only_wakes_waiters(op));
     }
 }
 
@@ -201,6 +209,18 @@ static uint64_t after_get_xattr(struct shared_leases *shared_leases,
     return request->session;
 }
 
+/* The reply shows nothing of the inode, so it waits for no recall. */
+static uint64_t after_find_lock(struct shared_leases *shared_leases,
+                                uint64_t commit_seq,
+                                const Gabion__FindLockRequest *request,
+                                Gabion__FindLockReply *reply)
+{
+    reply->is_watched = request->lock->waits && reply->lock != NULL &&
+                        shared_leases_grant(shared_leases, request->session,
+                                            request->lock->ino, commit_seq);
+    return 0;
+}
+
 static void after_query(struct shared_leases *shared_leases,
                         uint64_t commit_seq,
                         uint64_t session,
@@ -278,6 +298,10 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
     if (type == &gabion__read_dir_request__descriptor) {
         return after_read_dir(shared_leases, commit_seq, (const void *)request,
                               (void *)reply);
+    }
+    if (type == &gabion__find_lock_request__descriptor) {
+        return after_find_lock(shared_leases, commit_seq, (const void *)request,
+                               (void *)reply);
     }
     if (type == &gabion__inspect_request__descriptor) {
         return after_inspect(shared_leases, commit_seq, (const void *)request,

@@ -20,6 +20,9 @@ static uint64_t count_taken(const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_LOCK_FILE:
+        if (op->lock_file->ends_wait) {
+            return 0;
+        }
         return (op->lock_file->type != 0 ? 1u : 0u) +
                (op->lock_file->first > 0 && op->lock_file->last < INT64_MAX);
     case GABION__OP__BODY_TAKE_LEASE:

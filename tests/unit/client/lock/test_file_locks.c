@@ -9,6 +9,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "tests/run_suite.h"
 
 #include "client/lock/file_locks.h"
@@ -27,6 +28,9 @@ static int give_rc;         /* what comes of the next such op */
 static int64_t alive_until; /* of the session */
 static bool can_lease;      /* locks can be leased */
 static bool is_leased;
+static bool is_watching;   /* FindLock grants a shared lease */
+static unsigned n_queries; /* atomic, as the next */
+static unsigned n_left;    /* places in the queue that were given up */
 
 /* ----------------------------------------------------------- in their place */
 
@@ -49,6 +53,29 @@ bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
 int __wrap_meta_client_find_lock(struct meta_client *client,
                                  const Gabion__LockFile *wanted,
                                  Gabion__FindLockReply **ret_reply);
+uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino);
+uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
+void __wrap_leases_note_locking(struct leases *leases, uint64_t ino);
+
+uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino)
+{
+    (void)client;
+    (void)ino;
+    return 0;
+}
+
+uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard)
+{
+    (void)session;
+    (void)shard;
+    return FEATURE_LEVEL_LOCK_QUEUE;
+}
+
+void __wrap_leases_note_locking(struct leases *leases, uint64_t ino)
+{
+    (void)leases;
+    ck_assert_uint_eq(ino, INO);
+}
 
 int __wrap_session_submit(struct session *session,
                           uint64_t ino,
@@ -63,7 +90,9 @@ int __wrap_session_submit(struct session *session,
     memset(ret_result, 0, sizeof *ret_result);
     op->session = 1;
     (void)pthread_mutex_lock(&lock);
-    if (body->type == FILE_LOCK_NONE) {
+    if (body->ends_wait) {
+        (void)__atomic_add_fetch(&n_left, 1, __ATOMIC_SEQ_CST);
+    } else if (body->type == FILE_LOCK_NONE) {
         rc = give_rc;
         give_rc = 0;
         n_given += body->owner != 0;
@@ -150,6 +179,8 @@ int __wrap_meta_client_find_lock(struct meta_client *client,
         reply->lock->pid = 99;
         reply->session = owner < 100 ? 1 : 2;
     }
+    reply->is_watched = is_watching;
+    (void)__atomic_add_fetch(&n_queries, 1, __ATOMIC_SEQ_CST);
     (void)pthread_mutex_unlock(&lock);
     *ret_reply = reply;
     return 0;
@@ -209,7 +240,8 @@ static void set_up(void)
     struct file_locks_config config = { .leases = (struct leases *)&can_lease };
 
     owner = 0;
-    n_given = 0;
+    n_given = n_queries = n_left = 0;
+    is_watching = false;
     give_rc = 0;
     alive_until = INT64_MAX;
     can_lease = false;
@@ -319,6 +351,60 @@ START_TEST(a_lock_of_another_mount_is_waited_for)
     owner = 0;
     (void)pthread_mutex_unlock(&lock);
     ck_assert_int_eq(end_wait(&waiter), 0);
+}
+END_TEST
+
+static void await_count(const unsigned *count, unsigned n)
+{
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+
+    while (__atomic_load_n(count, __ATOMIC_SEQ_CST) < n) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        pause_a_moment();
+    }
+}
+
+/* The safeguard adds one query in 5 s. */
+START_TEST(a_queued_request_queries_once_per_recall)
+{
+    int64_t began_ms = clock_mono_ms();
+    struct waiter waiter;
+
+    owner = 100;
+    is_watching = true;
+    inode_table_renew(inodes, 0, INT64_MAX);
+    start_wait(&waiter, 1);
+    for (unsigned i = 1; i < 20; i++) {
+        await_count(&n_queries, i);
+        inode_recall(inodes, INO);
+        ck_assert_int_lt(clock_mono_ms(), began_ms + PATIENCE_MS);
+    }
+    for (int i = 0; i < 600; i++) {
+        pause_a_moment();
+    }
+    __atomic_store_n(&waiter.is_cancelled, true, __ATOMIC_RELEASE);
+    ck_assert_int_eq(end_wait(&waiter), -EINTR);
+    await_count(&n_left, 1);
+    ck_assert_int_le(n_queries, 20 + (clock_mono_ms() - began_ms) / 5000);
+}
+END_TEST
+
+START_TEST(leased_locks_are_granted_in_order)
+{
+    struct file_lock_holder holder = { 0 };
+    struct waiter waiters[3];
+
+    can_lease = true;
+    ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        start_wait(&waiters[i], 10 + i);
+    }
+    ck_assert_int_eq(set(1, FILE_LOCK_NONE, &holder), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), -EBUSY);
+        ck_assert_int_eq(end_wait(&waiters[i]), 0);
+        file_locks_close(locks, INO, &waiters[i].holder, false);
+    }
 }
 END_TEST
 
@@ -539,6 +625,8 @@ int main(void)
     tcase_add_test(tcase, a_recall_tells_the_shard_who_has_locks);
     tcase_add_test(tcase, leased_locks_are_lost_with_the_session);
     tcase_add_test(tcase, processes_of_other_mounts_have_no_number);
+    tcase_add_test(tcase, a_queued_request_queries_once_per_recall);
+    tcase_add_test(tcase, leased_locks_are_granted_in_order);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

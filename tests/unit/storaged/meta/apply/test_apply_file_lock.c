@@ -5,6 +5,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "storaged/meta/check/meta_check.h"
 #include "tests/lib/lock_model.h"
 #include "tests/lib/meta_fixture.h"
@@ -284,6 +285,72 @@ START_TEST(a_file_has_only_so_many_locks)
 }
 END_TEST
 
+/* Wait for byte 0; with NONE, stop waiting. */
+static int wait_for(uint64_t owner, uint32_t type)
+{
+    Gabion__LockFile lock = lock_of(owner, type, 0, 0);
+
+    lock.waits = true;
+    lock.ends_wait = type == NONE;
+    become(1 + owner / 2);
+    return meta_fixture_run(&f, GABION__OP__BODY_LOCK_FILE, &lock)->error;
+}
+
+/* Owners 3, 1 and 2 have waited for a lock that is free now. */
+static void form_queue(bool migrates)
+{
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+
+    migrate.feature_level = FEATURE_LEVEL_LOCK_QUEUE - !migrates;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    ck_assert_int_eq(set(0, SHARED, 0, 0), 0);
+    ck_assert_int_eq(wait_for(3, EXCLUSIVE), EBUSY);
+    ck_assert_int_eq(wait_for(1, EXCLUSIVE), EBUSY);
+    ck_assert_int_eq(wait_for(2, EXCLUSIVE), EBUSY);
+    ck_assert_int_eq(wait_for(3, EXCLUSIVE), EBUSY);
+    ck_assert_msg(set(0, EXCLUSIVE, 0, 0) == 0, "waiters block the holder");
+    ck_assert_int_eq(set(0, NONE, 0, 0), 0);
+}
+
+START_TEST(waiters_are_served_in_order)
+{
+    form_queue(true);
+    meta_fixture_reopen(&f);
+    ck_assert_int_eq(set(0, SHARED, 0, 0), EBUSY);
+    ck_assert_int_eq(set(0, SHARED, 1, 1), 0);
+    ck_assert_int_eq(wait_for(1, EXCLUSIVE), EBUSY);
+    ck_assert_int_eq(wait_for(3, EXCLUSIVE), 0);
+    ck_assert_int_eq(set(3, NONE, 0, 0), 0);
+    ck_assert_int_eq(wait_for(2, EXCLUSIVE), EBUSY);
+    ck_assert_int_eq(wait_for(1, NONE), 0);
+    ck_assert_int_eq(wait_for(2, EXCLUSIVE), 0);
+    ck_assert_int_eq(n_rows(), 2);
+}
+END_TEST
+
+START_TEST(only_the_first_waiter_gets_the_lease)
+{
+    Gabion__TakeLease op = GABION__TAKE_LEASE__INIT;
+
+    form_queue(true);
+    op.ino = file;
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_TAKE_LEASE, &op)->error, EBUSY);
+    become(2);
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_TAKE_LEASE, &op)->error, 0);
+    ck_assert_int_eq(n_rows(), 2);
+    ck_assert_msg(set(2, EXCLUSIVE, 0, 0) == 0, "its locks are not registered");
+}
+END_TEST
+
+START_TEST(a_shard_with_older_replicas_has_no_queue)
+{
+    form_queue(false);
+    ck_assert_int_eq(n_rows(), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_file_lock");
@@ -303,6 +370,9 @@ int main(void)
     tcase_add_test(tcase, a_lock_tells_what_the_file_is_now);
     tcase_add_test(tcase, what_is_gone_can_be_unlocked_only);
     tcase_add_test(tcase, a_file_has_only_so_many_locks);
+    tcase_add_test(tcase, waiters_are_served_in_order);
+    tcase_add_test(tcase, only_the_first_waiter_gets_the_lease);
+    tcase_add_test(tcase, a_shard_with_older_replicas_has_no_queue);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
