@@ -140,19 +140,31 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     return rc;
 }
 
-void leases_release_locks(struct leases *leases, uint64_t ino)
+static void end_locks(struct leases *leases, uint64_t ino, bool is_flushed)
 {
     struct lease *lease = lease_table_begin_return(leases->table, ino);
 
     if (lease != NULL) {
-        int rc = give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS);
+        bool is_given =
+            is_flushed &&
+            give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS) == 0;
 
-        if (rc != 0 && lease->kind == LEASE_NOTHING) {
+        if (!is_given && lease->kind == LEASE_NOTHING) {
             lease->kind = LEASE_UNUSED;
         }
         lease->has_locks = false;
         lease_settle(leases, lease);
     }
+}
+
+void leases_release_locks(struct leases *leases, uint64_t ino)
+{
+    end_locks(leases, ino, true);
+}
+
+void leases_abandon_locks(struct leases *leases, uint64_t ino)
+{
+    end_locks(leases, ino, false);
 }
 
 /* ------------------------------------------------------------------ recalls */

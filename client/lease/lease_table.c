@@ -77,8 +77,8 @@ struct lease_table {
     pthread_cond_t settled;
     struct hash_table entries; /* owned, by inode */
     int64_t used_ms;           /* of any lease */
-    /* Held leases, least recently used first. One of locks alone lasts until
-     * its file is closed, and is in neither list. */
+    /* Held leases, least recently used first. One of locks alone is ended by
+     * client/lock, and is in neither list. */
     struct entry_list directories;
     struct entry_list brief;
     struct entry_list recalled[SHARDS_MAX];

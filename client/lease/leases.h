@@ -109,6 +109,10 @@ void leases_note_locking(struct leases *leases, uint64_t ino);
  * background. */
 void leases_release_locks(struct leases *leases, uint64_t ino);
 
+/* The same for a file that may have unwritten data. The lease is returned after
+ * a flush, once it is idle or recalled. */
+void leases_abandon_locks(struct leases *leases, uint64_t ino);
+
 /* The callbacks of lease_renewer_config. */
 void leases_recall(struct leases *leases,
                    uint32_t shard,

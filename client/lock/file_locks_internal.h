@@ -41,6 +41,8 @@ struct leased_file {
     struct lock_range *ranges;   /* owned: the locked ranges */
     struct file_lock_grant view; /* for the first lock; then attr.ino is 0 */
     state_id state;              /* enum lock_lease_state */
+    int64_t used_ms;             /* clock_mono_ms() */
+    bool is_lost;                /* the session has ended since the grant */
 };
 
 /* A file's recent grants by the shard, and recalls. */
@@ -64,6 +66,7 @@ struct file_locks {
     struct file_lock_wait *waits; /* in order of arrival */
     Gabion__LockFile *abandoned;  /* owned by the worker: places to give up */
     size_t n_abandoned;
+    int64_t trim_due_ms;             /* of leased_locks_trim_locked() */
     struct lock_run runs[LOCK_RUNS]; /* by hash of the inode */
     struct lost_lock *lost;          /* owned: see lost_locks.c */
     size_t n_lost;                   /* atomic: entries of `lost` */
@@ -202,6 +205,10 @@ void leased_locks_release_locked(struct file_locks *locks,
 
 /* Drop all leased locks because the session is lost. */
 void leased_locks_session_lost_locked(struct file_locks *locks);
+
+/* Give up the leases that have had no lock for a while. Returns the time until
+ * the next check, or WORKER_NO_TIMER. */
+int64_t leased_locks_trim_locked(struct file_locks *locks);
 
 void leased_locks_free(struct file_locks *locks);
 

@@ -13,6 +13,9 @@
 /* Maximum number of leased files. */
 #define LEASED_FILES_MAX 1024u
 
+/* A lease is given up after one to two times this long without a lock. */
+#define UNUSED_MS 3750
+
 /* How long a recall waits for a moment without locks, in which the lease can
  * pass directly to the next mount; and how long if mounts take turns. */
 #define DRAIN_MS          10
@@ -100,6 +103,7 @@ int leased_locks_set_locked(struct file_locks *locks,
         }
         leases_note_locking(locks->config.leases, lock->ino);
     }
+    file->used_ms = clock_mono_ms();
     __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
     lock_waits_wake_locked(locks, lock->ino);
     return lock_ranges_set(&file->ranges, lock, holder);
@@ -143,17 +147,37 @@ static bool may_lease_locked(struct file_locks *locks,
     return !run->has_waited;
 }
 
-/* Release the lease of any file that has no locks. */
-static void make_room_locked(struct file_locks *locks)
+/* Give up the lease of any file that has had no lock after `until_ms`. Returns
+ * whether there was one. */
+static bool abandon_one_locked(struct file_locks *locks, int64_t until_ms)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
         struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
-        if (file->ranges == NULL && file->state == LOCKS_LEASED) {
-            leased_locks_release_locked(locks, file);
-            return;
+        if (file->ranges == NULL && file->state == LOCKS_LEASED &&
+            file->used_ms <= until_ms) {
+            state_move(&machine, &file->state, LOCKS_CHANGING);
+            (void)pthread_mutex_unlock(&locks->lock);
+            leases_abandon_locks(locks->config.leases, file->ino);
+            (void)pthread_mutex_lock(&locks->lock);
+            remove_locked(locks, file);
+            return true;
         }
     }
+    return false;
+}
+
+int64_t leased_locks_trim_locked(struct file_locks *locks)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= locks->trim_due_ms) {
+        locks->trim_due_ms = now_ms + UNUSED_MS;
+        while (abandon_one_locked(locks, now_ms - UNUSED_MS)) {
+        }
+    }
+    return locks->own.n_entries > 0 ? locks->trim_due_ms - now_ms
+                                    : WORKER_NO_TIMER;
 }
 
 /* Add an entry for a lease that is about to be requested. Returns NULL if the
@@ -196,6 +220,9 @@ static void taken(void *context,
         taking->is_taken = true;
         taking->file->view.request_stamp = request_stamp;
         taking->file->view.attr = *attr;
+        taking->file->used_ms = clock_mono_ms();
+        taking->file->is_lost = false;
+        worker_wake_in(&locks->retrier, UNUSED_MS);
         state_move(&machine, &taking->file->state, LOCKS_LEASED);
         lock_waits_unqueue_locked(locks, attr->ino);
         (void)pthread_cond_broadcast(&locks->changed);
@@ -213,7 +240,7 @@ bool leased_locks_acquire(struct file_locks *locks,
     }
     (void)pthread_mutex_lock(&locks->lock);
     if (locks->own.n_entries == LEASED_FILES_MAX) {
-        make_room_locked(locks);
+        (void)abandon_one_locked(locks, INT64_MAX);
     }
     taking.file =
         may_lease_locked(locks, lock) ? add_locked(locks, lock->ino) : NULL;
@@ -300,6 +327,8 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
         rc = register_locked(locks, file);
         if (rc == 0) {
             register_waits_locked(locks, file);
+        }
+        if (rc == 0 || file->is_lost) {
             remove_locked(locks, file);
         } else {
             state_move(&machine, &file->state, LOCKS_LEASED);
@@ -339,6 +368,7 @@ void leased_locks_session_lost_locked(struct file_locks *locks)
              range = range->next) {
             lost_locks_add_locked(locks, &range->lock, range->holder);
         }
+        file->is_lost = true;
         if (file->state == LOCKS_LEASED) {
             remove_locked(locks, file);
         } else if (file->state == LOCKS_DRAINING) {

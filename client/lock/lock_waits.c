@@ -263,6 +263,7 @@ int64_t lock_waits_step(void *context)
 {
     struct file_locks *locks = context;
     int64_t delay_ms;
+    int64_t trim_ms;
 
     leave_queues(locks);
     (void)pthread_mutex_lock(&locks->lock);
@@ -270,8 +271,9 @@ int64_t lock_waits_step(void *context)
                               locks->waits != NULL ? &locks->retrier : NULL);
     delay_ms = serve_waits_locked(locks);
     retry_releases_locked(locks);
+    trim_ms = leased_locks_trim_locked(locks);
     if (locks->waits == NULL && locks->n_unreleased + locks->n_abandoned == 0) {
-        delay_ms = WORKER_NO_TIMER;
+        delay_ms = trim_ms;
     }
     (void)pthread_mutex_unlock(&locks->lock);
     return delay_ms;

@@ -396,7 +396,8 @@ static void locks_taken(void *context,
 }
 
 /* A mount that forgot such a lease would become idle, and miss its recall. The
- * failed op is that of a recall (0), of a last close (1), or the request (2).
+ * failed op is that of a recall (0), of a last close (1), the request (2), or
+ * that of unused locks (3).
  */
 START_TEST(a_lease_is_returned_again_after_an_error)
 {
@@ -412,6 +413,8 @@ START_TEST(a_lease_is_returned_again_after_an_error)
         leases_recall(leases, 0, OTHER, 0);
     } else if (_i == 1) {
         leases_release_locks(leases, OTHER);
+    } else if (_i == 3) {
+        leases_abandon_locks(leases, OTHER);
     }
     while (leases_any_from(leases, 0)) {
         ck_assert_int_lt(clock_mono_ms(), end_ms);
@@ -477,7 +480,7 @@ int main(void)
     tcase_add_test(tcase, a_lease_of_a_forgotten_inode_is_taken_again);
     tcase_add_test(tcase, a_file_that_others_come_to_know_brings_its_bytes);
     tcase_add_test(tcase, a_lease_that_may_have_been_taken_can_be_recalled);
-    tcase_add_loop_test(tcase, a_lease_is_returned_again_after_an_error, 0, 3);
+    tcase_add_loop_test(tcase, a_lease_is_returned_again_after_an_error, 0, 4);
     tcase_add_test(tcase, a_moved_inode_takes_no_other_lease_to_its_shard);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

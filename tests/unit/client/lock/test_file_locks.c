@@ -27,7 +27,8 @@ static unsigned n_given;    /* times that a lock was given back */
 static int give_rc;         /* what comes of the next such op */
 static int64_t alive_until; /* of the session */
 static bool can_lease;      /* locks can be leased */
-static bool is_leased;
+static _Atomic bool is_leased;
+static bool loses_session; /* during the next op */
 static bool is_watching;   /* FindLock grants a shared lease */
 static unsigned n_queries; /* atomic, as the next */
 static unsigned n_left;    /* places in the queue that were given up */
@@ -48,6 +49,7 @@ void __wrap_leases_acquire_locks(struct leases *leases,
                                  leases_lock_acquired *taken,
                                  void *context);
 void __wrap_leases_release_locks(struct leases *leases, uint64_t ino);
+void __wrap_leases_abandon_locks(struct leases *leases, uint64_t ino);
 int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
 int __wrap_meta_client_find_lock(struct meta_client *client,
@@ -89,6 +91,11 @@ int __wrap_session_submit(struct session *session,
     ck_assert_uint_eq(ino, INO);
     memset(ret_result, 0, sizeof *ret_result);
     op->session = 1;
+    if (loses_session) {
+        loses_session = false;
+        file_locks_session_lost(locks);
+        return -EIO;
+    }
     (void)pthread_mutex_lock(&lock);
     if (body->ends_wait) {
         (void)__atomic_add_fetch(&n_left, 1, __ATOMIC_SEQ_CST);
@@ -143,6 +150,11 @@ void __wrap_leases_release_locks(struct leases *leases, uint64_t ino)
     (void)leases;
     ck_assert_uint_eq(ino, INO);
     is_leased = false;
+}
+
+void __wrap_leases_abandon_locks(struct leases *leases, uint64_t ino)
+{
+    __wrap_leases_release_locks(leases, ino);
 }
 
 uint64_t __wrap_session_number(struct session *session)
@@ -589,6 +601,39 @@ START_TEST(leased_locks_are_lost_with_the_session)
 }
 END_TEST
 
+START_TEST(a_lease_ends_with_a_session_that_is_lost_during_its_recall)
+{
+    struct file_lock_holder first = { 0 };
+    struct file_lock_holder second = { 0 };
+
+    can_lease = true;
+    ck_assert_int_eq(set(1, FILE_LOCK_SHARED, &first), 0);
+    can_lease = false;
+    loses_session = true;
+    ck_assert_int_eq(file_locks_recalled(locks, INO), -EIO);
+    owner = 100;
+    ck_assert_int_eq(set(2, FILE_LOCK_SHARED, &second), -EBUSY);
+}
+END_TEST
+
+START_TEST(a_lease_without_locks_is_returned_while_the_file_is_open)
+{
+    struct file_lock_holder holder = { 0 };
+    int64_t end_ms = clock_mono_ms() + 30000;
+
+    can_lease = true;
+    ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), 0);
+    ck_assert_int_eq(set(1, FILE_LOCK_NONE, &holder), 0);
+    while (is_leased) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        pause_a_moment();
+    }
+    can_lease = false;
+    ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), 0);
+    ck_assert_uint_eq(get_owner(), 1);
+}
+END_TEST
+
 START_TEST(processes_of_other_mounts_have_no_number)
 {
     const Gabion__LockFile wanted = lock_of(1, FILE_LOCK_SHARED);
@@ -627,6 +672,10 @@ int main(void)
     tcase_add_test(tcase, processes_of_other_mounts_have_no_number);
     tcase_add_test(tcase, a_queued_request_queries_once_per_recall);
     tcase_add_test(tcase, leased_locks_are_granted_in_order);
+    tcase_add_test(tcase,
+                   a_lease_ends_with_a_session_that_is_lost_during_its_recall);
+    tcase_add_test(tcase,
+                   a_lease_without_locks_is_returned_while_the_file_is_open);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
