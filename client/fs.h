@@ -71,6 +71,7 @@ struct fs_attr {
 /* A name's inode, with a reference to it. */
 struct fs_entry {
     uint64_t ino;
+    uint32_t generation; /* if it changes, a cached inode must be replaced */
     struct fs_attr attr;
     int64_t cache_ms; /* how long the front end may cache the name */
 };

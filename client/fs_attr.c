@@ -263,6 +263,7 @@ void fs_fill_entry(const struct client *client,
     int64_t min_ms = client->config.entry_ms;
 
     ret_entry->ino = attr->ino;
+    ret_entry->generation = inode_generation(inode);
     ret_entry->cache_ms = name_ms > min_ms ? name_ms : min_ms;
     fs_fill_attr(client, inode, attr, &ret_entry->attr);
 }

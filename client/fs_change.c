@@ -116,7 +116,8 @@ static void begin_effect(struct client *client,
     }
 }
 
-/* A name may have referred to another inode than the cache indicated. */
+/* A name may have referred to another inode than the cache indicated. A removed
+ * directory may come back from the trash, without its lease. */
 static void invalidate_others(struct client *client,
                               const struct fs_effect effects[2],
                               const Gabion__OpResult *result)
@@ -125,6 +126,9 @@ static void invalidate_others(struct client *client,
         uint64_t ino = result->attr[i]->ino;
         struct inode_change change;
 
+        if (S_ISDIR(result->attr[i]->mode) && result->attr[i]->nlink == 0) {
+            leases_note_removed(client->leases, ino);
+        }
         if (ino != 0 && ino != effects[0].ino && ino != effects[0].parent &&
             ino != effects[1].ino && ino != effects[1].parent) {
             inode_change_begin(client->inodes, ino, &change);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/mix64.h"
@@ -187,6 +188,11 @@ void inode_put(struct inode *inode)
 uint64_t inode_number(const struct inode *inode)
 {
     return inode->ino;
+}
+
+uint32_t inode_generation(const struct inode *inode)
+{
+    return inode->generation;
 }
 
 void inode_set_found_in(struct inode *inode, uint64_t directory)
@@ -374,6 +380,7 @@ bool inode_cache_attr(struct inode *inode,
     }
     if (is_kept && attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
         state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
+        inode->generation += S_ISDIR(attr->mode) && inode->lookups > 0;
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_kept;

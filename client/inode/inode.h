@@ -65,6 +65,11 @@ void inode_put(struct inode *inode);
 
 uint64_t inode_number(const struct inode *inode);
 
+/* 0, but raised when a directory comes back from the trash while the kernel
+ * still has it. After rmdir(2) the kernel would keep its own inode empty
+ * (S_DEAD). */
+uint32_t inode_generation(const struct inode *inode);
+
 /* Increment the kernel's lookup count; decrement it by `n` on FORGET. */
 void inode_lookup_add(struct inode *inode);
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);

@@ -90,6 +90,7 @@ struct inode {
     uint64_t lookups;                 /* the kernel's lookup count */
     uint64_t found_in;                /* see inode_found_in() */
     uint32_t refs;                    /* inode_get() minus inode_put() */
+    _Atomic uint32_t generation;      /* see inode_generation() */
     uint32_t n_open;                  /* handles */
     uint32_t n_pins;                  /* of file */
     uint32_t n_changing;              /* local changes in progress */

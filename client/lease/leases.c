@@ -317,6 +317,16 @@ static void note_name_locked(struct leases *leases,
     lease_trim_schedule(leases);
 }
 
+void leases_note_removed(struct leases *leases, uint64_t directory)
+{
+    if (leases != NULL) {
+        (void)pthread_mutex_lock(&leases->change_lock);
+        leases_forget_locked(leases, directory);
+        lease_table_remove(leases->table, directory);
+        (void)pthread_mutex_unlock(&leases->change_lock);
+    }
+}
+
 void leases_note_name(struct leases *leases,
                       uint64_t parent,
                       const char *name,

@@ -272,6 +272,9 @@ bool leases_acquire_early(struct leases *leases, uint64_t directory);
  * also include nearby directories. */
 void leases_note_rmdir(struct leases *leases);
 
+/* A shard has removed the directory, and with it any lease on it. */
+void leases_note_removed(struct leases *leases, uint64_t directory);
+
 /* Lease a directory that a shard has just created for this mount, which will
  * probably fill it. */
 void leases_note_new(struct leases *leases, uint64_t directory);

@@ -270,6 +270,7 @@ int snapshot_node_grant(struct client *client,
 
     (void)pthread_mutex_lock(&client->snapshots->lock);
     ret_entry->ino = rc == 0 ? reference_locked(client->snapshots, node) : 0;
+    ret_entry->generation = 0;
     (void)pthread_mutex_unlock(&client->snapshots->lock);
     ret_entry->cache_ms = SNAPSHOT_CACHE_MS;
     return ret_entry->ino != 0 ? 0 : -ENOMEM;

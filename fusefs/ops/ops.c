@@ -156,6 +156,7 @@ struct fuse_entry_param ops_entry(const struct client *client,
 {
     return (struct fuse_entry_param){
         .ino = ops_node(client, entry->ino),
+        .generation = entry->generation,
         .attr = entry->attr.stat,
         .attr_timeout = ops_seconds(entry->attr.cache_ms),
         .entry_timeout = ops_seconds(entry->cache_ms),

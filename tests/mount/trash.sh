@@ -63,6 +63,14 @@ echo later >&8
 [ "$(cat "$home/new/open")" = later ] || fail "an open file is not restored"
 exec 8>&-
 
+echo "a leased directory that is still in use"
+touch "$home"/new/{1..9}
+exec 8<"$home/new"
+rm -r "$home/new"
+gabion trash restore "$home/new"
+[ "$(find "$home/new" -type f | wc -l)" = 10 ] || fail "the directory is not restored"
+exec 8<&-
+
 echo "a tree, removed from above the trash"
 for dir in "$home"/tree/?; do
     head -c 100000 /dev/urandom >"$dir/sub/large"
@@ -82,7 +90,8 @@ gabion shards move 1-1023 2 >/dev/null
 check_metadata
 gabion trash restore "$home/tree/2/sub/large"
 gabion trash restore "$mnt/top"
-diff <(echo "$before") <(contents "$mnt/top") || fail "the tree has changed"
+after=$(contents "$mnt/top")
+diff <(echo "$before") <(echo "$after") || fail "the tree has changed"
 [ -z "$(listed path /)" ] || fail "$(gabion trash list)"
 
 echo "the new shard keeps files, and they expire"
