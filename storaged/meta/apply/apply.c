@@ -265,27 +265,22 @@ uint32_t apply_feature_level(const Gabion__Op *op)
     if (uses_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
     }
-    if (op->body_case == GABION__OP__BODY_CHANGE_CATALOG) {
-        return FEATURE_LEVEL_HISTORY;
-    }
-    if (op->body_case == GABION__OP__BODY_CHANGE_USAGE) {
-        return FEATURE_LEVEL_USAGE;
-    }
-    if (op->body_case == GABION__OP__BODY_CHANGE_TRASH ||
-        (op->body_case == GABION__OP__BODY_LINK &&
-         op->link->restores.len > 0)) {
-        return FEATURE_LEVEL_TRASH;
-    }
     if (publishes_acl_or_policy(op)) {
         return FEATURE_LEVEL_SHARED_OBJECTS;
     }
-    if (op->body_case == GABION__OP__BODY_CHANGE_HISTORY) {
-        return FEATURE_LEVEL_HISTORY;
+    if (op->body_case == GABION__OP__BODY_LINK && op->link->restores.len > 0) {
+        return FEATURE_LEVEL_TRASH;
     }
-    if (op->body_case == GABION__OP__BODY_CHANGE_HOLD) {
-        return FEATURE_LEVEL_HOLDS;
+    switch (op->body_case) {
+    case GABION__OP__BODY_CHANGE_CATALOG:
+    case GABION__OP__BODY_CHANGE_HISTORY:
+    case GABION__OP__BODY_CHANGE_HOLD:
+    case GABION__OP__BODY_CHANGE_TRASH:
+    case GABION__OP__BODY_CHANGE_USAGE:
+        return FEATURE_LEVEL_GRANTS;
+    default:
+        return is_whole(op) ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
     }
-    return is_whole(op) ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
 }
 
 uint32_t apply_version(const Gabion__Op *op)
@@ -477,7 +472,6 @@ static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
     }
     assert(sqlite3_total_changes64(db->writer.handle) == before);
     assert(apply->result->n_attr == 0);
-    (void)before;
     apply->result->error = -rc;
     return 0;
 }

@@ -202,6 +202,18 @@ static int annotate(struct meta_fixture *f, uint64_t ino)
     return meta_fixture_run(f, GABION__OP__BODY_ANNOTATE, &op)->error;
 }
 
+static void fill_trash(void)
+{
+    Gabion__TrashRule rule = { .ino = directory, .is_set = true };
+    Gabion__ChangeTrash op = { .rule = &rule, .turns_on = true };
+
+    (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_TRASH, &op);
+    (void)meta_fixture_file(first, directory, "binned");
+    (void)meta_fixture_unlink(first, directory, "binned", false);
+    op = (Gabion__ChangeTrash){ .turns_off = true };
+    (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_TRASH, &op);
+}
+
 /* Add the file "kept", whose period ends at 1000 ms. */
 static void add_retained_file(void)
 {
@@ -385,6 +397,7 @@ static void setup(void)
     (void)add_large_file("large");
     add_history();
     add_retained_file();
+    fill_trash();
     add_usage();
 }
 
@@ -448,7 +461,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
 {
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
-        " link_offer name_pass quota"
+        " link_offer name_pass quota trash_total"
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
         "epoch_realm "
