@@ -15,149 +15,17 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/query/meta_read_slots.h"
-#include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_tables.h"
-#include "storaged/meta/txn/txn_coordinator.h"
-#include "tests/lib/meta_fixture.h"
+#include "tests/lib/slot_mover.h"
 #include "tests/lib/view_digest.h"
 #include "tests/run_suite.h"
 
-#define SLOT      5u
-#define N_SHARDS  3u
-#define N_FILES   8u
-#define ROWS_MAX  4u
-#define CALLS_MAX 2000u
-
-#define PHASE(name) GABION__SLOT_PHASE__SLOTS_##name
+#define N_FILES 8u
 
 /* Shards 1 and 2 are new, and start without slots. */
-static struct meta_fixture shards[N_SHARDS];
 static struct meta_fixture *const first = &shards[0];
 static uint64_t directory; /* in SLOT, like its files */
 static uint64_t files[N_FILES];
-
-static struct {
-    struct txn_coordinator *coordinator; /* owned */
-    struct txn_move move;
-    uint32_t from;
-    int64_t now_ms;
-    uint64_t tag;
-    Gabion__TxnRequest *request; /* owned: the call in flight, or NULL */
-} mover;
-
-/* ------------------------------------------------------------------- mover */
-
-static void host_call(void *context,
-                      uint64_t tag,
-                      uint32_t shard,
-                      const Gabion__TxnRequest *request)
-{
-    (void)context;
-    (void)shard;
-    ck_assert_ptr_null(mover.request);
-    mover.request = meta_reply_copy(&request->base);
-    mover.tag = tag;
-}
-
-static int host_list(void *context, struct txn_records *ret_records)
-{
-    (void)context;
-    return meta_read_txns(shards[mover.from].reader, ret_records);
-}
-
-static bool host_find_move(void *context, struct txn_move *ret_move)
-{
-    (void)context;
-    *ret_move = mover.move;
-    return true;
-}
-
-static void stop_mover(void)
-{
-    txn_coordinator_free(mover.coordinator);
-    gabion__txn_request__free_unpacked(mover.request, NULL);
-    mover.coordinator = NULL;
-    mover.request = NULL;
-}
-
-static void start_mover(void)
-{
-    static const struct txn_host host = { .call = host_call,
-                                          .list = host_list,
-                                          .find_move = host_find_move,
-                                          .move_rows_max = ROWS_MAX };
-
-    stop_mover();
-    ck_assert_int_eq(
-        txn_coordinator_new(mover.from, &host, NULL, &mover.coordinator), 0);
-    txn_coordinator_lead(mover.coordinator, mover.now_ms);
-}
-
-static void begin_move(uint32_t from, uint32_t to)
-{
-    mover.move = (struct txn_move){ .number = mover.move.number + 1, .to = to };
-    slot_set_add(&mover.move.slots, SLOT);
-    mover.from = from;
-    start_mover();
-}
-
-/* Serve the mover's next call. Without `replies`, its node then crashes. */
-static void serve_call(bool replies)
-{
-    Gabion__TxnReply applied;
-    Gabion__TxnReply *read = NULL;
-    Gabion__TxnRequest *request;
-    struct meta_fixture *f;
-
-    while (mover.request == NULL) {
-        mover.now_ms = txn_coordinator_due(mover.coordinator);
-        txn_coordinator_tick(mover.coordinator, mover.now_ms);
-    }
-    gabion__txn_reply__init(&applied);
-    request = mover.request;
-    mover.request = NULL;
-    f = &shards[request->shard];
-    if (request->body_case == GABION__TXN_REQUEST__BODY_OP) {
-        ck_assert_int_eq(validate_txn_request(request, NULL), 0);
-        (void)meta_fixture_apply(f, request->op);
-        applied.result = f->results.results[0];
-    } else {
-        ck_assert_int_eq(meta_read_txn(f->reader, request, &read), 0);
-        /* The locks of a file stay together. */
-        ck_assert(read->chunk == NULL || read->chunk->n_row <= ROWS_MAX + 4);
-    }
-    if (replies) {
-        txn_coordinator_reply(mover.coordinator, mover.now_ms, mover.tag, 0,
-                              read != NULL ? read : &applied);
-    } else {
-        meta_fixture_reopen(f);
-        start_mover();
-    }
-    gabion__txn_reply__free_unpacked(read, NULL);
-    gabion__txn_request__free_unpacked(request, NULL);
-}
-
-static bool is_in(uint32_t shard, Gabion__SlotPhase phase)
-{
-    const struct meta_db *db = shards[shard].db;
-
-    return db->move_phase == phase &&
-           (phase != PHASE(IDLE) || db->moved == mover.move.number);
-}
-
-static void run_until(uint32_t shard, Gabion__SlotPhase phase)
-{
-    for (unsigned i = 0; !is_in(shard, phase); i++) {
-        ck_assert_uint_lt(i, CALLS_MAX);
-        serve_call(true);
-    }
-}
-
-static void move(uint32_t from, uint32_t to)
-{
-    begin_move(from, to);
-    run_until(from, PHASE(IDLE));
-}
 
 /* ------------------------------------------------------------------ clients */
 
