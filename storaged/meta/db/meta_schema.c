@@ -462,6 +462,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     ", born = iif(nlink = 0 AND ?3 = 0, born, ?30) WHERE ino = ?1"
 
 /* ?30 is META_EPOCH_PARAMETER. */
+/* NOLINTBEGIN(bugprone-suspicious-missing-comma): each entry has its index */
 static const char *const dated_texts[META_STATEMENTS] = {
     [META_INODE_INSERT] =
         "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS ", born) VALUES"
@@ -492,6 +493,7 @@ static const char *const dated_texts[META_STATEMENTS] = {
         " DO UPDATE SET version_offset = version_offset + ?2, born = ?30",
     [META_CUT_INSERT] = "INSERT INTO cut VALUES (?1, ?2, ?3, ?30)",
 };
+/* NOLINTEND(bugprone-suspicious-missing-comma) */
 
 int meta_schema_date(struct meta_db *db)
 {

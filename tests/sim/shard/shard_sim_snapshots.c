@@ -120,10 +120,12 @@ static void pause_all(struct sim_world *world)
 /* The member's shard, or NULL if its node has crashed since the pause began. */
 static struct shard *shard_of(const struct member *member)
 {
-    const struct sim_node *node = member->leader->node;
+    const struct sim_node *node =
+        member->leader != NULL ? member->leader->node : NULL;
 
-    return node->is_up && node->life == member->life ? member->leader->shard
-                                                     : NULL;
+    return node != NULL && node->is_up && node->life == member->life
+               ? member->leader->shard
+               : NULL;
 }
 
 /* Whether the shard has prepared a part that its coordinator has committed. */
@@ -327,7 +329,8 @@ void sim_snapshots_check(struct sim_world *world)
             &world->node[1 + number % world->options.n_nodes];
 
         world->result->n_epochs += snapshot->inodes != NULL;
-        for (size_t i = 0; i < snapshot->n_inodes; i++) {
+        for (size_t i = 0; snapshot->inodes != NULL && i < snapshot->n_inodes;
+             i++) {
             if (snapshot->inodes[i].attr.ino != 0) {
                 check_inode(node, number, &snapshot->inodes[i]);
             }
