@@ -93,13 +93,14 @@ static int add_changes(struct meta_reader *reader,
                        const Gabion__ReadDirRequest *request,
                        Gabion__ReadDirReply *reply)
 {
-    int rc = -ENOMEM;
+    int rc;
 
-    reply->changed = malloc(DIR_CHANGES_MAX * sizeof(Gabion__DirEntry *));
-    if (reply->changed != NULL) {
-        rc = name_log_read(&reader->db->names, request->ino, request->since,
-                           add_changed, reply);
+    reply->changed = calloc(DIR_CHANGES_MAX, sizeof(Gabion__DirEntry *));
+    if (reply->changed == NULL) {
+        return -ENOMEM;
     }
+    rc = name_log_read(&reader->db->names, request->ino, request->since,
+                       add_changed, reply);
     if (rc == 0 && reply->n_changed > 0) {
         rc = meta_reader_run(reader, resolve_all, NULL, request, reply);
     }
