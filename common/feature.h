@@ -2,8 +2,8 @@
  *
  * The cluster map holds the level. It rises automatically once every node
  * supports the next one, and it never falls. Until it has risen, nodes write
- * only what a release of the lower level reads. docs/upgrading.md lists the
- * formats of each level and explains how to add one. */
+ * only what a release of the lower level reads. docs/design/feature-levels.md
+ * lists what each level adds and explains how to add one. */
 #pragma once
 
 #define FEATURE_LEVEL_BASE        0u /* releases without feature levels */

@@ -1,6 +1,6 @@
 #!/bin/bash
 # The disk of an idle node hangs, turns read-only, is not mounted, and is replaced.
-# See docs/disk-failures.md.
+# See docs/failures.md.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 [ "$(id -u)" -eq 0 ] || exit 77 # needs a filesystem of its own

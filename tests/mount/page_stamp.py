@@ -1,5 +1,5 @@
 """Lets a test change the database of a stopped node without tripping its page
-checksums (docs/integrity.md)."""
+checksums (docs/design/integrity.md)."""
 
 import contextlib
 import pathlib

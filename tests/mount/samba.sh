@@ -1,5 +1,5 @@
 #!/bin/bash
-# The share of docs/samba.md re-exports a mount: smbclient and a second mount see each
+# The share of docs/clients.md re-exports a mount: smbclient and a second mount see each
 # other's changes, locks hold between them, and snapshots are Previous Versions.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -32,7 +32,7 @@ mkdir "$smb"
     printf 'load printers = no\ndisable spoolss = yes\nlog file = %s\n' "$smb/log"
     printf "%s = $smb\n" "private dir" {lock,state,cache,pid}" directory"
     printf 'ncalrpc dir = %s\n' "$smb/rpc"
-    sed -n '/^    \[office\]/,/^$/p; /^    vfs objects/,/^$/p' "$top/docs/samba.md" | sed "s,/mnt/gabion,$mnt,"
+    sed -n '/^    \[office\]/,/^$/p; /^    vfs objects/,/^$/p' "$top/docs/clients.md" | sed "s,/mnt/gabion,$mnt,"
 } >"$smb/smb.conf"
 printf 'secret\nsecret\n' | smbpasswd -c "$smb/smb.conf" -s -a $user >/dev/null
 # Its children end with it, and it signals its whole process group.

@@ -5,7 +5,7 @@
  * that the database does not know, and so has every earlier continuation of the
  * same database. No file that records them is certain to survive, and the clock
  * may be wrong. Each counter therefore skips a fixed gap and then a random
- * distance of up to an eighth of its remaining range. docs/unique-ids.md
+ * distance of up to an eighth of its remaining range. docs/design/backup.md
  * gives the resulting probabilities.
  *
  * Blocks that a restored database does not know may belong to newer files, and

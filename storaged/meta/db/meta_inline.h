@@ -25,7 +25,7 @@ struct meta_extent;
 
 /* An extent up to this length is not packed for being idle: with five replicas,
  * a reference to an object would take more space than it saves
- * (docs/sizing.md). */
+ * (docs/design/scale.md). */
 #define META_INLINE_IN_ROW_MAX 64u
 
 /* Whether the bytes of a new inline extent belong in the table. */
