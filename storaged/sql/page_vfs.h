@@ -1,4 +1,5 @@
-/* A SQLite VFS that checksums every page of a database (docs/design/integrity.md).
+/* A SQLite VFS that checksums every page of a database
+ * (docs/design/integrity.md).
  *
  * It writes the trailer of page_format.h and verifies each page that SQLite
  * reads from the main file or from the write-ahead log. A failed check is
