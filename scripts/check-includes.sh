@@ -18,7 +18,7 @@ node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)
-transfer=(transfer/{diff,apply} transfer)
+transfer=(transfer/{stream,diff,apply,send,receive} transfer)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'
@@ -69,7 +69,7 @@ home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^common/(checksum|object/ec)\.c'
-home 'zstd' '^common/object/compression\.c'
+home 'zstd' '^(common/object/compression|transfer/stream/frame)\.c'
 home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
 home 'microhttpd' '^(common/metrics_http\.c|gateway/http/|ctl/dashboard/web_server\.c)'
 home 'gnutls' '^gateway/http/exchange\.c'

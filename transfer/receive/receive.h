@@ -1,0 +1,55 @@
+/* Applies a stream to a live directory, and takes its snapshot there.
+ *
+ * From the first change until that snapshot, the directory has an *unfinished
+ * transfer*, whose token the cluster stores. The same stream, whole or resumed,
+ * continues it. Any other stream first discards it. */
+#pragma once
+
+#include "proto/snapshot/snapshot_client.h"
+
+#include "client/fs.h"
+#include "transfer/stream/meter.h"
+#include "transfer/stream/stream_reader.h"
+#include "transfer/stream/stream_token.h"
+
+/* All pointers are borrowed. */
+struct receive_config {
+    struct client *client; /* an administrator's, without leases */
+    const struct snapshot_client *cluster;
+    uint64_t root; /* an existing directory */
+    const char *path;
+    /* If the directory differs from the stream's base, keep that state as a
+     * snapshot "before-receive-TIME", and roll back. */
+    bool is_forced;
+    bool allows_plaintext; /* of encrypted files, if the cluster has no key */
+    bool takes_no_snapshot;
+    struct progress *progress; /* may be NULL */
+};
+
+struct receive_totals {
+    struct meter_amount contents;
+    uint64_t snapshot_id;
+    char previous[NAME_MAX + 1]; /* the snapshot of `is_forced`, or "" */
+    struct stream_token token;   /* after an error: as last stored */
+};
+
+/* `reader` has returned no record yet, and has the same `msg`.
+ *
+ * Errors, described in `msg`: -EALREADY the directory has this snapshot;
+ * -EEXIST it has another of that name; -ENOENT it lacks the base; -ENOTEMPTY it
+ * differs from the base; -ESTALE a resumed stream does not fit; -EBUSY another
+ * receiver is at work; -ENOKEY; those of the reader and of changes */
+MUST_CHECK int receive_stream(const struct receive_config *config,
+                              struct stream_reader *reader,
+                              struct receive_totals *ret_totals,
+                              struct errmsg *msg);
+
+/* Get the token of the unfinished transfer, or zeros.
+ * Errors: those of meta_client.h */
+MUST_CHECK int receive_get_token(const struct receive_config *config,
+                                 struct stream_token *ret_token);
+
+/* Roll an unfinished transfer, if there is one, back to its base.
+ * Errors: as for receive_stream() */
+MUST_CHECK int receive_abort(const struct receive_config *config,
+                             struct errmsg *msg);

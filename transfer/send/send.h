@@ -1,0 +1,42 @@
+/* Writes a snapshot, or its difference from an older one, as a stream. It only
+ * reads from the cluster, with many requests in flight. */
+#pragma once
+
+#include "proto/snapshot.pb-c.h"
+
+#include "client/fs.h"
+#include "transfer/stream/meter.h"
+#include "transfer/stream/stream_token.h"
+
+/* All pointers are borrowed. Those from `base` on may be NULL. */
+struct send_config {
+    struct client *client; /* may be read-only */
+    uint64_t root;         /* a directory that is in both snapshots */
+    const char *path;      /* of `root`, for messages */
+    struct stream_sink sink;
+    const Gabion__Snapshot *snapshot;
+    const Gabion__Snapshot *base;
+    const struct stream_key *key;
+    bool allows_plaintext; /* of encrypted files, if there is no key */
+    /* Write a new stream without the contents that a receiver has. */
+    const struct stream_token *resume;
+    /* Or write only what follows this mark of an earlier sink. */
+    const struct stream_mark *mark;
+    struct progress *progress;
+};
+
+struct send_totals {
+    struct meter_amount contents;
+    uint64_t stream_size;
+};
+
+/* The origin (stream.h) of the tree below `root` in a snapshot. */
+uint64_t send_origin(const Gabion__Snapshot *snapshot, uint64_t root);
+
+/* Errors, described in `msg`: -ENOKEY there are encrypted files, and neither a
+ * key nor `allows_plaintext`; -ESTALE a snapshot has been deleted, or `resume`
+ * or `mark` is of another stream; -E2BIG a limit of stream.h; those of the sink
+ * and of reads */
+MUST_CHECK int send_stream(const struct send_config *config,
+                           struct send_totals *ret_totals,
+                           struct errmsg *msg);
