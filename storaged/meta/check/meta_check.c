@@ -184,7 +184,7 @@ static const char *const rules[] = {
     "SELECT printf('inode %d: mode %o nlink %d, leased to session %x', ino,"
     " mode, nlink, lease)"
     " FROM inode"
-    " WHERE lease <> 0 AND (ino = " ROOT " OR (" META_IS_DIRECTORY("mode")
+    " WHERE lease <> 0 AND ((" META_IS_DIRECTORY("mode")
     " AND nlink = 0) OR lease NOT IN (SELECT id FROM session))",
     "SELECT printf('inode %d: locked by session %x, which is not open', ino,"
     " session)"

@@ -101,7 +101,7 @@ static const struct {
     { "UPDATE xattr SET ino = 99", "inode 99: has extended" },
     { "INSERT INTO symlink VALUES (4, 'x')", "inode 4: mode 100" },
     { "INSERT INTO symlink VALUES (99, 'x')", "inode 99: mode" },
-    { "UPDATE inode SET lease = 1 WHERE ino = 1", "leased to session 1" },
+    { "UPDATE inode SET lease = 77 WHERE ino = 1", "leased to session 4d" },
     { "UPDATE inode SET lease = 77 WHERE ino = 4", "leased to session 4d" },
     { "UPDATE inode SET lease = 77 WHERE ino = 2", "leased to session 4d" },
     { "INSERT INTO file_lock VALUES (4, 0, 77, 0, 0, 9, 1, 0)",
