@@ -622,3 +622,29 @@ int fs_whole_pin(struct client *client, uint64_t directory)
     }
     return rc;
 }
+
+uint64_t fs_draft_size(const struct fs_draft *draft)
+{
+    return draft->size;
+}
+
+bool fs_whole_has_quotas(struct client *client)
+{
+    (void)client;
+    return false;
+}
+
+int fs_whole_charge(struct client *client,
+                    const struct fs_growth *growth,
+                    struct quota_charge **ret_charge)
+{
+    (void)client;
+    (void)growth;
+    *ret_charge = NULL;
+    return 0;
+}
+
+void fs_whole_end_charge(struct quota_charge *charge)
+{
+    assert(charge == NULL);
+}
