@@ -20,6 +20,8 @@ python_files() {
 echo "lint: includes"
 scripts/check-includes.sh
 scripts/check-clocks.sh
+echo "lint: docs"
+scripts/check-docs
 echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"
