@@ -72,15 +72,16 @@ static const char *const wrongs[] = {
     " OR (draft <> 0 AND nlink <> 0)",
     "dentry WHERE ino NOT IN (SELECT ino FROM inode)",
     "dentry WHERE parent NOT IN"
-    " (SELECT ino FROM inode WHERE mode / 4096 = 4 AND nlink > 0)",
-    "inode WHERE mode / 4096 <> 4 AND nlink <> (SELECT count(*) FROM dentry"
+    " (SELECT ino FROM inode WHERE mode / 4096 % 16 = 4 AND nlink > 0)",
+    "inode WHERE mode / 4096 % 16 <> 4 AND nlink <> (SELECT count(*) FROM "
+    "dentry"
     " AS d WHERE d.ino = inode.ino)",
-    "inode WHERE mode / 4096 = 4 AND nlink > 0 AND nlink <> 2 + (SELECT "
+    "inode WHERE mode / 4096 % 16 = 4 AND nlink > 0 AND nlink <> 2 + (SELECT "
     "count(*)"
     " FROM dentry AS d JOIN inode AS c ON c.ino = d.ino"
-    " WHERE d.parent = inode.ino AND c.mode / 4096 = 4)",
+    " WHERE d.parent = inode.ino AND c.mode / 4096 % 16 = 4)",
     "inode WHERE (nlink = 0) <> (ino IN (SELECT ino FROM orphan))",
-    "inode WHERE (mode / 4096 = 10) <> (ino IN (SELECT ino FROM symlink))",
+    "inode WHERE (mode / 4096 % 16 = 10) <> (ino IN (SELECT ino FROM symlink))",
     "counter WHERE n_inodes <> (SELECT count(*) FROM inode)"
     " OR n_objects <> (SELECT count(*) FROM object)",
 };
