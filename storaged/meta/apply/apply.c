@@ -768,6 +768,24 @@ static int apply_op(struct meta_db *db,
     return rc;
 }
 
+/* Mounts send these ops in long runs that change the same few directories. */
+static int merge_if_possible(struct meta_db *db, const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+    case GABION__OP__BODY_LINK:
+    case GABION__OP__BODY_UNLINK:
+    case GABION__OP__BODY_RENAME:
+    case GABION__OP__BODY_SET_ATTR:
+    case GABION__OP__BODY_SET_XATTR:
+    case GABION__OP__BODY_COMMIT_WRITES:
+        meta_inode_begin_merge(db);
+        return 0;
+    default:
+        return meta_inode_end_merge(db);
+    }
+}
+
 int apply_entry(struct meta_db *db,
                 uint64_t index,
                 const Gabion__Batch *batch,
@@ -787,11 +805,20 @@ int apply_entry(struct meta_db *db,
         }
     }
     for (size_t i = 0; rc == 0 && i < batch->n_op; i++) {
-        rc = apply_op(db, batch, i, i > 0 ? ret_results->results[i - 1] : NULL,
-                      &ret_results->results[i]);
-        ret_results->n = i + 1;
+        rc = merge_if_possible(db, batch->op[i]);
+        if (rc == 0) {
+            rc = apply_op(db, batch, i,
+                          i > 0 ? ret_results->results[i - 1] : NULL,
+                          &ret_results->results[i]);
+            ret_results->n = i + 1;
+        }
+    }
+    if (rc == 0) {
+        rc = meta_inode_end_merge(db);
     }
     if (rc != 0) {
+        meta_inode_abort_merge(db);
+
         apply_results_free(ret_results);
         return rc;
     }

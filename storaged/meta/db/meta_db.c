@@ -409,7 +409,8 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     db->id = *id;
     db->history.sql = &db->writer;
     db->path = strdup(path);
-    db->inodes = calloc(META_INODE_CACHE_SIZE, sizeof *db->inodes);
+    db->inodes = calloc(META_INODE_CACHE_SIZE + META_INODE_MERGED_MAX,
+                        sizeof *db->inodes);
     if (db->path == NULL || db->inodes == NULL) {
         meta_db_close(db);
         return NULL;

@@ -355,6 +355,15 @@ struct meta_txn {
 };
 
 #define META_INODE_CACHE_SIZE 1024u
+#define META_INODE_MERGED_MAX 4u
+
+/* See meta_inode_begin_merge(). Its directories have the cache slots from
+ * META_INODE_CACHE_SIZE on, which nothing evicts. */
+struct meta_inode_merge {
+    bool is_active;
+    size_t n;
+    bool is_dirty[META_INODE_MERGED_MAX];
+};
 
 struct meta_inode;
 
@@ -386,7 +395,9 @@ struct meta_db {
     struct meta_txn *txns; /* owned: all transactions, ascending by number */
     size_t n_txns;
     size_t txns_capacity;
-    struct meta_inode *inodes; /* owned: META_INODE_CACHE_SIZE slots, by ino */
+    struct meta_inode *inodes; /* owned: the cache */
+    struct meta_inode_merge merge;
+
     struct meta_object_tally tally; /* of the op being applied */
     struct usage_tally usage;       /* since the last commit */
     struct meta_observer observer;  /* see meta_db_observe() */

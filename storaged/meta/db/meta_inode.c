@@ -9,13 +9,33 @@
 
 #define ALL_COLUMNS (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS)
 
+static struct meta_inode *merged_slot(struct meta_db *db, size_t index)
+{
+    return &db->inodes[META_INODE_CACHE_SIZE + index];
+}
+
+/* Returns `db->merge.n` if the inode is not part of the merge. */
+static size_t merged_index(struct meta_db *db, uint64_t ino)
+{
+    size_t index = 0;
+
+    while (index < db->merge.n && merged_slot(db, index)->ino != ino) {
+        index++;
+    }
+    return index;
+}
+
 static struct meta_inode *cache_slot(struct meta_db *db, uint64_t ino)
 {
-    return &db->inodes[ino % META_INODE_CACHE_SIZE];
+    size_t index = merged_index(db, ino);
+
+    return index < db->merge.n ? merged_slot(db, index)
+                               : &db->inodes[ino % META_INODE_CACHE_SIZE];
 }
 
 void meta_inode_cache_clear(struct meta_db *db)
 {
+    assert(db->merge.n == 0);
     for (size_t i = 0; i < META_INODE_CACHE_SIZE; i++) {
         db->inodes[i].ino = 0;
     }
@@ -238,6 +258,71 @@ static int keep(struct meta_db *db, uint64_t ino)
                         &(struct history_key){ .ino = ino });
 }
 
+static int write_row(struct meta_db *db, const struct meta_inode *inode)
+{
+    int rc = inode->last_write.writer != 0 || inode->last_set.writer != 0
+                 ? run_with_inode(db, META_INODE_PUT_MARKED, inode, ALL_COLUMNS)
+                 : run_with_inode(db, META_INODE_PUT, inode,
+                                  META_INODE_N_COLUMNS - 1);
+
+    assert(rc != 0 || sqlite3_changes(db->writer.handle) == 1);
+    return rc;
+}
+
+/* The change log of a move records each write, and must be the same on replicas
+ * of all releases. */
+void meta_inode_begin_merge(struct meta_db *db)
+{
+    db->merge.is_active = db->move_phase == GABION__SLOT_PHASE__SLOTS_IDLE;
+}
+
+static int write_merged(struct meta_db *db)
+{
+    int rc = 0;
+
+    while (db->merge.n > 0) {
+        const struct meta_inode *inode = merged_slot(db, --db->merge.n);
+
+        if (rc == 0 && inode->ino != 0) {
+            *cache_slot(db, inode->ino) = *inode;
+            rc = db->merge.is_dirty[db->merge.n] ? write_row(db, inode) : 0;
+        }
+    }
+    return rc;
+}
+
+int meta_inode_end_merge(struct meta_db *db)
+{
+    db->merge.is_active = false;
+    return write_merged(db);
+}
+
+void meta_inode_abort_merge(struct meta_db *db)
+{
+    db->merge = (struct meta_inode_merge){ 0 };
+}
+
+/* The first write dates the row, and so does the removal. Snapshots need both.
+ */
+static int write_or_merge(struct meta_db *db, const struct meta_inode *inode)
+{
+    struct meta_inode_merge *merge = &db->merge;
+    size_t index = merged_index(db, inode->ino);
+    int rc = 0;
+
+    if (index < merge->n) {
+        merge->is_dirty[index] = inode->nlink > 0;
+        return merge->is_dirty[index] ? 0 : write_row(db, inode);
+    }
+    if (merge->is_active && meta_inode_is_directory(inode)) {
+        rc = merge->n == META_INODE_MERGED_MAX ? write_merged(db) : 0;
+        cache_slot(db, inode->ino)->ino = 0;
+        merge->is_dirty[merge->n] = false;
+        *merged_slot(db, merge->n++) = *inode;
+    }
+    return rc != 0 ? rc : write_row(db, inode);
+}
+
 int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 {
     int rc = keep(db, inode->ino);
@@ -245,16 +330,11 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
     if (rc == 0) {
         rc = recount(db, inode->ino, inode);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    rc = inode->last_write.writer != 0 || inode->last_set.writer != 0
-             ? run_with_inode(db, META_INODE_PUT_MARKED, inode, ALL_COLUMNS)
-             : run_with_inode(db, META_INODE_PUT, inode,
-                              META_INODE_N_COLUMNS - 1);
-
     if (rc == 0) {
-        assert(sqlite3_changes(db->writer.handle) == 1);
+        rc = write_or_merge(db, inode);
+    }
+    if (rc == 0) {
+
         meta_db_notify_change(db, inode->ino);
         *cache_slot(db, inode->ino) = *inode;
     }

@@ -114,6 +114,15 @@ void meta_inode_note_annotation(struct meta_db *db,
 /* Invalidate the cache after a rollback. */
 void meta_inode_cache_clear(struct meta_db *db);
 
+/* Between these calls, meta_inode_put() writes only the first and the last
+ * state of a directory, so SQL must not read the rows of directories. Either
+ * call may be repeated. */
+void meta_inode_begin_merge(struct meta_db *db);
+MUST_CHECK int meta_inode_end_merge(struct meta_db *db);
+
+/* End a merge without writing, because the transaction has failed. */
+void meta_inode_abort_merge(struct meta_db *db);
+
 /* Read a row whose columns from `first` to its end are `inode.*`. */
 void meta_inode_from_row(struct sqlite3_stmt *row,
                          int first,
