@@ -16,8 +16,10 @@
 /* Number of deferred ops that triggers a round before
  * leases_config.writeback_ms has passed. They fill two messages, which the
  * shard applies while the program goes on, so its next flush has little to wait
- * for. */
-#define OPS_MANY 512u
+ * for. A short burst is faster without a round, so the first needs OPS_BURST.
+ */
+#define OPS_MANY  512u
+#define OPS_BURST 2048u
 
 /* The polling interval while there are deferred ops. */
 #define TICK_MS 250
@@ -37,9 +39,14 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     struct flush_state *flush_state = &leases->flush_state;
     size_t n = session_n_deferred(leases->config.session);
     int64_t now_ms = clock_mono_ms();
-    bool is_due = n >= OPS_MANY || (n > 0 && now_ms - leases->flushed_ms >=
-                                                 leases->config.writeback_ms);
+    bool is_due =
+        n >= (now_ms < leases->busy_until_ms ? OPS_MANY : OPS_BURST) ||
+        (n > 0 && now_ms - leases->flushed_ms >= leases->config.writeback_ms);
     bool begins;
+
+    if (is_due && n >= OPS_MANY) {
+        leases->busy_until_ms = now_ms + leases->config.writeback_ms;
+    }
 
     (void)pthread_mutex_lock(&leases->lock);
     *ret_shard = is_due ? UINT32_MAX : flush_state->shard;

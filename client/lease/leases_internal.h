@@ -55,7 +55,8 @@ struct leases {
     pthread_mutex_t change_lock;
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
-    bool was_clean;     /* for `writeback`: its last step left nothing */
+    int64_t busy_until_ms;  /* for `writeback`: it has just sent many ops */
+    bool was_clean;         /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
 

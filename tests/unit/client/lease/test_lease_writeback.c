@@ -136,13 +136,14 @@ START_TEST(many_ops_are_sent_before_they_are_old)
     writeback_ms = 1000;
     know(DIR);
     work_in(DIR);
-    for (unsigned i = 0; i < 512; i++) {
+    for (unsigned i = 0; i < 2048 + 512; i++) {
         (void)snprintf(name, sizeof name, "%u", i);
         know(900 + i);
         ck_assert_int_eq(create(DIR, name, 900 + i), 0);
-    }
-    while (session_n_deferred(session) > 0) {
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+        while (i >= 2047 && i % 512 == 511 && session_n_deferred(session) > 0) {
+            (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
+        }
+        ck_assert(i >= 2047 || session_n_deferred(session) == i + 1);
     }
 }
 END_TEST
