@@ -1,5 +1,6 @@
 #include "common/encoding.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <string.h>
 
@@ -102,4 +103,65 @@ int encoding_from_base64(const char *text,
     }
     *ret_size = size;
     return bits == 0 ? 0 : -EINVAL;
+}
+
+static bool is_unreserved(unsigned char c)
+{
+    return isalnum(c) || c == '-' || c == '.' || c == '_' || c == '~';
+}
+
+void encoding_to_percent(const char *text, bool keeps_slashes, char *ret_text)
+{
+    static const char digits[] = "0123456789ABCDEF";
+    char *out = ret_text;
+
+    for (; *text != '\0'; text++) {
+        unsigned char c = (unsigned char)*text;
+
+        if (is_unreserved(c) || (c == '/' && keeps_slashes)) {
+            *out++ = *text;
+        } else {
+            *out++ = '%';
+            *out++ = digits[c >> 4];
+            *out++ = digits[c & 15];
+        }
+    }
+    *out = '\0';
+}
+
+/* The byte that two hexadecimal digits stand for, or 0 if they are invalid. */
+static char decode_escape(const char *digits)
+{
+    const char text[] = { digits[0], digits[1], '\0' };
+    uint8_t byte;
+
+    return (char)(encoding_from_hex(text, 1, &byte) == 0 ? byte : 0);
+}
+
+int encoding_from_percent(const char *text,
+                          size_t size,
+                          char plus,
+                          char *ret_text)
+{
+    char *out = ret_text;
+
+    for (size_t i = 0; i < size; i++) {
+        char c = text[i];
+
+        if (c == '+') {
+            c = plus;
+        } else if (c == '%') {
+            if (size - i < 3) {
+                return -EINVAL;
+            }
+            c = decode_escape(text + i + 1);
+            i += 2;
+        }
+        if (c == '\0') {
+            return -EINVAL;
+        }
+        *out++ = c;
+    }
+    *out = '\0';
+    return 0;
 }

@@ -5,29 +5,11 @@
 
 #include "common/encoding.h"
 
-static bool is_unreserved(unsigned char c)
-{
-    return isalnum(c) || c == '-' || c == '.' || c == '_' || c == '~';
-}
-
 static char *encode(struct arena *arena, const char *text, bool keeps_slashes)
 {
-    static const char digits[] = "0123456789ABCDEF";
     char *encoded = arena_reserve(arena, 3 * strlen(text) + 1);
-    char *out = encoded;
 
-    for (; *text != '\0'; text++) {
-        unsigned char c = (unsigned char)*text;
-
-        if (is_unreserved(c) || (c == '/' && keeps_slashes)) {
-            *out++ = *text;
-        } else {
-            *out++ = '%';
-            *out++ = digits[c >> 4];
-            *out++ = digits[c & 15];
-        }
-    }
-    *out = '\0';
+    encoding_to_percent(text, keeps_slashes, encoded);
     return encoded;
 }
 
@@ -41,15 +23,6 @@ char *url_encode_path(struct arena *arena, const char *text)
     return encode(arena, text, true);
 }
 
-/* The byte that two hexadecimal digits stand for, or 0 if they are invalid. */
-static char decode_escape(const char *digits)
-{
-    const char text[] = { digits[0], digits[1], '\0' };
-    uint8_t byte;
-
-    return (char)(encoding_from_hex(text, 1, &byte) == 0 ? byte : 0);
-}
-
 /* `plus` is what a '+' stands for. */
 static char *decode(struct arena *arena,
                     const char *text,
@@ -57,27 +30,9 @@ static char *decode(struct arena *arena,
                     char plus)
 {
     char *decoded = arena_reserve(arena, size + 1);
-    char *out = decoded;
 
-    for (size_t i = 0; i < size; i++) {
-        char c = text[i];
-
-        if (c == '+') {
-            c = plus;
-        } else if (c == '%') {
-            if (size - i < 3) {
-                return NULL;
-            }
-            c = decode_escape(text + i + 1);
-            i += 2;
-        }
-        if (c == '\0') {
-            return NULL;
-        }
-        *out++ = c;
-    }
-    *out = '\0';
-    return decoded;
+    return encoding_from_percent(text, size, plus, decoded) == 0 ? decoded
+                                                                 : NULL;
 }
 
 char *url_decode(struct arena *arena, const char *text, size_t size)
