@@ -11,7 +11,7 @@
 #include "proto/cluster_map.h"
 
 #define TREE_OPERANDS_MAX 3u
-#define TREE_OPTIONS_MAX  10u
+#define TREE_OPTIONS_MAX  16u
 
 struct tree_call;
 
