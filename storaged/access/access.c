@@ -61,6 +61,7 @@ static const struct rule {
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
     { "/gabion.Block/Scrub", LEVEL_ADMINS },
     { "/gabion.Meta/Changes", LEVEL_ADMINS },
+    { "/gabion.Meta/ChangedRanges", LEVEL_ADMINS },
     { "/gabion.Meta/Locate", LEVEL_ADMINS },
     { "/gabion.Meta/CheckShard", LEVEL_ADMINS },
     { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },

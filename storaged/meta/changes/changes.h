@@ -11,3 +11,6 @@ MUST_CHECK int changes_list(struct meta_reader *reader,
 MUST_CHECK int changes_locate(struct meta_reader *reader,
                               const Gabion__LocateRequest *request,
                               Gabion__LocateReply **ret_reply);
+MUST_CHECK int changes_ranges(struct meta_reader *reader,
+                              const Gabion__ChangedRangesRequest *request,
+                              Gabion__ChangedRangesReply **ret_reply);

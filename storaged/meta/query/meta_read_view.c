@@ -54,7 +54,8 @@
 
 /* No extent is longer than OBJECT_SIZE_MAX. */
 #define EXTENTS(table, is_seen) \
-    "SELECT offset, length, session, serial, object_offset, data FROM " table \
+    "SELECT offset, length, session, serial, object_offset, data, born" \
+    " FROM " table \
     " t WHERE ino = ?1 AND " is_seen " AND offset + length > ?2 AND offset >=" \
     " coalesce((SELECT offset FROM " table " t WHERE ino = ?1 AND " is_seen \
     " AND offset BETWEEN ?2 - (64 << 20) AND ?2 ORDER BY offset DESC), ?2)"

@@ -41,6 +41,7 @@ union reply {
     Gabion__ListByNameReply *list;
     Gabion__ChangesReply *changes;
     Gabion__LocateReply *locations;
+    Gabion__ChangedRangesReply *ranges;
     Gabion__FindLockReply *lock;
     Gabion__ReadTrashReply *trash;
     Gabion__ListObjectsReply *objects;
@@ -221,6 +222,13 @@ static int locate(struct meta_reader *reader,
     return changes_locate(reader, message, &ret_reply->locations);
 }
 
+static int list_ranges(struct meta_reader *reader,
+                       const void *message,
+                       union reply *ret_reply)
+{
+    return changes_ranges(reader, message, &ret_reply->ranges);
+}
+
 static int find_lock(struct meta_reader *reader,
                      const void *message,
                      union reply *ret_reply)
@@ -356,6 +364,10 @@ static const struct call calls[META_READS_METHODS] = {
     { { "/gabion.Meta/Locate", &gabion__locate_request__descriptor,
         &gabion__locate_reply__descriptor },
       locate },
+    { { "/gabion.Meta/ChangedRanges",
+        &gabion__changed_ranges_request__descriptor,
+        &gabion__changed_ranges_reply__descriptor },
+      list_ranges },
     { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
         &gabion__find_lock_reply__descriptor },
       find_lock },

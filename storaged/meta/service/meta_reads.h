@@ -17,7 +17,7 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
 
-#define META_READS_METHODS 17u
+#define META_READS_METHODS 18u
 
 /* Maximum entries in a reply, regardless of the limit in the request. */
 #define META_DIR_LIMIT    4096u

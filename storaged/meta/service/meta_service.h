@@ -40,7 +40,7 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 51u
+#define META_SERVICE_METHODS 52u
 
 struct agreed_time;    /* proto/time/agreed_time.h */
 struct meta_heartbeat; /* meta_heartbeat.h */

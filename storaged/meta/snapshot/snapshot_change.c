@@ -40,6 +40,8 @@ static int create(struct snapshotter *snapshotter,
     wanted.name = request->name;
     wanted.directory = request->directory;
     wanted.path = request->path;
+    wanted.origin = request->origin;
+    wanted.origin_ms = request->origin_ms;
     return snapshot_take(snapshotter, &wanted, request->lock_s, msg);
 }
 

@@ -8,7 +8,8 @@
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
-#define ROOT 1u
+#define ROOT  1u
+#define BLOCK UINT64_C(4096)
 
 static struct meta_fixture f;
 static struct slot_set slots;
@@ -84,6 +85,72 @@ static void expect(uint64_t older,
     ck_assert_str_eq(text, wanted);
 }
 
+/* Compare the file in blocks of 4 KiB: "d" is new data, "h" a new hole. */
+static void expect_ranges(uint64_t older,
+                          uint64_t newer,
+                          uint32_t limit,
+                          const char *wanted)
+{
+    Gabion__ChangedRangesRequest request = GABION__CHANGED_RANGES_REQUEST__INIT;
+    char text[] = "....................";
+
+    request.older = older;
+    request.newer = newer;
+    request.ino = file;
+    request.limit = limit;
+    do {
+        Gabion__ChangedRangesReply *page;
+
+        ck_assert_int_eq(changes_ranges(f.reader, &request, &page), 0);
+        ck_assert_int_eq(page->error, 0);
+        for (size_t i = 0; i < page->n_range; i++) {
+            const Gabion__ChangedRange *range = page->range[i];
+
+            ck_assert_uint_ge(range->offset, request.offset);
+            ck_assert_uint_le(range->offset + range->length,
+                              strlen(text) * BLOCK);
+            memset(text + range->offset / BLOCK, range->is_hole ? 'h' : 'd',
+                   range->length / BLOCK);
+        }
+        request.offset = page->next;
+        gabion__changed_ranges_reply__free_unpacked(page, NULL);
+    } while (request.offset != 0);
+    ck_assert_str_eq(text, wanted);
+}
+
+START_TEST(pages_of_any_size_list_new_data_and_new_holes)
+{
+    take(1);
+    ck_assert_int_eq(meta_fixture_write(&f, file, BLOCK, BLOCK), 0);
+    ck_assert_int_eq(meta_fixture_allocate(&f, file, 4 * BLOCK, 3 * BLOCK, 2),
+                     0);
+    ck_assert_int_eq(meta_fixture_set_size(&f, file, 12 * BLOCK), 0);
+    take(2);
+    ck_assert_int_eq(meta_fixture_clone(&f, file, 0, file, 5 * BLOCK, BLOCK),
+                     0);
+    ck_assert_int_eq(meta_fixture_write(&f, file, 18 * BLOCK, BLOCK), 0);
+    take(3);
+    ck_assert_int_eq(meta_fixture_write(&f, file, 0, 9 * BLOCK), 0);
+    expect_ranges(1, 2, (uint32_t)_i, ".d..hhh.............");
+    expect_ranges(2, 3, (uint32_t)_i, ".....d............d.");
+    expect_ranges(1, 3, (uint32_t)_i, ".d..hdh.....hhhh..d.");
+    expect_ranges(0, 3, (uint32_t)_i, "dddd.d.ddddd......d.");
+}
+END_TEST
+
+START_TEST(a_cut_is_a_hole_although_its_extents_remain)
+{
+    for (uint64_t i = 0; i < 9000; i++) {
+        ck_assert_int_eq(meta_fixture_write(&f, file, BLOCK + i, 1), 0);
+    }
+    take(1);
+    ck_assert_int_eq(meta_fixture_allocate(&f, file, BLOCK, 9 * BLOCK, 2), 0);
+    take(2);
+    ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM cut"), 1);
+    expect_ranges(0, 2, 8192, "d.........dddddd....");
+}
+END_TEST
+
 START_TEST(pages_of_any_size_list_each_net_change_once)
 {
     uint64_t other = meta_fixture_file(&f, ROOT, "other");
@@ -141,6 +208,7 @@ START_TEST(moving_data_is_no_change)
                      INT64_MAX);
     take(2);
     expect(1, 2, 100, "");
+    expect_ranges(1, 2, 8, "....................");
 }
 END_TEST
 
@@ -202,6 +270,9 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, pages_of_any_size_list_each_net_change_once, 1, 6);
+    tcase_add_loop_test(tc, pages_of_any_size_list_new_data_and_new_holes, 1,
+                        8);
+    tcase_add_test(tc, a_cut_is_a_hole_although_its_extents_remain);
     tcase_add_test(tc, moving_data_is_no_change);
     tcase_add_test(tc, bad_requests_are_refused);
     tcase_add_test(tc, names_are_located_as_they_were);
