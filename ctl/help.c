@@ -49,6 +49,8 @@ static const char overview[] =
     "Directory trees:\n"
     "  snapshot   take, schedule and delete snapshots, and get files back from them\n"
     "  volume     create a directory whose snapshots are separate from all others\n"
+    "  send       write a snapshot, or its changes, as a stream\n"
+    "  receive    apply such a stream to a directory, in any cluster\n"
     "\n"
     "Maintenance:\n"
     "  fsck       check metadata and data, and list damaged files\n"

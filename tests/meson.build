@@ -1,7 +1,7 @@
 check = dependency('check', version: '>= 0.15')
 check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_point',
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
-everything = [storaged, fusefs, gateway, client, ctl, proto, common, grpc, isal, jerasure]
+everything = [storaged, fusefs, gateway, transfer, client, ctl, proto, common, grpc, isal, jerasure]
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.
 add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),

@@ -10,6 +10,9 @@
 
 #define ROOT_INO 1u
 
+#define CACHE_SIZE   (UINT64_C(128) << 20)
+#define WRITEBACK_MS 1000
+
 /* Several commands in one second take the names of the following seconds. */
 #define NAMES_TRIED_MAX 600
 
@@ -100,18 +103,20 @@ int command_take_snapshot(const struct command_run *run,
     return rc;
 }
 
-const char *command_error_text(int rc)
+int command_connect(const struct command_run *run,
+                    bool is_read_only,
+                    struct client **ret_client)
 {
-    switch (rc) {
-    case -ESTALE:
-        return "the snapshot has been deleted";
-    case -EINTR:
-    case -ECANCELED:
-        return "interrupted";
-    case -EHOSTUNREACH:
-    case -ETIMEDOUT:
-        return "a shard does not reply (see gabion status)";
-    default:
-        return err_text(rc);
-    }
+    const struct client_config config = { .seeds = run->arguments->seeds,
+                                          .n_seeds = run->arguments->n_seeds,
+                                          .subdir = "",
+                                          .identity = run->arguments->identity,
+                                          .timeout_ms = COMMAND_TIMEOUT_MS,
+                                          .writeback_ms = WRITEBACK_MS,
+                                          .cache_size = CACHE_SIZE,
+                                          .atime = ATIME_NONE,
+                                          .read_only = is_read_only };
+
+    run->msg->text[0] = '\0';
+    return fs_connect(&config, run->is_interrupted, ret_client, run->msg);
 }

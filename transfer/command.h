@@ -7,6 +7,7 @@
 #include "ctl/tree/tree_path.h"
 #include "proto/snapshot/snapshot_client.h"
 
+#include "client/fs.h"
 #include "transfer/diff/diff.h"
 
 /* How long a call waits for the cluster. */
@@ -50,5 +51,7 @@ MUST_CHECK int command_take_snapshot(const struct command_run *run,
                                      const char *prefix,
                                      Gabion__Snapshot **ret_snapshot);
 
-/* The text for an error of a diff or of its application. */
-const char *command_error_text(int rc);
+/* Open a session without leases. The caller ends it with fs_disconnect(). */
+MUST_CHECK int command_connect(const struct command_run *run,
+                               bool is_read_only,
+                               struct client **ret_client);

@@ -14,7 +14,7 @@ static int compare(const struct command_run *run,
     progress_clear(run->progress);
     if (rc != 0) {
         errmsg_set(run->msg, "cannot compare the snapshots: %s",
-                   command_error_text(rc));
+                   diff_error_text(rc));
     }
     return rc;
 }

@@ -13,6 +13,7 @@
 
 #include "client/cluster/map_watch.h"
 #include "transfer/command.h"
+#include "transfer/stream_command.h"
 
 #define MAP_TIMEOUT_MS 4000
 
@@ -59,6 +60,8 @@ static command_fn *find_command(const struct arguments *arguments)
         { "snapshot", "diff", command_diff },
         { "snapshot", "restore", command_restore },
         { "snapshot", "rollback", command_rollback },
+        { "send", "", command_send },
+        { "receive", "", command_receive },
     };
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
@@ -143,9 +146,9 @@ static int dispatch(const struct arguments *arguments, struct errmsg *msg)
         return 0;
     }
     if (arguments->command == COMMAND_HELP) {
-        (void)puts("usage: gabion-transfer snapshot diff|restore|rollback ...\n"
+        (void)puts("usage: gabion-transfer COMMAND ...\n"
                    "\n"
-                   "gabion runs this program: see gabion snapshot --help.");
+                   "gabion runs this program: see gabion --help.");
         return 0;
     }
     errmsg_set(msg, "gabion-transfer does not have this command: use gabion");

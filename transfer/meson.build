@@ -1,11 +1,16 @@
 transfer_sources = files(
   'command.c',
   'diff_command.c',
+  'receive_command.c',
   'report.c',
   'restore_command.c',
+  'send_command.c',
 )
+subdir('stream')
 subdir('diff')
 subdir('apply')
+subdir('send')
+subdir('receive')
 
 transfer_lib = static_library('transfer', transfer_sources, dependencies: [client, ctl])
 transfer = declare_dependency(link_with: transfer_lib, dependencies: [client, ctl])

@@ -13,10 +13,6 @@
 #include "transfer/command.h"
 #include "transfer/report.h"
 
-/* For data that is copied between realms. */
-#define CACHE_SIZE   (UINT64_C(128) << 20)
-#define WRITEBACK_MS 1000
-
 struct restoration {
     const struct command_run *run; /* borrowed */
     struct command_version version;
@@ -121,7 +117,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
     progress_clear(config.progress);
     diff_close(&diff);
     if (rc != 0) {
-        describe_failure(work, command_error_text(rc));
+        describe_failure(work, diff_error_text(rc));
     }
     return rc;
 }
@@ -132,19 +128,9 @@ static int compare_and_apply(struct restoration *work, struct client *client)
 static int restore(struct restoration *work, bool is_rollback)
 {
     const struct command_run *run = work->run;
-    const struct client_config config = { .seeds = run->arguments->seeds,
-                                          .n_seeds = run->arguments->n_seeds,
-                                          .subdir = "",
-                                          .identity = run->arguments->identity,
-                                          .timeout_ms = COMMAND_TIMEOUT_MS,
-                                          .writeback_ms = WRITEBACK_MS,
-                                          .cache_size = CACHE_SIZE,
-                                          .atime = ATIME_NONE };
     struct client *client = NULL;
-    int rc;
+    int rc = command_connect(run, false, &client);
 
-    run->msg->text[0] = '\0';
-    rc = fs_connect(&config, run->is_interrupted, &client, run->msg);
     if (rc == 0 && is_rollback) {
         rc = command_take_snapshot(run, &work->target, "before-rollback",
                                    &work->before);
@@ -185,8 +171,7 @@ static int check_target(const struct restoration *work)
     }
     rc = snapshot_find_attr(work->run->meta, &live);
     if (rc != 0) {
-        errmsg_set(work->run->msg, "%s: %s", target->path,
-                   command_error_text(rc));
+        errmsg_set(work->run->msg, "%s: %s", target->path, diff_error_text(rc));
     } else if (!S_ISDIR(target->type) || !S_ISDIR(work->version.root.type) ||
                live.attr.size > 0) {
         errmsg_set(work->run->msg,

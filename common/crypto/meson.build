@@ -1,5 +1,6 @@
 common_sources += files(
   'access_key.c',
+  'aead.c',
   'cipher.c',
   'digest.c',
   'inline_cipher.c',

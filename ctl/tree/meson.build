@@ -3,6 +3,7 @@ ctl_sources += files(
   'local_path.c',
   'quota.c',
   'realm.c',
+  'send.c',
   'snapshot.c',
   'snapshot_edit.c',
   'snapshot_schedule.c',

@@ -23,6 +23,7 @@ fuzz_targets = {
   's3_request': [],
   'secrets': [],
   'state': ['wire_mutate.c', 'wire_sample.c'],
+  'stream': ['../lib/stream_memory.c'],
   'superblock': [],
   'wire': ['wire_limits.c', 'wire_mutate.c', 'wire_sample.c'],
   'xml': [],

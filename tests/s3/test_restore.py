@@ -54,6 +54,35 @@ class Restore(s3test.TestCase):
             run(*command, self.directory)
             self.assertEqual(sample_bucket.describe(self), before, command)
 
+    def test_a_bucket_comes_back_from_streams(self):
+        def send(name, *options):
+            s3test.gabion("snapshot", "create", self.directory, name)
+            return subprocess.check_output(
+                [gabion, "send", f"{self.directory}@{name}", "--plaintext", *options])
+
+        def delete_snapshots():
+            for name in os.listdir(self.directory / ".snapshots"):
+                s3test.gabion("snapshot", "delete", f"{self.directory}@{name}")
+
+        gabion = s3test.BUILD / "ctl/gabion"
+        self.addCleanup(delete_snapshots)
+        sample_bucket.fill(self)
+        self.put("tagged", b"1")
+        self.put("edited", b"old", Metadata={"md5": "old"})
+        streams = [send("a")]
+        self.put("encrypted", b"1", ServerSideEncryption="AES256")
+        self.put("undeleted", b"later")
+        self.s3.put_object_tagging(Bucket=self.bucket, Key="tagged",
+                                   Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
+        (self.directory / "edited").write_bytes(b"new")
+        streams.append(send("b", "--since", "a"))
+        before = sample_bucket.describe(self)
+        delete_snapshots()
+        shutil.rmtree(self.directory)
+        for stream in streams:
+            subprocess.check_output([gabion, "receive", self.directory], input=stream)
+        self.assertEqual(sample_bucket.describe(self), before)
+
     def test_a_rollback_skips_locked_objects(self):
         self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
         directory = s3test.MOUNTED_BUCKETS / self.bucket

@@ -100,6 +100,7 @@ unit_tests = {
   'ctl/status/test_slot_balance.c': [],
   'ctl/status/test_status.c': [],
   'ctl/status/test_status_links.c': [],
+  'transfer/test_replication_stream.c': ['lib/stream_memory.c'],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
   'fusefs/ops/test_inflight.c': [],

@@ -4,7 +4,6 @@
  * place are then final, so no move can form a cycle. */
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/terminal/path_print.h"
@@ -34,6 +33,8 @@ int apply_failed(void *context, const void *subject, int rc)
 {
     struct apply *apply = context;
     FILE *file = apply->config->problems;
+    const char *why =
+        rc == -EUCLEAN ? "another client has changed it" : err_text(rc);
     char *path;
 
     if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
@@ -45,16 +46,20 @@ int apply_failed(void *context, const void *subject, int rc)
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&apply->lock);
+    if (file != NULL) {
+        if (apply->config->progress != NULL) {
+            progress_clear(apply->config->progress);
+        }
+        (void)fputs("gabion: cannot change ", file);
+        path_print(path, file);
+        (void)fprintf(file, ": %s\n", why);
+    } else if (apply->n_problems == 0) {
+        errmsg_set(apply->config->msg, "cannot change %s: %s", path, why);
+    }
     apply->n_problems++;
-    progress_clear(apply->config->progress);
-    (void)fputs("gabion: cannot change ", file);
-    path_print(path, file);
-    (void)fprintf(file, ": %s\n",
-                  rc == -EUCLEAN ? "another client has changed it"
-                                 : err_text(rc));
     (void)pthread_mutex_unlock(&apply->lock);
     free(path);
-    return 0;
+    return file != NULL ? 0 : -EPERM;
 }
 
 /* ---------------------------------------------------------------- planning */
@@ -121,7 +126,7 @@ static int make_plan(struct plan *plan, const struct diff *diff)
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
 
-        if (rc == 0 &&
+        if (rc == 0 && plan->apply->config->plan == NULL &&
             (inode->is_new || inode->has_other_data || inode->has_other_attr)) {
             rc = add_step(plan,
                           (struct apply_step){ PHASE_INODES, 0, inode, NULL });
@@ -135,13 +140,11 @@ static int make_plan(struct plan *plan, const struct diff *diff)
 
 /* ----------------------------------------------------------------- running */
 
-static int run_chunk(void *context, size_t index)
+static int run_chunk(void *context, size_t first, size_t n)
 {
     const struct plan *plan = context;
     struct apply *apply = plan->apply;
-    size_t first = plan->first + index * APPLY_CHUNK_MAX;
-    size_t n = MIN(plan->end - first, APPLY_CHUNK_MAX);
-    const struct apply_step *steps = &plan->steps[first];
+    const struct apply_step *steps = &plan->steps[plan->first + first];
     bool has_names = steps->phase != PHASE_INODES;
     struct op_queue queue = { .client = apply->config->client,
                               .failed = apply_failed,
@@ -154,8 +157,10 @@ static int run_chunk(void *context, size_t index)
     rc = op_queue_finish(&queue, rc);
     (void)pthread_mutex_lock(&apply->lock);
     apply->n_done += n;
-    progress_show(apply->config->progress, apply->n_done, plan->n_steps,
-                  has_names ? "restoring names" : "restoring contents");
+    if (apply->config->progress != NULL) {
+        progress_show(apply->config->progress, apply->n_done, plan->n_steps,
+                      has_names ? "changing names" : "restoring contents");
+    }
     (void)pthread_mutex_unlock(&apply->lock);
     return rc;
 }
@@ -172,8 +177,8 @@ static int run_plan(struct plan *plan)
                plan->steps[plan->end].rank == first->rank) {
             plan->end++;
         }
-        rc = parallel_for(howmany(plan->end - plan->first, APPLY_CHUNK_MAX),
-                          run_chunk, plan);
+        rc = parallel_for_chunks(PARALLEL_THREADS, plan->end - plan->first,
+                                 run_chunk, plan);
     }
     return rc;
 }

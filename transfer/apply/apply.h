@@ -7,6 +7,7 @@
 
 #include "client/fs.h"
 #include "transfer/diff/diff.h"
+#include "transfer/stream/stream.h"
 
 /* All pointers are borrowed. */
 struct apply_config {
@@ -19,8 +20,13 @@ struct apply_config {
     const char *name;
     const char *temporary; /* unique start of temporary names */
     const char *path;      /* of the root, for messages */
-    FILE *problems;
-    struct progress *progress;
+    FILE *problems;        /* NULL: the first one is an error, with `msg` */
+    struct errmsg *msg;
+    struct progress *progress; /* may be NULL */
+    bool keeps_token;          /* as in struct properties_target */
+    /* If the goal is not a snapshot, this describes its new inodes, by the
+     * sequence in their numbers. Only names are applied then. */
+    const struct stream_plan *plan;
 };
 
 struct apply_totals {

@@ -54,17 +54,17 @@ static int clone_by_pages(const struct apply *apply,
     unsigned n_failures = 0;
     int rc = op_queue_finish(queue, 0);
 
-    while (rc == 0 && page.offset < size) {
-        body.offset = page.offset;
-        body.source_offset = page.offset;
-        body.length = MIN(length_max, size - page.offset);
+    while (rc == 0 && page.offsets[0] < size) {
+        body.offset = page.offsets[0];
+        body.source_offset = page.offsets[0];
+        body.length = MIN(length_max, size - page.offsets[0]);
         rc = inspect_all(apply->goal->meta, &page);
         if (rc == 0) {
             rc = op_queue_finish(queue, add_clone(queue, page.infos[0], &body));
         }
         inspect_clear(&page);
         if (rc == 0) {
-            page.offset += body.length;
+            page.offsets[0] += body.length;
             length_max = MIN(length_max * 2, size);
             n_failures = 0;
         } else if (rc == -ETIME && ++n_failures <= 8 * sizeof size) {

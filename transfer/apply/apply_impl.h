@@ -8,9 +8,6 @@
 #include "transfer/apply/apply.h"
 #include "transfer/apply/op_queue.h"
 
-/* Steps that one thread takes together. */
-#define APPLY_CHUNK_MAX INSPECT_QUERIES_MAX
-
 struct apply {
     const struct apply_config *config; /* borrowed */
     const struct tree *goal;           /* borrowed */

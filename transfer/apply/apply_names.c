@@ -82,7 +82,14 @@ static int add_create(const struct apply *apply,
         ino_slot(S_ISDIR(inode->type) ? inode->ino : place.parent), &body.ino);
 
     target[0] = '\0';
-    if (rc == 0 && S_ISLNK(inode->type)) {
+    if (apply->config->plan != NULL) {
+        const struct stream_node *node =
+            &apply->config->plan->nodes[ino_sequence(inode->ino)];
+
+        goal.attr.rdev = node->rdev;
+        (void)snprintf(target, sizeof target, "%s",
+                       node->target != NULL ? node->target : "");
+    } else if (rc == 0 && S_ISLNK(inode->type)) {
         rc = snapshot_find_target(apply->goal->meta, &goal, target);
     } else if (rc == 0 && (S_ISCHR(inode->type) || S_ISBLK(inode->type))) {
         rc = snapshot_find_attr(apply->goal->meta, &goal);

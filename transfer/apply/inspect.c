@@ -2,10 +2,12 @@
 
 #include <errno.h>
 
-#include "proto/ino.h"
+#include "proto/wire.h"
 
-/* Query the inode `first`, and those before `end` in its slot. The shard may
- * leave out any result of several. */
+#define METHOD "/gabion.Meta/Inspect"
+
+/* Query the inode `first`, and those before `end` in its shard. Any result of
+ * several may be left out, as all are if a slot has moved. */
 static int inspect_some(struct meta_client *meta,
                         struct inspection *inspection,
                         size_t first,
@@ -15,6 +17,7 @@ static int inspect_some(struct meta_client *meta,
     Gabion__InodeQuery bodies[INSPECT_QUERIES_MAX];
     Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
     uint64_t ino = inspection->inos[first];
+    uint32_t shard = meta_client_shard(meta, ino);
     Gabion__InspectReply *reply;
     void *message;
     int rc;
@@ -23,18 +26,25 @@ static int inspect_some(struct meta_client *meta,
     request.query = queries;
     for (size_t i = first; i < end; i++) {
         if (inspection->infos[i] == NULL &&
-            ino_slot(inspection->inos[i]) == ino_slot(ino)) {
+            (i == first ||
+             meta_client_shard(meta, inspection->inos[i]) == shard)) {
             gabion__inode_query__init(&bodies[i]);
             bodies[i].ino = inspection->inos[i];
-            bodies[i].offset = inspection->offset;
+            bodies[i].offset = inspection->offsets[i];
+            if (inspection->names[i] != NULL) {
+                bodies[i].name = wire_text(inspection->names[i]);
+            }
             bodies[i].n_extents = inspection->n_extents;
             queries[request.n_query++] = &bodies[i];
         }
     }
-    rc = meta_client_read(meta, ino, "/gabion.Meta/Inspect", &request.base,
-                          &gabion__inspect_reply__descriptor, &message);
+    rc = request.n_query == 1
+             ? meta_client_read(meta, ino, METHOD, &request.base,
+                                &gabion__inspect_reply__descriptor, &message)
+             : meta_client_call(meta, shard, METHOD, &request.base,
+                                &gabion__inspect_reply__descriptor, &message);
     if (rc != 0) {
-        return rc;
+        return rc == -EBADSLT && request.n_query > 1 ? 0 : rc;
     }
     reply = message;
     rc = validate_inspect_reply(&request, reply, NULL) == 0 ? 0 : -EPROTO;
@@ -50,7 +60,7 @@ static int inspect_some(struct meta_client *meta,
 
 int inspect_all(struct meta_client *meta, struct inspection *inspection)
 {
-    int rc = 0;
+    int rc = meta_client_is_interrupted(meta) ? -EINTR : 0;
 
     for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
         if (inspection->infos[i] == NULL) {

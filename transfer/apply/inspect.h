@@ -2,13 +2,18 @@
 #pragma once
 
 #include "client/meta/meta_client.h"
+#include "transfer/diff/parallel.h"
+
+/* NOLINTNEXTLINE(misc-redundant-expression) */
+_Static_assert(PARALLEL_CHUNK_MAX <= INSPECT_QUERIES_MAX, "a chunk fits");
 
 struct inspection {
     uint64_t snapshot;  /* 0: the live inodes */
-    uint64_t offset;    /* as in InodeQuery */
     uint32_t n_extents; /* as in InodeQuery */
     size_t n;
     uint64_t inos[INSPECT_QUERIES_MAX];
+    uint64_t offsets[INSPECT_QUERIES_MAX];  /* as in InodeQuery */
+    const char *names[INSPECT_QUERIES_MAX]; /* borrowed, or NULL: in `inos` */
     /* The results: owned, and NULL at first. Each may have an error. */
     Gabion__InodeInfo *infos[INSPECT_QUERIES_MAX];
 };

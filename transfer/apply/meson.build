@@ -5,4 +5,6 @@ transfer_sources += files(
   'apply_names.c',
   'inspect.c',
   'op_queue.c',
+  'properties.c',
+  'properties_apply.c',
 )

@@ -37,10 +37,9 @@ struct diff_inode *diff_find(const struct diff *diff, uint64_t ino)
                       struct diff_inode, link);
 }
 
-/* Returns NULL when out of memory. */
-static struct diff_inode *get_inode(struct diff *diff,
-                                    uint64_t ino,
-                                    uint32_t type)
+struct diff_inode *diff_get_inode(struct diff *diff,
+                                  uint64_t ino,
+                                  uint32_t type)
 {
     struct diff_inode *inode = diff_find(diff, ino);
 
@@ -58,7 +57,8 @@ static int collect(void *context, const struct tree_entry *entry)
     const struct collector *collector = context;
     struct diff *diff = collector->diff;
     enum diff_side side = collector->side;
-    struct diff_name name = { .inode = get_inode(diff, entry->ino, entry->type),
+    struct diff_name name = { .inode =
+                                  diff_get_inode(diff, entry->ino, entry->type),
                               .is_replaced = collector->is_replaced };
     struct tree_node *unused;
     int rc =
@@ -120,7 +120,7 @@ static int add_inode_change(struct diff *diff,
     if (tree_find(&diff->trees[DIFF_GOAL], change->ino) == NULL) {
         return 0;
     }
-    inode = get_inode(diff, change->ino, change->type);
+    inode = diff_get_inode(diff, change->ino, change->type);
     if (inode == NULL) {
         return -ENOMEM;
     }
@@ -196,7 +196,7 @@ static int add_changes(struct diff *diff)
 static int add_roots(struct diff *diff, const struct diff_root *roots)
 {
     struct diff_inode *root =
-        get_inode(diff, roots[DIFF_GOAL].ino, roots[DIFF_GOAL].type);
+        diff_get_inode(diff, roots[DIFF_GOAL].ino, roots[DIFF_GOAL].type);
     int rc = 0;
 
     if (root == NULL) {
@@ -335,4 +335,20 @@ void diff_close(struct diff *diff)
     free(diff->names);
     tree_close(&diff->trees[DIFF_SOURCE]);
     tree_close(&diff->trees[DIFF_GOAL]);
+}
+
+const char *diff_error_text(int rc)
+{
+    switch (rc) {
+    case -ESTALE:
+        return "the snapshot has been deleted";
+    case -EINTR:
+    case -ECANCELED:
+        return "interrupted";
+    case -EHOSTUNREACH:
+    case -ETIMEDOUT:
+        return "a shard does not reply (see gabion status)";
+    default:
+        return err_text(rc);
+    }
 }

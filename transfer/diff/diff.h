@@ -62,3 +62,11 @@ void diff_close(struct diff *diff);
 
 /* Returns NULL for an inode that neither differs nor has a name that does. */
 struct diff_inode *diff_find(const struct diff *diff, uint64_t ino);
+
+/* Find or add an inode. Returns NULL when out of memory. */
+struct diff_inode *diff_get_inode(struct diff *diff,
+                                  uint64_t ino,
+                                  uint32_t type);
+
+/* The text for an error of a diff or of its application. */
+const char *diff_error_text(int rc);

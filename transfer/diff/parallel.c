@@ -1,11 +1,12 @@
 #include "transfer/diff/parallel.h"
 
+#include <assert.h>
 #include <stdatomic.h>
 #include <sys/param.h>
 
 #include "common/thread/thread_pool.h"
 
-#define THREADS_MAX 16u
+#define CHUNK_MIN 8u
 
 struct loop {
     parallel_cb *run;
@@ -33,17 +34,21 @@ static void run_loop(struct pool_job *job)
     }
 }
 
-int parallel_for(size_t n, parallel_cb *run, void *context)
+int parallel_for_on(unsigned n_threads,
+                    size_t n,
+                    parallel_cb *run,
+                    void *context)
 {
     struct loop loop = { .run = run, .context = context, .n = n };
-    unsigned n_threads = (unsigned)MIN(n, THREADS_MAX);
-    struct runner runners[THREADS_MAX];
+    struct runner runners[PARALLEL_READS];
     struct thread_pool *pool;
     int rc;
 
     if (n <= 1) {
         return n == 1 ? run(context, 0) : 0;
     }
+    assert(n_threads <= PARALLEL_READS);
+    n_threads = (unsigned)MIN(n, n_threads);
     rc = thread_pool_new_shared("transfer", n_threads, &pool);
     if (rc != 0) {
         return rc;
@@ -54,4 +59,37 @@ int parallel_for(size_t n, parallel_cb *run, void *context)
     }
     thread_pool_free(pool);
     return loop.rc;
+}
+
+int parallel_for(size_t n, parallel_cb *run, void *context)
+{
+    return parallel_for_on(PARALLEL_THREADS, n, run, context);
+}
+
+struct chunks {
+    parallel_chunk_cb *run;
+    void *context; /* borrowed */
+    size_t n;
+    size_t n_each;
+};
+
+static int run_chunk(void *context, size_t index)
+{
+    const struct chunks *chunks = context;
+    size_t first = index * chunks->n_each;
+
+    return chunks->run(chunks->context, first,
+                       MIN(chunks->n - first, chunks->n_each));
+}
+
+int parallel_for_chunks(unsigned n_threads,
+                        size_t n,
+                        parallel_chunk_cb *run,
+                        void *context)
+{
+    size_t n_each = MAX(howmany(n, PARALLEL_THREADS), CHUNK_MIN);
+    struct chunks chunks = { run, context, n, MIN(n_each, PARALLEL_CHUNK_MAX) };
+
+    return parallel_for_on(n_threads, howmany(n, chunks.n_each), run_chunk,
+                           &chunks);
 }

@@ -194,5 +194,5 @@ int tree_list(const struct tree *tree,
     struct listing listing = { tree, directories, PTHREAD_MUTEX_INITIALIZER,
                                visit, context };
 
-    return parallel_for(n, list_directory, &listing);
+    return parallel_for_on(PARALLEL_READS, n, list_directory, &listing);
 }

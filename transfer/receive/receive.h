@@ -22,7 +22,6 @@ struct receive_config {
      * snapshot "before-receive-TIME", and roll back. */
     bool is_forced;
     bool allows_plaintext; /* of encrypted files, if the cluster has no key */
-    bool takes_no_snapshot;
     struct progress *progress; /* may be NULL */
 };
 
@@ -31,6 +30,7 @@ struct receive_totals {
     uint64_t snapshot_id;
     char previous[NAME_MAX + 1]; /* the snapshot of `is_forced`, or "" */
     struct stream_token token;   /* after an error: as last stored */
+    bool has_decrypted; /* encrypted files have been stored as plaintext */
 };
 
 /* `reader` has returned no record yet, and has the same `msg`.
@@ -53,3 +53,20 @@ MUST_CHECK int receive_get_token(const struct receive_config *config,
  * Errors: as for receive_stream() */
 MUST_CHECK int receive_abort(const struct receive_config *config,
                              struct errmsg *msg);
+
+/* Records from another producer than a reader. The nodes may come in any order,
+ * and repeatedly: later contents then apply to the earlier ones. */
+struct receive_feed {
+    const struct stream_plan *plan; /* borrowed; checked */
+    int (*next)(void *context, struct stream_record *ret_record);
+    void *context;     /* borrowed */
+    bool is_encrypted; /* as in a header */
+};
+
+/* Apply them without a check of the base, a token or a snapshot.
+ * Errors, described in `msg` unless `next` has done that: -ENOKEY; those of
+ * `next` and of changes */
+MUST_CHECK int receive_records(const struct receive_config *config,
+                               const struct receive_feed *feed,
+                               struct receive_totals *ret_totals,
+                               struct errmsg *msg);

@@ -76,6 +76,7 @@ struct stream_node {
     uint16_t slot; /* of a new directory at the sender: a hint for its shard */
     bool is_new;
     bool has_contents;
+    bool is_encrypted; /* announces that of the policy in its contents */
 };
 
 struct stream_plan {

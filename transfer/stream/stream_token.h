@@ -4,6 +4,9 @@
 
 #include "transfer/stream/stream.h"
 
+/* The start of the names of the xattrs that store tokens. */
+#define STREAM_TOKEN_XATTR "trusted.gabion-receive"
+
 struct stream_token {
     uint64_t origin; /* 0: there is no unfinished transfer */
     uint64_t base_origin;

@@ -1,0 +1,39 @@
+# Sourced after lib.sh by tests with a second cluster, which has the upper half of their ports.
+#
+# shellcheck shell=bash disable=SC2154
+mnt2=$work/mnt2
+export XDG_STATE_HOME=$work/state # for the sessions of killed commands
+
+cluster2() {
+    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster2" --port $((port + 16)) "$@"
+}
+
+gabion2() {
+    "$build/ctl/gabion" "$@" --cluster "127.0.0.1:$((port + 17)),127.0.0.1:$((port + 18))"
+}
+
+# As cleanup(), for the trap.
+end_clusters() {
+    local rc=$?
+    set +e
+    cluster2 pids 2>/dev/null | xargs -r kill -9
+    (exit $rc)
+    cleanup
+}
+trap end_clusters EXIT
+
+# up_and_mount2 OPTION...: of dev-cluster up
+up_and_mount2() {
+    cluster2 up "$@" >/dev/null
+    wait_until 60 grep -qs "shard database migrated" "$work"/cluster2/node*/log ||
+        fail "the feature level of the second cluster does not rise"
+    mkdir -p "$mnt2"
+    cluster2 mount "$mnt2" >/dev/null
+}
+
+# must_be_equal DIR DIR
+must_be_equal() {
+    local changes
+    changes=$(rsync -aHAXcni --modify-window=-1 --delete "$1/" "$2/")
+    [ -z "$changes" ] || fail "$2 differs from $1: $changes"
+}

@@ -1,0 +1,74 @@
+/* The *properties* of an inode are all but its names and data: attributes,
+ * xattrs and annotation. They come from a snapshot or a stream, and go to a
+ * live inode or a stream. Resume tokens, and the annotation of the cluster's
+ * root, which holds secrets, are never copied.
+ *
+ * Errors: -ENOMEM; those of meta_client.h and op_queue.h */
+#pragma once
+
+#include "transfer/apply/inspect.h"
+#include "transfer/apply/op_queue.h"
+#include "transfer/stream/stream.h"
+
+#define CLUSTER_ROOT_INO 1u
+
+/* Zeroed at first, and cleared also after an error. */
+struct properties {
+    struct stream_inode inode;   /* owns its annotation */
+    struct stream_xattr *xattrs; /* owned, with their bytes */
+    size_t size;                 /* of all that is owned */
+};
+
+/* The result has no xattrs and no annotation. */
+struct stream_inode properties_of_attr(const Gabion__Attr *attr);
+
+MUST_CHECK int properties_copy(const struct stream_inode *inode,
+                               struct properties *properties);
+void properties_clear(struct properties *properties);
+
+/* Reads the properties of inspected inodes, with few RPCs for their xattrs. */
+struct properties_reader {
+    struct meta_client *meta;            /* borrowed */
+    const struct inspection *inspection; /* borrowed */
+    Gabion__InodeXattrs
+        *known[INSPECT_QUERIES_MAX]; /* private; NULL at first */
+};
+
+/* The result `index` of the inspection must have no error. */
+MUST_CHECK int properties_read(struct properties_reader *reader,
+                               size_t index,
+                               struct properties *properties);
+void properties_reader_close(struct properties_reader *reader);
+
+/* ------------------------------------------------------ properties_apply.c */
+
+/* A live inode that has its final data. */
+struct properties_target {
+    uint64_t ino;
+    /* Borrowed. May be NULL if it has no xattrs, and neither has nor gets an
+     * annotation. */
+    const Gabion__InodeInfo *live;
+    bool is_new;      /* its atime becomes the mtime */
+    bool keeps_token; /* its resume token is not removed */
+};
+
+/* Queue the ops that set all properties but the size and the policy. */
+MUST_CHECK int properties_apply(struct op_queue *queue,
+                                const struct properties_target *target,
+                                const struct stream_inode *wanted);
+
+/* Queue one op. The other bits of `valid` are FS_SET_*. */
+#define PROPERTIES_SET_POLICY 64u
+MUST_CHECK int properties_set_attr(struct op_queue *queue,
+                                   uint64_t ino,
+                                   const struct stream_inode *wanted,
+                                   uint32_t valid);
+MUST_CHECK int properties_set_xattr(struct op_queue *queue,
+                                    uint64_t ino,
+                                    struct stream_xattr xattr);
+MUST_CHECK int properties_remove_xattr(struct op_queue *queue,
+                                       uint64_t ino,
+                                       ProtobufCBinaryData name);
+
+/* Whether an xattr with this name holds a resume token. */
+bool properties_is_token(ProtobufCBinaryData name);

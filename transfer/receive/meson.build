@@ -1,0 +1,9 @@
+transfer_sources += files(
+  'receive.c',
+  'receive_base.c',
+  'receive_batch.c',
+  'receive_contents.c',
+  'receive_find.c',
+  'receive_names.c',
+  'receive_token.c',
+)

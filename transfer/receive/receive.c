@@ -1,0 +1,344 @@
+/* The token records the state of the directory:
+ *
+ *   none                  it is the user's, and must equal the stream's base
+ *   without a numbering   its names are in any state: roll back first
+ *   with a numbering      it has the goal's names, and the contents before
+ * `next`
+ *
+ * Nothing is changed until the whole plan has been read and checked. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "client/fs_whole.h"
+#include "transfer/receive/receive_impl.h"
+
+/* Of fs_whole_lock(): "receiver". */
+#define MUTEX_SLOT UINT64_C(0x7265636569766572)
+
+static struct receiver new_receiver(const struct receive_config *config,
+                                    struct receive_totals *totals,
+                                    struct errmsg *msg)
+{
+    *totals = (struct receive_totals){ 0 };
+    msg->text[0] = '\0';
+    return (struct receiver){ .config = config, .totals = totals, .msg = msg };
+}
+
+/* Returns `rc`. */
+static int close_receiver(struct receiver *receiver, int rc)
+{
+    const struct receive_config *config = receiver->config;
+
+    if (rc != 0 && receiver->msg->text[0] == '\0') {
+        errmsg_set(receiver->msg, "cannot receive into %s: %s", config->path,
+                   rc == -ESTALE ? err_text(rc) : diff_error_text(rc));
+    }
+    if (config->progress != NULL) {
+        progress_clear(config->progress);
+    }
+    fs_whole_unlock(receiver->mutex);
+    snapshot_list_free(receiver->list);
+    free(receiver->inodes);
+    return rc == -EINVAL ? -EIO : rc;
+}
+
+/* Unlike a lock, the read waits for the transaction that creates a directory.
+ * The mutex of a killed receiver on another machine ends with its session. */
+static int lock_directory(struct receiver *receiver)
+{
+    const struct receive_config *config = receiver->config;
+    Gabion__Attr unused;
+    int rc = meta_client_get_attr(config->client->meta, config->root, &unused);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_whole_lock(config->client, config->root, MUTEX_SLOT,
+                       &receiver->mutex);
+    if (rc == -ETIMEDOUT) {
+        errmsg_set(receiver->msg, "another receiver is at work in %s",
+                   config->path);
+        return -EBUSY;
+    }
+    return rc;
+}
+
+/* Data that a failed transfer has left in this client must not arrive later. */
+static int take_over(struct receiver *receiver)
+{
+    const struct receive_config *config = receiver->config;
+    uint64_t unused;
+    int rc = lock_directory(receiver);
+
+    if (rc == 0) {
+        rc = file_store_sync(config->client->files, &unused);
+    }
+    if (rc == 0) {
+        rc = receive_load(receiver);
+    }
+    return rc != 0 ? rc : receive_clean_up(receiver);
+}
+
+/* ------------------------------------------------------------------ checks */
+
+static int check_snapshots(struct receiver *receiver,
+                           const struct stream_header *header)
+{
+    const struct receive_config *config = receiver->config;
+    const Gabion__Snapshot *same =
+        receive_find_origin(receiver, header->origin);
+
+    if (same != NULL) {
+        errmsg_set(receiver->msg, "%s already has the snapshot %s",
+                   config->path, same->name);
+        return -EALREADY;
+    }
+    if (snapshot_list_find(receiver->list, config->root, NULL, header->name) !=
+        NULL) {
+        errmsg_set(receiver->msg,
+                   "%s has a different snapshot with the name %s: delete it "
+                   "first",
+                   config->path, header->name);
+        return -EEXIST;
+    }
+    receiver->base = receive_find_origin(receiver, header->base_origin);
+    if (header->base_origin != 0 && receiver->base == NULL) {
+        errmsg_set(receiver->msg,
+                   "the stream is for another base: %s has not received the "
+                   "snapshot %s@%s; send that first, or choose another --since",
+                   config->path, header->path, header->base_name);
+        return -ENOENT;
+    }
+    return 0;
+}
+
+static int check_unchanged(const struct receiver *receiver, bool *ret_differs)
+{
+    const struct receive_config *config = receiver->config;
+    int rc = receive_compare(receiver, ret_differs);
+
+    if (rc != 0 || !*ret_differs || config->is_forced) {
+        return rc;
+    }
+    errmsg_set(receiver->msg,
+               "%s %s%s: --force replaces its contents, and keeps them in a "
+               "snapshot",
+               config->path,
+               receiver->base != NULL
+                   ? "has changed since the stream's base, the snapshot "
+                   : "is not empty, and this is a full stream",
+               receiver->base != NULL ? receiver->base->name : "");
+    return -ENOTEMPTY;
+}
+
+/* The sender of a stream that is not encrypted has consented to plaintext. */
+static int check_encryption(struct receiver *receiver)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    bool is_wanted = plan->has_encrypted_files;
+    struct errmsg why = { "" };
+    int rc;
+
+    for (size_t i = 0; !is_wanted && i < plan->n_nodes; i++) {
+        is_wanted = plan->nodes[i].is_encrypted;
+    }
+    if (!is_wanted) {
+        return 0;
+    }
+    rc = fs_whole_admit_encryption(receiver->config->client, &why);
+    receiver->can_encrypt = rc == 0;
+    if (rc != -ENOKEY) {
+        return rc;
+    }
+    if (plan->has_encrypted_files && receiver->feed.is_encrypted &&
+        !receiver->config->allows_plaintext) {
+        errmsg_set(receiver->msg,
+                   "the stream has encrypted files, which this cluster can "
+                   "store only with --plaintext: %s",
+                   why.text);
+        return rc;
+    }
+    receiver->totals->has_decrypted = plan->has_encrypted_files;
+    return 0;
+}
+
+/* ------------------------------------------------------------------- names */
+
+static bool is_after(struct stream_position a, struct stream_position b)
+{
+    return a.node != b.node ? a.node > b.node : a.offset > b.offset;
+}
+
+/* Continue the unfinished transfer. Errors: also -EUCLEAN it is another one, or
+ * its names have been changed */
+static int resume(struct receiver *receiver, const struct stream_header *header)
+{
+    struct stream_token token = receiver->totals->token;
+    int rc;
+
+    if (token.origin != header->origin ||
+        token.base_origin != header->base_origin || token.numbering == 0 ||
+        token.numbering != receiver->feed.plan->numbering ||
+        is_after(header->start, token.next)) {
+        return -EUCLEAN;
+    }
+    rc = receive_find(receiver, STREAM_GOAL);
+    if (rc != -EUCLEAN) {
+        return rc;
+    }
+    receiver->msg->text[0] = '\0';
+    token.numbering = 0;
+    token.next = (struct stream_position){ 0 };
+    rc = receive_store_token(receiver, token);
+    return rc != 0 ? rc : -EUCLEAN;
+}
+
+static int begin(struct receiver *receiver,
+                 const struct stream_header *header,
+                 bool differs)
+{
+    struct stream_token token = { .origin = header->origin,
+                                  .base_origin = header->base_origin };
+    bool must_roll_back = differs || receiver->totals->token.origin != 0;
+    int rc;
+
+    if (is_after(header->start, token.next)) {
+        errmsg_set(receiver->msg,
+                   "the stream resumes a transfer at a point that %s has not "
+                   "reached: send it again without --resume",
+                   receiver->config->path);
+        return -ESTALE;
+    }
+    rc = differs ? receive_keep_state(receiver) : 0;
+    if (rc == 0) {
+        rc = receive_store_token(receiver, token);
+    }
+    if (rc == 0 && must_roll_back) {
+        rc = receive_roll_back(receiver);
+    }
+    if (rc == 0) {
+        rc = receive_find(receiver, STREAM_BASE);
+    }
+    if (rc == 0) {
+        rc = receive_names(receiver);
+    }
+    token.numbering = receiver->feed.plan->numbering;
+    return rc != 0 ? rc : receive_store_token(receiver, token);
+}
+
+/* --------------------------------------------------------------- transfers */
+
+static int next_record(void *reader, struct stream_record *ret_record)
+{
+    return stream_reader_next(reader, ret_record);
+}
+
+int receive_stream(const struct receive_config *config,
+                   struct stream_reader *reader,
+                   struct receive_totals *ret_totals,
+                   struct errmsg *msg)
+{
+    const struct stream_header *header = stream_reader_header(reader);
+    struct receiver receiver = new_receiver(config, ret_totals, msg);
+    bool differs = false;
+    int rc = take_over(&receiver);
+
+    receiver.first = header->start;
+    receiver.feed =
+        (struct receive_feed){ .next = next_record,
+                               .context = reader,
+                               .is_encrypted = header->is_encrypted };
+    if (rc == 0) {
+        rc = check_snapshots(&receiver, header);
+    }
+    if (rc == 0 && (ret_totals->token.origin == 0 ||
+                    ret_totals->token.base_origin != header->base_origin)) {
+        rc = check_unchanged(&receiver, &differs);
+    }
+    if (rc == 0) {
+        rc = stream_reader_plan(reader, &receiver.feed.plan);
+    }
+    if (rc == 0) {
+        rc = check_encryption(&receiver);
+    }
+    if (rc == 0 && (rc = resume(&receiver, header)) == -EUCLEAN) {
+        rc = begin(&receiver, header, differs);
+    }
+    if (rc == 0) {
+        rc = receive_contents(&receiver);
+    }
+    if (rc == 0) {
+        rc = receive_take_snapshot(&receiver, header);
+    }
+    return close_receiver(&receiver, rc);
+}
+
+int receive_records(const struct receive_config *config,
+                    const struct receive_feed *feed,
+                    struct receive_totals *ret_totals,
+                    struct errmsg *msg)
+{
+    struct receiver receiver = new_receiver(config, ret_totals, msg);
+    int rc;
+
+    receiver.feed = *feed;
+    rc = check_encryption(&receiver);
+    if (rc == 0) {
+        rc = receive_find(&receiver, STREAM_BASE);
+    }
+    if (rc == 0) {
+        rc = receive_names(&receiver);
+    }
+    if (rc == 0) {
+        rc = receive_contents(&receiver);
+    }
+    return close_receiver(&receiver, rc);
+}
+
+int receive_get_token(const struct receive_config *config,
+                      struct stream_token *ret_token)
+{
+    struct receive_totals totals;
+    struct errmsg msg;
+    struct receiver receiver = new_receiver(config, &totals, &msg);
+    int rc = receive_load(&receiver);
+
+    *ret_token = totals.token;
+    return close_receiver(&receiver, rc);
+}
+
+static int discard(struct receiver *receiver)
+{
+    const struct stream_token token = {
+        .origin = receiver->totals->token.origin,
+        .base_origin = receiver->totals->token.base_origin,
+    };
+    int rc;
+
+    receiver->base = receive_find_origin(receiver, token.base_origin);
+    if (token.base_origin != 0 && receiver->base == NULL) {
+        errmsg_set(receiver->msg,
+                   "the base of the unfinished transfer has been deleted: use "
+                   "gabion snapshot rollback with another snapshot of %s",
+                   receiver->config->path);
+        return -ENOENT;
+    }
+    rc = receive_store_token(receiver, token);
+    if (rc == 0) {
+        rc = receive_roll_back(receiver);
+    }
+    return rc != 0 ? rc
+                   : receive_store_token(receiver, (struct stream_token){ 0 });
+}
+
+int receive_abort(const struct receive_config *config, struct errmsg *msg)
+{
+    struct receive_totals totals;
+    struct receiver receiver = new_receiver(config, &totals, msg);
+    int rc = take_over(&receiver);
+
+    if (rc == 0 && totals.token.origin != 0) {
+        rc = discard(&receiver);
+    }
+    return close_receiver(&receiver, rc);
+}

@@ -1,0 +1,348 @@
+/* The calling thread passes the data of records to the client's file layer, and
+ * collects all other work in a batch. A second thread meanwhile finishes the
+ * previous batch. The attributes of an ordinary new file travel with the commit
+ * of its data, which the file layer shares among many files. */
+#include <errno.h>
+#include <semaphore.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/thread/thread_pool.h"
+
+#include "transfer/receive/receive_impl.h"
+
+/* These limit the memory of a batch. */
+#define BATCH_ITEMS_MAX      4096u
+#define BATCH_PROPERTIES_MAX ((size_t)8 << 20)
+
+/* These limit what must be sent again after a crash. */
+#define BATCH_DATA_SIZE (UINT64_C(64) << 20)
+#define BATCH_MS        2000
+
+struct finisher {
+    struct pool_job job;
+    struct receiver *receiver; /* borrowed */
+    struct thread_pool *pool;  /* owned */
+    sem_t idle;                /* guards what follows */
+    struct receive_batch batch;
+    struct errmsg msg;
+    int rc;
+};
+
+struct writing {
+    struct receiver *receiver; /* borrowed */
+    struct finisher finisher;
+    struct meter meter;
+    struct stream_position start; /* earlier records are skipped */
+    struct stream_position next;
+    struct receive_entry current; /* unless it is pending, there is none */
+
+    struct receive_batch batch;
+    uint32_t number;    /* of that batch, from 1 */
+    uint32_t n_settled; /* batches that are known to be finished */
+    size_t properties_size;
+    uint64_t data_size;
+    int64_t due_ms;
+};
+
+/* ----------------------------------------------------------------- batches */
+
+static void run_finisher(struct pool_job *job)
+{
+    struct finisher *finisher = (struct finisher *)job;
+
+    finisher->rc = receive_batch_finish(finisher->receiver, &finisher->batch,
+                                        &finisher->msg);
+    receive_batch_clear(&finisher->batch);
+    (void)sem_post(&finisher->idle);
+}
+
+/* Wait until the finisher is idle, and return its result. */
+static int await_finisher(struct writing *writing)
+{
+    struct finisher *finisher = &writing->finisher;
+
+    while (sem_wait(&finisher->idle) != 0) {
+    }
+    (void)sem_post(&finisher->idle);
+    writing->n_settled = writing->number - 1;
+    if (finisher->rc != 0 && writing->receiver->msg->text[0] == '\0') {
+        *writing->receiver->msg = finisher->msg;
+    }
+    return finisher->rc;
+}
+
+/* A file that continues in the next batch is synced with both. */
+static int add_unfinished(struct writing *writing)
+{
+    struct receive_entry entry = { .node = writing->current.node };
+    struct receive_batch *batch = &writing->batch;
+    int rc = ARRAY_GROW(&batch->entries, batch->n_entries);
+
+    if (rc == 0) {
+        entry.file = file_find(writing->receiver->config->client->files,
+                               writing->receiver->inodes[entry.node].ino);
+        batch->entries[batch->n_entries++] = entry;
+    }
+    return rc;
+}
+
+static int hand_over(struct writing *writing)
+{
+    struct finisher *finisher = &writing->finisher;
+    int rc = await_finisher(writing);
+
+    if (rc == 0 && writing->current.file != NULL) {
+        rc = add_unfinished(writing);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    (void)sem_trywait(&finisher->idle);
+    finisher->batch = writing->batch;
+    finisher->batch.next = writing->next;
+    thread_pool_submit(finisher->pool, &finisher->job);
+    writing->batch = (struct receive_batch){ 0 };
+    writing->number++;
+    writing->properties_size = 0;
+    writing->data_size = 0;
+    writing->due_ms = clock_mono_ms() + BATCH_MS;
+    return 0;
+}
+
+static int drain(struct writing *writing)
+{
+    int rc = hand_over(writing);
+
+    return rc != 0 ? rc : await_finisher(writing);
+}
+
+static bool is_batch_over(struct writing *writing)
+{
+    int n_idle = 0;
+
+    if (writing->batch.n_entries + writing->batch.n_cuts >= BATCH_ITEMS_MAX ||
+        writing->properties_size >= BATCH_PROPERTIES_MAX) {
+        return true;
+    }
+    (void)sem_getvalue(&writing->finisher.idle, &n_idle);
+    return n_idle > 0 && (writing->data_size >= BATCH_DATA_SIZE ||
+                          clock_mono_ms() >= writing->due_ms);
+}
+
+/* ------------------------------------------------------------------- nodes */
+
+static int add_cut(struct writing *writing, uint64_t offset, uint64_t length)
+{
+    struct receive_batch *batch = &writing->batch;
+    int rc = ARRAY_GROW(&batch->cuts, batch->n_cuts);
+
+    if (rc == 0) {
+        batch->cuts[batch->n_cuts++] =
+            (struct receive_cut){ writing->current.node, offset, length };
+    }
+    return rc;
+}
+
+/* In a commit, the mtime 0 means no change. */
+static bool defer_attr(struct file *file, const struct stream_inode *wanted)
+{
+    const struct file_set set = {
+        .valid = FILE_SET_MODE | FILE_SET_UID | FILE_SET_GID | FILE_SET_ATIME |
+                 FILE_SET_MTIME,
+        .mode = wanted->mode,
+        .uid = wanted->uid,
+        .gid = wanted->gid,
+        .atime_ns = wanted->mtime_ns,
+        .mtime_ns = wanted->mtime_ns,
+    };
+
+    return file != NULL && wanted->mtime_ns != 0 &&
+           file_defer_attr(file, &set, false);
+}
+
+static int end_node(struct writing *writing)
+{
+    struct receive_entry *entry = &writing->current;
+    struct receive_inode *live = &writing->receiver->inodes[entry->node];
+    const struct stream_inode *wanted = &entry->properties.inode;
+    struct receive_batch *batch = &writing->batch;
+    int rc = ARRAY_GROW(&batch->entries, batch->n_entries);
+
+    if (rc != 0 || !entry->is_pending) {
+        return rc;
+    }
+    entry->must_inspect = live->has_extras || wanted->annotation.len > 0;
+    live->has_extras = entry->must_inspect || wanted->n_xattrs > 0;
+    if (S_ISREG(writing->receiver->feed.plan->nodes[entry->node].type) &&
+        live->size != wanted->size) {
+        rc = add_cut(writing, wanted->size, 0);
+    } else if (live->is_fresh && !live->has_extras) {
+        entry->is_pending = !defer_attr(entry->file, wanted);
+    }
+    live->size = wanted->size;
+    live->is_fresh = false;
+    live->batch = writing->number;
+    writing->next = (struct stream_position){ entry->node + 1, 0 };
+    writing->properties_size += entry->properties.size;
+    batch->entries[batch->n_entries++] = *entry;
+    *entry = (struct receive_entry){ 0 };
+    return rc;
+}
+
+static int begin_node(struct writing *writing,
+                      const struct stream_record *record)
+{
+    struct receiver *receiver = writing->receiver;
+    int rc = end_node(writing);
+
+    if (rc == 0 && receiver->inodes[record->node].batch > writing->n_settled) {
+        rc = drain(writing);
+    }
+    if (rc == 0 && (record->inode.policy & POLICY_ENCRYPTED) != 0) {
+        struct op_queue queue = { .client = receiver->config->client };
+
+        rc = op_queue_finish(&queue,
+                             receive_encrypt(receiver, &queue, record->node));
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    writing->current.node = record->node;
+    writing->current.is_pending = true;
+    return properties_copy(&record->inode, &writing->current.properties);
+}
+
+/* The old permissions of a file may not protect its new data. It is then
+ * accessible only to its new owner until it gets its properties. */
+static int protect(struct client *client,
+                   const struct receive_inode *live,
+                   struct stream_inode wanted)
+{
+    struct op_queue queue = { .client = client };
+
+    if (((live->mode & (S_IRWXG | S_IRWXO)) == 0 && live->uid == 0) ||
+        (live->mode == wanted.mode && live->uid == wanted.uid &&
+         live->gid == wanted.gid)) {
+        return 0;
+    }
+    wanted.mode &= S_IRWXU;
+    return op_queue_finish(
+        &queue, properties_set_attr(&queue, live->ino, &wanted,
+                                    FS_SET_MODE | FS_SET_UID | FS_SET_GID));
+}
+
+static int open_file(struct writing *writing)
+{
+    static const struct file_attr empty = { .data_version = 1 };
+    struct client *client = writing->receiver->config->client;
+    struct receive_entry *entry = &writing->current;
+    const struct receive_inode *live = &writing->receiver->inodes[entry->node];
+    int rc = protect(client, live, entry->properties.inode);
+
+    if (rc == 0) {
+        rc = file_get(client->files, live->ino, &entry->file);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (live->is_fresh) {
+        file_created(entry->file, &empty);
+        file_expect_stream(entry->file, entry->properties.inode.size);
+    }
+    file_set_policy(entry->file, live->policy);
+    return 0;
+}
+
+static int put_range(struct writing *writing,
+                     const struct stream_record *record)
+{
+    struct receive_inode *live = &writing->receiver->inodes[record->node];
+    uint64_t end = record->offset + record->length;
+    int rc;
+
+    writing->next = (struct stream_position){ record->node, end };
+    if (record->kind == STREAM_HOLE) {
+        return record->offset < live->size
+                   ? add_cut(writing, record->offset, record->length)
+                   : 0;
+    }
+    live->size = MAX(live->size, end);
+    writing->data_size += record->length;
+    rc = writing->current.file == NULL ? open_file(writing) : 0;
+    return rc != 0 ? rc
+                   : file_write(writing->current.file, record->offset,
+                                record->length, record->data, false);
+}
+
+/* ----------------------------------------------------------------- records */
+
+static int put_record(struct writing *writing,
+                      const struct stream_record *record)
+{
+    const struct stream_position *start = &writing->start;
+    bool is_inode = record->kind == STREAM_INODE;
+    int rc;
+
+    meter_add(&writing->meter,
+              (struct meter_amount){
+                  record->kind == STREAM_DATA ? record->length : 0, is_inode });
+    if (record->node < start->node ||
+        (record->node == start->node && !is_inode &&
+         record->offset + record->length <= start->offset)) {
+        return 0;
+    }
+    rc = is_inode ? begin_node(writing, record) : put_range(writing, record);
+    return rc == 0 && is_batch_over(writing) ? hand_over(writing) : rc;
+}
+
+/* What has arrived before a failure of the feed is kept. */
+static int put_records(struct writing *writing)
+{
+    const struct receive_feed *feed = &writing->receiver->feed;
+    struct stream_record record = { 0 };
+    int feed_rc = 0;
+    int rc = 0;
+
+    while (rc == 0 && record.kind != STREAM_END &&
+           (feed_rc = feed->next(feed->context, &record)) == 0) {
+        rc = record.kind != STREAM_END ? put_record(writing, &record)
+                                       : end_node(writing);
+    }
+    if (rc == 0) {
+        rc = drain(writing);
+    }
+    return feed_rc != 0 ? feed_rc : rc;
+}
+
+int receive_contents(struct receiver *receiver)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    struct meter_amount total = { .size = plan->data_size };
+    struct writing writing = {
+        .receiver = receiver,
+        .finisher = { .job.run = run_finisher, .receiver = receiver },
+        .start = receiver->totals->token.next,
+        .next = receiver->totals->token.next,
+        .number = 1,
+        .due_ms = clock_mono_ms() + BATCH_MS,
+    };
+    int rc = thread_pool_new_shared("receive", 1, &writing.finisher.pool);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = receiver->first.node; i < plan->n_nodes; i++) {
+        total.n_files += plan->nodes[i].has_contents;
+    }
+    meter_init(&writing.meter, receiver->config->progress, total);
+    (void)sem_init(&writing.finisher.idle, 0, 1);
+    rc = put_records(&writing);
+    thread_pool_free(writing.finisher.pool);
+    (void)sem_destroy(&writing.finisher.idle);
+    receive_entry_clear(&writing.current);
+    receive_batch_clear(&writing.batch);
+    receiver->totals->contents = writing.meter.done;
+    return rc;
+}

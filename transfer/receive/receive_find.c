@@ -1,0 +1,197 @@
+/* Finds the live inodes of a plan's nodes, level by level from the root. A name
+ * is only ever looked up in a directory that was found in this way, so no plan
+ * can refer to an inode outside the tree. */
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "common/acl.h"
+#include "proto/wire.h"
+
+#include "client/whole/whole_impl.h"
+#include "transfer/receive/receive_impl.h"
+
+/* A node, with a key for sorting. */
+struct item {
+    uint64_t key;
+    uint32_t node;
+};
+
+struct search {
+    struct receiver *receiver; /* borrowed */
+    enum stream_side side;
+    struct item *items; /* owned */
+    size_t n_items;
+    size_t first;            /* of the current level */
+    _Atomic uint32_t misfit; /* a node that is not as the plan specifies */
+};
+
+static int compare_items(const void *left, const void *right)
+{
+    const struct item *a = left;
+    const struct item *b = right;
+
+    return a->key != b->key ? (a->key > b->key) - (a->key < b->key)
+                            : (a->node > b->node) - (a->node < b->node);
+}
+
+static int read_has_acl(struct meta_client *meta, struct receive_inode *inode)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply = NULL;
+    int rc;
+
+    query.ino = inode->ino;
+    query.name = wire_text(ACL_XATTR_DEFAULT);
+    rc = meta_client_get_xattr(meta, &query, &reply);
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    inode->has_acl = rc == 0;
+    return rc == -ENODATA ? 0 : rc;
+}
+
+static int note(struct search *search,
+                uint32_t node,
+                const Gabion__InodeInfo *info)
+{
+    struct receiver *receiver = search->receiver;
+    const Gabion__Attr *attr = info->attr;
+
+    if (info->error != 0 ||
+        (attr->mode & S_IFMT) != receiver->feed.plan->nodes[node].type) {
+        search->misfit = node;
+        return -EUCLEAN;
+    }
+    receiver->inodes[node] = (struct receive_inode){
+        .ino = attr->ino,
+        .size = attr->size,
+        .mode = attr->mode & ALLPERMS,
+        .uid = attr->uid,
+        .gid = attr->gid,
+        .policy = attr->policy,
+        .has_extras = attr->has_xattrs || info->annotation.len > 0,
+    };
+    return search->side == STREAM_BASE && S_ISDIR(attr->mode) &&
+                   attr->has_xattrs
+               ? read_has_acl(receiver->config->client->meta,
+                              &receiver->inodes[node])
+               : 0;
+}
+
+/* Query by number what another shard than the directory's has. */
+static int complete(struct meta_client *meta, struct inspection *inspection)
+{
+    for (size_t i = 0; i < inspection->n; i++) {
+        Gabion__InodeInfo *info = inspection->infos[i];
+
+        if (info->error == 0 && whole_is_partial(info)) {
+            inspection->inos[i] = info->attr->ino;
+            inspection->names[i] = NULL;
+            inspection->infos[i] = NULL;
+            gabion__inode_info__free_unpacked(info, NULL);
+        }
+    }
+    return inspect_all(meta, inspection);
+}
+
+static int find_chunk(void *context, size_t first, size_t n)
+{
+    struct search *search = context;
+    const struct receiver *receiver = search->receiver;
+    const struct item *items = &search->items[search->first + first];
+    struct meta_client *meta = receiver->config->client->meta;
+    struct inspection inspection = { .n = n };
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct stream_name *name =
+            stream_plan_name(receiver->feed.plan, items[i].node, search->side);
+
+        inspection.inos[i] = receiver->config->root;
+        if (name != NULL) {
+            inspection.inos[i] =
+                receiver->inodes[name->parent[search->side]].ino;
+            inspection.names[i] = name->text[search->side];
+        }
+    }
+    rc = inspect_all(meta, &inspection);
+    if (rc == 0) {
+        rc = complete(meta, &inspection);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = note(search, items[i].node, inspection.infos[i]);
+    }
+    inspect_clear(&inspection);
+    return rc;
+}
+
+/* The keys are the levels. All that is not a directory comes last. */
+static int find_levels(struct search *search)
+{
+    const struct stream_plan *plan = search->receiver->feed.plan;
+    size_t end = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < plan->n_nodes; i++) {
+        const struct stream_node *node = &plan->nodes[i];
+
+        if (i == 0 || stream_plan_name(plan, i, search->side) != NULL) {
+            search->items[search->n_items++] = (struct item){
+                S_ISDIR(node->type) ? node->depth[search->side] : UINT64_MAX, i
+            };
+        }
+    }
+    qsort(search->items, search->n_items, sizeof(struct item), compare_items);
+    for (; rc == 0 && end < search->n_items; search->first = end) {
+        while (end < search->n_items &&
+               search->items[end].key == search->items[search->first].key) {
+            end++;
+        }
+        rc = parallel_for_chunks(PARALLEL_THREADS, end - search->first,
+                                 find_chunk, search);
+    }
+    return rc;
+}
+
+static int check_distinct(struct search *search)
+{
+    struct item *items = search->items;
+
+    for (size_t i = 0; i < search->n_items; i++) {
+        items[i].key = search->receiver->inodes[items[i].node].ino;
+    }
+    qsort(items, search->n_items, sizeof *items, compare_items);
+    for (size_t i = 1; i < search->n_items; i++) {
+        if (items[i].key == items[i - 1].key) {
+            search->misfit = items[i].node;
+            return -EUCLEAN;
+        }
+    }
+    return 0;
+}
+
+int receive_find(struct receiver *receiver, enum stream_side side)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    struct search search = { .receiver = receiver,
+                             .side = side,
+                             .items =
+                                 calloc(plan->n_nodes, sizeof(struct item)) };
+    int rc;
+
+    free(receiver->inodes);
+    receiver->inodes = calloc(plan->n_nodes, sizeof *receiver->inodes);
+    rc = search.items != NULL && receiver->inodes != NULL ? find_levels(&search)
+                                                          : -ENOMEM;
+    if (rc == 0) {
+        rc = check_distinct(&search);
+    }
+    if (rc == -EUCLEAN) {
+        errmsg_set(receiver->msg,
+                   "the stream does not fit %s: %s is missing there, or is "
+                   "another file",
+                   receiver->config->path,
+                   stream_plan_path(plan, search.misfit, side).text);
+    }
+    free(search.items);
+    return rc;
+}

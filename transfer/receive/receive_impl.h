@@ -1,0 +1,136 @@
+/* What the files that implement receive.h share. Their errors are described by
+ * receive.c, unless they have set `msg`. */
+#pragma once
+
+#include "client/client.h"
+#include "transfer/apply/properties.h"
+#include "transfer/diff/diff.h"
+#include "transfer/receive/receive.h"
+#include "transfer/stream/stream_plan.h"
+
+/* The live inode of a node. */
+struct receive_inode {
+    uint64_t ino; /* 0: it has not been found or created */
+    uint64_t size;
+    uint32_t mode; /* permissions only */
+    uint32_t uid;
+    uint32_t gid;
+    uint32_t policy;
+    uint32_t batch;  /* the last one with its contents; 0: none */
+    bool is_fresh;   /* as this receiver has created it */
+    bool has_extras; /* it may have xattrs or an annotation */
+    bool has_acl;    /* a directory: it has a default ACL */
+};
+
+struct receiver {
+    const struct receive_config *config; /* borrowed */
+    struct receive_totals *totals;       /* borrowed */
+    struct errmsg *msg;                  /* borrowed */
+    struct receive_feed feed;
+    struct receive_inode *inodes;     /* owned: one per node */
+    struct fs_mutex *mutex;           /* owned */
+    Gabion__ListSnapshotsReply *list; /* owned */
+    const Gabion__Snapshot *base;     /* borrowed from `list`; NULL: none */
+    struct stream_position first;     /* of the feed's records */
+    bool can_encrypt;
+};
+
+/* --------------------------------------------------------- receive_token.c */
+
+/* Read `list`, and the token into `totals`. */
+MUST_CHECK int receive_load(struct receiver *receiver);
+
+/* The directory's snapshot with this origin, or NULL. */
+const Gabion__Snapshot *receive_find_origin(const struct receiver *receiver,
+                                            uint64_t origin);
+
+/* Store a token in the cluster and in `totals`. With zeros, remove it. */
+MUST_CHECK int receive_store_token(struct receiver *receiver,
+                                   struct stream_token token);
+
+/* Replace the token with the stream's snapshot. */
+MUST_CHECK int receive_take_snapshot(struct receiver *receiver,
+                                     const struct stream_header *header);
+
+/* ---------------------------------------------------------- receive_base.c */
+
+/* snapshot_client_change() for a new snapshot of the directory. */
+MUST_CHECK int receive_create_snapshot(const struct receiver *receiver,
+                                       Gabion__ChangeSnapshotRequest *request,
+                                       Gabion__Snapshot **ret_snapshot);
+
+/* apply_diff() in the directory. `plan` is as in struct apply_config. */
+MUST_CHECK int receive_apply_diff(const struct receiver *receiver,
+                                  struct diff *diff,
+                                  const struct stream_plan *plan);
+
+/* Delete the temporary snapshot of a receiver that was killed. */
+MUST_CHECK int receive_clean_up(const struct receiver *receiver);
+
+/* Whether the directory differs from the base, in more than the properties of
+ * its root, which each stream replaces. */
+MUST_CHECK int receive_compare(const struct receiver *receiver,
+                               bool *ret_differs);
+
+/* Take the snapshot of receive_config.is_forced. */
+MUST_CHECK int receive_keep_state(const struct receiver *receiver);
+
+/* Make the directory equal to the base. Its token stays. */
+MUST_CHECK int receive_roll_back(const struct receiver *receiver);
+
+/* ---------------------------------------------------------- receive_find.c */
+
+/* Set `inodes` from the live tree, which has the names of that side.
+ * Errors: -EUCLEAN it has not */
+MUST_CHECK int receive_find(struct receiver *receiver, enum stream_side side);
+
+/* --------------------------------------------------------- receive_names.c */
+
+/* Go from the names of the base to those of the goal, and complete `inodes`. */
+MUST_CHECK int receive_names(struct receiver *receiver);
+
+/* Give the encrypted variant of its policy to a node that lacks it. */
+MUST_CHECK int receive_encrypt(struct receiver *receiver,
+                               struct op_queue *queue,
+                               size_t node);
+
+/* ------------------------------------------------------ receive_contents.c */
+
+/* Apply the feed's records. If there is a token, skip those before it, and
+ * advance it now and then. */
+MUST_CHECK int receive_contents(struct receiver *receiver);
+
+/* --------------------------------------------------------- receive_batch.c */
+
+/* A node whose data has been passed to the file layer. */
+struct receive_entry {
+    uint32_t node;
+    bool is_pending;   /* `properties` have yet to be set */
+    bool must_inspect; /* see properties_target.live */
+    struct file *file; /* counted, or NULL */
+    struct properties properties;
+};
+
+/* A hole or, with length 0, a new size. */
+struct receive_cut {
+    uint32_t node;
+    uint64_t offset;
+    uint64_t length;
+};
+
+/* The work that remains of some records. Zeroed at first. */
+struct receive_batch {
+    struct receive_entry *entries; /* owned */
+    size_t n_entries;
+    struct receive_cut *cuts; /* owned */
+    size_t n_cuts;
+    struct stream_position next; /* after the records */
+};
+
+/* Make the records durable, and advance the token. Another thread may write
+ * later records meanwhile, so this has its own `msg`. */
+MUST_CHECK int receive_batch_finish(struct receiver *receiver,
+                                    const struct receive_batch *batch,
+                                    struct errmsg *msg);
+void receive_batch_clear(struct receive_batch *batch);
+void receive_entry_clear(struct receive_entry *entry);

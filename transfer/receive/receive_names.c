@@ -1,0 +1,180 @@
+/* Turns a plan into a diff of the live tree, and applies its names. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#include "client/fs_whole.h"
+#include "transfer/receive/receive_impl.h"
+
+/* No inode has this realm (client/inode/snapshot_id.h). */
+#define NEW_REALM (OBJECT_REALMS_MAX - 1)
+
+static size_t parent_of(const struct stream_plan *plan, size_t node)
+{
+    return stream_plan_name(plan, node, STREAM_GOAL)->parent[STREAM_GOAL];
+}
+
+/* The number of a node in the diff. That of a new one has its future slot, so
+ * that neighbors in the order of numbers can be created in one message. */
+static uint64_t number_of(const struct receiver *receiver, size_t node)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    size_t home = node;
+
+    if (!plan->nodes[node].is_new) {
+        return receiver->inodes[node].ino;
+    }
+    if (!S_ISDIR(plan->nodes[node].type)) {
+        home = parent_of(plan, node);
+    }
+    return ino_in_realm(ino_make(plan->nodes[home].is_new
+                                     ? plan->nodes[home].slot
+                                     : ino_slot(receiver->inodes[home].ino),
+                                 node),
+                        NEW_REALM);
+}
+
+static int want(const struct receiver *receiver,
+                struct diff *diff,
+                enum diff_side side,
+                size_t node,
+                struct tree_node **ret_node)
+{
+    int rc = tree_want(&diff->trees[side], number_of(receiver, node), ret_node);
+
+    if (rc == 0) {
+        (*ret_node)->place = TREE_INSIDE;
+        (*ret_node)->depth = receiver->feed.plan->nodes[node].depth[side];
+    }
+    return rc;
+}
+
+static int add_name(const struct receiver *receiver,
+                    struct diff *diff,
+                    size_t node,
+                    const struct stream_name *from)
+{
+    const struct stream_node *described = &receiver->feed.plan->nodes[node];
+    struct diff_name name = {
+        .inode =
+            diff_get_inode(diff, number_of(receiver, node), described->type),
+        .is_replaced = from->is_replaced,
+    };
+    int rc = name.inode != NULL ? 0 : -ENOMEM;
+
+    for (enum diff_side side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        struct tree_node *parent;
+        struct tree_node *child;
+
+        if (from->text[side] != NULL &&
+            (rc = want(receiver, diff, side, from->parent[side], &parent)) ==
+                0 &&
+            (rc = want(receiver, diff, side, node, &child)) == 0) {
+            rc = tree_add_name(child, parent, wire_text(from->text[side]),
+                               &name.in[side]);
+        }
+    }
+    if (rc == 0 && !from->stays) {
+        name.inode->is_new = described->is_new;
+        diff->names[diff->n_names++] = name;
+    }
+    return rc;
+}
+
+static int make_diff(const struct receiver *receiver, struct diff *diff)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    int rc = 0;
+
+    diff->names = calloc(plan->n_names + 1, sizeof *diff->names);
+    if (diff->names == NULL) {
+        return -ENOMEM;
+    }
+    for (enum diff_side side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        rc = tree_init(&diff->trees[side], receiver->config->client->meta, 0,
+                       receiver->config->root);
+    }
+    for (size_t i = 0; i < plan->n_nodes; i++) {
+        const struct stream_node *node = &plan->nodes[i];
+
+        for (size_t j = 0; rc == 0 && j < node->n_names; j++) {
+            rc =
+                add_name(receiver, diff, i, &plan->names[node->first_name + j]);
+        }
+    }
+    return rc;
+}
+
+/* A new inode has inherited from its nearest ancestor that existed before. */
+static void note_new(struct receiver *receiver, size_t node, uint64_t ino)
+{
+    size_t known = node;
+
+    while (receiver->inodes[known].ino == 0) {
+        known = parent_of(receiver->feed.plan, known);
+    }
+    receiver->inodes[node] = (struct receive_inode){
+        .ino = ino,
+        .policy = receiver->inodes[known].policy,
+        .is_fresh = true,
+        .has_extras = receiver->inodes[known].has_acl,
+        .has_acl = receiver->inodes[known].has_acl,
+    };
+}
+
+int receive_encrypt(struct receiver *receiver,
+                    struct op_queue *queue,
+                    size_t node)
+{
+    uint32_t type = receiver->feed.plan->nodes[node].type;
+    struct receive_inode *inode = &receiver->inodes[node];
+
+    if (!receiver->can_encrypt || (inode->policy & POLICY_ENCRYPTED) != 0 ||
+        (!S_ISREG(type) && !S_ISDIR(type))) {
+        return 0;
+    }
+    inode->policy = fs_whole_encrypted_policy(queue->client, inode->policy);
+    return properties_set_attr(
+        queue, inode->ino, &(struct stream_inode){ .policy = inode->policy },
+        PROPERTIES_SET_POLICY);
+}
+
+static int encrypt_chunk(void *context, size_t first, size_t n)
+{
+    struct receiver *receiver = context;
+    struct op_queue queue = { .client = receiver->config->client };
+    int rc = 0;
+
+    for (size_t i = first; rc == 0 && i < first + n; i++) {
+        const struct stream_node *node = &receiver->feed.plan->nodes[i];
+
+        if (node->is_encrypted && node->has_contents) {
+            rc = receive_encrypt(receiver, &queue, i);
+        }
+    }
+    return op_queue_finish(&queue, rc);
+}
+
+int receive_names(struct receiver *receiver)
+{
+    const struct stream_plan *plan = receiver->feed.plan;
+    struct diff diff = { 0 };
+    int rc = make_diff(receiver, &diff);
+
+    if (rc == 0) {
+        rc = receive_apply_diff(receiver, &diff, plan);
+    }
+    for (size_t i = 0; rc == 0 && i < plan->n_nodes; i++) {
+        if (plan->nodes[i].is_new) {
+            note_new(receiver, i,
+                     diff_find(&diff, number_of(receiver, i))->copy);
+        }
+    }
+    diff_close(&diff);
+    return rc == 0 && receiver->can_encrypt
+               ? parallel_for_chunks(PARALLEL_THREADS, plan->n_nodes,
+                                     encrypt_chunk, receiver)
+               : rc;
+}

@@ -1,0 +1,166 @@
+/* The token is an xattr of the directory, so it ends with a rollback or removal
+ * of that. It must not be in the stream's snapshot, but must exist until that
+ * does. For that moment it is *parked* in an xattr of the cluster's root, where
+ * it counts only while the snapshot is missing. */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "proto/wire.h"
+
+#include "transfer/receive/receive_impl.h"
+#include "transfer/send/send.h"
+
+struct place {
+    uint64_t ino;
+    char name[64];
+};
+
+static struct place own_place(const struct receiver *receiver)
+{
+    return (struct place){ receiver->config->root, STREAM_TOKEN_XATTR };
+}
+
+static struct place parking_place(const struct receiver *receiver)
+{
+    struct place place = { .ino = CLUSTER_ROOT_INO };
+
+    (void)snprintf(place.name, sizeof place.name,
+                   STREAM_TOKEN_XATTR ".%" PRIu64, receiver->config->root);
+    return place;
+}
+
+/* A malformed token counts as none. Errors: also -ENODATA */
+static int get(const struct receiver *receiver,
+               struct place place,
+               struct stream_token *ret_token)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    struct stream_token_text text = { "" };
+    Gabion__GetXattrReply *reply;
+    int rc;
+
+    query.ino = place.ino;
+    query.name = wire_text(place.name);
+    rc = meta_client_get_xattr(receiver->config->client->meta, &query, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    if (reply->value.len > 0 && reply->value.len < sizeof text.text) {
+        memcpy(text.text, reply->value.data, reply->value.len);
+    }
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    return stream_token_parse(text.text, ret_token) == 0 ? 0 : -ENODATA;
+}
+
+/* With NULL, remove the token if there is one. */
+static int put(const struct receiver *receiver,
+               struct place place,
+               const struct stream_token *token)
+{
+    struct op_queue queue = { .client = receiver->config->client };
+    struct stream_xattr xattr = { .name = wire_text(place.name) };
+    int rc;
+
+    if (token != NULL) {
+        const struct stream_token_text text = stream_token_print(token);
+
+        xattr.value = wire_text(text.text);
+        rc = properties_set_xattr(&queue, place.ino, xattr);
+    } else {
+        rc = properties_remove_xattr(&queue, place.ino, xattr.name);
+    }
+    rc = op_queue_finish(&queue, rc);
+    return rc == -ENODATA ? 0 : rc;
+}
+
+const Gabion__Snapshot *receive_find_origin(const struct receiver *receiver,
+                                            uint64_t origin)
+{
+    uint64_t root = receiver->config->root;
+
+    for (size_t i = receiver->list->n_snapshot; i-- > 0;) {
+        const Gabion__Snapshot *snapshot = receiver->list->snapshot[i];
+
+        if (send_origin(snapshot, root) == origin) {
+            return snapshot;
+        }
+    }
+    return NULL;
+}
+
+/* The holder of the mutex also moves a parked token back. */
+int receive_load(struct receiver *receiver)
+{
+    struct stream_token *token = &receiver->totals->token;
+    struct stream_token parked;
+    int rc = snapshot_client_list(receiver->config->cluster, false,
+                                  &receiver->list, receiver->msg);
+
+    if (rc == 0) {
+        receiver->msg->text[0] = '\0';
+        rc = get(receiver, own_place(receiver), token);
+    }
+    if (rc == 0 || rc == -ENODATA) {
+        rc = get(receiver, parking_place(receiver), &parked);
+    }
+    if (rc != 0) {
+        return rc == -ENODATA ? 0 : rc;
+    }
+    if (token->origin == 0 &&
+        receive_find_origin(receiver, parked.origin) == NULL) {
+        *token = parked;
+        rc =
+            receiver->mutex != NULL ? receive_store_token(receiver, parked) : 0;
+    }
+    return rc == 0 && receiver->mutex != NULL
+               ? put(receiver, parking_place(receiver), NULL)
+               : rc;
+}
+
+int receive_store_token(struct receiver *receiver, struct stream_token token)
+{
+    int rc =
+        put(receiver, own_place(receiver), token.origin != 0 ? &token : NULL);
+
+    if (rc == 0) {
+        receiver->totals->token = token;
+    }
+    return rc;
+}
+
+static int take(const struct receiver *receiver, struct stream_header header)
+{
+    Gabion__ChangeSnapshotRequest request;
+    int rc;
+
+    gabion__change_snapshot_request__init(&request);
+    request.name = header.name;
+    request.origin = header.origin;
+    request.origin_ms = header.created_ms;
+    rc = receive_create_snapshot(receiver, &request, NULL);
+    receiver->totals->snapshot_id = rc == 0 ? request.id : 0;
+    return rc;
+}
+
+/* A token that stays parked is harmless, so failing to move it is no error. */
+int receive_take_snapshot(struct receiver *receiver,
+                          const struct stream_header *header)
+{
+    struct stream_token *token = &receiver->totals->token;
+    bool can_park = receiver->config->root != CLUSTER_ROOT_INO;
+    int rc = can_park ? put(receiver, parking_place(receiver), token) : 0;
+
+    if (rc == 0) {
+        rc = put(receiver, own_place(receiver), NULL);
+    }
+    if (rc == 0) {
+        rc = take(receiver, *header);
+    }
+    if (rc == 0) {
+        *token = (struct stream_token){ 0 };
+    }
+    if (rc == 0 || put(receiver, own_place(receiver), token) == 0) {
+        (void)put(receiver, parking_place(receiver), NULL);
+    }
+    return rc;
+}

@@ -1,0 +1,7 @@
+transfer_sources += files(
+  'send.c',
+  'send_contents.c',
+  'send_frame.c',
+  'send_plan.c',
+  'send_survey.c',
+)

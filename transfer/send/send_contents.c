@@ -1,0 +1,218 @@
+/* Cuts the contents into jobs of one frame. A window of them is read and
+ * compressed concurrently, and the calling thread writes them in order. */
+#include <errno.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/thread/thread_pool.h"
+
+#include "transfer/send/send_impl.h"
+
+/* A job takes two round trips, so at 50 ms this allows 480 MiB/s, or 30,000
+ * small files per second. */
+#define WINDOW_JOBS 48u
+#define WINDOW_SIZE (UINT64_C(48) << 20)
+
+#define JOB_PARTS_MAX 256u
+
+struct job {
+    struct pool_job base;
+    struct window *window; /* borrowed */
+    struct send_part parts[JOB_PARTS_MAX];
+    size_t n_parts;
+    struct meter_amount amount;
+    struct stream_position next;
+    sem_t done; /* posted with the results below */
+    struct stream_frame frame;
+    size_t n_read; /* parts */
+    int rc;
+};
+
+/* What has not been given to a job yet. */
+struct cursor {
+    struct stream_position position;
+    size_t range;
+    bool is_in_node; /* its properties have been */
+};
+
+struct window {
+    struct sender *sender; /* borrowed */
+    struct cursor cursor;
+    struct job jobs[WINDOW_JOBS]; /* a ring */
+    size_t n_started;
+    size_t n_ended;
+    uint64_t size;
+    atomic_bool has_failed;
+};
+
+/* Get what remains of the cursor's range, or an empty one after the last. */
+static bool peek_range(const struct sender *sender,
+                       struct cursor *cursor,
+                       struct send_range *ret_range)
+{
+    const struct send_inode *inode = &sender->inodes[cursor->position.node];
+
+    for (; send_get_range(inode, cursor->range, ret_range); cursor->range++) {
+        if (ret_range->end > cursor->position.offset) {
+            ret_range->start = MAX(ret_range->start, cursor->position.offset);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Slices are aligned, so that they mostly consist of whole blocks. */
+static bool take_part(const struct sender *sender,
+                      struct cursor *cursor,
+                      struct send_part *ret_part)
+{
+    struct send_range *range = &ret_part->range;
+    uint32_t node = cursor->position.node;
+    struct send_range rest;
+
+    while (node < sender->n_inodes && !sender->plan.nodes[node].has_contents) {
+        *cursor = (struct cursor){ .position.node = ++node };
+    }
+    if (node == sender->n_inodes) {
+        return false;
+    }
+    ret_part->node = node;
+    ret_part->has_properties = !cursor->is_in_node;
+    if (peek_range(sender, cursor, range) && !range->is_hole) {
+        range->end = MIN(range->end, range->start + SEND_SLICE_SIZE -
+                                         range->start % SEND_SLICE_SIZE);
+    }
+    cursor->position.offset = range->end;
+    cursor->is_in_node = true;
+    if (!peek_range(sender, cursor, &rest)) {
+        *cursor = (struct cursor){ .position.node = node + 1 };
+    }
+    return true;
+}
+
+/* Returns false if nothing is left. */
+static bool cut_job(struct window *window, struct job *job)
+{
+    struct cursor cursor = window->cursor;
+    struct send_part part;
+    size_t n_nodes = 0;
+
+    job->n_parts = 0;
+    job->amount = (struct meter_amount){ 0 };
+    while (job->n_parts < JOB_PARTS_MAX &&
+           take_part(window->sender, &cursor, &part)) {
+        uint64_t size =
+            part.range.is_hole ? 0 : part.range.end - part.range.start;
+
+        n_nodes += job->n_parts == 0 || part.has_properties;
+        if (n_nodes > INSPECT_QUERIES_MAX ||
+            job->amount.size + size > SEND_SLICE_SIZE) {
+            break;
+        }
+        job->parts[job->n_parts++] = part;
+        job->amount.size += size;
+        job->amount.n_files += part.has_properties;
+        window->cursor = cursor;
+    }
+    job->next = window->cursor.position;
+    return job->n_parts > 0;
+}
+
+static void run_job(struct pool_job *base)
+{
+    struct job *job = (struct job *)base;
+
+    job->rc = job->window->has_failed
+                  ? -ECANCELED
+                  : send_frame(job->window->sender, job->parts, job->n_parts,
+                               &job->frame, &job->n_read);
+    (void)sem_post(&job->done);
+}
+
+/* Write the job's frame, and read what it lacks. After an I/O error that goes
+ * part by part, to find the damaged file. */
+static int write_job(struct sender *sender, struct job *job)
+{
+    bool is_damaged = job->rc == -EIO;
+    size_t first = is_damaged ? 0 : job->n_read;
+    int rc = is_damaged ? 0 : job->rc;
+
+    while (rc == 0 && first < job->n_parts &&
+           (rc = stream_writer_put(sender->writer, &job->frame, NULL)) == 0) {
+        const struct send_part *part = &job->parts[first];
+
+        rc = send_frame(sender, part, is_damaged ? 1 : job->n_parts - first,
+                        &job->frame, &job->n_read);
+        first += job->n_read;
+        if (rc == -EIO && is_damaged) {
+            errmsg_set(
+                sender->msg, "cannot read %s in %s@%s: %s (see gabion fsck)",
+                stream_plan_path(&sender->plan, part->node, STREAM_GOAL).text,
+                sender->config->path, sender->config->snapshot->name,
+                err_text(rc));
+        }
+    }
+    return rc != 0 ? rc
+                   : stream_writer_put(sender->writer, &job->frame, &job->next);
+}
+
+static int run_window(struct window *window, struct thread_pool *pool)
+{
+    int rc = 0;
+
+    while (rc == 0) {
+        struct job *job = &window->jobs[window->n_started % WINDOW_JOBS];
+
+        if (window->n_started - window->n_ended < WINDOW_JOBS &&
+            window->size < WINDOW_SIZE && cut_job(window, job)) {
+            window->n_started++;
+            window->size += job->amount.size;
+            thread_pool_submit(pool, &job->base);
+            continue;
+        }
+        if (window->n_ended == window->n_started) {
+            break;
+        }
+        job = &window->jobs[window->n_ended++ % WINDOW_JOBS];
+        while (sem_wait(&job->done) != 0) {
+        }
+        rc = write_job(window->sender, job);
+        window->size -= job->amount.size;
+        meter_add(&window->sender->meter, job->amount);
+    }
+    window->has_failed = rc != 0;
+    return rc;
+}
+
+int send_contents(struct sender *sender)
+{
+    struct window *window = calloc(1, sizeof *window);
+    struct thread_pool *pool = NULL;
+    int rc;
+
+    if (window == NULL) {
+        return -ENOMEM;
+    }
+    window->sender = sender;
+    window->cursor.position = sender->start;
+    window->cursor.is_in_node =
+        sender->config->mark != NULL && sender->start.offset > 0;
+    for (size_t i = 0; i < WINDOW_JOBS; i++) {
+        window->jobs[i].base.run = run_job;
+        window->jobs[i].window = window;
+        (void)sem_init(&window->jobs[i].done, 0, 0);
+    }
+    rc = thread_pool_new_shared("send", WINDOW_JOBS, &pool);
+    if (rc == 0) {
+        rc = run_window(window, pool);
+    }
+    thread_pool_free(pool);
+    for (size_t i = 0; i < WINDOW_JOBS; i++) {
+        stream_frame_clear(&window->jobs[i].frame);
+        (void)sem_destroy(&window->jobs[i].done);
+    }
+    free(window);
+    return rc;
+}

@@ -1,0 +1,327 @@
+/* Fills a frame, usually in two round trips: one for the attributes and layouts
+ * of all its files, and one for their data, which is read straight into it. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/crypto/inline_cipher.h"
+#include "proto/ino.h"
+
+#include "client/file/file_impl.h"
+#include "transfer/apply/properties.h"
+#include "transfer/send/send_impl.h"
+
+#define FIRST_PAGE_EXTENTS 8u
+#define OBJECTS_AT_A_TIME  8u
+
+/* A frame of this size takes no further node. */
+#define FULL_SIZE ((size_t)4 << 20)
+
+/* The cluster may move data repeatedly while it is being read. */
+#define ATTEMPTS_MAX 5u
+
+struct filling {
+    const struct sender *sender; /* borrowed */
+    struct stream_frame *frame;  /* borrowed */
+    bool is_last_attempt;
+    Gabion__GetLayoutReply *page; /* owned: of the current node, or NULL */
+    size_t extent;                /* those before it have been passed */
+    struct fetch_piece *pieces;   /* owned */
+    /* Owned, by piece: at first its place in the frame, which may still move.
+     */
+    size_t *places;
+    size_t n_pieces;
+    size_t *runs; /* owned: where the sorted pieces of each object end */
+    size_t n_runs;
+};
+
+/* ----------------------------------------------------------------- layouts */
+
+static uint64_t end_of(const Gabion__Extent *extent)
+{
+    return extent->offset + extent->length;
+}
+
+static struct object_info decode_object(const Gabion__ObjectInfo *from)
+{
+    struct object_info object = { .size = from->size,
+                                  .k = from->k,
+                                  .m = from->m,
+                                  .unit = from->unit,
+                                  .missing = from->missing };
+
+    object_id_decode(from->id.data, &object.id);
+    return object;
+}
+
+static int take_page(struct filling *filling, Gabion__InodeInfo *info)
+{
+    gabion__get_layout_reply__free_unpacked(filling->page, NULL);
+    filling->page = info->layout;
+    filling->extent = 0;
+    info->layout = NULL;
+    return -info->error;
+}
+
+/* Pass the extents before `offset`. Returns whether the page describes it. */
+static bool seek_page(struct filling *filling, uint64_t offset)
+{
+    const Gabion__GetLayoutReply *page = filling->page;
+
+    if (page == NULL) {
+        return false;
+    }
+    while (filling->extent < page->n_extent &&
+           end_of(page->extent[filling->extent]) <= offset) {
+        filling->extent++;
+    }
+    return filling->extent < page->n_extent || page->end;
+}
+
+static int fetch_page(struct filling *filling, uint32_t node, uint64_t offset)
+{
+    const struct send_config *config = filling->sender->config;
+    struct inspection one = { .snapshot = config->snapshot->number,
+                              .n_extents = LAYOUT_PAGE_SHORT,
+                              .n = 1,
+                              .inos = { filling->sender->inodes[node].ino },
+                              .offsets = { offset } };
+    int rc = inspect_all(config->client->meta, &one);
+
+    if (rc == 0) {
+        rc = take_page(filling, one.infos[0]);
+    }
+    inspect_clear(&one);
+    return rc == 0 && !seek_page(filling, offset) ? -EPROTO : rc;
+}
+
+/* The hole or the contiguous data with which a range begins in the page. */
+static struct send_range first_run(const struct filling *filling,
+                                   struct send_range range)
+{
+    const Gabion__GetLayoutReply *page = filling->page;
+    uint64_t end = range.start;
+    size_t i = filling->extent;
+
+    while (i < page->n_extent && page->extent[i]->offset <= end &&
+           end < range.end) {
+        end = end_of(page->extent[i++]);
+    }
+    range.is_hole = end == range.start;
+    if (range.is_hole) {
+        end = i < page->n_extent ? page->extent[i]->offset : UINT64_MAX;
+    }
+    range.end = MIN(range.end, end);
+    return range;
+}
+
+/* ----------------------------------------------------------------- records */
+
+/* Provide an extent's part of the run with which the frame ends. */
+static int add_extent(struct filling *filling,
+                      const Gabion__Extent *extent,
+                      struct send_range run)
+{
+    uint64_t start = MAX(extent->offset, run.start);
+    size_t place = filling->frame->size - (run.end - start);
+    struct fetch_piece piece = {
+        .offset = extent->object_offset + (start - extent->offset),
+        .length = MIN(end_of(extent), run.end) - start,
+    };
+
+    if (extent->object == 0) {
+        return inline_decrypt(
+            mount_keys_ring(filling->sender->config->client->keys),
+            ino_realm(filling->page->attr->ino),
+            &(struct inline_position){ extent->stream, piece.offset },
+            extent->data.data + (start - extent->offset), piece.length,
+            filling->frame->bytes + place);
+    }
+    if (ARRAY_GROW(&filling->pieces, filling->n_pieces) != 0 ||
+        ARRAY_GROW(&filling->places, filling->n_pieces) != 0) {
+        return -ENOMEM;
+    }
+    piece.object = decode_object(filling->page->object[extent->object - 1]);
+    piece.object.may_be_deleted = !filling->is_last_attempt;
+    filling->places[filling->n_pieces] = place;
+    filling->pieces[filling->n_pieces++] = piece;
+    return 0;
+}
+
+static int add_run(struct filling *filling,
+                   uint32_t node,
+                   struct send_range run)
+{
+    const Gabion__GetLayoutReply *page = filling->page;
+    const struct stream_record record = {
+        .kind = run.is_hole ? STREAM_HOLE : STREAM_DATA,
+        .node = node,
+        .offset = run.start,
+        .length = run.end - run.start,
+    };
+    int rc;
+
+    if (!run.is_hole || !filling->sender->plan.nodes[node].is_new) {
+        stream_frame_add(filling->frame, &record);
+    }
+    rc = filling->frame->has_failed ? -ENOMEM : 0;
+    for (size_t i = filling->extent;
+         rc == 0 && !run.is_hole && i < page->n_extent &&
+         page->extent[i]->offset < run.end;
+         i++) {
+        rc = add_extent(filling, page->extent[i], run);
+    }
+    return rc;
+}
+
+static int add_range(struct filling *filling,
+                     uint32_t node,
+                     struct send_range range)
+{
+    int rc = 0;
+
+    if (range.is_hole) {
+        return add_run(filling, node, range);
+    }
+    while (rc == 0 && range.start < range.end) {
+        if (seek_page(filling, range.start)) {
+            struct send_range run = first_run(filling, range);
+
+            rc = add_run(filling, node, run);
+            range.start = run.end;
+        } else {
+            rc = fetch_page(filling, node, range.start);
+        }
+    }
+    return rc;
+}
+
+/* Begin with the first part of a node, which is the result `index`. */
+static int begin_node(struct filling *filling,
+                      struct properties_reader *reader,
+                      size_t index,
+                      const struct send_part *part)
+{
+    struct properties properties = { 0 };
+    int rc = take_page(filling, reader->inspection->infos[index]);
+
+    if (rc == 0 && part->has_properties &&
+        (rc = properties_read(reader, index, &properties)) == 0) {
+        stream_frame_add(filling->frame,
+                         &(struct stream_record){ .kind = STREAM_INODE,
+                                                  .node = part->node,
+                                                  .inode = properties.inode });
+    }
+    properties_clear(&properties);
+    return rc;
+}
+
+static bool begins_node(const struct send_part *parts, size_t index)
+{
+    return index == 0 || parts[index].node != parts[index - 1].node;
+}
+
+static int add_parts(struct filling *filling,
+                     const struct send_part *parts,
+                     size_t n,
+                     size_t *ret_n)
+{
+    const struct sender *sender = filling->sender;
+    struct inspection all = { .snapshot = sender->config->snapshot->number };
+    struct properties_reader reader = { .meta = sender->config->client->meta,
+                                        .inspection = &all };
+    size_t n_begun = 0;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (begins_node(parts, i)) {
+            all.offsets[all.n] = parts[i].range.start;
+            all.inos[all.n++] = sender->inodes[parts[i].node].ino;
+        }
+        if (parts[i].range.end > 0) {
+            all.n_extents = FIRST_PAGE_EXTENTS;
+        }
+    }
+    rc = inspect_all(reader.meta, &all);
+    for (size_t i = 0; rc == 0 && i < n; *ret_n = ++i) {
+        if (begins_node(parts, i)) {
+            if (filling->frame->size >= FULL_SIZE) {
+                break;
+            }
+            rc = begin_node(filling, &reader, n_begun++, &parts[i]);
+        }
+        if (rc == 0) {
+            rc = add_range(filling, parts[i].node, parts[i].range);
+        }
+    }
+    gabion__get_layout_reply__free_unpacked(filling->page, NULL);
+    properties_reader_close(&reader);
+    inspect_clear(&all);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- data */
+
+static int compare_objects(const void *left, const void *right)
+{
+    return object_id_compare(&((const struct fetch_piece *)left)->object.id,
+                             &((const struct fetch_piece *)right)->object.id);
+}
+
+static int read_object(void *context, size_t index)
+{
+    const struct filling *filling = context;
+    size_t first = index > 0 ? filling->runs[index - 1] : 0;
+
+    return file_store_fetch(filling->sender->config->client->files,
+                            &filling->pieces[first],
+                            filling->runs[index] - first);
+}
+
+/* The client's own threads adapt only to long reads, and would be too few. */
+static int read_pieces(struct filling *filling)
+{
+    struct fetch_piece *pieces = filling->pieces;
+    size_t n = filling->n_pieces;
+
+    for (size_t i = 0; i < n; i++) {
+        pieces[i].target = filling->frame->bytes + filling->places[i];
+    }
+    qsort(pieces, n, sizeof *pieces, compare_objects);
+    for (size_t i = 1; i <= n; i++) {
+        if (i == n || compare_objects(&pieces[i - 1], &pieces[i]) != 0) {
+            if (ARRAY_GROW(&filling->runs, filling->n_runs) != 0) {
+                return -ENOMEM;
+            }
+            filling->runs[filling->n_runs++] = i;
+        }
+    }
+    return parallel_for_on(OBJECTS_AT_A_TIME, filling->n_runs, read_object,
+                           filling);
+}
+
+int send_frame(const struct sender *sender,
+               const struct send_part *parts,
+               size_t n,
+               struct stream_frame *frame,
+               size_t *ret_n)
+{
+    int rc = -EIO;
+
+    for (unsigned i = 1; rc == -EIO && i <= ATTEMPTS_MAX; i++) {
+        struct filling filling = { .sender = sender,
+                                   .frame = frame,
+                                   .is_last_attempt = i == ATTEMPTS_MAX };
+
+        rc = add_parts(&filling, parts, n, ret_n);
+        if (rc == 0 && filling.n_pieces > 0) {
+            rc = read_pieces(&filling);
+        }
+        (rc == 0 ? stream_frame_pack : stream_frame_clear)(frame);
+        free(filling.pieces);
+        free(filling.places);
+        free(filling.runs);
+    }
+    return rc;
+}

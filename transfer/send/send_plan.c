@@ -1,0 +1,250 @@
+/* Turns a diff into a plan. The nodes are the inodes of the diff and their
+ * ancestors. Ordering them by number gives each run the same numbering, and
+ * keeps files together that share a shard and objects. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+#include "common/mix64.h"
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#include "transfer/diff/diff.h"
+#include "transfer/send/send_impl.h"
+
+_Static_assert((int)DIFF_SOURCE == (int)STREAM_BASE &&
+                   (int)DIFF_GOAL == (int)STREAM_GOAL,
+               "the sides are interchangeable");
+
+static int compare_names(const void *left, const void *right)
+{
+    uint64_t a = ((const struct diff_name *)left)->inode->ino;
+    uint64_t b = ((const struct diff_name *)right)->inode->ino;
+
+    return (a > b) - (a < b);
+}
+
+static int compare_inodes(const void *left, const void *right)
+{
+    uint64_t a = ((const struct send_inode *)left)->ino;
+    uint64_t b = ((const struct send_inode *)right)->ino;
+
+    return (a > b) - (a < b);
+}
+
+static bool has_contents(const struct diff_inode *inode)
+{
+    return inode->is_new || inode->has_other_data || inode->has_other_attr;
+}
+
+/* The changed names of an inode, in a diff whose names are sorted. */
+static const struct diff_name *find_names(const struct diff *diff,
+                                          uint64_t ino,
+                                          size_t *ret_n)
+{
+    size_t low = 0;
+    size_t high = diff->n_names;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (diff->names[middle].inode->ino < ino) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    while (high < diff->n_names && diff->names[high].inode->ino == ino) {
+        high++;
+    }
+    *ret_n = high - low;
+    return high > low ? &diff->names[low] : NULL;
+}
+
+/* The name that does not depend on the order of replies, or NULL. */
+static const struct tree_name *least_name(const struct tree *tree, uint64_t ino)
+{
+    const struct tree_node *node = tree_find(tree, ino);
+    const struct tree_name *least = NULL;
+
+    for (const struct tree_name *name = node != NULL ? node->names : NULL;
+         name != NULL; name = name->next) {
+        if (least == NULL || name->parent->ino < least->parent->ino) {
+            least = name;
+        }
+    }
+    return least;
+}
+
+/* An unchanged name of a kept inode, if its changed ones do not locate it on
+ * both sides. On a side without changed names, any name is unchanged. */
+static const struct tree_name *find_locator(const struct diff *diff,
+                                            const struct diff_inode *inode)
+{
+    bool has_name[DIFF_SIDES] = { false, false };
+    const struct tree_name *name = NULL;
+    size_t n;
+    const struct diff_name *names = find_names(diff, inode->ino, &n);
+
+    for (size_t i = 0; names != NULL && i < n; i++) {
+        has_name[DIFF_SOURCE] |= names[i].in[DIFF_SOURCE] != NULL;
+        has_name[DIFF_GOAL] |= names[i].in[DIFF_GOAL] != NULL;
+    }
+    if (!has_name[DIFF_SOURCE] && !inode->is_new) {
+        name = least_name(&diff->trees[DIFF_SOURCE], inode->ino);
+    }
+    if (name == NULL && !has_name[DIFF_GOAL] &&
+        (n == 0 || has_contents(inode))) {
+        name = least_name(&diff->trees[DIFF_GOAL], inode->ino);
+    }
+    return name;
+}
+
+/* --------------------------------------------------------------- numbering */
+
+static int add_inode(struct sender *sender, const struct diff_inode *inode)
+{
+    int rc =
+        inode != NULL ? ARRAY_GROW(&sender->inodes, sender->n_inodes) : -ENOMEM;
+
+    if (rc == 0) {
+        sender->inodes[sender->n_inodes++] = (struct send_inode){
+            .ino = inode->ino,
+            .has_other_data = S_ISREG(inode->type) &&
+                              (inode->is_new || inode->has_other_data),
+        };
+    }
+    return rc;
+}
+
+static int add_parent(struct sender *sender,
+                      struct diff *diff,
+                      const struct tree_name *name)
+{
+    return name != NULL && diff_find(diff, name->parent->ino) == NULL
+               ? add_inode(sender,
+                           diff_get_inode(diff, name->parent->ino, S_IFDIR))
+               : 0;
+}
+
+/* The parents of changed names are in the diff already. */
+static int number_inodes(struct sender *sender, struct diff *diff)
+{
+    const struct diff_inode *root =
+        diff_get_inode(diff, sender->config->root, S_IFDIR);
+    int rc = add_inode(sender, root);
+
+    HASH_TABLE_FOR_EACH (link, &diff->inodes) {
+        const struct diff_inode *inode =
+            HASH_ENTRY(link, struct diff_inode, link);
+
+        if (rc == 0 && inode != root) {
+            rc = add_inode(sender, inode);
+        }
+    }
+    for (size_t i = 1; rc == 0 && i < sender->n_inodes; i++) {
+        rc = add_parent(
+            sender, diff,
+            find_locator(diff, diff_find(diff, sender->inodes[i].ino)));
+    }
+    if (rc == 0) {
+        qsort(sender->inodes + 1, sender->n_inodes - 1, sizeof *sender->inodes,
+              compare_inodes);
+    }
+    return rc;
+}
+
+/* An unknown inode gets a number that the check of the plan refuses. */
+static uint32_t node_of(const struct sender *sender, uint64_t ino)
+{
+    const struct send_inode key = { .ino = ino };
+    const struct send_inode *found =
+        ino == sender->config->root
+            ? sender->inodes
+            : bsearch(&key, sender->inodes + 1, sender->n_inodes - 1,
+                      sizeof key, compare_inodes);
+
+    return found != NULL ? (uint32_t)(found - sender->inodes) : UINT32_MAX;
+}
+
+/* --------------------------------------------------------- nodes and names */
+
+static int add_name(struct sender *sender, const struct diff_name *from)
+{
+    struct stream_name name = {
+        .stays = from->in[DIFF_SOURCE] == from->in[DIFF_GOAL],
+        .is_replaced = from->is_replaced && from->in[DIFF_SOURCE] != NULL,
+    };
+
+    for (enum diff_side side = 0; side < DIFF_SIDES; side++) {
+        const struct tree_name *place = from->in[side];
+
+        if (place != NULL) {
+            name.parent[side] = node_of(sender, place->parent->ino);
+            name.text[side] =
+                stream_plan_keep(&sender->plan, wire_text(place->text));
+            if (name.text[side] == NULL) {
+                return -ENOMEM;
+            }
+        }
+    }
+    return stream_plan_add_name(&sender->plan, name);
+}
+
+static int add_node(struct sender *sender,
+                    const struct diff *diff,
+                    uint64_t ino)
+{
+    const struct diff_inode *inode = diff_find(diff, ino);
+    const struct tree_name *locator = find_locator(diff, inode);
+    bool is_root = ino == sender->config->root;
+    const struct stream_node node = {
+        .type = inode->type,
+        .slot = S_ISDIR(inode->type) ? (uint16_t)ino_slot(ino) : 0,
+        .is_new = inode->is_new && !is_root,
+        .has_contents = has_contents(inode) || is_root,
+    };
+    size_t n;
+    const struct diff_name *names = find_names(diff, ino, &n);
+    int rc = stream_plan_add_node(&sender->plan, node);
+
+    for (size_t i = 0; rc == 0 && names != NULL && i < n; i++) {
+        rc = add_name(sender, &names[i]);
+    }
+    if (rc == 0 && locator != NULL) {
+        rc =
+            add_name(sender, &(struct diff_name){ .in = { locator, locator } });
+    }
+    sender->plan.numbering = mix64(sender->plan.numbering + ino) | 1;
+    return rc;
+}
+
+int send_plan(struct sender *sender)
+{
+    const struct send_config *config = sender->config;
+    struct diff_root roots[DIFF_SIDES] = {
+        [DIFF_GOAL] = { config->snapshot->number, config->root, S_IFDIR },
+    };
+    struct diff diff;
+    int rc;
+
+    sender->plan.numbering = config->snapshot->id;
+    if (config->base != NULL) {
+        roots[DIFF_SOURCE] =
+            (struct diff_root){ config->base->number, config->root, S_IFDIR };
+        sender->plan.numbering ^= mix64(config->base->id);
+    }
+    rc = diff_init(&diff, config->client->meta, roots, config->progress);
+    if (rc == 0 && diff.n_names > 0) {
+        qsort(diff.names, diff.n_names, sizeof *diff.names, compare_names);
+    }
+    if (rc == 0) {
+        rc = number_inodes(sender, &diff);
+    }
+    for (size_t i = 0; rc == 0 && i < sender->n_inodes; i++) {
+        rc = add_node(sender, &diff, sender->inodes[i].ino);
+    }
+    diff_close(&diff);
+    return rc;
+}

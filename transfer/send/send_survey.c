@@ -1,0 +1,212 @@
+/* Reads what must be known before the plan is written: which files are
+ * encrypted, how much data there is, and how to create the new inodes. */
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "proto/changes.pb-c.h"
+#include "proto/wire.h"
+
+#include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/inspect.h"
+#include "transfer/send/send_impl.h"
+
+/* Sending so much costs less than a request for the changed ranges. */
+#define SMALL_FILE_SIZE 16384u
+
+struct survey {
+    struct sender *sender; /* borrowed */
+    pthread_mutex_t lock;  /* guards the plan's texts, and what follows */
+    size_t n_done;
+    uint32_t *detailed; /* owned: the nodes that need a request of their own */
+    size_t n_detailed;
+};
+
+bool send_get_range(const struct send_inode *inode,
+                    size_t index,
+                    struct send_range *ret_range)
+{
+    if (index < inode->n_ranges) {
+        *ret_range = inode->ranges[index];
+        return true;
+    }
+    *ret_range =
+        (struct send_range){ 0, index == 0 ? inode->whole_size : 0, false };
+    return ret_range->end > 0;
+}
+
+static int note_attr_locked(struct survey *survey,
+                            size_t index,
+                            const Gabion__Attr *attr)
+{
+    struct sender *sender = survey->sender;
+    struct stream_node *node = &sender->plan.nodes[index];
+    bool has_data =
+        sender->inodes[index].has_other_data && index >= sender->start.node;
+    int rc = 0;
+
+    node->rdev = attr->rdev;
+    node->is_encrypted = (attr->policy & POLICY_ENCRYPTED) != 0;
+    sender->plan.has_encrypted_files |=
+        node->is_encrypted && S_ISREG(node->type);
+    if (has_data && (attr->size <= SMALL_FILE_SIZE ||
+                     (node->is_new && attr->allocated >= attr->size))) {
+        sender->inodes[index].whole_size = attr->size;
+    } else if ((has_data || (node->is_new && S_ISLNK(node->type))) &&
+               (rc = ARRAY_GROW(&survey->detailed, survey->n_detailed)) == 0) {
+        survey->detailed[survey->n_detailed++] = (uint32_t)index;
+    }
+    return rc;
+}
+
+static int read_attrs(void *context, size_t first, size_t n)
+{
+    struct survey *survey = context;
+    const struct sender *sender = survey->sender;
+    const struct send_config *config = sender->config;
+    struct inspection inspection = { .snapshot = config->snapshot->number };
+    size_t nodes[PARALLEL_CHUNK_MAX] = { 0 };
+    int rc;
+
+    for (size_t i = first; i < first + n; i++) {
+        if (sender->plan.nodes[i].has_contents) {
+            nodes[inspection.n] = i;
+            inspection.inos[inspection.n++] = sender->inodes[i].ino;
+        }
+    }
+    rc = inspect_all(config->client->meta, &inspection);
+    (void)pthread_mutex_lock(&survey->lock);
+    for (size_t i = 0; rc == 0 && i < inspection.n; i++) {
+        const Gabion__InodeInfo *info = inspection.infos[i];
+
+        rc = info->error != 0 ? -info->error
+                              : note_attr_locked(survey, nodes[i], info->attr);
+    }
+    survey->n_done += n;
+    if (config->progress != NULL) {
+        progress_show(config->progress, survey->n_done, sender->n_inodes,
+                      "reading attributes");
+    }
+    (void)pthread_mutex_unlock(&survey->lock);
+    inspect_clear(&inspection);
+    return rc;
+}
+
+/* Add a page that begins at `offset`. */
+static int add_ranges(struct send_inode *inode,
+                      const Gabion__ChangedRangesReply *page,
+                      uint64_t offset)
+{
+    uint64_t end = page->next != 0 ? MIN(page->next, INT64_MAX) : INT64_MAX;
+    int rc = end > offset ? 0 : -EPROTO;
+
+    for (size_t i = 0; rc == 0 && i < page->n_range; i++) {
+        const Gabion__ChangedRange *range = page->range[i];
+
+        if (range->offset < offset || range->offset >= end ||
+            range->length == 0 || range->length > end - range->offset) {
+            return -EPROTO;
+        }
+        offset = range->offset + range->length;
+        rc = ARRAY_GROW(&inode->ranges, inode->n_ranges);
+        if (rc == 0) {
+            inode->ranges[inode->n_ranges++] =
+                (struct send_range){ range->offset, offset, range->is_hole };
+        }
+    }
+    return rc;
+}
+
+static int read_ranges(const struct sender *sender, size_t node)
+{
+    Gabion__ChangedRangesRequest request = GABION__CHANGED_RANGES_REQUEST__INIT;
+    const struct send_config *config = sender->config;
+    int rc;
+
+    request.older = sender->plan.nodes[node].is_new ? 0 : config->base->number;
+    request.newer = config->snapshot->number;
+    request.ino = sender->inodes[node].ino;
+    request.limit = INSPECT_EXTENTS_MAX;
+    do {
+        Gabion__ChangedRangesReply *page;
+
+        rc = meta_client_read(config->client->meta, request.ino,
+                              "/gabion.Meta/ChangedRanges", &request.base,
+                              &gabion__changed_ranges_reply__descriptor, &page);
+        if (rc == 0) {
+            rc = add_ranges(&sender->inodes[node], page, request.offset);
+            request.offset = page->next;
+            gabion__changed_ranges_reply__free_unpacked(page, NULL);
+        }
+    } while (rc == 0 && request.offset != 0);
+    return rc;
+}
+
+static int read_target(struct survey *survey, size_t node)
+{
+    struct sender *sender = survey->sender;
+    const struct snapshot_inode link = { sender->config->snapshot->number,
+                                         { .ino = sender->inodes[node].ino } };
+    char target[PATH_MAX + 1];
+    int rc = snapshot_find_target(sender->config->client->meta, &link, target);
+
+    if (rc != 0 || strlen(target) > SYMLINK_LENGTH_MAX) {
+        return rc != 0 ? rc : -EPROTO;
+    }
+    (void)pthread_mutex_lock(&survey->lock);
+    sender->plan.nodes[node].target =
+        stream_plan_keep(&sender->plan, wire_text(target));
+    (void)pthread_mutex_unlock(&survey->lock);
+    return sender->plan.nodes[node].target != NULL ? 0 : -ENOMEM;
+}
+
+static int read_details(void *context, size_t index)
+{
+    struct survey *survey = context;
+    size_t node = survey->detailed[index];
+
+    if (meta_client_is_interrupted(survey->sender->config->client->meta)) {
+        return -EINTR;
+    }
+    return S_ISLNK(survey->sender->plan.nodes[node].type)
+               ? read_target(survey, node)
+               : read_ranges(survey->sender, node);
+}
+
+static struct meter_amount measure(const struct sender *sender)
+{
+    struct meter_amount total = { 0 };
+    uint64_t offset = sender->start.offset;
+
+    for (size_t i = sender->start.node; i < sender->n_inodes; i++) {
+        struct send_range range;
+
+        for (size_t j = 0; send_get_range(&sender->inodes[i], j, &range); j++) {
+            if (!range.is_hole && range.end > offset) {
+                total.size += range.end - MAX(range.start, offset);
+            }
+        }
+        total.n_files += sender->plan.nodes[i].has_contents;
+        offset = 0;
+    }
+    return total;
+}
+
+int send_survey(struct sender *sender)
+{
+    struct survey survey = { .sender = sender,
+                             .lock = PTHREAD_MUTEX_INITIALIZER };
+    int rc = parallel_for_chunks(PARALLEL_READS, sender->n_inodes, read_attrs,
+                                 &survey);
+
+    if (rc == 0) {
+        rc = parallel_for_on(PARALLEL_READS, survey.n_detailed, read_details,
+                             &survey);
+    }
+    free(survey.detailed);
+    meter_init(&sender->meter, sender->config->progress, measure(sender));
+    sender->plan.data_size = sender->meter.total.size;
+    return rc;
+}

@@ -1,0 +1,201 @@
+/* gabion send */
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/util/json.h"
+
+#include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/properties.h"
+#include "transfer/stream/stream_file.h"
+#include "transfer/stream_command.h"
+
+int command_read_key(const struct command_run *run,
+                     struct stream_key *storage,
+                     const struct stream_key **ret_key)
+{
+    const char *path = tree_call_option(&run->arguments->tree, "key-file");
+
+    *ret_key = path != NULL ? storage : NULL;
+    return path != NULL ? stream_file_read_key(path, storage, run->msg) : 0;
+}
+
+static int find_number(const struct command_run *run,
+                       const struct command_sending *sending,
+                       uint64_t number,
+                       const Gabion__Snapshot **ret_snapshot)
+{
+    for (size_t i = 0; i < sending->list->n_snapshot; i++) {
+        if (sending->list->snapshot[i]->number == number) {
+            *ret_snapshot = sending->list->snapshot[i];
+            return 0;
+        }
+    }
+    errmsg_set(run->msg, "%s", diff_error_text(-ESTALE));
+    return -ESTALE;
+}
+
+/* `since` is NAME, @NAME or DIR@NAME. */
+static int find_base(const struct command_run *run,
+                     struct command_sending *sending,
+                     const char *since)
+{
+    const char *at = strrchr(since, '@');
+    struct snapshot_inode found = { 0 };
+    int rc;
+
+    if (at != NULL && at != since) {
+        struct command_version base = { 0 };
+
+        rc = command_find_version(run, since, &base);
+        found.snapshot = base.root.snapshot;
+        found.attr.ino = base.root.ino;
+    } else {
+        rc = snapshot_find_path(run->meta, CLUSTER_ROOT_INO,
+                                sending->config.path + 1,
+                                at != NULL ? at + 1 : since, &found, run->msg);
+    }
+    if (rc == 0 && found.attr.ino != sending->config.root) {
+        errmsg_set(run->msg,
+                   "the snapshot %s has another directory than %s@%s: send "
+                   "without --since",
+                   since, sending->config.path, sending->version.name);
+        return -ESTALE;
+    }
+    return rc != 0 ? rc
+                   : find_number(run, sending, found.snapshot,
+                                 &sending->config.base);
+}
+
+/* A token also specifies the base. An empty one, as `gabion receive --token`
+ * prints it if nothing is unfinished, is ignored. */
+static int take_token(const struct command_run *run,
+                      struct command_sending *sending)
+{
+    const char *text = tree_call_option(&run->arguments->tree, "resume");
+    struct send_config *config = &sending->config;
+
+    if (text == NULL || text[0] == '\0') {
+        return 0;
+    }
+    if (stream_token_parse(text, &sending->token) != 0) {
+        errmsg_set(
+            run->msg,
+            "invalid resume token '%s': gabion receive --token prints it",
+            text);
+        return -EINVAL;
+    }
+    config->resume = &sending->token;
+    for (size_t i = 0; config->base == NULL && i < sending->list->n_snapshot;
+         i++) {
+        if (send_origin(sending->list->snapshot[i], config->root) ==
+            sending->token.base_origin) {
+            config->base = sending->list->snapshot[i];
+        }
+    }
+    return 0;
+}
+
+int command_prepare_send(const struct command_run *run,
+                         struct command_sending *ret_sending)
+{
+    const struct tree_call *call = &run->arguments->tree;
+    const char *since = tree_call_option(call, "since");
+    struct command_version *version = &ret_sending->version;
+    struct send_config *config = &ret_sending->config;
+    int rc;
+
+    *ret_sending = (struct command_sending){ 0 };
+    config->path = version->live.path;
+    config->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
+    config->progress = run->progress;
+    rc = command_read_key(run, &ret_sending->key, &config->key);
+    if (rc == 0) {
+        rc = command_find_version(run, call->operands[0], version);
+    }
+    if (rc == 0) {
+        config->root = version->root.ino;
+        rc = command_check_directory(run, version, false);
+    }
+    if (rc == 0) {
+        rc = snapshot_client_list(&run->cluster, false, &ret_sending->list,
+                                  run->msg);
+    }
+    if (rc == 0) {
+        rc = find_number(run, ret_sending, version->root.snapshot,
+                         &config->snapshot);
+    }
+    if (rc == 0 && since != NULL) {
+        rc = find_base(run, ret_sending, since);
+    }
+    if (rc == 0) {
+        rc = take_token(run, ret_sending);
+    }
+    return rc != 0 ? rc : command_connect(run, true, &config->client);
+}
+
+void command_close_send(struct command_sending *sending)
+{
+    (void)fs_disconnect(sending->config.client);
+    snapshot_list_free(sending->list);
+    explicit_bzero(&sending->key, sizeof sending->key);
+}
+
+static void print_json(const struct send_config *config,
+                       const struct send_totals *totals)
+{
+    json_t *result = json_object();
+
+    json_put(&result, "path", json_text(config->path));
+    json_put(&result, "snapshot", json_text(config->snapshot->name));
+    json_put(&result, "since",
+             config->base != NULL ? json_text(config->base->name)
+                                  : json_null());
+    json_put(&result, "files", json_uint(totals->contents.n_files));
+    json_put(&result, "data_bytes", json_uint(totals->contents.size));
+    json_put(&result, "stream_bytes", json_uint(totals->stream_size));
+    json_print(result, stderr);
+}
+
+/* The receiver waits for the end of its input, so that comes before the slower
+ * end of the session. A network filesystem may report write errors only now. */
+static int close_output(struct errmsg *msg)
+{
+    int copy = dup(STDOUT_FILENO);
+    int rc = copy >= 0 && close(copy) != 0 ? -errno : 0;
+
+    (void)dup2(STDERR_FILENO, STDOUT_FILENO);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot write the stream: %s", strerrordesc_np(-rc));
+    }
+    return rc;
+}
+
+int command_send(const struct command_run *run)
+{
+    struct stream_file output = { STDOUT_FILENO, run->is_interrupted };
+    struct command_sending sending;
+    struct send_totals totals;
+    int rc;
+
+    if (isatty(output.fd) == 1) {
+        errmsg_set(run->msg, "standard output is a terminal: pipe the stream "
+                             "into gabion receive, or redirect it to a file");
+        return -EINVAL;
+    }
+    rc = command_prepare_send(run, &sending);
+    if (rc == 0) {
+        (void)signal(SIGPIPE, SIG_IGN);
+        sending.config.sink = stream_file_sink(&output);
+        rc = send_stream(&sending.config, &totals, run->msg);
+    }
+    if (rc == 0) {
+        rc = close_output(run->msg);
+    }
+    if (rc == 0 && run->arguments->tree.json) {
+        print_json(&sending.config, &totals);
+    }
+    command_close_send(&sending);
+    return rc;
+}

@@ -1,0 +1,137 @@
+#include "transfer/stream/frame.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <string.h>
+#include <zstd.h>
+#include <zstd_errors.h>
+
+#include "common/checksum.h"
+#include "common/crypto/digest.h"
+
+/* Higher levels cannot keep up with a local network. */
+#define COMPRESSION_LEVEL 1
+
+int frame_chain_set_key(struct frame_chain *chain, const struct stream_key *key)
+{
+    chain->has_key = true;
+    return digest_hmac(DIGEST_SHA256, key->bytes, sizeof key->bytes,
+                       chain->header_digest, sizeof chain->header_digest,
+                       chain->key.bytes);
+}
+
+static int advance(struct frame_chain *chain,
+                   const struct frame_head *head,
+                   const uint8_t *payload)
+{
+    uint8_t digest[DIGEST_SHA256_SIZE];
+    int rc = digest_compute(DIGEST_SHA256, head, sizeof *head, digest);
+
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(chain->link, digest, sizeof chain->link);
+    return chain->sequence++ == 0
+               ? digest_compute(DIGEST_SHA256, payload, le32toh(head->size),
+                                chain->header_digest)
+               : 0;
+}
+
+static struct aead_message message_of(const struct frame_head *head,
+                                      uint8_t *payload)
+{
+    return (struct aead_message){ (const uint8_t *)head,
+                                  offsetof(struct frame_head, seal), payload,
+                                  le32toh(head->size) };
+}
+
+static uint32_t head_crc(const struct frame_head *head)
+{
+    return htole32(
+        checksum_crc32c(head, offsetof(struct frame_head, head_crc)));
+}
+
+int frame_seal(struct frame_chain *chain,
+               struct frame_head *head,
+               uint8_t *payload)
+{
+    int rc = 0;
+
+    head->sequence = htole64(chain->sequence);
+    memcpy(head->link, chain->link, sizeof head->link);
+    if (chain->has_key) {
+        head->flags |= htole32(FRAME_ENCRYPTED);
+        rc = aead_encrypt(&chain->key, message_of(head, payload), &head->seal);
+    }
+    head->payload_crc = htole32(checksum_crc32c(payload, le32toh(head->size)));
+    head->head_crc = head_crc(head);
+    return rc != 0 ? rc : advance(chain, head, payload);
+}
+
+const char *frame_check_head(const struct frame_chain *chain,
+                             const struct frame_head *head)
+{
+    uint32_t flags = le32toh(head->flags);
+    uint32_t size = le32toh(head->size);
+    uint32_t plain_size = le32toh(head->plain_size);
+
+    if (head->head_crc != head_crc(head)) {
+        return "the head of a frame fails its checksum";
+    }
+    if (le64toh(head->sequence) != chain->sequence) {
+        return "a frame is missing, repeated or out of order";
+    }
+    if (memcmp(head->link, chain->link, sizeof head->link) != 0) {
+        return "a frame belongs to another stream";
+    }
+    if (plain_size > STREAM_FRAME_MAX) {
+        return "a frame exceeds the limit of 24 MiB";
+    }
+    if ((flags & ~(uint32_t)FRAME_FLAGS) != 0 || size > plain_size ||
+        ((flags & FRAME_COMPRESSED) != 0) != (size < plain_size) ||
+        ((flags & FRAME_LAST) != 0) != (plain_size == 0)) {
+        return "a frame has invalid flags";
+    }
+    return NULL;
+}
+
+int frame_open(struct frame_chain *chain,
+               const struct frame_head *head,
+               uint8_t *payload)
+{
+    int rc = 0;
+
+    if (le32toh(head->payload_crc) !=
+        checksum_crc32c(payload, le32toh(head->size))) {
+        return -EBADMSG;
+    }
+    if (chain->has_key) {
+        rc = aead_decrypt(&chain->key, message_of(head, payload), head->seal);
+    }
+    if (rc != 0) {
+        return rc == -EBADMSG ? -ENOKEY : rc;
+    }
+    return advance(chain, head, payload);
+}
+
+size_t frame_compress(const uint8_t *plain, size_t size, uint8_t *ret_payload)
+{
+    size_t result =
+        ZSTD_compress(ret_payload, size, plain, size, COMPRESSION_LEVEL);
+
+    return ZSTD_isError(result) == 0 && result < size - size / 64 ? result : 0;
+}
+
+int frame_decompress(const struct frame_head *head,
+                     const uint8_t *payload,
+                     uint8_t *ret_plain)
+{
+    size_t size = le32toh(head->plain_size);
+    size_t result =
+        ZSTD_decompress(ret_plain, size, payload, le32toh(head->size));
+
+    if (ZSTD_getErrorCode(result) == ZSTD_error_memory_allocation) {
+        return -ENOMEM;
+    }
+    return result == size ? 0 : -EBADMSG;
+}

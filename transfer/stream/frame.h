@@ -1,0 +1,73 @@
+/* The frames of a stream: their heads, checksums, compression and encryption.
+ * No I/O. Private to this folder. Any function may return -ENOMEM. */
+#pragma once
+
+#include "common/crypto/aead.h"
+
+#include "transfer/stream/stream.h"
+
+/* The stream begins with the magic, and the version in 32 bits. */
+#define FRAME_MAGIC       "GABIONRS"
+#define FRAME_MAGIC_SIZE  8u
+#define FRAME_PREFIX_SIZE 12u
+
+#define FRAME_LINK_SIZE 16u
+#define FRAME_SALT_SIZE 16u
+
+enum frame_flag {
+    FRAME_COMPRESSED = 1,
+    FRAME_ENCRYPTED = 2,
+    FRAME_LAST = 4,
+    FRAME_FLAGS = 7,
+};
+
+/* As stored, so all numbers are little-endian. */
+struct frame_head {
+    uint64_t sequence;
+    uint32_t size; /* of the payload, which follows */
+    uint32_t plain_size;
+    uint32_t flags;
+    uint8_t link[FRAME_LINK_SIZE]; /* a digest of the previous head */
+    struct aead_seal seal;         /* also covers the fields above */
+    uint32_t payload_crc;
+    uint32_t head_crc;
+};
+
+_Static_assert(sizeof(struct frame_head) == 72, "no padding");
+
+/* What the next frame depends on. All zeros before the header. */
+struct frame_chain {
+    uint64_t sequence;
+    uint8_t link[FRAME_LINK_SIZE];
+    uint8_t header_digest[STREAM_DIGEST_SIZE];
+    struct cipher_key key;
+    bool has_key;
+};
+
+/* Derive the key of the further frames from `header_digest`. */
+MUST_CHECK int frame_chain_set_key(struct frame_chain *chain,
+                                   const struct stream_key *key);
+
+/* Complete a head that has its sizes and flags, encrypt the payload if the
+ * chain has a key, and advance the chain. */
+MUST_CHECK int frame_seal(struct frame_chain *chain,
+                          struct frame_head *head,
+                          uint8_t *payload);
+
+/* Returns NULL if this is a valid next head, or else what is wrong with it. */
+const char *frame_check_head(const struct frame_chain *chain,
+                             const struct frame_head *head);
+
+/* Check the payload of a valid head, decrypt it if the chain has a key, and
+ * advance the chain. Errors: -EBADMSG a wrong checksum; -ENOKEY a wrong tag */
+MUST_CHECK int frame_open(struct frame_chain *chain,
+                          const struct frame_head *head,
+                          uint8_t *payload);
+
+/* Compress into fewer than `size` bytes. Returns their number, or 0. */
+size_t frame_compress(const uint8_t *plain, size_t size, uint8_t *ret_payload);
+
+/* Errors: -EBADMSG the payload does not yield the head's plain size */
+MUST_CHECK int frame_decompress(const struct frame_head *head,
+                                const uint8_t *payload,
+                                uint8_t *ret_plain);

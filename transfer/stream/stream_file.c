@@ -1,0 +1,143 @@
+#include "transfer/stream/stream_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/crypto/digest.h"
+
+#define POLL_MS 200
+
+/* The most that Linux allows by default. */
+#define PIPE_SIZE (1 << 20)
+
+#define KEY_SIZE_MIN 32u
+#define KEY_SIZE_MAX 4096u
+
+static int await(const struct stream_file *file, short events)
+{
+    struct pollfd wanted = { .fd = file->fd, .events = events };
+
+    do {
+        if (file->is_interrupted != NULL && file->is_interrupted()) {
+            return -EINTR;
+        }
+    } while (poll(&wanted, 1, POLL_MS) <= 0);
+    return 0;
+}
+
+/* The outcome of a failed call; 0 if it should be repeated. */
+static int last_error(void)
+{
+    return errno == EINTR || errno == EAGAIN ? 0 : -errno;
+}
+
+static int write_all(void *context,
+                     const void *data,
+                     size_t size,
+                     const struct stream_mark *mark,
+                     struct errmsg *msg)
+{
+    const struct stream_file *file = context;
+    size_t done = 0;
+    int rc = 0;
+
+    (void)mark;
+    while (rc == 0 && done < size && (rc = await(file, POLLOUT)) == 0) {
+        ssize_t n = write(file->fd, (const uint8_t *)data + done, size - done);
+
+        rc = n < 0 ? last_error() : 0;
+        done += (size_t)MAX(n, 0);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot write the stream: %s",
+                   rc == -EPIPE ? "the receiver has stopped"
+                                : strerrordesc_np(-rc));
+    }
+    return rc;
+}
+
+static int read_some(void *context,
+                     void *data,
+                     size_t size,
+                     size_t *ret_size,
+                     struct errmsg *msg)
+{
+    const struct stream_file *file = context;
+    int rc = 0;
+
+    while (rc == 0 && (rc = await(file, POLLIN)) == 0) {
+        ssize_t n = read(file->fd, data, size);
+
+        if (n >= 0) {
+            *ret_size = (size_t)n;
+            return 0;
+        }
+        rc = last_error();
+    }
+    errmsg_set(msg, "cannot read the stream: %s", strerrordesc_np(-rc));
+    return rc;
+}
+
+/* A larger pipe saves context switches. For other files the call fails. */
+static void widen(const struct stream_file *file)
+{
+    (void)fcntl(file->fd, F_SETPIPE_SZ, PIPE_SIZE);
+}
+
+struct stream_sink stream_file_sink(struct stream_file *file)
+{
+    widen(file);
+    return (struct stream_sink){ write_all, file };
+}
+
+struct stream_source stream_file_source(struct stream_file *file)
+{
+    widen(file);
+    return (struct stream_source){ read_some, file };
+}
+
+/* Line ends do not count, since a copy of a key may gain or lose them. */
+static int derive_key(const char *bytes,
+                      size_t size,
+                      struct stream_key *ret_key)
+{
+    if (size < KEY_SIZE_MIN || size > KEY_SIZE_MAX) {
+        return -EINVAL;
+    }
+    while (size > KEY_SIZE_MIN &&
+           (bytes[size - 1] == '\n' || bytes[size - 1] == '\r')) {
+        size--;
+    }
+    return digest_compute(DIGEST_SHA256, bytes, size, ret_key->bytes);
+}
+
+int stream_file_read_key(const char *path,
+                         struct stream_key *ret_key,
+                         struct errmsg *msg)
+{
+    FILE *file = fopen(path, "re");
+    int rc = -errno;
+
+    if (file != NULL) {
+        char bytes[KEY_SIZE_MAX + 1];
+        size_t size;
+
+        (void)setvbuf(file, NULL, _IONBF, 0);
+        size = fread(bytes, 1, sizeof bytes, file);
+        rc = ferror(file) != 0 ? -errno : derive_key(bytes, size, ret_key);
+        explicit_bzero(bytes, sizeof bytes);
+        (void)fclose(file);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot read the key file %s: %s", path,
+                   rc == -EINVAL ? "it must have 32 to 4096 bytes, such as the "
+                                   "output of openssl rand -hex 32"
+                                 : strerrordesc_np(-rc));
+    }
+    return rc;
+}
