@@ -33,6 +33,7 @@ openssl = dependency('openssl', version: '>= 3.0')
 systemd = dependency('libsystemd')
 jansson = dependency('jansson', version: '>= 2.11')
 expat = dependency('expat', version: '>= 2.4')
+curl = dependency('libcurl', version: '>= 7.84')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
 # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders

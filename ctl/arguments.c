@@ -651,6 +651,9 @@ static int parse_tree_command(int argc,
     arguments->command = COMMAND_TREE;
     arguments->identity = arguments->tree.identity;
     arguments->json = arguments->tree.json;
+    if (!tree_arguments_need_cluster(&arguments->tree)) {
+        return 0;
+    }
     rc = read_environment(arguments, msg);
     if (rc == -EINVAL && arguments->n_seeds == 0 &&
         tree_arguments_find_seeds(&arguments->tree, &arguments->seeds,

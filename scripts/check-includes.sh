@@ -18,7 +18,7 @@ node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)
-transfer=(transfer/{stream,diff,apply,send,receive} transfer)
+transfer=(transfer/{stream,diff,apply,send,receive,store,archive,extract} transfer)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'
@@ -73,7 +73,8 @@ home 'zstd' '^(common/object/compression|transfer/stream/frame)\.c'
 home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
 home 'microhttpd' '^(common/metrics_http\.c|gateway/http/|ctl/dashboard/web_server\.c)'
 home 'gnutls' '^gateway/http/exchange\.c'
-home 'expat' '^gateway/protocol/xml_reader\.c'
+home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
+home 'curl' '^transfer/store/s3_client\.c'
 home 'systemd' '^storaged/(journal|notify)\.c'
 home 'fuse' '^fusefs/'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'

@@ -9,9 +9,11 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "ctl/tree/tree_arguments.h"
 #include "proto/cluster_client.h"
 
 #include "client/cluster/map_watch.h"
+#include "transfer/archive_command.h"
 #include "transfer/command.h"
 #include "transfer/stream_command.h"
 
@@ -62,6 +64,7 @@ static command_fn *find_command(const struct arguments *arguments)
         { "snapshot", "rollback", command_rollback },
         { "send", "", command_send },
         { "receive", "", command_receive },
+        { "verify", "", command_verify },
     };
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
@@ -105,33 +108,45 @@ static int run_with_map(command_fn *command,
     return rc;
 }
 
-static int run_on_cluster(command_fn *command,
-                          const struct arguments *arguments,
-                          struct errmsg *msg)
+static int run_on_cluster(command_fn *command, struct command_run *run)
 {
+    const struct arguments *arguments = run->arguments;
     struct cluster_query query = {
         .seeds = (const char *const *)arguments->seeds,
         .n_seeds = arguments->n_seeds,
         .deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS,
     };
+    struct cluster_map *map = NULL;
+    int rc =
+        cluster_client_new(arguments->identity, &run->cluster.rpc, run->msg);
+
+    if (rc == 0) {
+        rc = cluster_client_get_map(run->cluster.rpc, &query, &map, run->msg);
+    }
+    rc = rc == 0 ? run_with_map(command, run, map) : -EHOSTUNREACH;
+    cluster_map_unref(map);
+    rpc_client_free(run->cluster.rpc);
+    return rc;
+}
+
+static int run_command(command_fn *command,
+                       const struct arguments *arguments,
+                       struct errmsg *msg)
+{
     struct progress progress;
     struct command_run run = { .arguments = arguments,
                                .is_interrupted = is_interrupted,
                                .progress = &progress,
                                .msg = msg };
-    struct cluster_map *map = NULL;
-    int rc = cluster_client_new(arguments->identity, &run.cluster.rpc, msg);
 
     progress_init(&progress, isatty(STDERR_FILENO) == 1 || !arguments->tree.json
                                  ? stderr
                                  : NULL);
-    if (rc == 0) {
-        rc = cluster_client_get_map(run.cluster.rpc, &query, &map, msg);
+    if (tree_arguments_need_cluster(&arguments->tree)) {
+        return run_on_cluster(command, &run);
     }
-    rc = rc == 0 ? run_with_map(command, &run, map) : -EHOSTUNREACH;
-    cluster_map_unref(map);
-    rpc_client_free(run.cluster.rpc);
-    return rc;
+    catch_signals();
+    return command(&run);
 }
 
 static int dispatch(const struct arguments *arguments, struct errmsg *msg)
@@ -139,7 +154,7 @@ static int dispatch(const struct arguments *arguments, struct errmsg *msg)
     command_fn *command = find_command(arguments);
 
     if (command != NULL) {
-        return run_on_cluster(command, arguments, msg);
+        return run_command(command, arguments, msg);
     }
     if (arguments->command == COMMAND_VERSION) {
         (void)puts("gabion-transfer " GABION_VERSION);

@@ -1,18 +1,24 @@
 transfer_sources = files(
+  'archive_command.c',
   'command.c',
   'diff_command.c',
+  'extract_command.c',
   'receive_command.c',
   'report.c',
   'restore_command.c',
   'send_command.c',
+  'verify_command.c',
 )
 subdir('stream')
 subdir('diff')
 subdir('apply')
 subdir('send')
 subdir('receive')
+subdir('store')
+subdir('archive')
+subdir('extract')
 
-transfer_lib = static_library('transfer', transfer_sources, dependencies: [client, ctl])
+transfer_lib = static_library('transfer', transfer_sources, dependencies: [client, ctl, curl, expat])
 transfer = declare_dependency(link_with: transfer_lib, dependencies: [client, ctl])
 transfer_program = executable('gabion-transfer', 'main.c', dependencies: transfer,
   c_args: version_arg, install: true)

@@ -10,6 +10,7 @@
 #include "ctl/util/size_text.h"
 
 #include "client/fs_whole.h"
+#include "transfer/archive_command.h"
 #include "transfer/stream/stream_file.h"
 #include "transfer/stream_command.h"
 
@@ -41,7 +42,8 @@ int command_prepare_receive(const struct command_run *run,
                             call->operands[0], directory, run->msg);
     }
     if (rc == 0 && directory->ino != 0 && !S_ISDIR(directory->type)) {
-        errmsg_set(run->msg, "%s is not a directory", directory->path);
+        errmsg_set(run->msg, "%s already exists, and is not a directory",
+                   directory->path);
         return -ENOTDIR;
     }
     config->root = directory->ino;
@@ -114,7 +116,7 @@ static void print_text(const char *path,
                  size_text(stream_reader_size(reader)).text);
 }
 
-static void print_notes(const struct receive_totals *totals)
+void command_print_notes(const struct receive_totals *totals)
 {
     if (totals->previous[0] != '\0') {
         (void)fprintf(stderr,
@@ -176,7 +178,7 @@ static int receive_input(const struct command_run *run,
     if (rc == 0) {
         rc = receive_stream(&receiving->config, reader, &totals, run->msg);
     }
-    print_notes(&totals);
+    command_print_notes(&totals);
     if (rc == 0) {
         (run->arguments->tree.json ? print_json : print_text)(
             receiving->config.path, reader, &totals);
@@ -226,6 +228,11 @@ int command_receive(const struct command_run *run)
     struct command_receiving receiving;
     int rc;
 
+    if (tree_call_option(call, "from") != NULL ||
+        tree_call_option(call, "local") != NULL ||
+        tree_call_option(call, "path") != NULL) {
+        return command_receive_from(run);
+    }
     if (shows && aborts) {
         errmsg_set(run->msg, "give either --token or --abort");
         return -EINVAL;

@@ -8,6 +8,7 @@
 
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/properties.h"
+#include "transfer/archive_command.h"
 #include "transfer/stream/stream_file.h"
 #include "transfer/stream_command.h"
 
@@ -179,6 +180,9 @@ int command_send(const struct command_run *run)
     struct send_totals totals;
     int rc;
 
+    if (tree_call_option(&run->arguments->tree, "to") != NULL) {
+        return command_send_to(run);
+    }
     if (isatty(output.fd) == 1) {
         errmsg_set(run->msg, "standard output is a terminal: pipe the stream "
                              "into gabion receive, or redirect it to a file");

@@ -43,3 +43,6 @@ void command_close_receive(struct command_receiving *receiving);
 /* Create the directory and its ancestors, unless it exists. */
 MUST_CHECK int command_create_target(const struct command_run *run,
                                      struct command_receiving *receiving);
+
+/* Print to standard error what the user must know about a transfer. */
+void command_print_notes(const struct receive_totals *totals);

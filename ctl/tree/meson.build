@@ -16,5 +16,6 @@ ctl_sources += files(
   'tree_arguments.c',
   'tree_command.c',
   'tree_path.c',
+  'verify.c',
   'volume.c',
 )

@@ -1,10 +1,14 @@
 #include "ctl/tree/send.h"
 
+#include <errno.h>
+
+#include "ctl/tree/verify.h"
 #include "ctl/util/help_options.h"
 
 /* clang-format off */
 static const char send_help[] =
     "gabion send DIR@NAME [--since OLDER] [OPTIONS]\n"
+    "gabion send DIR@NAME --to FOLDER|s3://BUCKET/PREFIX [--keep N] [OPTIONS]\n"
     "\n"
     "Write a snapshot of DIR to standard output, as a checksummed and compressed\n"
     "stream for gabion receive. It keeps hard links, holes, owners, modification\n"
@@ -21,14 +25,25 @@ static const char send_help[] =
     "  --plaintext      send encrypted files although there is no key file\n"
     CLUSTER_OPTIONS JSON_OPTION
     "\n"
+    "Stored backups:\n"
+    "  --to LOCATION    store the stream in a folder or bucket, as the changes since\n"
+    "                   the newest backup there; finish an interrupted backup first\n"
+    "  --full           store everything again\n"
+    "  --keep N         delete the backups that the newest N do not need, and make\n"
+    "                   every Nth backup a full one (default: delete nothing)\n"
+    "  --part-size SIZE size of the stored files (default: 16M)\n"
+    STORE_OPTIONS
+    "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Examples:\n"
     "  gabion send /home@mon | ssh site2 gabion receive /home\n"
-    "  gabion send /home@tue --since mon | ssh site2 gabion receive /home\n";
+    "  gabion send /home@tue --since mon | ssh site2 gabion receive /home\n"
+    "  gabion send /home@tue --to /backup/home --keep 14\n";
 
 static const char receive_help[] =
     "gabion receive DIR [OPTIONS]\n"
+    "gabion receive DIR --from FOLDER|s3://BUCKET/PREFIX [--local] [OPTIONS]\n"
     "\n"
     "Apply a stream of gabion send from standard input to DIR, and take the stream's\n"
     "snapshot there. For a full stream, DIR must be empty or missing. For one with\n"
@@ -46,25 +61,75 @@ static const char receive_help[] =
     "  --abort          only roll back an unfinished transfer\n"
     CLUSTER_OPTIONS JSON_OPTION
     "\n"
+    "Stored backups:\n"
+    "  --from LOCATION  restore the backups of gabion send --to that DIR lacks\n"
+    "  --snapshot NAME  restore this snapshot (default: the newest)\n"
+    "  --path PATH      restore only this file or subtree, under the new name DIR,\n"
+    "                   and take no snapshot\n"
+    "  --local          DIR is a new or empty directory of this machine; this needs\n"
+    "                   no cluster\n"
+    STORE_OPTIONS
+    "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Examples:\n"
     "  ssh site1 gabion send /home@mon | gabion receive /home\n"
-    "  gabion receive /home --token\n";
+    "  gabion receive /home --token\n"
+    "  gabion receive /home/ann.old --from /backup/home --path ann\n";
 /* clang-format on */
 
 static const struct tree_command send_command = {
     .word = "",
     .required = { "the snapshot to send, as DIR@NAME" },
-    .options = { "since=", "resume=", "key-file=", "plaintext" },
+    .options = { "since=", "resume=", "key-file=", "plaintext", "to=", "full",
+                 "keep=", "part-size=", STORE_OPTION_NAMES },
 };
 
 static const struct tree_command receive_command = {
     .word = "",
     .required = { "the directory to receive into" },
-    .options = { "force", "key-file=", "plaintext", "token", "abort" },
+    .options = { "force", "key-file=", "plaintext", "token", "abort",
+                 "from=", "snapshot=", "path=", "local", STORE_OPTION_NAMES },
 };
 
 const struct tree_group send_group = { "send", send_help, &send_command, 1 };
 const struct tree_group receive_group = { "receive", receive_help,
                                           &receive_command, 1 };
+
+static const struct option_rule {
+    const struct tree_group *group;
+    const char *option;
+    const char *dependent[7]; /* the lists end with NULL */
+    const char *excluded[5];
+} rules[] = {
+    { &send_group,
+      "to",
+      { "full", "keep", "part-size", "endpoint", "region", "credentials" },
+      { "resume" } },
+    { &send_group, "full", { NULL }, { "since" } },
+    { &receive_group,
+      "from",
+      { "snapshot", "endpoint", "region", "credentials" },
+      { "token", "abort" } },
+    { &receive_group, "path", { NULL }, { "token", "abort", "force" } },
+    { &receive_group, "local", { NULL }, { "token", "abort", "force" } },
+};
+
+int send_check_options(const struct tree_call *call, struct errmsg *msg)
+{
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
+        const struct option_rule *rule = &rules[i];
+        bool is_given = tree_call_option(call, rule->option) != NULL;
+        const char *const *other = is_given ? rule->excluded : rule->dependent;
+
+        for (; rule->group == call->group && *other != NULL; other++) {
+            if (tree_call_option(call, *other) != NULL) {
+                errmsg_set(msg, "--%s %s --%s", *other,
+                           is_given ? "cannot be combined with" : "needs",
+                           rule->option);
+                return -EINVAL;
+            }
+        }
+    }
+    return 0;
+}

@@ -6,6 +6,8 @@
 #include "common/command_line.h"
 #include "common/config.h"
 #include "ctl/tree/local_path.h"
+#include "ctl/tree/send.h"
+#include "ctl/tree/verify.h"
 
 #define N_COMMON  3u
 #define FIRST_KEY 256 /* of the command's own options */
@@ -105,7 +107,7 @@ int tree_arguments_parse(int argc,
                    call->command->required[count(call->operands)]);
         return -EINVAL;
     }
-    return key;
+    return key != 0 ? key : send_check_options(call, msg);
 }
 
 static bool is_on_mount(const char *path, struct local_path *ret_local)
@@ -127,4 +129,10 @@ bool tree_arguments_find_seeds(const struct tree_call *call,
                    at != NULL ? (int)(at - operand) : 0, operand);
     return (is_on_mount(operand, &local) || is_on_mount(before_at, &local)) &&
            config_parse_addresses(local.hosts, seeds, n_seeds, NULL) == 0;
+}
+
+bool tree_arguments_need_cluster(const struct tree_call *call)
+{
+    return call->group != &verify_group &&
+           tree_call_option(call, "local") == NULL;
 }

@@ -21,3 +21,6 @@ MUST_CHECK int tree_arguments_parse(int argc,
 bool tree_arguments_find_seeds(const struct tree_call *call,
                                char ***seeds,
                                size_t *n_seeds);
+
+/* False for a command that only reads stored backups. */
+bool tree_arguments_need_cluster(const struct tree_call *call);

@@ -8,11 +8,12 @@
 #include "ctl/tree/send.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/trash.h"
+#include "ctl/tree/verify.h"
 #include "ctl/tree/volume.h"
 
 const struct tree_group *const tree_groups[] = {
-    &snapshot_group, &trash_group, &volume_group,  &du_group,
-    &quota_group,    &send_group,  &receive_group, NULL,
+    &snapshot_group, &trash_group,   &volume_group, &du_group, &quota_group,
+    &send_group,     &receive_group, &verify_group, NULL,
 };
 
 const struct tree_group *tree_group_find(const char *name)

@@ -7,7 +7,7 @@ _gabion() {
         declare -F _known_hosts_real >/dev/null && _known_hosts_real -- "$current"
         return
         ;;
-    --config | --data | --key-file | --keys | --to)
+    --config | --credentials | --data | --from | --key-file | --keys | --to)
         mapfile -t COMPREPLY < <(compgen -f -- "$current")
         return
         ;;
@@ -20,7 +20,7 @@ _gabion() {
         mapfile -t COMPREPLY < <(compgen -W "$(gabion "$command" --help | sed -n "s/^gabion $command \([a-z]\{1,\}\) .*/\1/p")" -- "$current")
     elif [ "$command" = s3 ] && [ "$COMP_CWORD" -le 3 ]; then
         mapfile -t COMPREPLY < <(compgen -W "$(gabion s3 --help | grep '^gabion s3 ' | cut -d' ' -f$((COMP_CWORD + 1)) | sort -u)" -- "$current")
-    elif [[ $command =~ ^(policy|disk|extract|backup|restore|du|quota|receive|send|snapshot|trash|volume)$ ]]; then
+    elif [[ $command =~ ^(policy|disk|extract|backup|restore|du|quota|receive|send|snapshot|trash|verify|volume)$ ]]; then
         compopt -o filenames 2>/dev/null
         mapfile -t COMPREPLY < <(compgen -f -- "$current")
     fi

@@ -6,6 +6,7 @@ fuzz_shared = static_library('fuzz_shared', 'fuzz.c', include_directories: root,
 fuzz_targets = {
   'acl': [],
   'apply': ['wire_mutate.c', 'wire_sample.c'],
+  'archive': [],
   'arguments': [],
   'compression': [],
   'config': [],

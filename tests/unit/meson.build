@@ -100,6 +100,8 @@ unit_tests = {
   'ctl/status/test_slot_balance.c': [],
   'ctl/status/test_status.c': [],
   'ctl/status/test_status_links.c': [],
+  'transfer/test_archive.c': ['lib/archive_fixture.c'],
+  'transfer/test_local_target.c': ['lib/archive_fixture.c'],
   'transfer/test_replication_stream.c': ['lib/stream_memory.c'],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
@@ -291,6 +293,8 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
 
 # Functions of the product that a test looks in on.
 wrapped = {
+  'archive': ['fsync', 'renameat', 'unlinkat'],
+  'local_target': ['syncfs'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
   'disk_monitor': ['fdatasync'],
   'fd_io': ['pwrite64', 'pread64'],

@@ -1,0 +1,29 @@
+#include "ctl/tree/verify.h"
+
+#include "ctl/util/help_options.h"
+
+/* clang-format off */
+static const char help[] =
+    "gabion verify FOLDER|s3://BUCKET/PREFIX [--list] [--snapshot NAME] [OPTIONS]\n"
+    "\n"
+    "Check the backups of gabion send --to without restoring them. This reads every\n"
+    "byte, and checks that each increment fits its base. It needs no cluster.\n"
+    "\n"
+    "  --list           only list the backups, and check that their parts exist\n"
+    "  --snapshot NAME  check only what restoring this snapshot needs\n"
+    "  --key-file FILE  the key of encrypted backups; without it, their checksums are\n"
+    "                   verified, but not their contents or authenticity\n"
+    STORE_OPTIONS
+    JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 there is no backup, or one cannot be restored;\n"
+    "2 server unreachable; 3 usage error.\n";
+/* clang-format on */
+
+static const struct tree_command command = {
+    .word = "",
+    .required = { "the folder, or s3://BUCKET/PREFIX" },
+    .options = { "list", "snapshot=", "key-file=", STORE_OPTION_NAMES },
+};
+
+const struct tree_group verify_group = { "verify", help, &command, 1 };

@@ -1,0 +1,224 @@
+/* Storing and deleting backups in a folder, on a disk that may fail. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tests/lib/archive_fixture.h"
+#include "tests/run_suite.h"
+
+#include "transfer/archive/part_reader.h"
+
+static const struct sample_node no_nodes[1];
+
+static int n_calls_left; /* until all calls below fail; negative: unlimited */
+/* 'f': a file was synced, 'd': a directory; 'r': a rename; 'u': a removal */
+static char trace[64];
+
+int __real_renameat(int from, const char *old, int to, const char *name);
+int __wrap_renameat(int from, const char *old, int to, const char *name);
+int __real_unlinkat(int dir, const char *name, int flags);
+int __wrap_unlinkat(int dir, const char *name, int flags);
+int __wrap_fsync(int fd);
+
+static bool admit(char kind)
+{
+    if (n_calls_left == 0) {
+        errno = EIO;
+        return false;
+    }
+    n_calls_left--;
+    if (strlen(trace) < sizeof trace - 1) {
+        trace[strlen(trace)] = kind;
+    }
+    return true;
+}
+
+int __wrap_fsync(int fd)
+{
+    struct stat status;
+
+    return fstat(fd, &status) == 0 && admit(S_ISDIR(status.st_mode) ? 'd' : 'f')
+               ? 0
+               : -1;
+}
+
+int __wrap_renameat(int from, const char *old, int to, const char *name)
+{
+    return admit('r') ? __real_renameat(from, old, to, name) : -1;
+}
+
+int __wrap_unlinkat(int dir, const char *name, int flags)
+{
+    return faccessat(dir, name, F_OK, 0) == 0 && admit('u')
+               ? __real_unlinkat(dir, name, flags)
+               : -1;
+}
+
+static void setup(void)
+{
+    n_calls_left = -1;
+    archive_fixture_setup();
+    memset(trace, 0, sizeof trace);
+}
+
+static void remove_file(struct stored_name name)
+{
+    ck_assert_int_eq(archive.store->remove(archive.store, name.text, &msg), 0);
+    archive_fixture_reload();
+}
+
+/* 'F': a full backup; 'i': an increment; 'X': a full one that has lost a part
+ */
+static void add(const char *kinds)
+{
+    for (; *kinds != '\0'; kinds++) {
+        ck_assert_int_eq(archive_fixture_add(*kinds != 'i', no_nodes), 0);
+        if (*kinds == 'X') {
+            remove_file(manifest_part_name(
+                &archive.backups[archive.n_backups - 1].manifest, 0));
+        }
+    }
+}
+
+static int prune(size_t n_kept)
+{
+    size_t n_deleted;
+    int rc = archive_prune(&archive, n_kept, &n_deleted, &msg);
+
+    archive_fixture_reload();
+    return rc;
+}
+
+static void assert_nothing_is_damaged(void)
+{
+    for (size_t i = 0; i < archive.n_backups; i++) {
+        struct part_reader reader = { .store = archive.store };
+        struct backup *backup = &archive.backups[i];
+
+        ck_assert_int_ne(backup->state, BACKUP_DAMAGED);
+        if (backup->state == BACKUP_COMPLETE) {
+            ck_assert_msg(archive_check_chain(&archive, backup, &msg) == 0 &&
+                              part_reader_open(&reader, backup, &msg) == 0 &&
+                              part_reader_close(
+                                  &reader, stream_reader_verify(reader.stream),
+                                  &msg) == 0,
+                          "%s", msg.text);
+        }
+    }
+}
+
+START_TEST(a_file_is_synced_before_its_name_and_that_before_returning)
+{
+    struct store *store = archive.store;
+
+    ck_assert_int_eq(store->put(store, "a/b", "x", 1, &msg), 0);
+    ck_assert_str_eq(trace, "dfrd");
+    ck_assert_int_eq(store->put(store, "c", "x", 1, &msg), 0);
+    ck_assert_int_eq(store->remove(store, "c", &msg), 0);
+    ck_assert_str_eq(trace, "dfrdfrdud");
+}
+END_TEST
+
+static const struct {
+    const char *kinds;
+    size_t n_kept;
+    size_t n_left;
+} retentions[] = {
+    { "FiFi", 0, 4 },  { "Fiii", 1, 4 }, { "FiFi", 2, 2 },  { "FiFi", 3, 4 },
+    { "FiFiF", 2, 3 }, { "FFF", 1, 1 },  { "FFXiF", 2, 4 }, { "XiF", 1, 1 },
+};
+
+START_TEST(retention_keeps_the_newest_intact_backups_and_their_bases)
+{
+    add(retentions[_i].kinds);
+    ck_assert_int_eq(prune(retentions[_i].n_kept), 0);
+    ck_assert_uint_eq(archive.n_backups, retentions[_i].n_left);
+    ck_assert_uint_eq(archive.backups[0].manifest.id.number,
+                      strlen(retentions[_i].kinds) - archive.n_backups + 1);
+}
+END_TEST
+
+START_TEST(a_failure_at_any_step_damages_nothing_and_is_cleaned_up)
+{
+    int rc = -EIO;
+    int step;
+
+    add("F");
+    for (step = 0; rc != 0; step++) {
+        struct backup *newest;
+
+        add("ii");
+        n_calls_left = step;
+        rc = archive_fixture_add(true, no_nodes);
+        rc = rc != 0 ? rc : prune(1);
+        n_calls_left = -1;
+        assert_nothing_is_damaged();
+        ck_assert_int_eq(archive_find(&archive, NULL, &newest, &msg), 0);
+        add("F");
+        ck_assert_int_eq(prune(1), 0);
+        ck_assert_uint_eq(archive.n_backups, 1);
+        ck_assert_uint_eq(archive.backups[0].files,
+                          BACKUP_HAS_FOLDER | BACKUP_HAS_MANIFEST);
+    }
+    ck_assert_int_gt(step, 20);
+}
+END_TEST
+
+START_TEST(a_lost_manifest_is_damage_and_its_parts_are_kept)
+{
+    struct backup *newest;
+
+    add("Fii");
+    ck_assert_int_eq(prune(0), 0);
+    remove_file(
+        manifest_name(archive.backups[_i].manifest.id, MANIFEST_COMPLETE));
+    ck_assert_int_eq(prune(1), 0);
+    ck_assert_uint_eq(archive.n_backups, 3);
+    ck_assert_int_eq(archive_find(&archive, NULL, &newest, &msg), 0);
+    ck_assert_int_eq(archive_check_chain(&archive, newest, &msg), -EBADMSG);
+    ck_assert_ptr_nonnull(strstr(msg.text, ".manifest is missing"));
+}
+END_TEST
+
+START_TEST(a_manifest_survives_any_name_and_no_change)
+{
+    struct manifest manifest = { .id = { 2, 1 }, .name = "a %\n\xff+" };
+    char *text;
+
+    ck_assert_int_eq(manifest_encode(&manifest, &text), 0);
+    for (size_t i = 0, size = strlen(text); i < size; i++) {
+        ck_assert_int_eq(manifest_decode(text, i, &manifest), -EBADMSG);
+        text[i]++;
+        ck_assert_int_eq(manifest_decode(text, size, &manifest),
+                         i == strlen("gabion-backup ") ? -EPROTONOSUPPORT
+                                                       : -EBADMSG);
+        text[i]--;
+    }
+    ck_assert_int_eq(manifest_decode(text, strlen(text), &manifest), 0);
+    ck_assert_str_eq(manifest.name, "a %\n\xff+");
+    free(text);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("archive");
+    TCase *tests = tcase_create("archive");
+
+    tcase_set_timeout(tests, 120);
+    tcase_add_checked_fixture(tests, setup, archive_fixture_teardown);
+    tcase_add_test(tests,
+                   a_file_is_synced_before_its_name_and_that_before_returning);
+    tcase_add_loop_test(
+        tests, retention_keeps_the_newest_intact_backups_and_their_bases, 0,
+        sizeof retentions / sizeof *retentions);
+    tcase_add_test(tests,
+                   a_failure_at_any_step_damages_nothing_and_is_cleaned_up);
+    tcase_add_loop_test(tests, a_lost_manifest_is_damage_and_its_parts_are_kept,
+                        0, 3);
+    tcase_add_test(tests, a_manifest_survives_any_name_and_no_change);
+    suite_add_tcase(suite, tests);
+    return run_suite(suite);
+}

@@ -1,0 +1,275 @@
+#include "transfer/archive/archive.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+
+#define BACKUPS_MAX 100000u
+
+static uint64_t rank_of(struct backup_id id)
+{
+    return (uint64_t)id.number << 32 | id.random;
+}
+
+static int compare_backups(const void *a, const void *b)
+{
+    uint64_t first = rank_of(((const struct backup *)a)->manifest.id);
+    uint64_t second = rank_of(((const struct backup *)b)->manifest.id);
+
+    return (first > second) - (first < second);
+}
+
+static struct backup *find_id(const struct archive *archive,
+                              struct backup_id id)
+{
+    for (size_t i = archive->n_backups; i-- > 0;) {
+        if (rank_of(archive->backups[i].manifest.id) == rank_of(id)) {
+            return &archive->backups[i];
+        }
+    }
+    return NULL;
+}
+
+static unsigned file_of(const char *suffix)
+{
+    if (strcmp(suffix, MANIFEST_COMPLETE) == 0) {
+        return BACKUP_HAS_MANIFEST;
+    }
+    if (strcmp(suffix, MANIFEST_PARTIAL) == 0) {
+        return BACKUP_HAS_PARTIAL;
+    }
+    return *suffix == '\0' ? BACKUP_HAS_FOLDER : 0;
+}
+
+static int note_file(void *context, const char *name, uint64_t size)
+{
+    struct archive *archive = context;
+    struct backup_id id;
+    const char *suffix = manifest_parse_name(name, &id);
+    struct backup *backup;
+
+    (void)size;
+    if (suffix == NULL || file_of(suffix) == 0 || id.number == 0 ||
+        id.number > INT32_MAX) {
+        return 0;
+    }
+    backup = find_id(archive, id);
+    if (backup == NULL) {
+        if (archive->n_backups == BACKUPS_MAX ||
+            ARRAY_GROW(&archive->backups, archive->n_backups) != 0) {
+            return -ENOMEM;
+        }
+        backup = &archive->backups[archive->n_backups++];
+        *backup =
+            (struct backup){ .manifest.id = id, .state = BACKUP_LEFTOVER };
+    }
+    backup->files |= file_of(suffix);
+    return 0;
+}
+
+static int read_manifest(struct store *store,
+                         struct backup *backup,
+                         struct errmsg *msg)
+{
+    bool is_finished = (backup->files & BACKUP_HAS_MANIFEST) != 0;
+    const struct backup_id id = backup->manifest.id;
+    const struct stored_name name =
+        manifest_name(id, is_finished ? MANIFEST_COMPLETE : MANIFEST_PARTIAL);
+    struct store_buffer text = { 0 };
+    int rc = store->get(store, name.text, MANIFEST_SIZE_MAX, &text, msg);
+
+    if (rc == 0) {
+        rc = manifest_decode(text.data, text.size, &backup->manifest);
+    }
+    free(text.data);
+    if (rc == -EPROTONOSUPPORT) {
+        errmsg_set(msg, "%s/%s has a newer format: upgrade Gabion",
+                   store->location, name.text);
+    }
+    if (rc != 0 && rc != -EBADMSG && rc != -EFBIG && rc != -ENOENT) {
+        return rc;
+    }
+    backup->state = is_finished ? BACKUP_COMPLETE : BACKUP_UNFINISHED;
+    if (rc != 0 || rank_of(backup->manifest.id) != rank_of(id)) {
+        manifest_close(&backup->manifest);
+        backup->manifest.id = id;
+        backup->state = is_finished ? BACKUP_DAMAGED : BACKUP_UNFINISHED;
+    }
+    return 0;
+}
+
+/* A deletion needs a newer complete backup, and spares bases. Any other folder
+ * without a manifest has therefore lost it. */
+static void link_chains(struct archive *archive)
+{
+    size_t n_superseded = 0;
+
+    for (size_t i = 0; i < archive->n_backups; i++) {
+        struct backup *backup = &archive->backups[i];
+        struct backup *base = find_id(archive, backup->manifest.base);
+
+        backup->base = base;
+        if (backup->state != BACKUP_COMPLETE) {
+            continue;
+        }
+        n_superseded = i;
+        if (backup->manifest.base.number == 0) {
+            backup->chain_length = 1;
+        } else if (base != NULL && base->chain_length > 0) {
+            backup->chain_length = base->chain_length + 1;
+        } else if (base != NULL && base->state != BACKUP_COMPLETE) {
+            base->state = BACKUP_DAMAGED;
+        }
+    }
+    for (size_t i = n_superseded; i < archive->n_backups; i++) {
+        if (archive->backups[i].state == BACKUP_LEFTOVER) {
+            archive->backups[i].state = BACKUP_DAMAGED;
+        }
+    }
+}
+
+int archive_init(struct archive *archive,
+                 struct store *store,
+                 struct errmsg *msg)
+{
+    int rc;
+
+    *archive = (struct archive){ .store = store };
+    rc = store->list(store, "", note_file, archive, msg);
+    if (rc != 0 || archive->n_backups == 0) {
+        return rc;
+    }
+    qsort(archive->backups, archive->n_backups, sizeof *archive->backups,
+          compare_backups);
+    for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
+        if (archive->backups[i].files != BACKUP_HAS_FOLDER) {
+            rc = read_manifest(store, &archive->backups[i], msg);
+        }
+    }
+    link_chains(archive);
+    return rc;
+}
+
+void archive_close(struct archive *archive)
+{
+    for (size_t i = 0; i < archive->n_backups; i++) {
+        manifest_close(&archive->backups[i].manifest);
+    }
+    free(archive->backups);
+    *archive = (struct archive){ 0 };
+}
+
+int archive_find(const struct archive *archive,
+                 const char *name,
+                 struct backup **ret_backup,
+                 struct errmsg *msg)
+{
+    for (size_t i = archive->n_backups; i-- > 0;) {
+        struct backup *backup = &archive->backups[i];
+
+        if ((backup->state == BACKUP_COMPLETE ||
+             backup->state == BACKUP_DAMAGED) &&
+            (name == NULL || strcmp(name, backup->manifest.name) == 0 ||
+             strcmp(name, manifest_name(backup->manifest.id, "").text) == 0)) {
+            *ret_backup = backup;
+            return 0;
+        }
+    }
+    if (name != NULL) {
+        errmsg_set(
+            msg,
+            "%s has no backup of a snapshot '%s': see gabion verify --list",
+            archive->store->location, name);
+    } else {
+        errmsg_set(msg, "%s has no finished backup of gabion send --to",
+                   archive->store->location);
+    }
+    return -ENOENT;
+}
+
+struct backup *archive_chain_member(struct backup *last, size_t index)
+{
+    assert(index < last->chain_length);
+    while (last->chain_length > index + 1) {
+        last = last->base;
+    }
+    return last;
+}
+
+struct census {
+    const struct manifest *manifest; /* borrowed */
+    uint32_t n_parts;
+    uint64_t size;
+};
+
+static int count_part(void *context, const char *name, uint64_t size)
+{
+    struct census *census = context;
+
+    if (manifest_has_part(census->manifest, name)) {
+        census->n_parts++;
+        census->size += size;
+    }
+    return 0;
+}
+
+int archive_check_parts(const struct archive *archive,
+                        struct backup *backup,
+                        struct errmsg *msg)
+{
+    const struct manifest *manifest = &backup->manifest;
+    const struct stored_name folder = manifest_name(manifest->id, "");
+    uint32_t n_parts = manifest_n_parts(manifest);
+    struct census census = { .manifest = manifest };
+    struct store *store = archive->store;
+    int rc;
+
+    if (backup->has_all_parts) {
+        return 0;
+    }
+    rc = store->list(store, folder.text, count_part, &census, msg);
+    if (rc == 0 && census.n_parts != n_parts) {
+        errmsg_set(msg,
+                   "parts of the backup of %s are missing: %s/%s has %" PRIu32
+                   " of %" PRIu32,
+                   manifest->name, store->location, folder.text, census.n_parts,
+                   n_parts);
+        rc = -EBADMSG;
+    } else if (rc == 0 && census.size != manifest->size) {
+        errmsg_set(msg,
+                   "a part of the backup of %s is truncated or altered: %s/%s "
+                   "has %" PRIu64 " bytes instead of %" PRIu64,
+                   manifest->name, store->location, folder.text, census.size,
+                   manifest->size);
+        rc = -EBADMSG;
+    }
+    backup->has_all_parts = rc == 0;
+    return rc;
+}
+
+int archive_check_chain(const struct archive *archive,
+                        struct backup *backup,
+                        struct errmsg *msg)
+{
+    struct backup_id id = backup->manifest.id;
+
+    while (backup != NULL && backup->state == BACKUP_COMPLETE) {
+        int rc = archive_check_parts(archive, backup, msg);
+
+        id = backup->manifest.base;
+        if (rc != 0 || id.number == 0) {
+            return rc;
+        }
+        backup = backup->base;
+    }
+    errmsg_set(msg, "%s/%s is %s", archive->store->location,
+               manifest_name(id, MANIFEST_COMPLETE).text,
+               backup != NULL && (backup->files & BACKUP_HAS_MANIFEST) != 0
+                   ? "damaged"
+                   : "missing");
+    return -EBADMSG;
+}

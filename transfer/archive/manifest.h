@@ -1,0 +1,82 @@
+/* The description of one stored backup (docs/design/stored-backups.md). */
+#pragma once
+
+#include "transfer/store/store.h"
+#include "transfer/stream/stream.h"
+
+#define MANIFEST_SIZE_MAX (1u << 20)
+#define MANIFEST_RUNS_MAX 16384u
+
+#define MANIFEST_COMPLETE ".manifest"
+#define MANIFEST_PARTIAL  ".partial"
+
+/* Names a backup in its archive. All zeros: none. */
+struct backup_id {
+    uint32_t number; /* later backups have higher ones */
+    uint32_t random;
+};
+
+/* Consecutive parts that one process wrote. */
+struct manifest_run {
+    uint32_t random;
+    uint32_t end; /* the index after its last part */
+};
+
+struct manifest {
+    struct backup_id id;
+    struct backup_id base; /* has a lower number; none: a full backup */
+    uint64_t origin;       /* as in the stream's header */
+    uint64_t key_id;       /* 0: not encrypted */
+    int64_t created_ms;
+    uint64_t size;             /* of all parts */
+    struct manifest_run *runs; /* owned */
+    size_t n_runs;
+    struct stream_mark mark; /* of an unfinished backup that has parts */
+    char name[NAME_MAX + 1];
+    char path[PATH_MAX];
+};
+
+void manifest_close(struct manifest *manifest);
+
+/* The caller frees the text. Errors: -ENOMEM */
+MUST_CHECK int manifest_encode(const struct manifest *manifest,
+                               char **ret_text);
+
+/* The caller closes the manifest, which is zeroed after an error.
+ * Errors: -EBADMSG; -EPROTONOSUPPORT a newer version; -ENOMEM */
+MUST_CHECK int manifest_decode(const void *data,
+                               size_t size,
+                               struct manifest *ret_manifest);
+
+/* Store it as MANIFEST_COMPLETE or MANIFEST_PARTIAL. Errors: those of store.h
+ */
+MUST_CHECK int manifest_put(const struct manifest *manifest,
+                            const char *suffix,
+                            struct store *store,
+                            struct errmsg *msg);
+
+uint32_t manifest_n_parts(const struct manifest *manifest);
+
+/* Append a part to the run `random`. Errors: -ENOMEM; -E2BIG */
+MUST_CHECK int manifest_add_part(struct manifest *manifest,
+                                 uint32_t random,
+                                 size_t size);
+
+/* The fingerprint of a key, which may be NULL. Errors: -ENOMEM */
+MUST_CHECK int manifest_key_id(const struct stream_key *key, uint64_t *ret_id);
+
+struct stored_name {
+    char text[48];
+};
+
+/* The name of a backup's manifest or, with the suffix "", of its folder. */
+struct stored_name manifest_name(struct backup_id id, const char *suffix);
+struct stored_name manifest_part_name(const struct manifest *manifest,
+                                      uint32_t index);
+
+/* Parse the start of a backup's name, or of the last component of a part's,
+ * which has the same form. Returns the suffix, or NULL for another name. */
+const char *manifest_parse_name(const char *name, struct backup_id *ret_id);
+
+/* Whether this file of the backup's folder is one of its parts. */
+bool manifest_has_part(const struct manifest *manifest, const char *name);

@@ -1,0 +1,9 @@
+transfer_sources += files(
+  'archive.c',
+  'archive_prune.c',
+  'archive_send.c',
+  'manifest.c',
+  'part_job.c',
+  'part_reader.c',
+  'part_writer.c',
+)

@@ -1,0 +1,478 @@
+/* Nothing outside the target is reached, because:
+ *
+ * 1. Each system call gets a directory's descriptor and one component, which is
+ *    neither "." nor "..", and follows no symbolic link.
+ * 2. Each name is created exclusively, and only such names are used. That also
+ *    holds where the filesystem takes two names for the same.
+ * 3. Other users cannot enter the root until its attributes are set, last. */
+#include "transfer/extract/local_target.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "common/acl.h"
+#include "common/fd_io.h"
+
+#include "transfer/apply/properties.h"
+#include "transfer/extract/local_attributes.h"
+#include "transfer/stream/stream_plan.h"
+
+#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+#define PROBLEMS_PRINTED_MAX 100u
+
+struct local_node {
+    struct properties properties;
+    bool has_properties; /* its final ones */
+    bool is_left_out;
+};
+
+struct open_node {
+    uint32_t index;
+    int fd; /* owned; -1: none */
+};
+
+struct local_target {
+    uint64_t n_problems;
+    FILE *problems;     /* borrowed */
+    struct errmsg *msg; /* borrowed */
+    char path[PATH_MAX];
+    char temporary[PATH_MAX + 32]; /* the root; "": that is `path` */
+    int root;                      /* owned */
+    bool is_file;
+    const struct stream_plan *plan; /* borrowed */
+    struct local_node *nodes;       /* owned */
+    struct open_node directory;     /* the last one used */
+    struct open_node file;          /* that is being written */
+};
+
+static const struct stream_name *name_of(const struct local_target *local,
+                                         uint32_t index)
+{
+    assert(index > 0);
+    return &local->plan->names[local->plan->nodes[index].first_name];
+}
+
+static void describe(const struct local_target *local,
+                     uint32_t index,
+                     const char *why,
+                     struct errmsg *msg)
+{
+    if (index == 0 || local->is_file) {
+        errmsg_set(msg, "%s: %s", local->path, why);
+    } else {
+        errmsg_set(msg, "%s/%s: %s", local->path,
+                   stream_plan_path(local->plan, index, STREAM_GOAL).text, why);
+    }
+}
+
+/* Describe and return the result of system calls on a node. */
+static int check(const struct local_target *local, uint32_t index, int rc)
+{
+    if (rc != 0) {
+        describe(local, index, strerrordesc_np(-rc), local->msg);
+    }
+    return rc == -EINVAL ? -EIO : rc;
+}
+
+static void note_problem(struct local_target *local,
+                         uint32_t index,
+                         const char *why)
+{
+    struct errmsg line;
+
+    if (local->n_problems++ < PROBLEMS_PRINTED_MAX) {
+        describe(local, index, why, &line);
+        (void)fprintf(local->problems, "gabion: %s\n", line.text);
+    }
+}
+
+static int close_node(struct open_node *node)
+{
+    int rc = node->fd < 0 || close(node->fd) == 0 ? 0 : -errno;
+
+    *node = (struct open_node){ .fd = -1 };
+    return rc;
+}
+
+/* Returns a descriptor that is valid until the next call, or an error. Recurses
+ * up to STREAM_DEPTH_MAX times. */
+static int enter(struct local_target *local, uint32_t index)
+{
+    int fd;
+
+    if (index == 0 || index == local->directory.index) {
+        return index == 0 ? local->root : local->directory.fd;
+    }
+    fd = enter(local, name_of(local, index)->parent[STREAM_GOAL]);
+    if (fd < 0) {
+        return fd;
+    }
+    fd = openat(fd, name_of(local, index)->text[STREAM_GOAL], OPEN_DIRECTORY);
+    if (fd < 0) {
+        return -errno;
+    }
+    (void)close_node(&local->directory);
+    local->directory = (struct open_node){ index, fd };
+    return fd;
+}
+
+/* ------------------------------------------------------------------- names */
+
+static int make_inode(int dir, const char *name, const struct stream_node *node)
+{
+    int rc;
+
+    if (S_ISDIR(node->type)) {
+        rc = mkdirat(dir, name, 0700);
+    } else if (S_ISLNK(node->type)) {
+        rc = symlinkat(node->target, dir, name);
+    } else {
+        rc = mknodat(dir, name, node->type | 0600, node->rdev);
+    }
+    return rc == 0 ? 0 : -errno;
+}
+
+static int make_links(struct local_target *local, uint32_t index, int dir)
+{
+    const struct stream_name *names = name_of(local, index);
+    int first = fcntl(dir, F_DUPFD_CLOEXEC, 0);
+    int rc = 0;
+
+    if (first < 0) {
+        return -errno;
+    }
+    for (size_t i = 1; rc == 0 && i < local->plan->nodes[index].n_names; i++) {
+        dir = enter(local, names[i].parent[STREAM_GOAL]);
+        if (dir < 0 || linkat(first, names[0].text[STREAM_GOAL], dir,
+                              names[i].text[STREAM_GOAL], 0) != 0) {
+            rc = dir < 0 ? dir : -errno;
+        }
+    }
+    (void)close(first);
+    return rc;
+}
+
+static int create_node(struct local_target *local, uint32_t index)
+{
+    const struct stream_node *node = &local->plan->nodes[index];
+    const struct stream_name *name = name_of(local, index);
+    int dir = enter(local, name->parent[STREAM_GOAL]);
+    int rc = dir < 0 ? dir : make_inode(dir, name->text[STREAM_GOAL], node);
+
+    if ((rc == -EPERM || rc == -EOPNOTSUPP) && !S_ISREG(node->type) &&
+        !S_ISDIR(node->type) && !local->is_file) {
+        local->nodes[index].is_left_out = true;
+        note_problem(local, index, "cannot create this type of file");
+        return 0;
+    }
+    if (rc == 0 && node->n_names > 1) {
+        rc = make_links(local, index, dir);
+    }
+    if (rc == -EMLINK && !S_ISDIR(node->type)) {
+        note_problem(local, index, "cannot create all of its hard links");
+        return 0;
+    }
+    return check(local, index, rc);
+}
+
+static int prepare_root(struct local_target *local)
+{
+    if (local->root < 0) {
+        (void)snprintf(local->temporary, sizeof local->temporary,
+                       "%.*s" EXTRACT_TEMPORARY "XXXXXX",
+                       (int)(store_last_component(local->path) - local->path),
+                       local->path);
+        if (mkdtemp(local->temporary) == NULL) {
+            return -errno;
+        }
+        local->root = open(local->temporary, OPEN_DIRECTORY);
+        if (local->root < 0) {
+            return -errno;
+        }
+    } else if (fchown(local->root, geteuid(), (gid_t)-1) != 0 ||
+               fchmod(local->root, 0700) != 0) {
+        return -errno;
+    }
+    (void)fremovexattr(local->root, ACL_XATTR_DEFAULT);
+    (void)fremovexattr(local->root, ACL_XATTR_ACCESS);
+    local->nodes = calloc(local->plan->n_nodes, sizeof *local->nodes);
+    return local->nodes != NULL ? 0 : -ENOMEM;
+}
+
+static int create_nodes(struct local_target *local)
+{
+    const struct stream_plan *plan = local->plan;
+    int rc = 0;
+
+    for (uint32_t i = 1; rc == 0 && i < plan->n_nodes; i++) {
+        rc = S_ISDIR(plan->nodes[i].type) ? create_node(local, i) : 0;
+    }
+    for (uint32_t i = 1; rc == 0 && i < plan->n_nodes; i++) {
+        rc = S_ISDIR(plan->nodes[i].type) ? 0 : create_node(local, i);
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- contents */
+
+static void set_attributes(struct local_target *local,
+                           uint32_t index,
+                           int fd,
+                           const char *name)
+{
+    const struct local_inode inode = { fd, name,
+                                       local->plan->nodes[index].type };
+    struct local_node *node = &local->nodes[index];
+    struct errmsg why;
+
+    if (node->has_properties && !node->is_left_out &&
+        local_attributes_set(&inode, &node->properties.inode, &why) != 0) {
+        note_problem(local, index, why.text);
+    }
+    properties_clear(&node->properties);
+}
+
+static int finish_file(struct local_target *local)
+{
+    uint32_t index = local->file.index;
+
+    if (local->file.fd >= 0) {
+        set_attributes(local, index, local->file.fd, "");
+    }
+    return check(local, index, close_node(&local->file));
+}
+
+static int start_node(struct local_target *local,
+                      const struct stream_record *record,
+                      bool is_last)
+{
+    uint32_t type = local->plan->nodes[record->node].type;
+    struct local_node *node = &local->nodes[record->node];
+    const struct stream_name *name;
+    int fd;
+
+    assert(!node->has_properties);
+    node->has_properties = is_last;
+    if (is_last && properties_copy(&record->inode, &node->properties) != 0) {
+        return -ENOMEM;
+    }
+    if (S_ISDIR(type)) {
+        return 0;
+    }
+    name = name_of(local, record->node);
+    fd = enter(local, name->parent[STREAM_GOAL]);
+    if (fd < 0) {
+        return fd;
+    }
+    if (!S_ISREG(type)) {
+        set_attributes(local, record->node, fd, name->text[STREAM_GOAL]);
+        return 0;
+    }
+    fd = openat(fd, name->text[STREAM_GOAL], O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    local->file = (struct open_node){ record->node, fd };
+    return fd >= 0 && ftruncate(fd, (off_t)record->inode.size) == 0 ? 0
+                                                                    : -errno;
+}
+
+static int punch_hole(int fd, uint64_t offset, uint64_t length)
+{
+    static const uint8_t zeros[16384];
+    int rc = 0;
+
+    if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset,
+                  (off_t)length) == 0) {
+        return 0;
+    }
+    if (errno != EOPNOTSUPP) {
+        return -errno;
+    }
+    for (uint64_t done = 0; rc == 0 && done < length; done += sizeof zeros) {
+        rc = fd_pwrite_all(fd, zeros, MIN(sizeof zeros, length - done),
+                           offset + done);
+    }
+    return rc;
+}
+
+static int put_record(struct local_target *local,
+                      const struct stream_record *record,
+                      bool is_last)
+{
+    int rc;
+
+    if (record->kind == STREAM_DATA || record->kind == STREAM_HOLE) {
+        assert(record->node == local->file.index);
+        rc = record->kind == STREAM_DATA
+                 ? fd_pwrite_all(local->file.fd, record->data, record->length,
+                                 record->offset)
+                 : punch_hole(local->file.fd, record->offset, record->length);
+        return check(local, record->node, rc);
+    }
+    rc = finish_file(local);
+    if (rc == 0 && record->kind == STREAM_INODE) {
+        rc = check(local, record->node, start_node(local, record, is_last));
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- the end */
+
+/* From the bottom up, since a mode may forbid entering a directory. */
+static int finish_directories(struct local_target *local)
+{
+    for (uint32_t i = (uint32_t)local->plan->n_nodes; i-- > 0;) {
+        if (S_ISDIR(local->plan->nodes[i].type)) {
+            int fd = enter(local, i);
+
+            if (fd < 0) {
+                return check(local, i, fd);
+            }
+            set_attributes(local, i, fd, "");
+        }
+    }
+    return 0;
+}
+
+static int rename_to_new(int dir, const char *name, const char *path)
+{
+    struct stat status;
+
+    if (renameat2(dir, name, AT_FDCWD, path, RENAME_NOREPLACE) == 0) {
+        return 0;
+    }
+    if (errno != EINVAL) { /* NFS lacks the flag */
+        return -errno;
+    }
+    if (lstat(path, &status) == 0) {
+        return -EEXIST;
+    }
+    return renameat(dir, name, AT_FDCWD, path) == 0 ? 0 : -errno;
+}
+
+static int publish(struct local_target *local)
+{
+    int rc = syncfs(local->root) == 0 ? 0 : -errno;
+
+    if (rc != 0 || *local->temporary == '\0') {
+        return rc;
+    }
+    rc = local->is_file
+             ? rename_to_new(local->root, MERGED_FILE_NAME, local->path)
+             : rename_to_new(AT_FDCWD, local->temporary, local->path);
+    if (rc != 0) {
+        return rc;
+    }
+    if (local->is_file) {
+        (void)rmdir(local->temporary);
+    }
+    *local->temporary = '\0';
+    rc = fd_sync_parent(local->path);
+    return rc == -EINVAL ? 0 : rc;
+}
+
+static int fill_root(struct local_target *local, struct extraction *extraction)
+{
+    struct stream_record record = { .kind = STREAM_INODE };
+    int rc;
+
+    assert(local->nodes != NULL);
+    rc = create_nodes(local);
+    while (rc == 0 && record.kind != STREAM_END) {
+        rc = extract_next(extraction, &record);
+        if (rc == 0) {
+            rc = put_record(local, &record, extraction->is_last);
+        }
+    }
+    if (rc == 0) {
+        rc = finish_directories(local);
+    }
+    if (rc == 0) {
+        rc = check(local, 0, publish(local));
+    }
+    if (rc != 0) {
+        extract_note_remains(*local->temporary != '\0' ? local->temporary
+                                                       : local->path,
+                             local->msg);
+    }
+    for (size_t i = 0; i < local->plan->n_nodes; i++) {
+        properties_clear(&local->nodes[i].properties);
+    }
+    return rc;
+}
+
+static bool is_empty(int fd)
+{
+    DIR *dir = fdopendir(openat(fd, ".", OPEN_DIRECTORY));
+    const struct dirent *entry;
+    bool has_ended;
+
+    if (dir == NULL) {
+        return false;
+    }
+    do {
+        entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
+        has_ended = entry == NULL;
+    } while (!has_ended && (strcmp(entry->d_name, ".") == 0 ||
+                            strcmp(entry->d_name, "..") == 0));
+    (void)closedir(dir);
+    return has_ended;
+}
+
+static int open_existing(struct local_target *local)
+{
+    local->root = open(local->path, OPEN_DIRECTORY);
+    if (local->root < 0 && errno != ENOTDIR && errno != ELOOP) {
+        return errno == ENOENT && *local->path != '\0'
+                   ? 0
+                   : check(local, 0, -errno);
+    }
+    return local->root < 0 || local->is_file || !is_empty(local->root)
+               ? extract_refuse_existing(local->path, local->msg)
+               : 0;
+}
+
+int local_target_write(struct extraction *extraction,
+                       const char *path,
+                       FILE *problems,
+                       uint64_t *ret_n_problems)
+{
+    struct local_target local = { .problems = problems,
+                                  .msg = extraction->msg,
+                                  .is_file = extraction->is_file,
+                                  .plan = &extraction->plan,
+                                  .directory.fd = -1,
+                                  .file.fd = -1 };
+    size_t length = strlen(path);
+    int rc;
+
+    while (length > 1 && path[length - 1] == '/') {
+        length--;
+    }
+    if (length >= PATH_MAX) {
+        return -ENAMETOOLONG;
+    }
+    memcpy(local.path, path, length);
+    rc = open_existing(&local);
+    if (rc == 0) {
+        rc = check(&local, 0, prepare_root(&local));
+    }
+    if (rc == 0) {
+        rc = fill_root(&local, extraction);
+    }
+    (void)close_node(&local.file);
+    (void)close_node(&local.directory);
+    if (local.root >= 0) {
+        (void)close(local.root);
+    }
+    free(local.nodes);
+    *ret_n_problems = local.n_problems;
+    return rc;
+}

@@ -1,0 +1,31 @@
+/* Signed requests to one bucket. A request that may succeed later is retried.
+ * Redirections are not followed. One thread at a time uses a client. */
+#pragma once
+
+#include "transfer/store/store.h"
+
+struct s3_client;
+
+/* This sends nothing. Errors, described in `msg`: those of s3_access_init() */
+MUST_CHECK int s3_client_new(const struct store_config *config,
+                             const char *bucket,
+                             struct s3_client **ret_client,
+                             struct errmsg *msg);
+void s3_client_free(struct s3_client *client); /* NULL is allowed */
+
+/* All pointers are borrowed. */
+struct s3_call {
+    const char *method;
+    const char *path;  /* "" or "/KEY", percent-encoded */
+    const char *query; /* percent-encoded and sorted, or "" */
+    const void *body;  /* of a PUT */
+    size_t body_size;
+    struct store_buffer *reply;
+    size_t reply_size_max;
+};
+
+/* Errors, described in `msg`: -ENOENT no such key; -EFBIG the reply is too
+ * large; those of store.h */
+MUST_CHECK int s3_client_call(struct s3_client *client,
+                              const struct s3_call *call,
+                              struct errmsg *msg);

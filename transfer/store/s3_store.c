@@ -1,0 +1,264 @@
+/* A store below a prefix of a bucket. It needs only PutObject, GetObject,
+ * DeleteObject and ListObjectsV2. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/container.h"
+#include "common/encoding.h"
+
+#include "transfer/store/s3_client.h"
+#include "transfer/store/s3_document.h"
+#include "transfer/store/store_impl.h"
+
+#define BUCKET_CHARACTERS \
+    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
+
+#define BUCKET_LENGTH_MAX 255u
+#define PREFIX_LENGTH_MAX 900u
+#define KEY_LENGTH_MAX    1024u
+#define TOKEN_LENGTH_MAX  4096u
+#define DOCUMENT_SIZE_MAX (16u << 20)
+
+struct s3_store {
+    struct store store;
+    struct s3_client *client;           /* owned */
+    char prefix[PREFIX_LENGTH_MAX + 2]; /* "", or ends with a slash */
+};
+
+static struct s3_store *s3_of(struct store *store)
+{
+    return CONTAINER_OF(store, struct s3_store, store);
+}
+
+static int call_object(struct store *store,
+                       const char *name,
+                       struct s3_call call,
+                       struct errmsg *msg)
+{
+    char key[KEY_LENGTH_MAX + 2];
+    char path[ENCODING_PERCENT_SIZE(sizeof key)];
+    struct store_buffer ignored = { 0 };
+    struct errmsg why = { "" };
+    int rc;
+
+    if ((size_t)snprintf(key, sizeof key, "/%s%s", s3_of(store)->prefix,
+                         name) >= sizeof key) {
+        return -ENAMETOOLONG;
+    }
+    encoding_to_percent(key, true, path);
+    call.path = path;
+    call.query = "";
+    if (call.reply == NULL) {
+        call.reply = &ignored;
+        call.reply_size_max = DOCUMENT_SIZE_MAX;
+    }
+    rc = s3_client_call(s3_of(store)->client, &call, &why);
+    free(ignored.data);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot %s %s/%s: %s", call.method, store->location,
+                   name, why.text);
+    }
+    return rc;
+}
+
+static int put_object(struct store *store,
+                      const char *name,
+                      const void *data,
+                      size_t size,
+                      struct errmsg *msg)
+{
+    const struct s3_call call = { .method = "PUT",
+                                  .body = data,
+                                  .body_size = size };
+
+    return call_object(store, name, call, msg);
+}
+
+static int get_object(struct store *store,
+                      const char *name,
+                      size_t size_max,
+                      struct store_buffer *buffer,
+                      struct errmsg *msg)
+{
+    const struct s3_call call = { .method = "GET",
+                                  .reply = buffer,
+                                  .reply_size_max = size_max };
+
+    return call_object(store, name, call, msg);
+}
+
+static int delete_object(struct store *store,
+                         const char *name,
+                         struct errmsg *msg)
+{
+    const struct s3_call call = { .method = "DELETE" };
+    int rc = call_object(store, name, call, msg);
+
+    return rc == -ENOENT ? 0 : rc;
+}
+
+struct listing {
+    store_entry_cb *visit;
+    void *context; /* borrowed */
+    char prefix[KEY_LENGTH_MAX + 1];
+    char token[TOKEN_LENGTH_MAX + 1]; /* of the next page */
+
+    /* Of the current page, and of its current entry. */
+    bool is_truncated;
+    bool has_new_token;
+    char key[KEY_LENGTH_MAX + 1];
+    uint64_t size;
+};
+
+static int pass_entry(struct listing *listing)
+{
+    size_t length = strlen(listing->prefix);
+    char *name = listing->key + length;
+
+    if (strncmp(listing->key, listing->prefix, length) != 0) {
+        return -EPROTO;
+    }
+    *strchrnul(name, '/') = '\0';
+    return *name != '\0' ? listing->visit(listing->context, name, listing->size)
+                         : 0;
+}
+
+static int take_element(void *context, const char *path, const char *text)
+{
+    static const char root[] = "/ListBucketResult";
+    struct listing *listing = context;
+    int rc = 0;
+
+    if (strncmp(path, root, strlen(root)) != 0) {
+        return -EPROTO;
+    }
+    path += strlen(root);
+    if (strcmp(path, "/Contents/Key") == 0 ||
+        strcmp(path, "/CommonPrefixes/Prefix") == 0) {
+        (void)snprintf(listing->key, sizeof listing->key, "%s", text);
+    } else if (strcmp(path, "/Contents/Size") == 0) {
+        listing->size = strtoull(text, NULL, 10);
+    } else if (strcmp(path, "/Contents") == 0 ||
+               strcmp(path, "/CommonPrefixes") == 0) {
+        rc = *listing->key != '\0' ? pass_entry(listing) : 0;
+        listing->key[0] = '\0';
+        listing->size = 0;
+    } else if (strcmp(path, "/IsTruncated") == 0) {
+        listing->is_truncated = strcmp(text, "true") == 0;
+    } else if (strcmp(path, "/NextContinuationToken") == 0) {
+        listing->has_new_token = *text != '\0' &&
+                                 strlen(text) <= TOKEN_LENGTH_MAX &&
+                                 strcmp(text, listing->token) != 0;
+        (void)snprintf(listing->token, sizeof listing->token, "%s", text);
+    }
+    return rc;
+}
+
+static int list_page(struct store *store,
+                     struct listing *listing,
+                     struct errmsg *msg)
+{
+    char prefix[ENCODING_PERCENT_SIZE(KEY_LENGTH_MAX)];
+    char token[ENCODING_PERCENT_SIZE(TOKEN_LENGTH_MAX)];
+    char query[sizeof prefix + sizeof token + 64];
+    struct store_buffer page = { 0 };
+    const struct s3_call call = { .method = "GET",
+                                  .path = "",
+                                  .query = query,
+                                  .reply = &page,
+                                  .reply_size_max = DOCUMENT_SIZE_MAX };
+    struct errmsg why = { "" };
+    int rc;
+
+    encoding_to_percent(listing->prefix, false, prefix);
+    encoding_to_percent(listing->token, false, token);
+    (void)snprintf(query, sizeof query,
+                   "%s%s%sdelimiter=%%2F&list-type=2&prefix=%s",
+                   *token != '\0' ? "continuation-token=" : "", token,
+                   *token != '\0' ? "&" : "", prefix);
+    listing->is_truncated = listing->has_new_token = false;
+    rc = s3_client_call(s3_of(store)->client, &call, &why);
+    if (rc == 0) {
+        rc = s3_document_read(&page, take_element, listing);
+    } else {
+        errmsg_set(msg, "cannot list %s: %s", store->location, why.text);
+    }
+    free(page.data);
+    if (rc == -EPROTO ||
+        (rc == 0 && listing->is_truncated && !listing->has_new_token)) {
+        errmsg_set(msg,
+                   "cannot list %s: the reply is not a valid S3 listing (check "
+                   "--endpoint)",
+                   store->location);
+        return -EIO;
+    }
+    return rc;
+}
+
+static int list_objects(struct store *store,
+                        const char *folder,
+                        store_entry_cb *visit,
+                        void *context,
+                        struct errmsg *msg)
+{
+    struct listing listing = { .visit = visit, .context = context };
+    int rc;
+
+    (void)snprintf(listing.prefix, sizeof listing.prefix, "%s%s%s",
+                   s3_of(store)->prefix, folder, *folder != '\0' ? "/" : "");
+    do {
+        rc = list_page(store, &listing, msg);
+    } while (rc == 0 && listing.is_truncated);
+    return rc;
+}
+
+static void destroy(struct store *store)
+{
+    s3_client_free(s3_of(store)->client);
+    free(s3_of(store));
+}
+
+int s3_store_new(const struct store_config *config,
+                 struct store **ret_store,
+                 struct errmsg *msg)
+{
+    const char *start = config->location + strlen(STORE_S3_SCHEME);
+    const char *end = start + strspn(start, BUCKET_CHARACTERS);
+    const char *prefix = end + strspn(end, "/");
+    size_t length = strlen(prefix);
+    char bucket[BUCKET_LENGTH_MAX + 1];
+    struct s3_store *s3;
+    char *location;
+
+    while (length > 0 && prefix[length - 1] == '/') {
+        length--;
+    }
+    if (end == start || (size_t)(end - start) > BUCKET_LENGTH_MAX ||
+        (*end != '\0' && *end != '/') || length > PREFIX_LENGTH_MAX) {
+        errmsg_set(msg,
+                   "invalid location '%s': write s3://BUCKET/PREFIX, and give "
+                   "the server with --endpoint",
+                   config->location);
+        return -EINVAL;
+    }
+    (void)snprintf(bucket, sizeof bucket, "%.*s", (int)(end - start), start);
+    s3 = calloc(1, sizeof *s3);
+    if (s3 == NULL ||
+        asprintf(&location, STORE_S3_SCHEME "%s%s%.*s", bucket,
+                 length > 0 ? "/" : "", (int)length, prefix) < 0) {
+        free(s3);
+        return -ENOMEM;
+    }
+    s3->store = (struct store){ .put = put_object,
+                                .get = get_object,
+                                .list = list_objects,
+                                .remove = delete_object,
+                                .destroy = destroy,
+                                .location = location };
+    memcpy(s3->prefix, prefix, length);
+    s3->prefix[length] = length > 0 ? '/' : '\0';
+    *ret_store = &s3->store;
+    return s3_client_new(config, bucket, &s3->client, msg);
+}

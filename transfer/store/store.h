@@ -1,0 +1,74 @@
+/* A place that keeps whole files: a folder, or a prefix in an S3 bucket. A name
+ * is "FILE" or "FOLDER/FILE". One thread at a time uses a store.
+ *
+ * Errors, described in `msg`: -EHOSTUNREACH the server does not reply; -EACCES;
+ * -EINTR; -EIO; -ENOMEM; those of system calls */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* A zeroed buffer is empty. The owner frees `data`. */
+struct store_buffer {
+    uint8_t *data;
+    size_t size;
+    size_t capacity;
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int store_buffer_add(struct store_buffer *buffer,
+                                const void *data,
+                                size_t size);
+
+/* What follows the last slash of a name or path, or all of it. */
+const char *store_last_component(const char *name);
+
+/* Receives the last component of a name. An error ends the listing. */
+typedef int store_entry_cb(void *context, const char *name, uint64_t size);
+
+struct store {
+    /* Create or replace a file, atomically and durably. */
+    int (*put)(struct store *store,
+               const char *name,
+               const void *data,
+               size_t size,
+               struct errmsg *msg);
+    /* Replace the contents of `buffer` by those of a file.
+     * Errors: also -ENOENT; -EFBIG it is larger than `size_max` */
+    int (*get)(struct store *store,
+               const char *name,
+               size_t size_max,
+               struct store_buffer *buffer,
+               struct errmsg *msg);
+    /* List the files and folders in `folder` ("": the top), in any order. A
+     * missing folder is empty. `visit` may remove the entry that it gets. */
+    int (*list)(struct store *store,
+                const char *folder,
+                store_entry_cb *visit,
+                void *context,
+                struct errmsg *msg);
+    /* Remove a file or an empty folder, if it exists. At the top, this is
+     * durable. */
+    int (*remove)(struct store *store, const char *name, struct errmsg *msg);
+    void (*destroy)(struct store *store);
+    char *location; /* owned: in a canonical form */
+};
+
+/* All pointers are borrowed. Those after `location` may be NULL. */
+struct store_config {
+    const char *location; /* a path, or "s3://BUCKET[/PREFIX]" */
+    const char *endpoint; /* these three: see s3_access.h */
+    const char *region;
+    const char *credentials;
+    bool (*is_interrupted)(void);
+    bool creates; /* a missing folder, but not its parent or a bucket */
+};
+
+/* Errors: also -EINVAL the configuration is malformed or incomplete */
+MUST_CHECK int store_connect(const struct store_config *config,
+                             struct store **ret_store,
+                             struct errmsg *msg);
+void store_disconnect(struct store *store); /* NULL is allowed */
