@@ -16,7 +16,9 @@
 #define BATCH_ITEMS_MAX      4096u
 #define BATCH_PROPERTIES_MAX ((size_t)8 << 20)
 
-/* These limit what must be sent again after a crash. */
+/* These limit what must be sent again after a crash. The first batches are
+ * smaller, so that a short transfer also resumes. */
+#define BATCH_DATA_STEP (UINT64_C(16) << 20)
 #define BATCH_DATA_SIZE (UINT64_C(64) << 20)
 #define BATCH_MS        2000
 
@@ -127,8 +129,10 @@ static bool is_batch_over(struct writing *writing)
         return true;
     }
     (void)sem_getvalue(&writing->finisher.idle, &n_idle);
-    return n_idle > 0 && (writing->data_size >= BATCH_DATA_SIZE ||
-                          clock_mono_ms() >= writing->due_ms);
+    return n_idle > 0 &&
+           (writing->data_size >=
+                MIN(writing->number * BATCH_DATA_STEP, BATCH_DATA_SIZE) ||
+            clock_mono_ms() >= writing->due_ms);
 }
 
 /* ------------------------------------------------------------------- nodes */

@@ -13,6 +13,7 @@
 #include "transfer/send/send_impl.h"
 
 #define FIRST_PAGE_EXTENTS 8u
+#define USUAL_RECORDS_SIZE 256u /* of a part, without its data */
 #define OBJECTS_AT_A_TIME  8u
 
 /* A frame of this size takes no further node. */
@@ -232,6 +233,7 @@ static int add_parts(struct filling *filling,
     struct properties_reader reader = { .meta = sender->config->client->meta,
                                         .inspection = &all };
     size_t n_begun = 0;
+    size_t room = 0;
     int rc;
 
     for (size_t i = 0; i < n; i++) {
@@ -239,11 +241,16 @@ static int add_parts(struct filling *filling,
             all.offsets[all.n] = parts[i].range.start;
             all.inos[all.n++] = sender->inodes[parts[i].node].ino;
         }
-        if (parts[i].range.end > 0) {
+        if (parts[i].range.end > 0 && !parts[i].range.is_hole) {
+            room += parts[i].range.end - parts[i].range.start;
             all.n_extents = FIRST_PAGE_EXTENTS;
         }
     }
-    rc = inspect_all(reader.meta, &all);
+    rc = ARRAY_RESERVE(&filling->frame->bytes, &filling->frame->capacity,
+                       room + n * USUAL_RECORDS_SIZE);
+    if (rc == 0) {
+        rc = inspect_all(reader.meta, &all);
+    }
     for (size_t i = 0; rc == 0 && i < n; *ret_n = ++i) {
         if (begins_node(parts, i)) {
             if (filling->frame->size >= FULL_SIZE) {

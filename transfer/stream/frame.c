@@ -2,6 +2,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <zstd.h>
 #include <zstd_errors.h>
@@ -11,6 +12,11 @@
 
 /* Higher levels cannot keep up with a local network. */
 #define COMPRESSION_LEVEL 1
+
+/* A long frame is compressed only if evenly spaced samples of it shrink. */
+#define N_SAMPLES        32u
+#define SAMPLE_SIZE      ((size_t)1024)
+#define SAMPLED_SIZE_MIN (16 * SAMPLE_SIZE * N_SAMPLES)
 
 int frame_chain_set_key(struct frame_chain *chain, const struct stream_key *key)
 {
@@ -114,12 +120,38 @@ int frame_open(struct frame_chain *chain,
     return advance(chain, head, payload);
 }
 
-size_t frame_compress(const uint8_t *plain, size_t size, uint8_t *ret_payload)
+/* Without memory for the copy, the bytes stay as they are. */
+static size_t compress_all(uint8_t *bytes, size_t size)
 {
-    size_t result =
-        ZSTD_compress(ret_payload, size, plain, size, COMPRESSION_LEVEL);
+    uint8_t *packed = malloc(size);
+    size_t result = packed != NULL ? ZSTD_compress(packed, size, bytes, size,
+                                                   COMPRESSION_LEVEL)
+                                   : size;
 
-    return ZSTD_isError(result) == 0 && result < size - size / 64 ? result : 0;
+    if (packed != NULL && ZSTD_isError(result) == 0 &&
+        result < size - size / 64) {
+        memcpy(bytes, packed, result);
+        size = result;
+    }
+    free(packed);
+    return size;
+}
+
+size_t frame_compress(uint8_t *bytes, size_t size)
+{
+    if (size >= SAMPLED_SIZE_MIN) {
+        uint8_t samples[N_SAMPLES * SAMPLE_SIZE];
+        size_t step = size / sizeof samples * SAMPLE_SIZE;
+
+        for (size_t i = 0; i < N_SAMPLES; i++) {
+            memcpy(samples + i * SAMPLE_SIZE,
+                   bytes + i * step + i % 4 * SAMPLE_SIZE, SAMPLE_SIZE);
+        }
+        if (compress_all(samples, sizeof samples) == sizeof samples) {
+            return size;
+        }
+    }
+    return compress_all(bytes, size);
 }
 
 int frame_decompress(const struct frame_head *head,

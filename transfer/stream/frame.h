@@ -64,8 +64,8 @@ MUST_CHECK int frame_open(struct frame_chain *chain,
                           const struct frame_head *head,
                           uint8_t *payload);
 
-/* Compress into fewer than `size` bytes. Returns their number, or 0. */
-size_t frame_compress(const uint8_t *plain, size_t size, uint8_t *ret_payload);
+/* Compress bytes in place if that is worthwhile. Returns their new size. */
+size_t frame_compress(uint8_t *bytes, size_t size);
 
 /* Errors: -EBADMSG the payload does not yield the head's plain size */
 MUST_CHECK int frame_decompress(const struct frame_head *head,

@@ -41,27 +41,14 @@ _Static_assert(ENCODING_HEX_SIZE(sizeof(struct mark_bytes)) <=
                    sizeof(struct stream_mark),
                "a mark fits");
 
-/* Without memory for the copy, the frame stays as it is. */
 void stream_frame_pack(struct stream_frame *frame)
 {
-    uint8_t *packed;
-    size_t size = 0;
-
-    if (frame->plain_size != 0 || frame->size <= HEAD_SIZE ||
-        frame->has_failed) {
-        return;
+    if (frame->plain_size == 0 && frame->size > HEAD_SIZE &&
+        !frame->has_failed) {
+        frame->plain_size = frame->size - HEAD_SIZE;
+        frame->size = HEAD_SIZE + frame_compress(frame->bytes + HEAD_SIZE,
+                                                 frame->plain_size);
     }
-    frame->plain_size = frame->size - HEAD_SIZE;
-    packed = malloc(frame->plain_size);
-    if (packed != NULL) {
-        size =
-            frame_compress(frame->bytes + HEAD_SIZE, frame->plain_size, packed);
-    }
-    if (size > 0) {
-        memcpy(frame->bytes + HEAD_SIZE, packed, size);
-        frame->size = HEAD_SIZE + size;
-    }
-    free(packed);
 }
 
 void stream_frame_clear(struct stream_frame *frame)

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "common/checksum.h"
+#include "common/mix64.h"
 #include "tests/lib/stream_memory.h"
 #include "tests/run_suite.h"
 
@@ -253,6 +254,21 @@ START_TEST(another_writer_continues_after_a_mark)
 }
 END_TEST
 
+START_TEST(a_long_frame_is_compressed_if_a_part_of_it_shrinks)
+{
+    static uint64_t words[1u << 17];
+
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        words[i] = mix64(i);
+    }
+    ck_assert_uint_eq(frame_compress((uint8_t *)words, sizeof words),
+                      sizeof words);
+    memset(&words[100000], 0, sizeof words / 8);
+    ck_assert_uint_lt(frame_compress((uint8_t *)words, sizeof words),
+                      sizeof words / 10 * 9);
+}
+END_TEST
+
 START_TEST(a_mistyped_token_is_refused)
 {
     struct stream_token_text text =
@@ -295,6 +311,7 @@ int main(void)
     tcase_add_test(tc, contents_must_match_the_plan);
     tcase_add_loop_test(tc, the_depth_is_limited, 0, 2);
     tcase_add_loop_test(tc, another_writer_continues_after_a_mark, 0, 2);
+    tcase_add_test(tc, a_long_frame_is_compressed_if_a_part_of_it_shrinks);
     tcase_add_test(tc, a_mistyped_token_is_refused);
     tcase_add_test(tc, the_meter_shows_rate_and_time_left);
     suite_add_tcase(suite, tc);
