@@ -98,42 +98,75 @@ static int take_token(const struct command_run *run,
     return 0;
 }
 
-int command_prepare_send(const struct command_run *run,
-                         struct command_sending *ret_sending)
+static int find_snapshots(const struct command_run *run,
+                          struct command_sending *sending)
 {
     const struct tree_call *call = &run->arguments->tree;
     const char *since = tree_call_option(call, "since");
-    struct command_version *version = &ret_sending->version;
+    struct command_version *version = &sending->version;
+    int rc = command_find_version(run, call->operands[0], version);
+
+    if (rc == 0) {
+        sending->config.root = version->root.ino;
+        rc = command_check_directory(run, version, false);
+    }
+    if (rc == 0) {
+        rc = snapshot_client_list(&run->cluster, false, &sending->list,
+                                  run->msg);
+    }
+    if (rc == 0) {
+        rc = find_number(run, sending, version->root.snapshot,
+                         &sending->config.snapshot);
+    }
+    if (rc == 0 && since != NULL) {
+        rc = find_base(run, sending, since);
+    }
+    return rc != 0 ? rc : take_token(run, sending);
+}
+
+/* Two steps that run concurrently, since each takes about ten round trips. */
+struct preparation {
+    const struct command_run *run;   /* borrowed */
+    struct command_sending *sending; /* borrowed */
+    int connect_rc;
+    struct errmsg connect_msg;
+};
+
+static int prepare(void *context, size_t step)
+{
+    struct preparation *work = context;
+    struct command_run run = *work->run;
+
+    if (step == 0) {
+        return find_snapshots(&run, work->sending);
+    }
+    run.msg = &work->connect_msg;
+    work->connect_rc =
+        command_connect(&run, true, &work->sending->config.client);
+    return 0;
+}
+
+int command_prepare_send(const struct command_run *run,
+                         struct command_sending *ret_sending)
+{
+    struct preparation work = { .run = run, .sending = ret_sending };
     struct send_config *config = &ret_sending->config;
     int rc;
 
     *ret_sending = (struct command_sending){ 0 };
-    config->path = version->live.path;
-    config->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
+    config->path = ret_sending->version.live.path;
+    config->allows_plaintext =
+        tree_call_option(&run->arguments->tree, "plaintext") != NULL;
     config->progress = run->progress;
     rc = command_read_key(run, &ret_sending->key, &config->key);
     if (rc == 0) {
-        rc = command_find_version(run, call->operands[0], version);
+        rc = parallel_for(2, prepare, &work);
     }
     if (rc == 0) {
-        config->root = version->root.ino;
-        rc = command_check_directory(run, version, false);
+        *run->msg = work.connect_msg;
+        rc = work.connect_rc;
     }
-    if (rc == 0) {
-        rc = snapshot_client_list(&run->cluster, false, &ret_sending->list,
-                                  run->msg);
-    }
-    if (rc == 0) {
-        rc = find_number(run, ret_sending, version->root.snapshot,
-                         &config->snapshot);
-    }
-    if (rc == 0 && since != NULL) {
-        rc = find_base(run, ret_sending, since);
-    }
-    if (rc == 0) {
-        rc = take_token(run, ret_sending);
-    }
-    return rc != 0 ? rc : command_connect(run, true, &config->client);
+    return rc;
 }
 
 void command_close_send(struct command_sending *sending)
