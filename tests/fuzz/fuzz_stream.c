@@ -130,7 +130,7 @@ static bool run_round(void)
     int rc = 0;
 
     if (sound.size == 0) {
-        struct stream_example example;
+        struct stream_example example = { 0 };
 
         stream_example_init(&example);
         stream_example_write(&example, NULL, &sound);

@@ -9,6 +9,9 @@
 /* A file takes about as long as this many bytes. */
 #define FILE_WEIGHT 16384u
 
+/* The rate is the average over one to two such periods. */
+#define PERIOD_MS 8000
+
 #define LEFT_S_MAX 1e9
 
 static uint64_t work_of(struct meter_amount amount)
@@ -22,15 +25,18 @@ void meter_init(struct meter *meter,
 {
     *meter = (struct meter){ .progress = progress,
                              .total = total,
-                             .start_ms = clock_mono_ms() };
+                             .older.time_ms = clock_mono_ms() };
+    meter->newer = meter->older;
 }
 
 struct meter_text meter_describe(const struct meter *meter, int64_t now_ms)
 {
-    double elapsed_s = (double)MAX(now_ms - meter->start_ms, 1) / 1000;
-    double done = (double)MAX(work_of(meter->done), 1);
+    double elapsed_s = (double)MAX(now_ms - meter->older.time_ms, 1) / 1000;
+    double done = (double)work_of(meter->done);
+    double recent = MAX(done - (double)work_of(meter->older.done), 1);
+    uint64_t recent_size = meter->done.size - meter->older.done.size;
     double left = MAX((double)work_of(meter->total) - done, 0);
-    double left_s = MIN(elapsed_s * left / done, LEFT_S_MAX);
+    double left_s = MIN(elapsed_s * left / recent, LEFT_S_MAX);
     const char *unit = "s";
     struct meter_text text;
 
@@ -44,7 +50,7 @@ struct meter_text meter_describe(const struct meter *meter, int64_t now_ms)
     (void)snprintf(
         text.text, sizeof text.text, "%s of %s, %s/s, %" PRIu32 " %s left",
         size_text(meter->done.size).text, size_text(meter->total.size).text,
-        size_text((uint64_t)((double)meter->done.size / elapsed_s)).text,
+        size_text((uint64_t)((double)recent_size / elapsed_s)).text,
         (uint32_t)left_s, unit);
     return text;
 }
@@ -55,6 +61,10 @@ void meter_add(struct meter *meter, struct meter_amount amount)
 
     meter->done.size += amount.size;
     meter->done.n_files += amount.n_files;
+    if (now_ms - meter->newer.time_ms >= PERIOD_MS) {
+        meter->older = meter->newer;
+        meter->newer = (struct meter_sample){ meter->done, now_ms };
+    }
     if (meter->progress != NULL && meter->progress->file != NULL &&
         now_ms >= meter->progress->next_ms) {
         progress_show(meter->progress, work_of(meter->done),

@@ -9,11 +9,17 @@ struct meter_amount {
     uint64_t n_files;
 };
 
+struct meter_sample {
+    struct meter_amount done;
+    int64_t time_ms;
+};
+
 struct meter {
     struct progress *progress; /* borrowed; may be NULL */
     struct meter_amount total;
     struct meter_amount done;
-    int64_t start_ms;
+    struct meter_sample older; /* the rate is that since this moment */
+    struct meter_sample newer; /* replaces it when it is old enough */
 };
 
 void meter_init(struct meter *meter,

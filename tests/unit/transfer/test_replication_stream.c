@@ -284,13 +284,15 @@ END_TEST
 
 START_TEST(the_meter_shows_rate_and_time_left)
 {
-    const struct meter meter = { .total.size = 400u << 20,
-                                 .done.size = 100u << 20 };
+    struct meter meter = { .total.size = 400u << 20, .done.size = 100u << 20 };
 
     ck_assert_str_eq(meter_describe(&meter, 1000).text,
                      "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
     ck_assert_str_eq(meter_describe(&meter, 200000).text,
                      "100 MiB of 400 MiB, 512 KiB/s, 10 min left");
+    meter.older = (struct meter_sample){ { 50u << 20, 0 }, 199500 };
+    ck_assert_str_eq(meter_describe(&meter, 200000).text,
+                     "100 MiB of 400 MiB, 100 MiB/s, 3 s left");
 }
 END_TEST
 
