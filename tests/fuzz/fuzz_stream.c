@@ -15,6 +15,9 @@
 
 static struct stream_memory memory;
 
+/* Most fields are small numbers or short names. */
+static const uint8_t likely[] = { 0, 1, 2, 3, 4, 5, 6, 8, 9, 10, '.', '/' };
+
 /* Whether a name leads to the root through directories. */
 static bool is_inside(const struct stream_plan *plan,
                       const struct stream_name *name,
@@ -107,8 +110,8 @@ static int add_frame(struct frame_chain *chain,
         head.flags = 0;
     }
     for (size_t i = 0; i < n_changes && size > 0; i++) {
-        if (fuzz_one_in(2)) { /* most fields are small numbers */
-            payload[fuzz_below(size)] = (uint8_t)fuzz_below(11);
+        if (fuzz_one_in(2)) {
+            payload[fuzz_below(size)] = likely[fuzz_below(sizeof likely)];
         } else {
             size = fuzz_mutate(payload, size, size + 1, 0);
         }
