@@ -31,7 +31,8 @@ static const char send_help[] =
     "  --full           store everything again\n"
     "  --keep N         delete the backups that the newest N do not need, and make\n"
     "                   every Nth backup a full one (default: delete nothing)\n"
-    "  --part-size SIZE size of the stored files (default: 16M)\n"
+    "  --part-size SIZE\n"
+    "                   size of the stored files (default: 16M)\n"
     STORE_OPTIONS
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
