@@ -13,16 +13,6 @@ ino_t fs_st_ino(const struct client *client, uint64_t ino)
     return client->config.legacy_inode_numbers ? ino : ino_to_st_ino(ino);
 }
 
-struct file_attr fs_data_attr(const Gabion__Attr *attr)
-{
-    return (struct file_attr){ .size = attr->size,
-                               .allocated = attr->allocated,
-                               .mtime_ns = attr->mtime_ns,
-                               .ctime_ns = attr->ctime_ns,
-                               .data_version = attr->data_version,
-                               .attr_version = attr->attr_version };
-}
-
 /* Drop the inode's cached data if it is older than the attributes.
  * `is_current`: no change by this client has superseded them. */
 static void revalidate_data(struct inode *inode,

@@ -55,9 +55,6 @@ ino_t fs_st_ino(const struct client *client, uint64_t ino);
 /* Convert the attributes, except for the inode number. */
 void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat);
 
-/* Extract the attributes that describe the file's data. */
-struct file_attr fs_data_attr(const Gabion__Attr *attr);
-
 /* As inode_attr(), and also revalidate the inode's cached data against the
  * attributes. */
 bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr);

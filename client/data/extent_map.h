@@ -4,8 +4,8 @@
  * the file and their source are merged. Find, put and cut are O(log n) for up
  * to millions of extents. Not thread-safe: the owner must lock it.
  *
- * The map is a two-level B+-tree: a sorted array of leaves, each with up to
- * EXTENT_LEAF_MAX extents. */
+ * The map is a treap (Seidel and Aragon, 1996): a search tree that random
+ * priorities keep balanced. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,8 +16,6 @@
 
 #include "client/data/source.h"
 
-#define EXTENT_LEAF_MAX 128u
-
 struct map_extent {
     uint64_t offset;        /* in the file */
     uint64_t length;        /* > 0 */
@@ -25,24 +23,13 @@ struct map_extent {
     struct source *source;  /* counted by the map; borrowed in lookup results */
 };
 
-struct extent_leaf;
-
-/* A leaf in the map's array. */
-struct extent_leaf_ref {
-    uint64_t first;           /* offset of the leaf's first extent */
-    struct extent_leaf *leaf; /* owned, never empty */
-};
-
 /* Zero-initialise; release with extent_map_clear(). May be moved by
  * assignment. */
 struct extent_map {
-    struct extent_leaf_ref *leaves; /* owned */
-    size_t n_leaves;                /* in use */
-    size_t leaves_max;              /* allocated */
-    struct extent_leaf *
-        spare[2]; /* owned: preallocated so that a change cannot fail halfway */
-    size_t count; /* extents */
-    uint64_t bytes; /* that the extents cover */
+    struct extent_node *root; /* owned */
+    uint64_t n_inserted;      /* seeds the priorities */
+    size_t count;             /* extents */
+    uint64_t bytes;           /* that the extents cover */
 };
 
 /* Remove all extents and free the memory. */
@@ -53,11 +40,27 @@ static inline uint64_t map_extent_end(const struct map_extent *extent)
     return extent->offset + extent->length;
 }
 
-/* Insert `extent`, replacing whatever its range held, and take a reference to
- * its source. `offset + length` must not overflow.
+/* The extent with its ends moved to `from` and `to`. */
+static inline struct map_extent map_extent_part(const struct map_extent *extent,
+                                                uint64_t from,
+                                                uint64_t to)
+{
+    return (struct map_extent){ from, to - from,
+                                extent->source_offset + from - extent->offset,
+                                extent->source };
+}
+
+/* Insert `extent`, replacing whatever its range held. The caller keeps its own
+ * reference to the source. `offset + length` must not overflow.
  * Errors: -ENOMEM the map is unchanged */
 MUST_CHECK int extent_map_put(struct extent_map *map,
                               const struct map_extent *extent);
+
+/* Put the bytes from..to-1, if there are any, without a source. Such a map is a
+ * set of ranges. Errors: -ENOMEM the map is unchanged */
+MUST_CHECK int extent_map_add(struct extent_map *map,
+                              uint64_t from,
+                              uint64_t to);
 
 /* Remove the range of `length` bytes at `offset`. `length` may be up to
  * UINT64_MAX - offset. Errors: -ENOMEM the map is unchanged */
@@ -70,6 +73,18 @@ MUST_CHECK int extent_map_cut(struct extent_map *map,
 bool extent_map_find(const struct extent_map *map,
                      uint64_t offset,
                      struct map_extent *ret_extent);
+
+/* Get the extent that covers `offset`, if there is one. Lowers `*end` to where
+ * that extent ends, or else to where the next begins. */
+bool extent_map_get(const struct extent_map *map,
+                    uint64_t offset,
+                    uint64_t *end,
+                    struct map_extent *ret_extent);
+
+/* Loop over copies of the extents, in order. The macro declares `extent`. */
+#define EXTENT_MAP_FOR_EACH(extent, map)   \
+    for (struct map_extent extent = { 0 }; \
+         extent_map_find(map, map_extent_end(&(extent)), &(extent));)
 
 /* Move all extents of `over` into `map`, leaving `over` empty.
  * Errors: -ENOMEM some extents have been inserted; `over` is unchanged */

@@ -8,9 +8,11 @@
 
 #include "common/object/objio.h"
 
+#include "client/data/extent_map.h"
+
 #define FILE_INLINE_MAX 16384u
 
-/* A range of a file, as stored by the shard. */
+/* A range of a file in a commit. */
 struct extent {
     uint64_t offset; /* in the file */
     uint64_t length; /* > 0 */
@@ -18,6 +20,7 @@ struct extent {
     uint32_t object;     /* index into the objects of the same list; unused when
                             data is set */
     const uint8_t *data; /* inline bytes, or NULL */
+    struct source *source; /* borrowed: of the object, for the cached layout */
 };
 
 /* The attributes of a file that describe its data. */
@@ -54,16 +57,13 @@ struct file_set {
 #define LAYOUT_PAGE_SHORT 256u
 #define LAYOUT_PAGE_LONG  2048u
 
-/* A list of extents in file order, and the objects that they refer to. */
+/* A page of a file's committed extents. */
 struct layout {
     struct file_attr attr;
-    struct extent *extents;
-    size_t n_extents;
-    struct object_info *objects;
-    size_t n_objects;
-    bool end;     /* no extents after these */
-    void *memory; /* owned: holds, or is freed with, everything above */
-    void (*release)(struct layout *layout);
+    struct extent_map extents; /* the owner of the page clears it */
+    size_t n_extents; /* that the shard has sent; the map may merge some */
+    uint64_t
+        end; /* of the range that it describes; UINT64_MAX: the last page */
 };
 
 /* The state of the file, as known to this mount, on which a write is based. */
@@ -75,8 +75,6 @@ struct file_basis {
     uint64_t attr_version;
     int64_t mtime_ns;
 };
-
-struct extent_map;
 
 /* New data of one file, to be committed. */
 struct file_write {

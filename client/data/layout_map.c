@@ -1,107 +1,58 @@
 #include "client/data/layout_map.h"
 
-#include <sys/param.h>
-
 void layout_map_clear(struct layout_map *map)
 {
     extent_map_clear(&map->extents);
-    range_set_clear(&map->complete);
+    extent_map_clear(&map->complete);
 }
 
-enum layout_kind layout_map_find(const struct layout_map *map,
-                                 uint64_t offset,
-                                 uint64_t *end,
-                                 struct map_extent *ret_extent)
+bool layout_map_get(const struct layout_map *map,
+                    uint64_t offset,
+                    uint64_t *end,
+                    struct map_extent *ret_extent)
 {
-    struct byte_range range;
-
-    if (extent_map_find(&map->extents, offset, ret_extent)) {
-        if (ret_extent->offset <= offset) {
-            *end = MIN(*end, map_extent_end(ret_extent));
-            return LAYOUT_EXTENT;
-        }
-        *end = MIN(*end, ret_extent->offset);
-    }
-    if (!range_set_find(&map->complete, offset, &range)) {
-        return LAYOUT_UNKNOWN;
-    }
-    *end = MIN(*end, range.start <= offset ? range.end : range.start);
-    return range.start <= offset ? LAYOUT_HOLE : LAYOUT_UNKNOWN;
+    return extent_map_get(&map->extents, offset, end, ret_extent) ||
+           extent_map_get(&map->complete, offset, end, ret_extent);
 }
 
 uint64_t layout_map_first_unknown(const struct layout_map *map,
                                   uint64_t start,
                                   uint64_t end)
 {
-    while (start < end) {
-        struct map_extent extent;
-        struct byte_range range;
+    struct map_extent known;
 
-        if (range_set_find(&map->complete, start, &range) &&
-            range.start <= start) {
-            start = range.end;
-        } else if (extent_map_find(&map->extents, start, &extent) &&
-                   extent.offset <= start) {
-            start = map_extent_end(&extent);
-        } else {
-            return start;
+    for (uint64_t next = end; start < end; start = next, next = end) {
+        if (!extent_map_get(&map->complete, start, &next, &known) &&
+            !extent_map_get(&map->extents, start, &next, &known)) {
+            break;
         }
     }
-    return end;
+    return start;
 }
 
 int layout_map_punch(struct layout_map *map, uint64_t start, uint64_t end)
 {
-    int rc =
-        start < end ? extent_map_cut(&map->extents, start, end - start) : 0;
+    int rc = extent_map_cut(&map->extents, start, end - start);
 
-    return rc != 0 ? rc : range_set_add(&map->complete, start, end);
-}
-
-int layout_map_forget(struct layout_map *map, struct byte_range range)
-{
-    int rc =
-        extent_map_cut(&map->extents, range.start, range.end - range.start);
-
-    return rc != 0 ? rc : range_set_remove(&map->complete, range);
-}
-
-/* Copy the parts of extents that are between `start` and `end`. */
-static int copy_range(struct extent_map *target,
-                      const struct extent_map *extents,
-                      uint64_t start,
-                      uint64_t end)
-{
-    struct map_extent extent;
-    int rc = 0;
-
-    while (rc == 0 && start < end && extent_map_find(extents, start, &extent) &&
-           extent.offset < end) {
-        uint64_t first = MAX(extent.offset, start);
-
-        start = MIN(map_extent_end(&extent), end);
-        extent.source_offset += first - extent.offset;
-        extent.offset = first;
-        extent.length = start - first;
-        rc = extent_map_put(target, &extent);
-    }
-    return rc;
+    return rc != 0 ? rc : extent_map_add(&map->complete, start, end);
 }
 
 int layout_map_fill(struct layout_map *map,
                     const struct extent_map *extents,
-                    struct byte_range range)
+                    uint64_t start,
+                    uint64_t end)
 {
-    uint64_t offset = layout_map_first_unknown(map, range.start, range.end);
     int rc = 0;
 
-    while (rc == 0 && offset < range.end) {
+    for (uint64_t at = start, next = end; rc == 0 && at < end;
+         at = next, next = end) {
         struct map_extent extent;
-        uint64_t end = range.end;
 
-        (void)layout_map_find(map, offset, &end, &extent);
-        rc = copy_range(&map->extents, extents, offset, end);
-        offset = layout_map_first_unknown(map, end, range.end);
+        if (extent_map_get(extents, at, &next, &extent) &&
+            !layout_map_get(map, at, &next, &(struct map_extent){ 0 })) {
+            extent = map_extent_part(&extent, at, next);
+            rc = extent_map_put(&map->extents, &extent);
+        }
     }
-    return rc != 0 ? rc : range_set_add(&map->complete, range.start, range.end);
+    return rc != 0 ? rc : extent_map_add(&map->complete, start, end);
 }

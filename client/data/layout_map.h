@@ -6,29 +6,22 @@
 #pragma once
 
 #include "client/data/extent_map.h"
-#include "client/data/range_set.h"
 
 /* Zero-initialise, which makes every byte unknown; release with
  * layout_map_clear(). May be moved by assignment. */
 struct layout_map {
     struct extent_map extents;
-    struct range_set complete; /* where bytes without an extent are holes */
-};
-
-enum layout_kind {
-    LAYOUT_EXTENT,
-    LAYOUT_HOLE,
-    LAYOUT_UNKNOWN
+    struct extent_map complete; /* where bytes without an extent are holes */
 };
 
 void layout_map_clear(struct layout_map *map);
 
-/* Classify the byte at `offset`, and lower `*end` to where its extent, hole or
- * unknown range ends. For LAYOUT_EXTENT, `*ret_extent` is the whole extent. */
-enum layout_kind layout_map_find(const struct layout_map *map,
-                                 uint64_t offset,
-                                 uint64_t *end,
-                                 struct map_extent *ret_extent);
+/* extent_map_get() for the extents and holes; a hole has no source. Returns
+ * false if the byte is unknown. */
+bool layout_map_get(const struct layout_map *map,
+                    uint64_t offset,
+                    uint64_t *end,
+                    struct map_extent *ret_extent);
 
 /* The first unknown byte from `start` to `end` - 1; `end` if there is none. */
 uint64_t layout_map_first_unknown(const struct layout_map *map,
@@ -40,12 +33,10 @@ MUST_CHECK int layout_map_punch(struct layout_map *map,
                                 uint64_t start,
                                 uint64_t end);
 
-/* Make the bytes of a range that is not empty unknown. Errors: -ENOMEM */
-MUST_CHECK int layout_map_forget(struct layout_map *map,
-                                 struct byte_range range);
-
-/* Fill the unknown bytes of `range` from `extents`, which describes that range
- * completely. Known bytes stay as they are. Errors: -ENOMEM */
+/* Fill the unknown bytes from `start` to `end` - 1 from `extents`, which
+ * describes that range completely. Known bytes stay as they are. Errors:
+ * -ENOMEM */
 MUST_CHECK int layout_map_fill(struct layout_map *map,
                                const struct extent_map *extents,
-                               struct byte_range range);
+                               uint64_t start,
+                               uint64_t end);

@@ -7,7 +7,6 @@ client_sources += files(
   'log_object.c',
   'log_outage.c',
   'pending.c',
-  'range_set.c',
   'read_cache.c',
   'read_view.c',
   'readahead.c',

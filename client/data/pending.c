@@ -1,5 +1,6 @@
 #include "client/data/pending.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,8 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+
+#define SMALL_MIN 1024u
 
 bool pending_is_empty(const struct pending *pending)
 {
@@ -17,9 +20,7 @@ bool pending_is_empty(const struct pending *pending)
 
 void pending_clear(struct pending *pending)
 {
-    extent_map_clear(&pending->holes);
-    extent_map_clear(&pending->map);
-    buf_unref(pending->small);
+    pending_discard(pending);
     for (size_t i = 0; i < pending->n_objects; i++) {
         log_object_unref(pending->objects[i]);
     }
@@ -31,22 +32,10 @@ void pending_discard(struct pending *pending)
 {
     extent_map_clear(&pending->holes);
     extent_map_clear(&pending->map);
-    buf_unref(pending->small);
+    source_unref(pending->small);
     *pending = (struct pending){ .objects = pending->objects,
                                  .n_objects = pending->n_objects,
                                  .n_losses = UINT64_MAX };
-}
-
-uint64_t pending_bytes(const struct pending *pending)
-{
-    uint64_t bytes = pending->map.bytes;
-    size_t from;
-    size_t to = 0;
-
-    while (pending_find_small(pending, to, &from, &to)) {
-        bytes += to - from;
-    }
-    return bytes;
 }
 
 uint64_t pending_logged_bytes(const struct pending *pending)
@@ -79,16 +68,11 @@ void pending_retire(const struct pending *pending)
 bool pending_changes_below(const struct pending *pending, uint64_t size)
 {
     struct map_extent first;
-    size_t from;
-    size_t to;
 
     return (extent_map_find(&pending->holes, 0, &first) &&
             first.offset < size) ||
-           (extent_map_find(&pending->map, 0, &first) && first.offset < size) ||
-           (pending_find_small(pending, 0, &from, &to) && from < size);
+           (extent_map_find(&pending->map, 0, &first) && first.offset < size);
 }
-
-/* ------------------------------------------------------------ small buffer */
 
 bool pending_was_sent(const struct pending *pending)
 {
@@ -100,152 +84,83 @@ bool pending_was_sent(const struct pending *pending)
     return false;
 }
 
-size_t pending_small_buf_size(size_t room)
+/* ------------------------------------------------------------ small buffer */
+
+static size_t small_capacity(const struct pending *pending)
 {
-    return room + room / 8;
+    return pending->small != NULL ? pending->small->buf->size : 0;
 }
 
-size_t pending_small_capacity(const struct pending *pending)
+int pending_reserve_small(struct pending *pending,
+                          struct write_memory *memory,
+                          size_t size)
 {
-    return pending->small != NULL ? pending->small->size / 9 * 8 : 0;
-}
+    size_t room = SMALL_MIN;
+    struct buf *buf;
+    int rc;
 
-static uint8_t *bits_of(const struct pending *pending)
-{
-    return pending->small->data + pending_small_capacity(pending);
-}
-
-static bool is_written(const struct pending *pending, size_t offset)
-{
-    return (bits_of(pending)[offset / 8] >> offset % 8 & 1) != 0;
-}
-
-static void mark(struct pending *pending, size_t from, size_t to, bool written)
-{
-    uint8_t *bits = bits_of(pending);
-
-    while (from < to) {
-        if (from % 8 == 0 && to - from >= 8) {
-            memset(&bits[from / 8], written ? 0xff : 0, (to - from) / 8);
-            from += (to - from) / 8 * 8;
-            continue;
-        }
-        bits[from / 8] =
-            (uint8_t)(written ? bits[from / 8] | 1u << from % 8
-                              : bits[from / 8] & ~(1u << from % 8));
-        from++;
+    if (small_capacity(pending) >= size) {
+        return 0;
     }
-}
-
-/* The first byte from `offset` on that is written, or is not; small_size when
- * there is none. */
-static size_t next_of(const struct pending *pending,
-                      size_t offset,
-                      bool written)
-{
-    const uint8_t *bits = bits_of(pending);
-    uint8_t other = written ? 0 : 0xff;
-
-    while (offset < pending->small_size &&
-           is_written(pending, offset) != written) {
-        offset += offset % 8 == 0 && bits[offset / 8] == other ? 8 : 1;
+    while (room < size) {
+        room *= 2;
     }
-    return MIN(offset, pending->small_size);
-}
-
-bool pending_find_small(const struct pending *pending,
-                        uint64_t offset,
-                        size_t *ret_from,
-                        size_t *ret_to)
-{
-    if (offset >= pending->small_size) {
-        return false;
+    rc = write_memory_take_small(memory, room, &buf);
+    if (rc == 0 && pending->small == NULL) {
+        pending->small = source_new_buffer(buf);
+        rc = pending->small != NULL ? 0 : -ENOMEM;
+    } else if (rc == 0) {
+        memcpy(buf->data, pending->small->buf->data, pending->small_size);
+        buf_unref(pending->small->buf);
+        pending->small->buf = buf;
     }
-    *ret_from = next_of(pending, (size_t)offset, true);
-    if (*ret_from == pending->small_size) {
-        return false;
+    return rc;
+}
+
+int pending_write_small(struct pending *pending,
+                        size_t offset,
+                        const uint8_t *data,
+                        size_t length)
+{
+    const struct map_extent extent = { offset, length, offset, pending->small };
+    int rc = extent_map_put(&pending->map, &extent);
+
+    assert(pending->small != NULL &&
+           offset + length <= pending->small->buf->size);
+    if (rc == 0) {
+        memcpy(pending->small->buf->data + offset, data, length);
+        pending->small_size = MAX(pending->small_size, offset + length);
     }
-    *ret_to = next_of(pending, *ret_from, false);
-    return true;
+    return rc;
 }
 
-void pending_write_small(struct pending *pending,
-                         size_t offset,
-                         const uint8_t *data,
-                         size_t length)
+void pending_drop_small(struct pending *pending)
 {
-    memcpy(pending->small->data + offset, data, length);
-    mark(pending, offset, offset + length, true);
-    pending->small_size = MAX(pending->small_size, offset + length);
-}
-
-/* Copy the written bytes at `from` to the small buffer, either only into its
- * gaps or over its data. */
-static void copy_small(struct pending *pending,
-                       const struct pending *from,
-                       bool over)
-{
-    size_t start;
-    size_t end = 0;
-
-    while (pending_find_small(from, end, &start, &end)) {
-        for (size_t i = start; i < end; i++) {
-            if (over || i >= pending->small_size || !is_written(pending, i)) {
-                pending_write_small(pending, i, from->small->data + i, 1);
-            }
-        }
-    }
-}
-
-void pending_take_small(struct pending *pending, struct buf *buf)
-{
-    struct pending old = { .small = pending->small,
-                           .small_size = pending->small_size };
-
-    pending->small = buf;
+    source_unref(pending->small);
+    pending->small = NULL;
     pending->small_size = 0;
-    memset(bits_of(pending), 0, pending_small_capacity(pending) / 8);
-    if (old.small != NULL) {
-        copy_small(pending, &old, true);
-        buf_unref(old.small);
-    }
 }
 
-/* Put the small buffer of `older` beneath that of `pending`: into the one that
- * has room for both. */
-static void merge_small(struct pending *pending, struct pending *older)
+/* The map has taken over the extents of `older`. Gather the bytes of both small
+ * buffers in the larger one, so that failed flushes do not pile up buffers. */
+static int merge_small(struct pending *pending, struct pending *older)
 {
-    struct pending newer = { .small = pending->small,
-                             .small_size = pending->small_size };
+    if (small_capacity(older) > small_capacity(pending)) {
+        struct source *larger = older->small;
 
-    if (older->small_size <= pending_small_capacity(pending)) {
-        copy_small(pending, older, false);
-        return;
+        older->small = pending->small;
+        pending->small = larger;
     }
-    pending->small = older->small;
-    pending->small_size = older->small_size;
-    older->small = NULL;
-    older->small_size = 0;
-    copy_small(pending, &newer, true);
-    buf_unref(newer.small);
-}
-
-/* Forget what is written from..to-1. */
-static void forget_small(struct pending *pending, uint64_t from, uint64_t to)
-{
-    if (from >= pending->small_size) {
-        return;
+    pending->small_size = MAX(pending->small_size, older->small_size);
+    EXTENT_MAP_FOR_EACH (extent, &pending->map) {
+        if (extent.source == older->small &&
+            pending_write_small(pending, extent.offset,
+                                extent.source->buf->data + extent.offset,
+                                extent.length) != 0) {
+            return -ENOMEM;
+        }
     }
-    if (to < pending->small_size) {
-        mark(pending, (size_t)from, (size_t)to, false);
-        return;
-    }
-    mark(pending, (size_t)from, pending->small_size, false);
-    pending->small_size = (size_t)from;
-    if (from == 0) {
-        buf_unref(pending->small);
-        pending->small = NULL;
-    }
+    return 0;
 }
 
 /* -------------------------------------------------------------------- both */
@@ -271,23 +186,16 @@ int pending_drop_range(struct pending *pending, uint64_t from, uint64_t to)
     if (rc != 0) {
         return rc;
     }
-    forget_small(pending, from, to);
+    if (to >= pending->small_size) {
+        pending->small_size = MIN(pending->small_size, from);
+    }
+    if (pending->small_size == 0) {
+        pending_drop_small(pending);
+    }
     if (to == UINT64_MAX && pending->end > from) {
         pending->end = from;
     }
     return 0;
-}
-
-int pending_add_hole(struct pending *pending, uint64_t from, uint64_t to)
-{
-    /* Adjacent holes merge, because they are contiguous in this source. */
-    static struct source nothing = { .refs = 1 };
-    const struct map_extent hole = { .offset = from,
-                                     .length = to - from,
-                                     .source_offset = from,
-                                     .source = &nothing };
-
-    return extent_map_put(&pending->holes, &hole);
 }
 
 bool pending_has_cuts(const struct pending *pending)
@@ -377,16 +285,8 @@ void file_set_add_older(struct file_set *set, const struct file_set *older)
 
 int pending_merge_older(struct pending *pending, struct pending *older)
 {
-    size_t from;
-    size_t to = 0;
     int rc = merge_cuts(pending, older);
 
-    while (rc == 0 && pending_find_small(pending, to, &from, &to)) {
-        rc = extent_map_cut(&older->map, from, to - from);
-    }
-    if (older->small != NULL) {
-        merge_small(pending, older);
-    }
     if (rc == 0) {
         rc = extent_map_overlay(&older->map, &pending->map);
     }
@@ -396,6 +296,9 @@ int pending_merge_older(struct pending *pending, struct pending *older)
     }
     for (size_t i = 0; i < older->n_objects && rc == 0; i++) {
         rc = pending_add_object(pending, older->objects[i]);
+    }
+    if (rc == 0) {
+        rc = merge_small(pending, older);
     }
     if (pending->mtime_ns == 0) {
         pending->mtime_ns = older->mtime_ns;

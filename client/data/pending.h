@@ -1,11 +1,10 @@
 /* One generation of a file's written but uncommitted data.
  *
- * The data is in uncommitted objects (`map`) or, for a small file, in `small`
- * at its file offset. `small` has a bitmap of the written bytes. The other
- * bytes must not be committed, because another mount may have changed them.
- * Where both hold a byte, `map` takes precedence. Deferred truncation and hole
- * punching (*cuts*) hide older data, but not that of their own generation. Not
- * thread-safe: guarded by the file's lock. */
+ * `map` locates the data: in uncommitted objects or, for a small file, in the
+ * buffer `small` at its file offset. The other bytes of that buffer must not be
+ * committed, because another mount may have changed them. Deferred truncation
+ * and hole punching (*cuts*) hide older data, but not that of their own
+ * generation. Not thread-safe: guarded by the file's lock. */
 #pragma once
 
 #include <stdbool.h>
@@ -20,8 +19,8 @@
 
 /* Zero-initialise; release with pending_clear(). May be moved by assignment. */
 struct pending {
-    struct extent_map map;       /* all its sources are log objects */
-    struct buf *small;           /* counted, or NULL: data, then its bitmap */
+    struct extent_map map;       /* its sources are log objects and `small` */
+    struct source *small;        /* counted, or NULL */
     size_t small_size;           /* end of the written bytes in `small` */
     struct log_object **objects; /* owned, each counted: all that this
                                     generation wrote to, even if unused now */
@@ -45,9 +44,6 @@ void pending_clear(struct pending *pending);
  * flight. */
 void pending_discard(struct pending *pending);
 
-/* Bytes that have yet to be committed. */
-uint64_t pending_bytes(const struct pending *pending);
-
 /* The total size of its objects, including bytes that were overwritten. */
 uint64_t pending_logged_bytes(const struct pending *pending);
 
@@ -61,29 +57,20 @@ bool pending_changes_below(const struct pending *pending, uint64_t size);
 /* Whether nodes may hold blocks of its objects. */
 bool pending_was_sent(const struct pending *pending);
 
-/* Allocation size of a small buffer with capacity `room`, which must be a
- * multiple of 8. */
-size_t pending_small_buf_size(size_t room);
+/* Give the small buffer room for `size` bytes.
+ * Errors: those of write_memory_take_small() */
+MUST_CHECK int pending_reserve_small(struct pending *pending,
+                                     struct write_memory *memory,
+                                     size_t size);
 
-/* Capacity of the small buffer, in bytes. */
-size_t pending_small_capacity(const struct pending *pending);
+/* Write to the small buffer, which must have room. Errors: -ENOMEM */
+MUST_CHECK int pending_write_small(struct pending *pending,
+                                   size_t offset,
+                                   const uint8_t *data,
+                                   size_t length);
 
-/* Replace the small buffer with the larger `buf`, taking over its reference. */
-void pending_take_small(struct pending *pending, struct buf *buf);
-
-/* Write to the small buffer, which must have room. */
-void pending_write_small(struct pending *pending,
-                         size_t offset,
-                         const uint8_t *data,
-                         size_t length);
-
-/* Find the first run of written bytes in the small buffer that ends after
- * `offset`; it covers `offset` or begins later. Returns false if there is
- * none. */
-bool pending_find_small(const struct pending *pending,
-                        uint64_t offset,
-                        size_t *ret_from,
-                        size_t *ret_to);
+/* Release the small buffer, to which `map` no longer refers. */
+void pending_drop_small(struct pending *pending);
 
 /* Remember that bytes were appended to the object. Errors: -ENOMEM */
 MUST_CHECK int pending_add_object(struct pending *pending,
@@ -94,11 +81,6 @@ MUST_CHECK int pending_add_object(struct pending *pending,
 MUST_CHECK int pending_drop_range(struct pending *pending,
                                   uint64_t from,
                                   uint64_t to);
-
-/* Hide the older data in [from, to). Errors: -ENOMEM nothing has changed */
-MUST_CHECK int pending_add_hole(struct pending *pending,
-                                uint64_t from,
-                                uint64_t to);
 
 bool pending_has_cuts(const struct pending *pending);
 

@@ -5,50 +5,48 @@
 
 static void destroy(struct source *source)
 {
-    free(source->data);
+    buf_unref(source->buf);
     free(source);
-}
-
-static struct source *new_source(void)
-{
-    struct source *source = calloc(1, sizeof *source);
-
-    if (source != NULL) {
-        source->refs = 1;
-        source->destroy = destroy;
-    }
-    return source;
 }
 
 struct source *source_new_object(const struct object_info *info)
 {
-    struct source *source = new_source();
+    struct source *source = malloc(sizeof *source);
 
     if (source != NULL) {
-        source->info = *info;
+        *source =
+            (struct source){ .refs = 1, .info = *info, .destroy = destroy };
     }
+    return source;
+}
+
+struct source *source_new_buffer(struct buf *buf)
+{
+    struct source *source = buf != NULL ? malloc(sizeof *source) : NULL;
+
+    if (source == NULL) {
+        buf_unref(buf);
+        return NULL;
+    }
+    *source = (struct source){ .refs = 1, .buf = buf, .destroy = destroy };
     return source;
 }
 
 struct source *source_new_inline(const uint8_t *data, size_t size)
 {
-    struct source *source = new_source();
+    struct source *source = source_new_buffer(buf_new(size));
 
-    if (source == NULL) {
-        return NULL;
+    if (source != NULL) {
+        memcpy(source->buf->data, data, size);
     }
-    source->data = malloc(size > 0 ? size : 1);
-    if (source->data == NULL) {
-        free(source);
-        return NULL;
-    }
-    memcpy(source->data, data, size);
     return source;
 }
 
 struct source *source_ref(struct source *source)
 {
-    (void)__atomic_fetch_add(&source->refs, 1, __ATOMIC_RELAXED);
+    if (source != NULL) {
+        (void)__atomic_fetch_add(&source->refs, 1, __ATOMIC_RELAXED);
+    }
     return source;
 }
 

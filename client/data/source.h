@@ -1,12 +1,14 @@
 /* The location of an extent's data: an object, or memory (inline data).
  *
  * A source is reference-counted and shared by extent maps and readers. It is
- * immutable, except that stripe_log.h appends to the object behind it. */
+ * immutable, except that stripe_log.h appends to the object behind it, and
+ * pending.h writes to its small buffer. */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/buf.h"
 #include "common/err.h"
 #include "common/object/objio.h"
 
@@ -14,9 +16,9 @@ struct log_object;
 
 struct source {
     int refs;                /* atomic; use source_ref() and source_unref() */
-    struct object_info info; /* of the object; unused if data is set, and not
+    struct object_info info; /* of the object; unused if buf is set, and not
                                 final while `log` is being written */
-    uint8_t *data;           /* owned: inline bytes, or NULL */
+    struct buf *buf;         /* counted: inline bytes, or NULL */
     struct log_object *log;  /* the object written by this mount that contains
                                 this source, or NULL */
     void (*destroy)(struct source *source); /* frees it after the last unref */
@@ -26,10 +28,12 @@ struct source {
  * of memory. */
 struct source *source_new_object(const struct object_info *info);
 
+/* Takes over the buffer. NULL when out of memory, or if `buf` is NULL. */
+struct source *source_new_buffer(struct buf *buf);
+
 /* A copy of `size` inline bytes. NULL when out of memory. */
 struct source *source_new_inline(const uint8_t *data, size_t size);
 
+/* Take and drop a reference; NULL is allowed. */
 struct source *source_ref(struct source *source);
-
-/* Drop a reference; NULL is allowed. */
 void source_unref(struct source *source);

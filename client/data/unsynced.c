@@ -146,36 +146,23 @@ struct todo {
     struct log_object *object; /* counted */
 };
 
-/* Whether the file's layout names the object. Errors: of get_layout() */
-static int refers(struct file_meta *meta,
-                  uint64_t ino,
-                  const struct object_id *id,
-                  bool *ret_refers)
+/* Errors: -EIO the file's layout names the object; those of get_layout() */
+static int check_unused(struct file_meta *meta,
+                        uint64_t ino,
+                        const struct object_id *id)
 {
-    uint64_t offset = 0;
-    bool end = false;
+    struct layout page = { .end = 0 };
+    int rc = 0;
 
-    *ret_refers = false;
-    while (!end && !*ret_refers) {
-        struct layout page = { 0 };
-        int rc = meta->get_layout(meta, ino, offset, LAYOUT_PAGE_LONG, &page);
-
-        if (rc != 0) {
-            return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
+    while (rc == 0 && page.end != UINT64_MAX) {
+        rc = meta->get_layout(meta, ino, page.end, LAYOUT_PAGE_LONG, &page);
+        EXTENT_MAP_FOR_EACH (extent, &page.extents) {
+            rc =
+                object_id_compare(&extent.source->info.id, id) == 0 ? -EIO : rc;
         }
-        for (size_t i = 0; i < page.n_objects; i++) {
-            *ret_refers =
-                *ret_refers || object_id_compare(&page.objects[i].id, id) == 0;
-        }
-        end = page.end || page.n_extents == 0;
-        if (!end) {
-            const struct extent *last = &page.extents[page.n_extents - 1];
-
-            offset = last->offset + last->length;
-        }
-        page.release(&page);
+        extent_map_clear(&page.extents);
     }
-    return 0;
+    return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
 }
 
 /* Returns 0 if the object is durable or the file no longer refers to it. */
@@ -185,7 +172,6 @@ static int sync_one(struct unsynced *list,
                     bool *ret_unused)
 {
     struct object_info info;
-    bool is_used;
     int rc = log_object_sync(todo->object, wait);
 
     *ret_unused = false;
@@ -193,10 +179,7 @@ static int sync_one(struct unsynced *list,
         return rc;
     }
     (void)log_object_info(todo->object, &info);
-    rc = refers(list->meta, todo->ino, &info.id, &is_used);
-    if (rc == 0 && is_used) {
-        rc = -EIO;
-    }
+    rc = check_unused(list->meta, todo->ino, &info.id);
     *ret_unused = rc == 0;
     return rc;
 }

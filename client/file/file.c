@@ -46,7 +46,7 @@ static void free_file(struct file *file)
     stripe_log_seal(&file->log);
     pending_clear(&file->active);
     layout_map_clear(&file->layout);
-    range_set_clear(&file->inlined);
+    extent_map_clear(&file->inlined);
     (void)pthread_cond_destroy(&file->changed);
     (void)pthread_mutex_destroy(&file->lock);
     (void)pthread_mutex_destroy(&file->flush_lock);
@@ -340,7 +340,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
                      : pending_hidden_bytes(&file->flushing, attr->size));
     attr->allocated = MIN(attr->allocated, attr->size - hidden);
     attr->size = overlay_size_locked(file, attr->size);
-    pending = pending_bytes(&file->active) + pending_bytes(&file->flushing);
+    pending = file->active.map.bytes + file->flushing.map.bytes;
     if (pending > 0) {
         /* An estimate: overwritten bytes count twice, but never beyond what the
          * file can have. */

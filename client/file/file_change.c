@@ -268,7 +268,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
                  : 0;
 
     if (rc == 0 && cut->from < hidden_end) {
-        rc = pending_add_hole(active, cut->from, hidden_end);
+        rc = extent_map_add(&active->holes, cut->from, hidden_end);
     }
     if (rc != 0) {
         return rc;
@@ -283,7 +283,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
     /* The shard must see a cut that removes nothing here, because another mount
      * may have late data in that range (W3). */
     if (cut->from < cut->to && !file->is_new && !pending_has_cuts(active) &&
-        pending_bytes(active) == 0) {
+        active->map.bytes == 0) {
         active->end = file_size_locked(file);
         active->sets_size = true;
     }

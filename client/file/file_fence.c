@@ -35,7 +35,7 @@ void file_fence(struct file *file)
     /* The calling thread may be the one that commits `flushing`, so that is
      * only marked. */
     file->flushing.is_fenced = file->is_flushing;
-    size = pending_bytes(&file->active);
+    size = file->active.map.bytes;
     if (size > 0 || file->active.set.valid != 0) {
         file_discarded_locked(file, size, "lock expired");
         file->lost_error = -EIO;

@@ -94,15 +94,15 @@ struct file {
     uint32_t log_policy;      /* the policy of log.env */
     bool is_stream;           /* see file_expect_stream() */
     struct layout_map layout; /* committed extents; empty unless layout_valid */
-    struct range_set inlined; /* committed inline since the last packing */
-    struct file_attr attr;    /* latest from the shard, if attr_known */
-    struct file_basis base;   /* see file_set_base_locked() */
-    uint64_t checked_version; /* known not to overtake the late data */
-    uint64_t layout_version;  /* data version of layout */
-    uint64_t layout_base;     /* see layout_fetch.c */
-    uint64_t loading_offset;  /* of the first page, while is_loading */
-    uint64_t inlined_end;     /* of the last inline write */
-    uint64_t active_since;    /* `since` of active alone */
+    struct extent_map inlined; /* committed inline since the last packing */
+    struct file_attr attr;     /* latest from the shard, if attr_known */
+    struct file_basis base;    /* see file_set_base_locked() */
+    uint64_t checked_version;  /* known not to overtake the late data */
+    uint64_t layout_version;   /* data version of layout */
+    uint64_t layout_base;      /* see layout_fetch.c */
+    uint64_t loading_offset;   /* of the first page, while is_loading */
+    uint64_t inlined_end;      /* of the last inline write */
+    uint64_t active_since;     /* `since` of active alone */
     uint64_t removed_at;     /* see file_store_discard(); or OP_POSITION_NONE */
     int64_t pack_after_ms;   /* earliest next packing; clock_mono_ms() */
     uint64_t fetched_size;   /* file size when layout was fetched */
@@ -170,7 +170,7 @@ struct file_store {
     size_t n_left;              /* atomic: files with is_closed_dirty set */
     uint64_t short_bytes;       /* atomic: buffers held by short objects */
     uint64_t n_cursors;         /* atomic: layout cursors that may cache */
-    uint64_t n_extents_fetched; /* atomic */
+    _Atomic uint64_t n_extents_fetched;
     struct worker writeback;
     _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
     _Atomic int64_t eager_until_ms; /* until then, closes limit their backlog */
@@ -312,12 +312,9 @@ void file_drop_layout_locked(struct file *file);
 /* Drop the cached layout if a later data version of the file is known. */
 void file_drop_old_layout_locked(struct file *file);
 
-/* Update the file after the shard has committed `write` and returned `attr`.
- * `sources` is borrowed and has one entry per extent, NULL for inline
- * extents. */
+/* Update the file after the shard has committed `write` and returned `attr`. */
 void file_committed(struct file *file,
                     const struct file_write *write,
-                    struct source *const *sources,
                     const struct file_attr *attr);
 
 /* The location of a contiguous range of file data. */
@@ -329,6 +326,11 @@ struct file_piece {
     const uint8_t *data;    /* bytes in memory; NULL: `source`, or a hole */
     bool is_unknown;        /* the layout must be loaded first */
 };
+
+/* The bytes offset..end-1 of an extent, or of a hole if that is NULL. */
+struct file_piece file_piece_of(const struct map_extent *extent,
+                                uint64_t offset,
+                                uint64_t end);
 
 /* Look up the contiguous range that starts at `offset`, up to `end`. */
 void file_find_locked(const struct file *file,

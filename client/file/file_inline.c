@@ -19,7 +19,7 @@
 bool file_may_inline_locked(const struct file *file)
 {
     return file->attr_known && file->attr.size > 0 &&
-           file->inlined.size < INLINE_SIZE_MAX;
+           file->inlined.bytes < INLINE_SIZE_MAX;
 }
 
 /* Earlier writers may have left inline data that only the shard knows of. */
@@ -30,7 +30,7 @@ static bool is_due(struct file *file, bool is_closed, uint64_t *ret_end)
 
     (void)pthread_mutex_lock(&file->lock);
     size = is_closed && !file->knows_inlined ? file->attr.allocated
-                                             : file->inlined.size;
+                                             : file->inlined.bytes;
     due = file->is_synced_here && clock_mono_ms() >= file->pack_after_ms &&
           (is_closed ? size > FILE_INLINE_MAX : size >= INLINE_SIZE_MAX);
     *ret_end = file->inlined_end;
@@ -42,13 +42,16 @@ static bool is_due(struct file *file, bool is_closed, uint64_t *ret_end)
  * must not fill the gaps: see layout_fetch.c. */
 static void forget_packed_locked(struct file *file)
 {
-    for (size_t i = 0; i < file->inlined.n_ranges; i++) {
-        if (layout_map_forget(&file->layout, file->inlined.ranges[i]) != 0) {
+    EXTENT_MAP_FOR_EACH (range, &file->inlined) {
+        if (extent_map_cut(&file->layout.extents, range.offset, range.length) !=
+                0 ||
+            extent_map_cut(&file->layout.complete, range.offset,
+                           range.length) != 0) {
             file_drop_layout_locked(file);
         }
     }
     file->layout_base = file->layout_version;
-    range_set_clear(&file->inlined);
+    extent_map_clear(&file->inlined);
 }
 
 static void pack_held(struct file *file, uint64_t end)
@@ -63,7 +66,7 @@ static void pack_held(struct file *file, uint64_t end)
                   " error=\"%s\"",
                   file->ino, err_text(rc));
         file->pack_after_ms = clock_mono_ms() + RETRY_MS;
-    } else if (file->inlined.size > FILE_INLINE_MAX) {
+    } else if (file->inlined.bytes > FILE_INLINE_MAX) {
         forget_packed_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);

@@ -111,7 +111,7 @@ static void conclude_locked(struct file *file,
     } else if (outcome == COMMIT_NOT_APPLIED && !file->flushing.is_fenced) {
         file_redirty_locked(file);
     } else {
-        file_discarded_locked(file, pending_bytes(&file->flushing),
+        file_discarded_locked(file, file->flushing.map.bytes,
                               file->flushing.is_fenced
                                   ? "lock expired"
                                   : "session expired during the commit, and "
@@ -191,7 +191,7 @@ static int drop_overtaken_held(struct file *file)
         file->checked_version = attr.data_version;
     } else if (file->active.basis.is_late &&
                file->active.basis.data_version == probe.basis.data_version) {
-        file_discarded_locked(file, pending_bytes(&file->active),
+        file_discarded_locked(file, file->active.map.bytes,
                               "another client has written to the file since");
         file->lost_error = -EIO;
         pending_discard(&file->active);

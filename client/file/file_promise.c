@@ -24,7 +24,7 @@ static uint64_t logged_bytes_locked(const struct file *file)
  * is a promise too, or it would be stuck with the data of a later write. */
 static uint64_t space_for(const struct pending *pending)
 {
-    uint64_t bytes = pending->map.bytes + pending->small_size;
+    uint64_t bytes = MAX(pending->map.bytes, pending->small_size);
 
     return pending_is_empty(pending) ? 0 : SESSION_PROMISE_BYTES + bytes;
 }
@@ -176,9 +176,9 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
 
     if (file != NULL) {
         (void)pthread_mutex_lock(&file->lock);
-        file_discarded_locked(
-            file, pending_bytes(&file->active) + pending_bytes(&file->flushing),
-            "the shard rejected the file's creation");
+        file_discarded_locked(file,
+                              file->active.map.bytes + file->flushing.map.bytes,
+                              "the shard rejected the file's creation");
         pending_discard(&file->active);
         file->flushing.is_fenced = file->is_flushing;
         file_settle_promise_locked(file);

@@ -203,31 +203,31 @@ static void add_ahead(struct read *read, const struct file_piece *range)
 static bool collect_ahead_locked(struct read *read)
 {
     struct file *file = read->file;
-    struct byte_range ahead;
+    uint64_t start;
+    uint64_t end;
     bool has_unlocked = false;
     int rc = 0;
 
     readahead_record(&file->readahead, read->offset, read->length,
                      read_cache_ahead_max(file->store->cache), &read->advice);
-    ahead.start = read->advice.ahead_from;
-    ahead.end = MIN(read->advice.ahead_to, file_size_locked(file));
-    while (rc == 0 && ahead.start < ahead.end) {
+    start = read->advice.ahead_from;
+    end = MIN(read->advice.ahead_to, file_size_locked(file));
+    while (rc == 0 && start < end) {
         struct file_piece piece;
 
-        file_find_locked(file, ahead.start, ahead.end, &piece);
+        file_find_locked(file, start, end, &piece);
         if (piece.is_unknown && (has_unlocked || !file->layout_valid)) {
             break;
         }
         if (piece.is_unknown) {
-            rc = file_load_layout_locked(file, ahead.start,
-                                         ahead.end - ahead.start);
+            rc = file_load_layout_locked(file, start, end - start);
             has_unlocked = true;
             continue;
         }
         if (piece.source != NULL) {
             add_ahead(read, &piece);
         }
-        ahead.start += piece.length;
+        start += piece.length;
     }
     return has_unlocked;
 }

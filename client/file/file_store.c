@@ -498,8 +498,7 @@ void file_store_get_stats(struct file_store *store,
         .hits = cache.hits,
         .misses = cache.misses,
         .copied_bytes = cache.bytes,
-        .n_extents_fetched =
-            __atomic_load_n(&store->n_extents_fetched, __ATOMIC_RELAXED),
+        .n_extents_fetched = store->n_extents_fetched,
         .write_window = io_window_size(store->writes),
         .read_window = io_window_size(store->reads),
     };
@@ -518,8 +517,7 @@ static uint64_t count_pending(struct file_store *store)
     }
     for (size_t i = 0; i < n; i++) {
         (void)pthread_mutex_lock(&files[i]->lock);
-        sum += pending_bytes(&files[i]->active) +
-               pending_bytes(&files[i]->flushing);
+        sum += files[i]->active.map.bytes + files[i]->flushing.map.bytes;
         (void)pthread_mutex_unlock(&files[i]->lock);
         file_put(files[i]);
     }

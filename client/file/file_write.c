@@ -3,14 +3,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/file/default_policy.h"
 #include "client/file/file_impl.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)
-
-#define SMALL_MIN 1024u
 
 /* Results: retry once the layout is loaded; once the file is flushed. */
 #define NEED_LAYOUT 1
@@ -65,48 +64,23 @@ static enum place choose_place(const struct file *file, uint64_t end)
 {
     uint64_t size = file_size_locked(file);
 
-    if (end > FILE_INLINE_MAX || file->active.map.count > 0) {
-        return PLACE_LOG;
-    }
-    if (file->active.small != NULL) {
+    if (end <= FILE_INLINE_MAX && file->active.small != NULL) {
         return PLACE_SMALL;
     }
-    if (size > FILE_INLINE_MAX) {
+    if (MAX(size, end) > FILE_INLINE_MAX || file->active.map.count > 0) {
         return PLACE_LOG;
     }
     return file->attr_known ? place_by_content(file, size) : PLACE_UNKNOWN;
 }
 
-/* Give the small buffer room for `size` bytes. */
-static int reserve_small(struct file *file, size_t size)
-{
-    size_t room = SMALL_MIN;
-    struct buf *buf;
-    int rc;
-
-    if (pending_small_capacity(&file->active) >= size) {
-        return 0;
-    }
-    while (room < size) {
-        room *= 2;
-    }
-    rc = write_memory_take_small(file->store->memory,
-                                 pending_small_buf_size(room), &buf);
-    if (rc == 0) {
-        pending_take_small(&file->active, buf);
-    }
-    return rc;
-}
-
 static int write_small(struct file *file, const struct request *request)
 {
-    int rc = reserve_small(file, request->offset + request->length);
+    int rc = pending_reserve_small(&file->active, file->store->memory,
+                                   request->offset + request->length);
 
-    if (rc == 0) {
-        pending_write_small(&file->active, request->offset, request->data,
-                            request->length);
-    }
-    return rc;
+    return rc != 0 ? rc
+                   : pending_write_small(&file->active, request->offset,
+                                         request->data, request->length);
 }
 
 /* ----------------------------------------------------------------- the log */
@@ -159,20 +133,16 @@ static bool overwrite(struct file *file, const struct request *request)
 /* Move the small buffer's data to the log, where space is reserved. */
 static int move_small(struct file *file)
 {
-    struct pending *active = &file->active;
-    size_t from;
-    size_t to = 0;
-    int rc = 0;
-
-    while (rc == 0 && pending_find_small(active, to, &from, &to)) {
-        rc = append(file, from, active->small->data + from, to - from);
+    EXTENT_MAP_FOR_EACH (extent, &file->active.map) {
+        if (extent.source == file->active.small &&
+            append(file, extent.offset,
+                   extent.source->buf->data + extent.offset,
+                   extent.length) != 0) {
+            return -ENOMEM;
+        }
     }
-    if (rc == 0) {
-        buf_unref(active->small);
-        active->small = NULL;
-        active->small_size = 0;
-    }
-    return rc;
+    pending_drop_small(&file->active);
+    return 0;
 }
 
 /* Start a new object if the file's policy has changed. A stream chooses its
@@ -201,9 +171,8 @@ static int follow_policy(struct file *file)
 
 static int write_log(struct file *file, const struct request *request)
 {
-    struct pending *active = &file->active;
     /* A small file that grows moves to the log. */
-    size_t moving = active->map.count == 0 ? active->small_size : 0;
+    size_t moving = file->active.small_size;
     int rc = follow_policy(file);
 
     if (rc != 0 || overwrite(file, request)) {
@@ -329,8 +298,7 @@ int file_write(struct file *file,
     }
     while (rc == 0 && length > 0) {
         struct request request = { .offset = offset,
-                                   .length =
-                                       length < PIECE_MAX ? length : PIECE_MAX,
+                                   .length = MIN(length, PIECE_MAX),
                                    .data = source };
 
         rc = write_piece(file, &request, append);

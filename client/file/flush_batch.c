@@ -46,14 +46,16 @@ static void choose_basis_locked(const struct flush *flush,
                                 struct flush_item *item)
 {
     struct file *file = item->file;
-    struct map_extent first;
 
     item->basis = file->flushing.basis;
-    if (extent_map_find(&file->flushing.map, 0, &first)) {
-        item->must_sync = item->must_sync || flush->how != FLUSH_COMMIT ||
-                          item->basis.is_late ||
-                          file_replaces_locked(file, first.offset);
-        item->basis.must_match = !item->must_sync;
+    EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
+        if (extent.source->log != NULL) {
+            item->must_sync = item->must_sync || flush->how != FLUSH_COMMIT ||
+                              item->basis.is_late ||
+                              file_replaces_locked(file, extent.offset);
+            item->basis.must_match = !item->must_sync;
+            break;
+        }
     }
     file->ticket_version = file->attr_known ? file->attr.data_version : 0;
     if (!item->basis.is_late) {
@@ -153,8 +155,6 @@ static void list_objects(struct flush *flush, size_t index)
 {
     struct flush_item *item = &flush->items[index];
     const struct pending *pending = &item->file->flushing;
-    struct map_extent extent;
-    uint64_t offset = 0;
 
     if (!item->is_taken || item->is_inline || item->rc != 0) {
         return;
@@ -164,27 +164,21 @@ static void list_objects(struct flush *flush, size_t index)
     for (size_t i = 0; i < pending->n_objects && item->rc == 0; i++) {
         item->rc = flush_add_object(flush, pending->objects[i], index);
     }
-    while (item->rc == 0 && !item->is_dropped &&
-           extent_map_find(&pending->map, offset, &extent)) {
-        object_of(flush, extent.source)->is_live = true;
-        offset = map_extent_end(&extent);
+    EXTENT_MAP_FOR_EACH (extent, &pending->map) {
+        if (item->rc == 0 && !item->is_dropped && extent.source->log != NULL) {
+            object_of(flush, extent.source)->is_live = true;
+        }
     }
 }
 
 /* --------------------------------------------------------------- committing */
 
-static int emit(struct flush *flush,
-                const struct extent *extent,
-                struct source *source)
+static int emit(struct flush *flush, const struct extent *extent)
 {
     int rc = ARRAY_GROW(&flush->extents, flush->n_extents);
 
     if (rc == 0) {
-        rc = ARRAY_GROW(&flush->sources, flush->n_extents);
-    }
-    if (rc == 0) {
-        flush->extents[flush->n_extents] = *extent;
-        flush->sources[flush->n_extents++] = source;
+        flush->extents[flush->n_extents++] = *extent;
     }
     return rc;
 }
@@ -212,7 +206,8 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
         object = &flush->objects[flush->pack_index];
     }
     extent.object = name_object(flush, object);
-    return emit(flush, &extent, log_object_source(object->log));
+    extent.source = log_object_source(object->log);
+    return emit(flush, &extent);
 }
 
 /* Commit an extent of the map inline. Its object keeps the bytes in memory. */
@@ -231,61 +226,25 @@ static int emit_inline(struct flush *flush, const struct map_extent *mapped)
         assert(buf != NULL); /* W1 */
         buf_unref(buf);
         extent.length = length;
-        rc = emit(flush, &extent, NULL);
+        rc = emit(flush, &extent);
     }
     return rc;
 }
 
-/* Commit the small buffer's data in from..to-1. */
-static int emit_small(struct flush *flush,
-                      const struct pending *pending,
-                      uint64_t from,
-                      uint64_t to)
+/* Commit an extent of the item's map, in the form that suits its source. */
+static int emit_pending(struct flush *flush,
+                        const struct flush_item *item,
+                        const struct map_extent *mapped)
 {
-    size_t start;
-    size_t end;
-    int rc = 0;
+    struct extent small = { .offset = mapped->offset,
+                            .length = mapped->length };
 
-    while (rc == 0 && from < to &&
-           pending_find_small(pending, from, &start, &end) && start < to) {
-        uint64_t first = MAX(start, from);
-        struct extent extent = { .offset = first,
-                                 .length = (end < to ? end : to) - first,
-                                 .data = pending->small->data + first };
-
-        rc = emit(flush, &extent, NULL);
-        from = end;
+    if (mapped->source->log != NULL) {
+        return item->is_inline ? emit_inline(flush, mapped)
+                               : emit_mapped(flush, mapped);
     }
-    return rc;
-}
-
-/* List the file's extents: those of the map, and between them those of the
- * small buffer. */
-static int emit_pending(struct flush *flush, const struct flush_item *item)
-{
-    const struct pending *pending = &item->file->flushing;
-    uint64_t small_done = 0;
-    struct map_extent extent;
-    uint64_t offset = 0;
-    int rc = 0;
-
-    while (rc == 0 && extent_map_find(&pending->map, offset, &extent)) {
-        uint64_t small_end = MIN(extent.offset, pending->small_size);
-
-        offset = map_extent_end(&extent);
-        if (small_done < small_end) {
-            rc = emit_small(flush, pending, small_done, small_end);
-        }
-        small_done = offset;
-        if (rc == 0) {
-            rc = item->is_inline ? emit_inline(flush, &extent)
-                                 : emit_mapped(flush, &extent);
-        }
-    }
-    if (rc == 0 && small_done < pending->small_size) {
-        rc = emit_small(flush, pending, small_done, pending->small_size);
-    }
-    return rc;
+    small.data = mapped->source->buf->data + mapped->source_offset;
+    return emit(flush, &small);
 }
 
 /* Many blocks of a dropped file may be stored already. Committing their objects
@@ -316,7 +275,9 @@ static bool build_item(struct flush *flush, struct flush_item *item)
         name_dropped_objects(flush, item);
         return true; /* an empty write, which carries the removal */
     }
-    flush_fail_item(item, emit_pending(flush, item));
+    EXTENT_MAP_FOR_EACH (extent, &pending->map) {
+        flush_fail_item(item, emit_pending(flush, item, &extent));
+    }
     if (item->rc != 0) {
         flush->n_extents = item->first_extent;
         return false;
@@ -426,8 +387,7 @@ static int call_commit(struct flush *flush,
         objects_committed(flush);
     }
     for (size_t i = 0; i < n && rc == 0; i++) {
-        file_committed(committing[i]->file, &writes[i],
-                       flush->sources + committing[i]->first_extent, &attrs[i]);
+        file_committed(committing[i]->file, &writes[i], &attrs[i]);
     }
     free(writes);
     free(attrs);
@@ -558,7 +518,7 @@ static void finish_failed_locked(const struct flush *flush,
                                  struct flush_item *item)
 {
     struct file *file = item->file;
-    uint64_t size = pending_bytes(&file->flushing);
+    uint64_t size = file->flushing.map.bytes;
 
     if (file->is_gone) {
         return;
@@ -610,7 +570,6 @@ static void clean_up(struct flush *flush)
     log_object_unref(flush->pack);
     free(flush->objects);
     free(flush->extents);
-    free(flush->sources);
     free(flush->infos);
 }
 

@@ -27,8 +27,6 @@ struct flush {
     struct log_object *pack; /* counted, or NULL */
     uint32_t pack_index;     /* in objects */
     struct extent *extents;  /* owned: what is to be committed */
-    struct source **sources; /* owned, each borrowed: of the extents; NULL for
-                                inline ones */
     size_t n_extents;
     struct object_info *infos;    /* owned: objects to be committed */
     size_t n_infos;               /* at most n_objects */

@@ -6,11 +6,9 @@
  * of any version between these two is right about the bytes that are still
  * unknown, and fills them. A page of a later version replaces the layout. */
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/param.h>
 
 #include "client/file/file_impl.h"
-#include "client/file/layout_read.h"
 
 /* A file that other mounts keep changing never yields a consistent layout.
  * After this many attempts, pages of different versions are accepted. */
@@ -26,113 +24,36 @@
 
 /* Pages being fetched. */
 struct fetch {
-    struct byte_range range; /* that `map` describes */
-    uint32_t limit;          /* extents in the next page */
+    uint64_t start; /* of the range that `map` describes */
+    uint64_t end;
+    uint32_t limit; /* extents in the next page */
     struct extent_map map;
     struct file_attr attr; /* of the first page */
     bool is_mixed;         /* pages are of different versions */
 };
-
-/* Sources of a page's objects, in its order. */
-static struct source **make_sources(const struct layout *page)
-{
-    struct source **sources =
-        calloc(page->n_objects + 1, sizeof(struct source *));
-
-    for (size_t i = 0; sources != NULL && i < page->n_objects; i++) {
-        sources[i] = source_new_object(&page->objects[i]);
-        if (sources[i] == NULL) {
-            while (i-- > 0) {
-                source_unref(sources[i]);
-            }
-            free(sources);
-            return NULL;
-        }
-    }
-    return sources;
-}
-
-static bool is_extent_valid(const struct layout *page,
-                            const struct extent *extent)
-{
-    if (extent->length == 0 || extent->offset > FILE_SIZE_MAX ||
-        extent->length > FILE_SIZE_MAX - extent->offset) {
-        return false;
-    }
-    if (extent->data != NULL) {
-        return extent->length <= SIZE_MAX;
-    }
-    return extent->object < page->n_objects &&
-           extent->object_offset <= page->objects[extent->object].size &&
-           extent->length <=
-               page->objects[extent->object].size - extent->object_offset;
-}
-
-static int put_extent(struct fetch *fetch,
-                      const struct extent *extent,
-                      struct source **sources)
-{
-    struct map_extent new = { .offset = extent->offset,
-                              .length = extent->length };
-    int rc;
-
-    if (extent->data != NULL) {
-        new.source = source_new_inline(extent->data, extent->length);
-        if (new.source == NULL) {
-            return -ENOMEM;
-        }
-    } else {
-        new.source = source_ref(sources[extent->object]);
-        new.source_offset = extent->object_offset;
-    }
-    rc = extent_map_put(&fetch->map, &new);
-    source_unref(new.source);
-    return rc;
-}
-
-static int put_page(struct fetch *fetch, const struct layout *page)
-{
-    struct source **sources = make_sources(page);
-    int rc = 0;
-
-    if (sources == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; rc == 0 && i < page->n_extents; i++) {
-        rc = is_extent_valid(page, &page->extents[i])
-                 ? put_extent(fetch, &page->extents[i], sources)
-                 : -EPROTO;
-    }
-    for (size_t i = 0; i < page->n_objects; i++) {
-        source_unref(sources[i]);
-    }
-    free(sources);
-    return rc;
-}
 
 /* Extend the fetched range by one page. */
 static int fetch_page(struct file *file, struct fetch *fetch)
 {
     struct file_meta *meta = file->store->config.meta;
     struct layout page = { 0 };
-    uint64_t offset = fetch->range.end;
+    uint64_t offset = fetch->end;
     int rc = meta->get_layout(meta, file->ino, offset, fetch->limit, &page);
 
     if (rc != 0) {
         return rc;
     }
-    layout_count_page(file->store, &page);
-    if (offset == fetch->range.start) {
+    file->store->n_extents_fetched += page.n_extents;
+    if (offset == fetch->start) {
         fetch->attr = page.attr;
     }
     fetch->is_mixed =
         fetch->is_mixed || page.attr.data_version != fetch->attr.data_version;
     fetch->limit = LAYOUT_PAGE_LONG;
-    fetch->range.end = layout_page_end(&page);
-    rc = fetch->range.end > offset ? put_page(fetch, &page) : -EPROTO;
-    if (page.release != NULL) {
-        page.release(&page);
-    }
+    fetch->end = page.end;
+    rc = fetch->end > offset ? extent_map_overlay(&fetch->map, &page.extents)
+                             : -EPROTO;
+    extent_map_clear(&page.extents);
     return rc;
 }
 
@@ -144,9 +65,9 @@ static int fetch_pages(struct file *file, struct fetch *fetch, uint64_t end)
 
     do {
         rc = fetch_page(file, fetch);
-    } while (rc == 0 && fetch->range.end < end);
+    } while (rc == 0 && fetch->end < end);
     if (extent_map_find(&fetch->map, 0, &first)) {
-        fetch->range.start = MIN(fetch->range.start, first.offset);
+        fetch->start = MIN(fetch->start, first.offset);
     }
     return rc;
 }
@@ -156,16 +77,16 @@ static int fetch_pages(struct file *file, struct fetch *fetch, uint64_t end)
 static struct fetch plan_locked(const struct file *file, uint64_t offset)
 {
     uint64_t start = offset - offset % PAGE_ALIGN;
-    struct byte_range before;
+    uint32_t limit = LAYOUT_PAGE_SHORT;
+    struct map_extent before;
 
-    if (range_set_find(&file->layout.complete, start - MIN(start, PAGE_ALIGN),
-                       &before) &&
-        before.end <= offset) {
-        return (struct fetch){ .range = { before.end, before.end },
-                               .limit = LAYOUT_PAGE_LONG };
+    if (extent_map_find(&file->layout.complete, start - MIN(start, PAGE_ALIGN),
+                        &before) &&
+        map_extent_end(&before) <= offset) {
+        start = map_extent_end(&before);
+        limit = LAYOUT_PAGE_LONG;
     }
-    return (struct fetch){ .range = { start, start },
-                           .limit = LAYOUT_PAGE_SHORT };
+    return (struct fetch){ .start = start, .end = start, .limit = limit };
 }
 
 static bool can_fill_locked(const struct file *file, const struct fetch *fetch)
@@ -174,7 +95,7 @@ static bool can_fill_locked(const struct file *file, const struct fetch *fetch)
            fetch->attr.data_version >= file->layout_base &&
            fetch->attr.data_version <= file->layout_version &&
            file->layout.extents.count < KEPT_EXTENTS_MAX &&
-           file->layout.complete.n_ranges < KEPT_RANGES_MAX;
+           file->layout.complete.count < KEPT_RANGES_MAX;
 }
 
 static int replace_locked(struct file *file, struct fetch *fetch)
@@ -184,8 +105,7 @@ static int replace_locked(struct file *file, struct fetch *fetch)
     file_begin_layout_locked(file, &fetch->attr);
     file->layout.extents = fetch->map;
     fetch->map = (struct extent_map){ 0 };
-    return range_set_add(&file->layout.complete, fetch->range.start,
-                         fetch->range.end);
+    return extent_map_add(&file->layout.complete, fetch->start, fetch->end);
 }
 
 /* Take over what was fetched. Errors: -ESTALE the file has changed since, and
@@ -199,7 +119,8 @@ static int install_locked(struct file *file, struct fetch *fetch, bool anyway)
 
     file_drop_old_layout_locked(file);
     if (can_fill_locked(file, fetch)) {
-        rc = layout_map_fill(&file->layout, &fetch->map, fetch->range);
+        rc = layout_map_fill(&file->layout, &fetch->map, fetch->start,
+                             fetch->end);
     } else if (is_stale && !anyway) {
         return -ESTALE;
     } else {
@@ -222,7 +143,7 @@ static int load_locked(struct file *file,
 
     if (is_first) {
         file->is_loading = true;
-        file->loading_offset = fetch->range.start;
+        file->loading_offset = fetch->start;
     }
     (void)pthread_mutex_unlock(&file->lock);
     rc = fetch_pages(file, fetch, end);
@@ -256,7 +177,7 @@ int file_load_layout_locked(struct file *file, uint64_t offset, uint64_t length)
         }
         /* After a change, what is known may be lost again during the fetch. */
         fetch = plan_locked(file, n == 0 && unknown < end ? unknown : start);
-        if (file->is_loading && file->loading_offset == fetch.range.start) {
+        if (file->is_loading && file->loading_offset == fetch.start) {
             (void)pthread_cond_wait(&file->changed, &file->lock);
             file_drop_old_layout_locked(file);
         } else {

@@ -21,12 +21,9 @@ struct layout_cursor {
     bool may_cache; /* private: it is one of the few that use the cache */
 };
 
-/* Call this when the cursor will read no more. It leaves `layout` alone. */
+/* Call this when the cursor will read no more.  */
 void layout_cursor_close(struct file_store *store,
                          struct layout_cursor *cursor);
-
-/* The offset up to which the page describes the file. */
-uint64_t layout_page_end(const struct layout *layout);
 
 /* Count a fetched page in the store's statistics. */
 void layout_count_page(struct file_store *store, const struct layout *layout);

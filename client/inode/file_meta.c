@@ -2,14 +2,12 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
 
 #include "client/data/read_cache.h"
 #include "client/file/file_read.h"
-#include "client/inode/file_meta_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"
@@ -24,19 +22,18 @@ static struct file_meta_rpc *of(struct file_meta *meta)
     return (struct file_meta_rpc *)meta;
 }
 
-void file_meta_convert_attr(const Gabion__Attr *attr,
-                            struct file_attr *ret_attr)
+struct file_attr fs_data_attr(const Gabion__Attr *attr)
 {
-    memset(ret_attr, 0, sizeof *ret_attr);
-    ret_attr->is_nameless = attr == NULL || attr->nlink == 0;
-    if (attr != NULL) {
-        ret_attr->size = attr->size;
-        ret_attr->allocated = attr->allocated;
-        ret_attr->mtime_ns = attr->mtime_ns;
-        ret_attr->ctime_ns = attr->ctime_ns;
-        ret_attr->data_version = attr->data_version;
-        ret_attr->attr_version = attr->attr_version;
+    if (attr == NULL) {
+        return (struct file_attr){ .is_nameless = true };
     }
+    return (struct file_attr){ .size = attr->size,
+                               .allocated = attr->allocated,
+                               .mtime_ns = attr->mtime_ns,
+                               .ctime_ns = attr->ctime_ns,
+                               .data_version = attr->data_version,
+                               .attr_version = attr->attr_version,
+                               .is_nameless = attr->nlink == 0 };
 }
 
 static uint32_t pool_of(const struct file_meta *base, uint64_t ino)
@@ -92,13 +89,6 @@ static uint64_t now(struct file_meta *base)
     return session_last_deferred(of(base)->session);
 }
 
-static int commit(struct file_meta *base,
-                  const struct file_commit *what,
-                  struct file_attr *ret_attrs)
-{
-    return file_meta_commit(of(base), what, ret_attrs);
-}
-
 static int pack(struct file_meta *base, uint64_t ino, uint64_t end)
 {
     return meta_client_pack_file(of(base)->meta, ino, end);
@@ -111,30 +101,6 @@ static int flush_deferred(struct file_meta *base)
 
 /* ------------------------------------------------------------------ layouts */
 
-/* Memory of a layout: its arrays, and the reply that its inline bytes are in.
- */
-struct layout_memory {
-    Gabion__GetLayoutReply *reply; /* owned */
-    struct extent *extents;        /* owned */
-    struct object_info *objects;   /* owned */
-};
-
-static void free_layout_memory(struct layout_memory *memory)
-{
-    if (memory != NULL) {
-        gabion__get_layout_reply__free_unpacked(memory->reply, NULL);
-        free(memory->extents);
-        free(memory->objects);
-        free(memory);
-    }
-}
-
-static void release_layout(struct layout *layout)
-{
-    free_layout_memory(layout->memory);
-    memset(layout, 0, sizeof *layout);
-}
-
 static struct object_info decode_object(const Gabion__ObjectInfo *from)
 {
     struct object_info object = { .size = from->size,
@@ -145,25 +111,6 @@ static struct object_info decode_object(const Gabion__ObjectInfo *from)
 
     object_id_decode(from->id.data, &object.id);
     return object;
-}
-
-/* The reply has been validated: ids are 16 bytes, indices are in range. */
-static void fill_layout(const Gabion__GetLayoutReply *reply,
-                        struct layout_memory *memory)
-{
-    for (size_t i = 0; i < reply->n_object; i++) {
-        memory->objects[i] = decode_object(reply->object[i]);
-    }
-    for (size_t i = 0; i < reply->n_extent; i++) {
-        const Gabion__Extent *from = reply->extent[i];
-        struct extent *to = &memory->extents[i];
-
-        to->offset = from->offset;
-        to->length = from->length;
-        to->object_offset = from->object_offset;
-        to->object = from->object > 0 ? from->object - 1 : 0;
-        to->data = from->object > 0 ? NULL : from->data.data;
-    }
 }
 
 /* Cache the attributes in the reply, as if they had been requested. */
@@ -179,23 +126,37 @@ static void learn_attr(const struct file_meta_rpc *meta,
     inode_put(inode);
 }
 
-/* Decrypt the inline data of a layout. */
-static int decrypt_inline(struct key_ring *keys,
-                          uint64_t ino,
-                          Gabion__GetLayoutReply *reply)
+/* Add an extent of a validated reply to the map, decrypting inline data.
+ * `sources` has a reference to each object that has been used so far. */
+static int add_extent(struct key_ring *keys,
+                      uint32_t realm,
+                      const Gabion__GetLayoutReply *reply,
+                      const Gabion__Extent *from,
+                      struct source **sources,
+                      struct extent_map *map)
 {
-    int rc = 0;
+    const struct inline_position place = { from->stream, from->object_offset };
+    struct map_extent to = { .offset = from->offset, .length = from->length };
+    int rc = from->stream != 0
+                 ? inline_decrypt(keys, realm, &place, from->data.data,
+                                  from->data.len, from->data.data)
+                 : 0;
 
-    for (size_t i = 0; i < reply->n_extent && rc == 0; i++) {
-        Gabion__Extent *extent = reply->extent[i];
-        const struct inline_position place = { extent->stream,
-                                               extent->object_offset };
+    if (from->object == 0) {
+        to.source = source_new_inline(from->data.data, from->data.len);
+    } else {
+        struct source **shared = &sources[from->object - 1];
+        const struct object_info object =
+            decode_object(reply->object[from->object - 1]);
 
-        if (extent->stream != 0) {
-            rc = inline_decrypt(keys, ino_realm(ino), &place, extent->data.data,
-                                extent->data.len, extent->data.data);
-        }
+        *shared = *shared != NULL ? *shared : source_new_object(&object);
+        to.source = source_ref(*shared);
+        to.source_offset = from->object_offset;
     }
+    if (rc == 0) {
+        rc = to.source != NULL ? extent_map_put(map, &to) : -ENOMEM;
+    }
+    source_unref(to.source);
     return rc;
 }
 
@@ -245,33 +206,29 @@ int file_meta_take_layout(const struct file_meta_rpc *meta,
                           Gabion__GetLayoutReply *reply,
                           struct layout *ret_layout)
 {
-    struct layout_memory *memory = calloc(1, sizeof *memory);
-    int rc;
+    struct source **sources =
+        calloc(reply->n_object + 1, sizeof(struct source *));
+    struct layout page = { .attr = fs_data_attr(reply->attr),
+                           .n_extents = reply->n_extent };
+    int rc = sources != NULL ? 0 : -ENOMEM;
 
-    if (memory == NULL) {
-        gabion__get_layout_reply__free_unpacked(reply, NULL);
-        return -ENOMEM;
+    for (size_t i = 0; rc == 0 && i < reply->n_extent; i++) {
+        rc = add_extent(meta->keys, ino_realm(ino), reply, reply->extent[i],
+                        sources, &page.extents);
+        page.end = reply->extent[i]->offset + reply->extent[i]->length;
     }
-    memory->reply = reply;
-    memory->extents = calloc(reply->n_extent + 1, sizeof *memory->extents);
-    memory->objects = calloc(reply->n_object + 1, sizeof *memory->objects);
-    rc = memory->extents != NULL && memory->objects != NULL
-             ? decrypt_inline(meta->keys, ino, reply)
-             : -ENOMEM;
-    if (rc != 0) {
-        free_layout_memory(memory);
-        return rc;
+    page.end = reply->end ? UINT64_MAX : page.end;
+    if (rc == 0) {
+        *ret_layout = page;
+    } else {
+        extent_map_clear(&page.extents);
     }
-    fill_layout(reply, memory);
-    file_meta_convert_attr(reply->attr, &ret_layout->attr);
-    ret_layout->extents = memory->extents;
-    ret_layout->n_extents = reply->n_extent;
-    ret_layout->objects = memory->objects;
-    ret_layout->n_objects = reply->n_object;
-    ret_layout->end = reply->end;
-    ret_layout->memory = memory;
-    ret_layout->release = release_layout;
-    return 0;
+    for (size_t i = 0; sources != NULL && i < reply->n_object; i++) {
+        source_unref(sources[i]);
+    }
+    free(sources);
+    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    return rc;
 }
 
 static int get_layout(struct file_meta *base,
@@ -314,7 +271,7 @@ static int submit_change(struct file_meta_rpc *meta,
     attr = session_result_attr(&result, ino);
     inode_change_end(&change, attr);
     if (rc == 0) {
-        file_meta_convert_attr(attr, ret_attr);
+        *ret_attr = fs_data_attr(attr);
         if (ret_length != NULL) {
             *ret_length = result.op->length;
         }
@@ -425,7 +382,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.session = current_session;
     meta->base.now = now;
     meta->base.get_layout = get_layout;
-    meta->base.commit = commit;
+    meta->base.commit = file_meta_commit;
     meta->base.pack = pack;
     meta->base.flush_deferred = flush_deferred;
     meta->base.set_size = set_size;

@@ -53,3 +53,12 @@ MUST_CHECK int file_meta_encode_commit(const struct file_meta_rpc *meta,
 
 /* Encode buffered attributes, except the mtime, which travels with the data. */
 Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set);
+
+/* The attributes that describe the data. `attr` is NULL if the inode is gone.
+ */
+struct file_attr fs_data_attr(const Gabion__Attr *attr);
+
+/* Implements file_meta.commit(). */
+MUST_CHECK int file_meta_commit(struct file_meta *base,
+                                const struct file_commit *what,
+                                struct file_attr *ret_attrs);

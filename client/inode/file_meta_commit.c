@@ -10,7 +10,7 @@
 #include "proto/wire.h"
 
 #include "client/data/extent_map.h"
-#include "client/inode/file_meta_impl.h"
+#include "client/inode/file_meta.h"
 #include "client/meta/lost_reply.h"
 
 /* The memory of an encoded commit: a single allocation, which its messages and
@@ -281,7 +281,7 @@ static int submit_commit(struct file_meta_rpc *meta,
 
         inode_change_end(&changes[i], attr);
         if (rc == 0) {
-            file_meta_convert_attr(attr, &ret_attrs[i]);
+            ret_attrs[i] = fs_data_attr(attr);
         }
     }
     if (rc == 0 && what->ret_last_write != NULL) {
@@ -359,16 +359,17 @@ static int defer_commit(const struct file_meta_rpc *meta,
     }
     if (rc == 0) {
         predict_attr(write, &attr);
-        file_meta_convert_attr(&attr, ret_attr);
+        *ret_attr = fs_data_attr(&attr);
     }
     inode_change_end(&change, rc == 0 ? &attr : NULL);
     return rc;
 }
 
-int file_meta_commit(struct file_meta_rpc *meta,
+int file_meta_commit(struct file_meta *base,
                      const struct file_commit *what,
                      struct file_attr *ret_attrs)
 {
+    struct file_meta_rpc *meta = (struct file_meta_rpc *)base;
     Gabion__Op op = GABION__OP__INIT;
     int rc = file_meta_encode_commit(meta, what, &op.commit_writes);
 

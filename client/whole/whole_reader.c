@@ -27,15 +27,6 @@ struct fs_reader {
     struct layout_cursor cursor;
 };
 
-static void drop_page(struct fs_reader *reader)
-{
-    struct layout *layout = &reader->cursor.layout;
-
-    if (layout->release != NULL) {
-        layout->release(layout);
-    }
-}
-
 /* Take the layout out of the result of a query for `offset`. */
 static int take_page(struct fs_reader *reader,
                      Gabion__InodeInfo *info,
@@ -48,7 +39,8 @@ static int take_page(struct fs_reader *reader,
         return -EPROTO; /* no longer a regular file */
     }
     info->layout = NULL;
-    drop_page(reader);
+    extent_map_clear(&reader->cursor.layout.extents);
+    reader->cursor.layout.end = 0;
     reader->page_start = offset;
     reader->cursor.is_current = false;
     rc = file_meta_take_layout(&reader->client->file_meta, reader->info.ino,
@@ -57,7 +49,7 @@ static int take_page(struct fs_reader *reader,
         return rc;
     }
     layout_count_page(reader->client->files, &reader->cursor.layout);
-    return layout_page_end(&reader->cursor.layout) > offset ? 0 : -EPROTO;
+    return reader->cursor.layout.end > offset ? 0 : -EPROTO;
 }
 
 static int fetch_page(struct fs_reader *reader, uint64_t offset)
@@ -68,9 +60,8 @@ static int fetch_page(struct fs_reader *reader, uint64_t offset)
 
     query.ino = reader->info.ino;
     query.offset = offset;
-    query.n_extents = offset == layout_page_end(&reader->cursor.layout)
-                          ? LAYOUT_PAGE_LONG
-                          : LAYOUT_PAGE_SHORT;
+    query.n_extents = offset == reader->cursor.layout.end ? LAYOUT_PAGE_LONG
+                                                          : LAYOUT_PAGE_SHORT;
     rc = whole_inspect(reader->client, &query, &reply);
     if (rc != 0) {
         return fs_stale_if_missing(rc);
@@ -83,14 +74,6 @@ static int fetch_page(struct fs_reader *reader, uint64_t offset)
 }
 
 /* ----------------------------------------------------------------- opening */
-
-static bool needs_cluster(const struct fs_reader *reader)
-{
-    const struct layout *layout = &reader->cursor.layout;
-
-    return S_ISREG(reader->info.mode) &&
-           (reader->page_start > 0 || !layout->end || layout->n_objects > 0);
-}
 
 static int open_once(struct client *client,
                      const Gabion__InodeQuery *query,
@@ -109,10 +92,14 @@ static int open_once(struct client *client,
     reader->info = whole_info(client, reply->info[0]);
     reader->cursor.end = reader->info.size;
     if (S_ISREG(reader->info.mode)) {
+        const Gabion__GetLayoutReply *page = reply->info[0]->layout;
+        bool has_all = page != NULL && query->offset == 0 && page->end &&
+                       page->n_object == 0;
+
         rc = take_page(reader, reply->info[0], query->offset);
-    }
-    if (rc == 0 && needs_cluster(reader)) {
-        rc = whole_hold(client, reader->info.ino, &reader->inode);
+        if (rc == 0 && !has_all) {
+            rc = whole_hold(client, reader->info.ino, &reader->inode);
+        }
     }
     if (rc != 0) {
         fs_reader_close(reader);
@@ -130,8 +117,7 @@ static bool must_reopen(const struct fs_reader *reader, struct fs_span expected)
     return reader->inode != NULL &&
            (!inode_may_open_orphan(reader->inode) ||
             (reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
-             layout_page_end(&reader->cursor.layout) - expected.offset <
-                 expected.length));
+             reader->cursor.layout.end - expected.offset < expected.length));
 }
 
 static int open_reader(struct client *client,
@@ -192,7 +178,6 @@ void fs_reader_close(struct fs_reader *reader)
     }
     whole_release(reader->inode);
     layout_cursor_close(reader->client->files, &reader->cursor);
-    drop_page(reader);
     gabion__inspect_reply__free_unpacked(reader->reply, NULL);
     free(reader);
 }
@@ -234,12 +219,11 @@ static int read_part(struct fs_reader *reader,
     struct layout_cursor *cursor = &reader->cursor;
     int rc = 0;
 
-    if (offset < reader->page_start ||
-        offset >= layout_page_end(&cursor->layout)) {
+    if (offset < reader->page_start || offset >= cursor->layout.end) {
         rc = fetch_page(reader, offset);
     }
     for (unsigned i = 0; rc == 0 && i < ATTEMPTS_MAX; i++) {
-        *size = MIN(*size, layout_page_end(&cursor->layout) - offset);
+        *size = MIN(*size, cursor->layout.end - offset);
         rc = layout_read(reader->client->files, cursor, offset, *size, data);
         if (rc != -EIO) {
             return rc;

@@ -365,16 +365,6 @@ static int commit(struct file_meta *meta,
     return rc;
 }
 
-static void release_layout(struct layout *layout)
-{
-    free(layout->memory);
-    free(layout->objects);
-    for (size_t i = 0; i < layout->n_extents; i++) {
-        free((void *)(uintptr_t)layout->extents[i].data);
-    }
-    free(layout->extents);
-}
-
 static int get_layout(struct file_meta *meta,
                       uint64_t ino,
                       uint64_t offset,
@@ -395,32 +385,27 @@ static int get_layout(struct file_meta *meta,
     }
     memset(ret, 0, sizeof *ret);
     ret->attr = inode->attr;
-    ret->release = release_layout;
     while (from < inode->n &&
            inode->extents[from].offset + inode->extents[from].length <=
                offset) {
         from++;
     }
     ret->n_extents = inode->n - from;
-    ret->end = ret->n_extents <= page;
-    ret->n_extents = ret->end ? ret->n_extents : page;
-    ret->extents = calloc(ret->n_extents + 1, sizeof *ret->extents);
-    ret->objects = calloc(ret->n_extents + 1, sizeof *ret->objects);
-    assert(ret->extents != NULL && ret->objects != NULL);
+    ret->n_extents = ret->n_extents < page ? ret->n_extents : page;
     for (size_t i = 0; i < ret->n_extents; i++) {
         const struct fake_extent *e = &inode->extents[from + i];
-        struct extent *out = &ret->extents[i];
+        const struct map_extent out = {
+            e->offset, e->length, e->object_offset,
+            e->data != NULL ? source_new_inline(e->data, e->length)
+                            : source_new_object(&fake->objects[e->object].info)
+        };
+        int rc = extent_map_put(&ret->extents, &out);
 
-        out->offset = e->offset;
-        out->length = e->length;
-        out->object_offset = e->object_offset;
-        if (e->data != NULL) {
-            out->data = copy_of(e->data, e->length);
-        } else {
-            out->object = (uint32_t)ret->n_objects;
-            ret->objects[ret->n_objects++] = fake->objects[e->object].info;
-        }
+        assert(rc == 0 && out.source != NULL);
+        source_unref(out.source);
+        ret->end = map_extent_end(&out);
     }
+    ret->end = from + ret->n_extents == inode->n ? UINT64_MAX : ret->end;
     (void)pthread_mutex_unlock(&fake->meta_lock);
     return 0;
 }

@@ -188,7 +188,7 @@ START_TEST(single_bytes_fill_many_leaves)
         put((i * 1031) % SPACE, 1, i / 2 % N_SOURCES, i);
     }
     check_same();
-    ck_assert_uint_gt(map.n_leaves, 4);
+    ck_assert_uint_eq(map.count, SPACE / 2);
     cut(SPACE / 8, SPACE / 2);
     check_same();
     put(1, SPACE - 2, 0, 0);

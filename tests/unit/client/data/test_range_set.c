@@ -3,30 +3,30 @@
 #include "common/mix64.h"
 #include "tests/run_suite.h"
 
-#include "client/data/range_set.h"
+#include "client/data/extent_map.h"
 
 #define SIZE 200u
 
-static void expect_bytes(const struct range_set *set, const bool *has)
+static void expect_bytes(const struct extent_map *set, const bool *has)
 {
     uint64_t size = 0;
     size_t n_ranges = 0;
 
     for (uint64_t i = 0; i < SIZE; i++) {
-        struct byte_range range;
+        struct map_extent range;
 
         ck_assert(has[i] ==
-                  (range_set_find(set, i, &range) && range.start <= i));
+                  (extent_map_find(set, i, &range) && range.offset <= i));
         size += has[i];
         n_ranges += has[i] && (i == 0 || !has[i - 1]);
     }
-    ck_assert_uint_eq(set->size, size);
-    ck_assert_uint_eq(set->n_ranges, n_ranges);
+    ck_assert_uint_eq(set->bytes, size);
+    ck_assert_uint_eq(set->count, n_ranges);
 }
 
 START_TEST(a_set_has_the_added_bytes_in_the_fewest_ranges)
 {
-    struct range_set set = { 0 };
+    struct extent_map set = { 0 };
     bool has[SIZE] = { false };
 
     for (uint64_t i = 0; i < 60; i++) {
@@ -34,11 +34,11 @@ START_TEST(a_set_has_the_added_bytes_in_the_fewest_ranges)
         uint64_t start = random % (SIZE - 12);
         uint64_t length = (random >> 32) % 12;
 
-        ck_assert_int_eq(range_set_add(&set, start, start + length), 0);
+        ck_assert_int_eq(extent_map_add(&set, start, start + length), 0);
         memset(has + start, true, length);
         expect_bytes(&set, has);
     }
-    range_set_clear(&set);
+    extent_map_clear(&set);
 }
 END_TEST
 
