@@ -15,7 +15,6 @@
 #include "proto/time/agreed_time.h"
 
 #include "client/cluster/restrictions.h"
-#include "client/file/default_policy.h"
 #include "client/fs_agreed_time.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
@@ -246,6 +245,8 @@ static int open_files(struct client *client)
     struct file_store_config config = {
         .objio = client->objio,
         .meta = &client->file_meta.base,
+        .session = client->session,
+        .newest_policy = &client->default_policy,
         .policy = client->map->policy,
         .cache_size = client->config.cache_size,
         .writeback_ms = client->config.writeback_ms,
@@ -253,12 +254,14 @@ static int open_files(struct client *client)
     };
     int rc;
 
-    file_meta_rpc_init(&client->file_meta, client->meta, client->session,
-                       client->inodes, client->layouts,
-                       mount_keys_ring(client->keys));
+    client->file_meta.base = file_meta_rpc_calls;
+    client->file_meta.meta = client->meta;
+    client->file_meta.session = client->session;
+    client->file_meta.inodes = client->inodes;
+    client->file_meta.ahead = client->layouts;
+    client->file_meta.keys = mount_keys_ring(client->keys);
     rc = file_store_new(&config, &client->files);
     if (rc == 0) {
-        default_policy_follow(client->files, &client->default_policy);
         client->file_meta.files = client->files;
         inode_table_set_store(client->inodes, client->files);
     }

@@ -75,7 +75,7 @@ struct client {
     bool is_squashed;            /* root squash: see proto/root_only.h */
     uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
                          second; 0: unlimited */
-    uint32_t default_policy; /* atomic: see default_policy_follow() */
+    uint32_t default_policy; /* atomic: file_store_config.newest_policy */
     uint64_t n_lost;         /* atomic: number of sessions that have expired */
     bool has_lost_slots;     /* atomic: a restore has undone moves of slots */
     struct log_limit io_errors; /* for failed reads and writes */

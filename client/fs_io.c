@@ -8,12 +8,6 @@
 #include "client/fs_quota.h"
 #include "client/inode/inode_pages.h"
 
-/* metadata.proto's Allocate.how */
-#define HOW_EXTEND      1u
-#define HOW_PUNCH       2u
-#define HOW_ZERO        3u
-#define HOW_ZERO_EXTEND 4u
-
 /* -------------------------------------------------------------------- read */
 
 /* Every read revalidates the file, because direct reads and page faults do not
@@ -148,25 +142,20 @@ int fs_write(const struct fs_caller *caller,
 /* ------------------------------------------------------------------ ranges */
 
 /* Space is allocated when data is written, so there is nothing to do for a mode
- * that only reserves it: `*ret_how` is 0 then. Errors: -EOPNOTSUPP */
-static int allocate_how(int mode, unsigned *ret_how)
+ * that only reserves it: the result is 0 then. Errors: -EOPNOTSUPP */
+static int allocate_how(int mode)
 {
     switch (mode) {
     case 0:
-        *ret_how = HOW_EXTEND;
-        return 0;
+        return ALLOCATE_EXTEND;
     case FALLOC_FL_KEEP_SIZE:
-        *ret_how = 0;
         return 0;
     case FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE:
-        *ret_how = HOW_PUNCH;
-        return 0;
+        return ALLOCATE_PUNCH;
     case FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE:
-        *ret_how = HOW_ZERO;
-        return 0;
+        return ALLOCATE_ZERO;
     case FALLOC_FL_ZERO_RANGE:
-        *ret_how = HOW_ZERO_EXTEND;
-        return 0;
+        return ALLOCATE_ZERO_EXTEND;
     default:
         return -EOPNOTSUPP;
     }
@@ -178,14 +167,14 @@ int fs_fallocate(const struct fs_caller *caller,
                  uint64_t offset,
                  uint64_t length)
 {
-    unsigned how;
+    int how = allocate_how(mode);
     int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
 
     if (rc != 0) {
         return rc;
     }
-    rc = allocate_how(mode, &how);
-    if (rc == 0 && how != HOW_PUNCH) {
+    rc = how < 0 ? how : 0;
+    if (rc == 0 && how != ALLOCATE_PUNCH) {
         struct quota_charge charge = { 0 };
 
         rc = fs_charge_write(file, offset, length, UINT64_MAX, &charge);
@@ -195,7 +184,7 @@ int fs_fallocate(const struct fs_caller *caller,
         rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
     }
     if (rc == 0 && how != 0) {
-        rc = fs_allocate_data(file, offset, length, how);
+        rc = fs_allocate_data(file, offset, length, (unsigned)how);
     }
     file_end_change(file->file);
     return rc;
@@ -206,12 +195,9 @@ int fs_seek(struct fs_file *file,
             int whence,
             uint64_t *ret_offset)
 {
-    if (offset > INT64_MAX) {
-        return -ENXIO;
-    }
-    return whence == SEEK_DATA || whence == SEEK_HOLE
+    return offset <= INT64_MAX
                ? file_seek(file->file, offset, whence, ret_offset)
-               : -EINVAL;
+               : -ENXIO;
 }
 
 int fs_copy_range(const struct fs_caller *caller,

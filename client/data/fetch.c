@@ -17,28 +17,28 @@
 
 /* Pieces of one object that are read together. */
 struct group {
-    const struct fetch_piece *const *pieces; /* borrowed: by offset */
+    const struct fetch_piece *pieces; /* borrowed: by offset */
     size_t n;
     uint64_t end; /* of the piece that ends last */
-};
-
-/* Pieces that several threads read. Freed with the last reference. */
-struct fetch {
-    const struct fetch_env *env; /* borrowed while a piece is unfinished */
-    size_t n;                    /* pieces */
-    pthread_mutex_t lock;        /* guards all below */
-    pthread_cond_t done;         /* n_done == n */
-    size_t next;                 /* first piece not yet started */
-    size_t n_done;               /* finished */
-    int rc;                      /* first failure, or 0 */
-    size_t refs;                 /* the caller and the helpers */
-    /* Borrowed, as `env` is: sorted by compare_pieces(). */
-    const struct fetch_piece *pieces[];
 };
 
 struct helper {
     struct pool_job job; /* first, so that run() can cast it */
     struct fetch *fetch; /* counted */
+};
+
+/* Pieces that several threads read. Freed with the last reference. */
+struct fetch {
+    const struct fetch_env *env;      /* borrowed while a piece is unfinished */
+    const struct fetch_piece *pieces; /* borrowed as `env` is; sorted */
+    size_t n;                         /* pieces */
+    _Atomic size_t refs;              /* the caller and the helpers */
+    struct helper helpers[IO_WINDOW_MAX];
+    pthread_mutex_t lock; /* guards all below */
+    pthread_cond_t done;  /* n_done == n */
+    size_t next;          /* first piece not yet started */
+    size_t n_done;        /* finished */
+    int rc;               /* first failure, or 0 */
 };
 
 /* ------------------------------------------------------------------ groups */
@@ -53,12 +53,6 @@ static int compare_pieces(const void *left, const void *right)
                       : (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-static int compare_pointers(const void *left, const void *right)
-{
-    return compare_pieces(*(const struct fetch_piece *const *)left,
-                          *(const struct fetch_piece *const *)right);
-}
-
 static bool is_same_chunk(const struct fetch_piece *a,
                           const struct fetch_piece *b)
 {
@@ -70,7 +64,7 @@ static bool is_same_chunk(const struct fetch_piece *a,
 
 static bool can_join(const struct group *group, const struct fetch_piece *piece)
 {
-    const struct fetch_piece *first = group->pieces[0];
+    const struct fetch_piece *first = &group->pieces[0];
 
     if (first->use_cache || piece->use_cache) {
         return first->use_cache == piece->use_cache &&
@@ -88,22 +82,12 @@ static struct group group_at(const struct fetch *fetch, size_t index)
     struct group group = { .pieces = &fetch->pieces[index] };
 
     do {
-        const struct fetch_piece *piece = group.pieces[group.n++];
+        const struct fetch_piece *piece = &group.pieces[group.n++];
 
         group.end = MAX(group.end, piece->offset + piece->length);
     } while (index + group.n < fetch->n &&
-             can_join(&group, group.pieces[group.n]));
+             can_join(&group, &group.pieces[group.n]));
     return group;
-}
-
-static size_t count_groups(const struct fetch *fetch)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < fetch->n; i += group_at(fetch, i).n) {
-        n++;
-    }
-    return n;
 }
 
 /* ----------------------------------------------------------------- reading */
@@ -126,7 +110,7 @@ static int read_each(const struct fetch_env *env, const struct group *group)
     int rc = 0;
 
     for (size_t i = 0; i < group->n && rc == 0; i++) {
-        rc = read_piece(env, group->pieces[i]);
+        rc = read_piece(env, &group->pieces[i]);
     }
     return rc;
 }
@@ -134,7 +118,7 @@ static int read_each(const struct fetch_env *env, const struct group *group)
 /* Read the range that covers all pieces of the group, and distribute it. */
 static int read_merged(const struct fetch_env *env, const struct group *group)
 {
-    const struct fetch_piece *first = group->pieces[0];
+    const struct fetch_piece *first = &group->pieces[0];
     size_t length = (size_t)(group->end - first->offset);
     uint8_t *data = malloc(length);
     int rc = data != NULL ? objio_read(env->objio, &first->object,
@@ -142,7 +126,7 @@ static int read_merged(const struct fetch_env *env, const struct group *group)
                           : -ENOMEM;
 
     for (size_t i = 0; i < group->n && rc == 0; i++) {
-        const struct fetch_piece *piece = group->pieces[i];
+        const struct fetch_piece *piece = &group->pieces[i];
 
         memcpy(piece->target, data + (piece->offset - first->offset),
                piece->length);
@@ -155,7 +139,7 @@ static int read_group(const struct fetch_env *env, const struct group *group)
 {
     int rc;
 
-    if (group->n == 1 || group->pieces[0]->use_cache) {
+    if (group->n == 1 || group->pieces->use_cache) {
         return read_each(env, group);
     }
     rc = read_merged(env, group);
@@ -186,12 +170,7 @@ static void work(struct fetch *fetch)
 
 static void unref(struct fetch *fetch)
 {
-    bool last;
-
-    (void)pthread_mutex_lock(&fetch->lock);
-    last = --fetch->refs == 0;
-    (void)pthread_mutex_unlock(&fetch->lock);
-    if (last) {
+    if (--fetch->refs == 0) {
         (void)pthread_cond_destroy(&fetch->done);
         (void)pthread_mutex_destroy(&fetch->lock);
         free(fetch);
@@ -204,70 +183,42 @@ static void run_helper(struct pool_job *job)
 
     work(helper->fetch);
     unref(helper->fetch);
-    free(helper);
 }
 
-/* Queue jobs so that I/O threads help. Out of memory, fewer are queued. */
-static void call_helpers(struct fetch *fetch, size_t n)
+/* Queue a job for each group but the first, as far as the window allows. */
+static void call_helpers(struct fetch *fetch)
 {
-    while (n-- > 0) {
-        struct helper *helper = malloc(sizeof *helper);
+    size_t n_threads = io_window_size(fetch->env->window);
 
-        if (helper == NULL) {
-            return;
-        }
-        helper->job.run = run_helper;
-        helper->fetch = fetch;
-        (void)pthread_mutex_lock(&fetch->lock);
+    for (size_t i = group_at(fetch, 0).n; i < fetch->n && n_threads > 0;
+         i += group_at(fetch, i).n) {
+        struct helper *helper = &fetch->helpers[--n_threads];
+
+        *helper = (struct helper){ .job.run = run_helper, .fetch = fetch };
         fetch->refs++;
-        (void)pthread_mutex_unlock(&fetch->lock);
         io_window_submit(fetch->env->window, &helper->job);
     }
 }
 
-/* NULL when out of memory. */
-static struct fetch *new_fetch(const struct fetch_env *env,
-                               const struct fetch_piece *pieces,
-                               size_t n)
-{
-    struct fetch *fetch =
-        calloc(1, sizeof *fetch + n * sizeof(const struct fetch_piece *));
-
-    if (fetch == NULL) {
-        return NULL;
-    }
-    fetch->env = env;
-    fetch->n = n;
-    fetch->refs = 1;
-    for (size_t i = 0; i < n; i++) {
-        fetch->pieces[i] = &pieces[i];
-    }
-    qsort(fetch->pieces, n, sizeof(const struct fetch_piece *),
-          compare_pointers);
-    (void)pthread_mutex_init(&fetch->lock, NULL);
-    (void)pthread_cond_init(&fetch->done, NULL);
-    return fetch;
-}
-
 int fetch_pieces(const struct fetch_env *env,
-                 const struct fetch_piece *pieces,
+                 struct fetch_piece *pieces,
                  size_t n)
 {
     struct fetch *fetch;
-    size_t n_groups;
-    size_t n_threads;
     int rc;
 
     if (n <= 1) {
         return n == 0 ? 0 : read_piece(env, pieces);
     }
-    fetch = new_fetch(env, pieces, n);
+    fetch = malloc(sizeof *fetch);
     if (fetch == NULL) {
         return -ENOMEM;
     }
-    n_groups = count_groups(fetch);
-    n_threads = io_window_size(env->window);
-    call_helpers(fetch, MIN(n_groups - 1, n_threads));
+    qsort(pieces, n, sizeof *pieces, compare_pieces);
+    *fetch = (struct fetch){ .env = env, .pieces = pieces, .n = n, .refs = 1 };
+    (void)pthread_mutex_init(&fetch->lock, NULL);
+    (void)pthread_cond_init(&fetch->done, NULL);
+    call_helpers(fetch);
     work(fetch);
     (void)pthread_mutex_lock(&fetch->lock);
     while (fetch->n_done < fetch->n) {

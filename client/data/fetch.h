@@ -27,9 +27,10 @@ struct fetch_env {
     struct read_cache *cache; /* borrowed */
 };
 
-/* Read all pieces. Errors: the first error of objio_read(); -ENOMEM */
+/* Read all pieces, and reorder them.
+ * Errors: the first error of objio_read(); -ENOMEM */
 MUST_CHECK int fetch_pieces(const struct fetch_env *env,
-                            const struct fetch_piece *pieces,
+                            struct fetch_piece *pieces,
                             size_t n);
 
 /* Start loading the chunks that a sequential reader is going to need: those of

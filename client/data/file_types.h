@@ -108,7 +108,8 @@ struct file_commit {
      * one file that has never been committed. -EAGAIN if that is impossible. */
     bool is_deferred;
     bool is_promised; /* some of the data has granted space */
-    bool destroys; /* -ECANCELED if file_meta.n_losses() exceeds `n_losses` */
+    bool
+        destroys; /* -ECANCELED if session_n_data_losses() exceeds `n_losses` */
     uint64_t n_losses;
     struct file_last_write
         *ret_last_write; /* borrowed, or NULL: of the first file */
@@ -134,31 +135,6 @@ struct file_meta {
      * different pools share neither commits nor objects, because each shard
      * counts the references to its objects independently. */
     uint32_t (*pool)(const struct file_meta *meta, uint64_t ino);
-    /* The mount's session number. file_store_session_lost() is called before it
-     * changes. Does not block. */
-    uint64_t (*session)(struct file_meta *meta);
-    /* The current *op position*: the number of the latest deferred namespace
-     * change (file_order.c). now(), reach() and last_change() do not block. */
-    uint64_t (*now)(struct file_meta *meta);
-    /* The latest position that a commit to the inode's shard may have if the
-     * changes from `first` on are to be sent in the same message. */
-    uint64_t (*reach)(struct file_meta *meta, uint64_t ino, uint64_t first);
-    /* The latest change of the inode, up to `last`, that has not reached its
-     * shard; 0 if there is none. */
-    uint64_t (*last_change)(struct file_meta *meta,
-                            uint64_t ino,
-                            uint64_t last);
-    /* The functions of client/meta/session_promise.h. They do not block. */
-    bool (*promise)(struct file_meta *meta,
-                    uint32_t shard,
-                    uint64_t size,
-                    bool destroys);
-    void (*promise_end)(struct file_meta *meta, uint32_t shard, uint64_t size);
-    void (*promise_broken)(struct file_meta *meta,
-                           uint64_t position,
-                           int rc,
-                           bool is_lost);
-    uint64_t (*n_losses)(struct file_meta *meta);
 
     /* Fetch a page of at most `limit` extents that end after `offset`. */
     int (*get_layout)(struct file_meta *meta,
@@ -173,10 +149,8 @@ struct file_meta {
                   struct file_attr *ret_attrs);
     /* PackFileRequest of metadata.proto. Flushes nothing, and waits briefly. */
     int (*pack)(struct file_meta *meta, uint64_t ino, uint64_t end);
-    /* Send all earlier changes, of any file, to their shards. Must precede
-     * set_size(), allocate() and clone(). Called with no lock held. */
-    int (*flush_deferred)(struct file_meta *meta);
-    /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone. */
+    /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone.
+     * session_flush_all() must precede them, with no lock held. */
     int (*set_size)(struct file_meta *meta,
                     uint64_t ino,
                     uint64_t size,

@@ -24,7 +24,7 @@ struct io_window {
     struct thread_pool *pool; /* owned */
     unsigned n_max;
     pthread_mutex_t lock; /* guards the fields below; before the pool's */
-    unsigned size;
+    _Atomic unsigned size;
     unsigned n_threads;     /* of the pool: `size`, or 1 while it drains */
     unsigned n_running;     /* transfers between begin and end */
     unsigned n_draining;    /* transfers that must end before it reopens */
@@ -75,22 +75,7 @@ void io_window_submit(struct io_window *window, struct pool_job *job)
 
 unsigned io_window_size(struct io_window *window)
 {
-    unsigned size;
-
-    (void)pthread_mutex_lock(&window->lock);
-    size = window->size;
-    (void)pthread_mutex_unlock(&window->lock);
-    return size;
-}
-
-bool io_window_is_draining(struct io_window *window)
-{
-    bool is_draining;
-
-    (void)pthread_mutex_lock(&window->lock);
-    is_draining = window->n_draining > 0;
-    (void)pthread_mutex_unlock(&window->lock);
-    return is_draining;
+    return window->size;
 }
 
 struct io_sample io_window_begin(struct io_window *window, int64_t now_ns)

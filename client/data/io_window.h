@@ -30,14 +30,11 @@ MUST_CHECK int io_window_new(const char *name,
 /* Run the queued jobs, then free the window. NULL is allowed. */
 void io_window_free(struct io_window *window);
 
-/* Queue a job. As many run at a time as the window allows. */
+/* Queue a job. As many run at a time as the window allows, but only one for
+ * two round trips in ten seconds, to measure the latency without a queue. */
 void io_window_submit(struct io_window *window, struct pool_job *job);
 
 unsigned io_window_size(struct io_window *window);
-
-/* Whether only one job runs at the moment, whatever the size. That is so for
- * two round trips in ten seconds, to measure the latency without a queue. */
-bool io_window_is_draining(struct io_window *window);
 
 /* A transfer being measured. All fields are private. */
 struct io_sample {

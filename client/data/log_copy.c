@@ -63,13 +63,18 @@ int log_copy_get(struct log_object *object,
         object->copy = NULL;
     }
     if (object->copy == NULL) {
-        rc = log_object_new(object->env, pool, NULL, NULL, &object->copy);
+        rc = log_object_new(object->env, pool, NULL, &object->copy);
     }
     if (rc == 0) {
         rc = copy_stripes(object, wait);
     }
     if (rc == 0) {
-        rc = log_object_store(object->copy, wait);
+        log_object_seal(object->copy);
+        log_object_push(object->copy, wait == LOG_WAIT_FULL);
+        rc = log_object_wait(object->copy, wait);
+    }
+    if (rc == 0) {
+        rc = log_object_sync(object->copy, wait);
     }
     if (rc == 0) {
         *ret_copy = object->copy;

@@ -43,15 +43,13 @@ struct log_object {
     uint64_t size;                /* bytes appended */
     size_t n_queued;              /* stripes QUEUED */
     size_t n_unstored;            /* stripes not STORED */
-    bool sealed;                  /* no appends any more */
-    bool is_synced;               /* all that is stored is durable */
+    _Atomic bool is_synced;       /* all that is stored is durable */
     _Atomic bool needs_copy;
     enum log_keeping keeping;
     struct log_object *copy; /* counted, or NULL; for the flushing thread */
-    bool committed;          /* the shard knows it */
+    _Atomic bool committed;  /* the shard knows it */
     uint32_t tag;            /* see log_object_set_tag() */
-    void (*failed)(void *context, int rc); /* see log_object_new() */
-    void *context;                         /* borrowed while QUEUED */
+    _Atomic int *put_error;  /* see log_object_new() */
 };
 
 void log_stripe_free(struct stripe *stripe);

@@ -48,8 +48,7 @@ static void destroy(struct source *source)
 
 int log_object_new(const struct log_env *env,
                    uint32_t pool,
-                   void (*failed)(void *context, int rc),
-                   void *context,
+                   _Atomic int *put_error,
                    struct log_object **ret_object)
 {
     struct log_object *object = calloc(1, sizeof *object);
@@ -76,8 +75,7 @@ int log_object_new(const struct log_env *env,
     object->source.log = object;
     object->source.destroy = destroy;
     object->env = env;
-    object->failed = failed;
-    object->context = context;
+    object->put_error = put_error;
     (void)pthread_mutex_init(&object->lock, NULL);
     (void)pthread_mutex_init(&object->sync_lock, NULL);
     clock_cond_init(&object->stored);
@@ -183,8 +181,8 @@ static void run_put(struct pool_job *job)
     int rc = try_put(stripe);
 
     (void)pthread_mutex_lock(&object->lock);
-    if (rc != 0 && object->failed != NULL) {
-        object->failed(object->context, rc);
+    if (rc != 0 && object->put_error != NULL) {
+        *object->put_error = rc;
     }
     stripe->rc = rc;
     stripe->state = rc == 0 ? STRIPE_STORED : STRIPE_FAILED;
@@ -321,9 +319,7 @@ uint32_t log_object_tag(const struct log_object *object)
 
 void log_object_set_committed(struct log_object *object)
 {
-    (void)pthread_mutex_lock(&object->lock);
     object->committed = true;
-    (void)pthread_mutex_unlock(&object->lock);
 }
 
 /* The location of the blocks. A concurrent sync may change it. */
@@ -375,12 +371,7 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
 
 bool log_object_is_synced(struct log_object *object)
 {
-    bool is_synced;
-
-    (void)pthread_mutex_lock(&object->lock);
-    is_synced = object->is_synced;
-    (void)pthread_mutex_unlock(&object->lock);
-    return is_synced;
+    return object->is_synced;
 }
 
 bool log_object_needs_copy(struct log_object *object)
@@ -408,7 +399,7 @@ void log_object_retire(struct log_object *object)
 {
     for (; object != NULL; object = object->copy) {
         (void)pthread_mutex_lock(&object->lock);
-        object->failed = NULL;
+        object->put_error = NULL;
         if (object->n_queued > 0) {
             object_writer_cancel(object->writer);
         }
@@ -417,16 +408,6 @@ void log_object_retire(struct log_object *object)
         }
         (void)pthread_mutex_unlock(&object->lock);
     }
-}
-
-int log_object_store(struct log_object *object, enum log_wait wait)
-{
-    int rc;
-
-    log_object_seal(object);
-    log_object_push(object, wait == LOG_WAIT_FULL);
-    rc = log_object_wait(object, wait);
-    return rc != 0 ? rc : log_object_sync(object, wait);
 }
 
 bool log_object_info(struct log_object *object, struct object_info *ret_info)
@@ -452,7 +433,6 @@ void log_object_locate(struct log_object *object,
                        size_t *ret_length)
 {
     size_t stripe_length = object->env->stripe_length;
-    bool first = true;
     size_t n = 0;
 
     *ret_buf = NULL;
@@ -464,14 +444,13 @@ void log_object_locate(struct log_object *object,
         size_t in_stripe = pos % stripe_length;
 
         if (stripe->buf != NULL) {
-            if (first) {
+            if (n == 0) {
                 *ret_buf = buf_ref(stripe->buf);
                 *ret_data = stripe->buf->data + in_stripe;
                 n = stripe->length - in_stripe;
             }
             break;
         }
-        first = false;
         n += stripe_length - in_stripe;
     }
     (void)pthread_mutex_unlock(&object->lock);

@@ -34,7 +34,7 @@ struct pending {
     bool is_fenced;          /* its lock has expired: must not be resent */
     bool is_exclusive; /* written under an exclusive lease, which is ending */
     uint64_t promised; /* granted bytes for it: see file_promise.c; 0: none */
-    uint64_t n_losses; /* file_meta.n_losses() when it began */
+    uint64_t n_losses; /* session_n_data_losses() when it began */
 };
 
 bool pending_is_empty(const struct pending *pending);

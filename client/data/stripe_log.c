@@ -117,10 +117,7 @@ static int reserve(struct log_object *object, size_t length, bool force)
          rc == 0 && i * stripe_length < end; i++) {
         uint64_t in_stripe = end - i * stripe_length;
 
-        rc = reserve_stripe(object, i,
-                            in_stripe < stripe_length ? (size_t)in_stripe
-                                                      : stripe_length,
-                            force);
+        rc = reserve_stripe(object, i, MIN(in_stripe, stripe_length), force);
     }
     return rc;
 }
@@ -193,7 +190,6 @@ static void trim_locked(struct log_object *object)
 void log_object_seal(struct log_object *object)
 {
     (void)pthread_mutex_lock(&object->lock);
-    object->sealed = true;
     object->source.info.size = object->size;
     trim_locked(object);
     if (object->n_stripes > 0 &&
@@ -222,7 +218,7 @@ static void trim(struct stripe_log *log)
     log->next = NULL;
 }
 
-int stripe_log_reserve(struct stripe_log *log, size_t length, bool force)
+int stripe_log_reserve(struct stripe_log *log, size_t length)
 {
     const struct log_env *env = log->env;
     uint64_t left;
@@ -230,23 +226,20 @@ int stripe_log_reserve(struct stripe_log *log, size_t length, bool force)
 
     assert(length <= env->object_size_max);
     if (log->current == NULL) {
-        rc = log_object_new(env, log->pool, log->failed, log->context,
-                            &log->current);
+        rc = log_object_new(env, log->pool, log->put_error, &log->current);
         if (rc != 0) {
             return rc;
         }
     }
     left = env->object_size_max - log->current->size;
     if (length > left && log->next == NULL) {
-        rc = log_object_new(env, log->pool, log->failed, log->context,
-                            &log->next);
+        rc = log_object_new(env, log->pool, log->put_error, &log->next);
     }
     if (rc == 0) {
-        rc =
-            reserve(log->current, length < left ? length : (size_t)left, force);
+        rc = reserve(log->current, MIN(length, left), false);
     }
     if (rc == 0 && length > left) {
-        rc = reserve(log->next, length - (size_t)left, force);
+        rc = reserve(log->next, length - (size_t)left, false);
     }
     if (rc != 0) {
         trim(log);
@@ -273,7 +266,7 @@ void stripe_log_append(struct stripe_log *log,
     assert(object != NULL);
     ret_range->object = object;
     ret_range->offset = object->size;
-    ret_range->length = length < left ? length : (size_t)left;
+    ret_range->length = MIN(length, left);
     append(object, data, ret_range->length);
 }
 

@@ -51,15 +51,14 @@ struct log_object;
 
 /* ---------------------------------------------------------------- objects */
 
-/* Create an object with a new id for files of `pool`. `failed(context, rc)` is
- * called from an I/O thread when a stripe could not be stored. `context` must
- * stay valid while stripes are in flight, or until log_object_retire(). The
- * caller owns a reference to the object's source. Errors: those of
- * new_object_id() and object_writer_new(); -ENOMEM */
+/* Create an object with a new id for files of `pool`. `*put_error`, unless
+ * NULL, receives the error when a stripe could not be stored. It must stay
+ * valid while stripes are in flight, or until log_object_retire(). The caller
+ * owns a reference to the object's source. Errors: those of new_object_id() and
+ * object_writer_new(); -ENOMEM */
 MUST_CHECK int log_object_new(const struct log_env *env,
                               uint32_t pool,
-                              void (*failed)(void *context, int rc),
-                              void *context,
+                              _Atomic int *put_error,
                               struct log_object **ret_object);
 
 struct source *log_object_source(struct log_object *object);
@@ -128,10 +127,6 @@ bool log_object_pin(struct log_object *object);
  * releases the bytes of a committed object. Does not wait. */
 void log_object_retire(struct log_object *object);
 
-/* Seal, store and sync the object. Errors: of log_object_wait() and
- * log_object_sync(). */
-MUST_CHECK int log_object_store(struct log_object *object, enum log_wait wait);
-
 /* Get the object's current description, as needed to read it. Returns false if
  * the object is not committed; data read from it must then not be cached. */
 bool log_object_info(struct log_object *object, struct object_info *ret_info);
@@ -151,10 +146,9 @@ void log_object_locate(struct log_object *object,
 /* -------------------------------------------------------------------- log */
 
 struct stripe_log {
-    const struct log_env *env;             /* borrowed */
-    uint32_t pool;                         /* of the file */
-    void (*failed)(void *context, int rc); /* see log_object_new() */
-    void *context;                         /* borrowed */
+    const struct log_env *env;  /* borrowed */
+    uint32_t pool;              /* of the file */
+    _Atomic int *put_error;     /* see log_object_new() */
     struct log_object *current; /* counted: receives appends; may be NULL */
     struct log_object *next;    /* counted: follows current; may be NULL */
 };
@@ -167,11 +161,9 @@ struct log_range {
 };
 
 /* Reserve space so that appends of `length` bytes, at most object_size_max,
- * cannot fail. With `force`, the memory limit may be exceeded.
+ * cannot fail.
  * Errors: -EAGAIN memory limit reached; -ENOMEM; those of log_object_new() */
-MUST_CHECK int stripe_log_reserve(struct stripe_log *log,
-                                  size_t length,
-                                  bool force);
+MUST_CHECK int stripe_log_reserve(struct stripe_log *log, size_t length);
 
 /* Append into reserved space, as many bytes as fit into one object. */
 void stripe_log_append(struct stripe_log *log,

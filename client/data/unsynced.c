@@ -18,6 +18,7 @@
 
 struct entry {
     TAILQ_ENTRY(entry) link;
+    uint64_t number;           /* ascends in the list */
     uint64_t ino;              /* of the file */
     struct log_object *object; /* counted */
     int64_t since_ms;          /* when it was added, clock_mono_ms() */
@@ -29,7 +30,8 @@ struct unsynced {
     struct objio *objio;         /* borrowed */
     pthread_mutex_t lock;        /* guards all below */
     TAILQ_HEAD(, entry) entries; /* owned, oldest first */
-    size_t count;                /* entries */
+    _Atomic size_t count;        /* entries */
+    uint64_t n_added;            /* the number of the last one */
 };
 
 int unsynced_new(struct file_meta *meta,
@@ -82,6 +84,7 @@ static int add_locked(struct unsynced *list,
     if (entry == NULL) {
         return -ENOMEM;
     }
+    entry->number = ++list->n_added;
     entry->ino = ino;
     entry->object = log_object_ref(object);
     entry->since_ms = since_ms;
@@ -103,12 +106,7 @@ int unsynced_add(struct unsynced *list, uint64_t ino, struct log_object *object)
 
 bool unsynced_is_empty(struct unsynced *list)
 {
-    bool is_empty;
-
-    (void)pthread_mutex_lock(&list->lock);
-    is_empty = list->count == 0;
-    (void)pthread_mutex_unlock(&list->lock);
-    return is_empty;
+    return list->count == 0;
 }
 
 static struct entry *find_locked(struct unsynced *list,
@@ -138,13 +136,7 @@ int unsynced_add_clone(struct unsynced *list, uint64_t source, uint64_t ino)
     return rc;
 }
 
-/* --------------------------------------------------------------- one entry */
-
-/* A copy of an entry, for syncing it without the lock. */
-struct todo {
-    uint64_t ino;
-    struct log_object *object; /* counted */
-};
+/* ----------------------------------------------------------------- syncing */
 
 /* Errors: -EIO the file's layout names the object; those of get_layout() */
 static int check_unused(struct file_meta *meta,
@@ -167,203 +159,91 @@ static int check_unused(struct file_meta *meta,
 
 /* Returns 0 if the object is durable or the file no longer refers to it. */
 static int sync_one(struct unsynced *list,
-                    const struct todo *todo,
-                    enum log_wait wait,
-                    bool *ret_unused)
+                    const struct entry *entry,
+                    enum log_wait wait)
 {
-    struct object_info info;
-    int rc = log_object_sync(todo->object, wait);
+    const struct object_id *id = &log_object_source(entry->object)->info.id;
+    int rc;
 
-    *ret_unused = false;
-    if (rc != -EIO) {
-        return rc;
-    }
-    (void)log_object_info(todo->object, &info);
-    rc = check_unused(list->meta, todo->ino, &info.id);
-    *ret_unused = rc == 0;
+    do {
+        rc = log_object_sync(entry->object, wait);
+        rc = rc == -EIO ? check_unused(list->meta, entry->ino, id) : rc;
+    } while (wait == LOG_WAIT_FULL && objio_must_retry(list->objio, rc));
     return rc;
 }
 
-/* ------------------------------------------------------------ many entries */
-
-static bool is_wanted(const struct entry *entry,
-                      uint64_t ino,
-                      int64_t before_ms,
-                      unsigned tries_max)
-{
-    return (ino == UNSYNCED_ALL || entry->ino == ino) &&
-           entry->since_ms <= before_ms && entry->tries < tries_max;
-}
-
-/* List the entries to sync. They stay in the list, so that a concurrent caller
- * also waits for them. */
-static int collect(struct unsynced *list,
-                   uint64_t ino,
-                   int64_t before_ms,
-                   unsigned tries_max,
-                   struct todo **ret_todos,
-                   size_t *ret_n)
-{
-    struct todo *todos;
-    size_t n = 0;
-
-    (void)pthread_mutex_lock(&list->lock);
-    todos = calloc(list->count + 1, sizeof *todos);
-    if (todos == NULL) {
-        (void)pthread_mutex_unlock(&list->lock);
-        return -ENOMEM;
-    }
-    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL;
-         e = TAILQ_NEXT(e, link)) {
-        if (is_wanted(e, ino, before_ms, tries_max)) {
-            todos[n].ino = e->ino;
-            todos[n++].object = log_object_ref(e->object);
-        }
-    }
-    (void)pthread_mutex_unlock(&list->lock);
-    *ret_todos = todos;
-    *ret_n = n;
-    return 0;
-}
-
-static void forget(struct unsynced *list, const struct todo *todo)
-{
-    struct entry *entry;
-
-    (void)pthread_mutex_lock(&list->lock);
-    entry = find_locked(list, todo->ino, todo->object);
-    if (entry != NULL) {
-        remove_locked(list, entry);
-    }
-    (void)pthread_mutex_unlock(&list->lock);
-}
-
-static void mark_reported(struct unsynced *list, const struct todo *todo)
-{
-    struct entry *entry;
-
-    (void)pthread_mutex_lock(&list->lock);
-    entry = find_locked(list, todo->ino, todo->object);
-    if (entry != NULL) {
-        entry->tries = TRIES_REPORTED;
-    }
-    (void)pthread_mutex_unlock(&list->lock);
-}
-
-/* Count a failure. Returns whether that was the last attempt. */
-static bool count_try(struct unsynced *list, const struct todo *todo)
-{
-    struct entry *entry;
-    bool was_last = false;
-
-    (void)pthread_mutex_lock(&list->lock);
-    entry = find_locked(list, todo->ino, todo->object);
-    if (entry != NULL && entry->tries < TRIES_MAX) {
-        was_last = ++entry->tries == TRIES_MAX;
-    }
-    (void)pthread_mutex_unlock(&list->lock);
-    return was_last;
-}
-
-static void forget_durable(struct unsynced *list)
+/* Record the result of sync_one(). The files of a pack share its success. */
+static void conclude_locked(struct unsynced *list,
+                            const struct entry *tried,
+                            enum log_wait wait,
+                            int rc)
 {
     struct entry *next;
 
-    (void)pthread_mutex_lock(&list->lock);
     for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL; e = next) {
+        bool is_tried = e->number == tried->number;
+
         next = TAILQ_NEXT(e, link);
-        if (log_object_is_synced(e->object)) {
+        if ((is_tried && rc == 0) ||
+            (e->object == tried->object && log_object_is_synced(e->object))) {
             remove_locked(list, e);
+        } else if (is_tried && rc == -EIO && wait == LOG_WAIT_FULL) {
+            e->tries = TRIES_REPORTED;
+        } else if (is_tried && rc == -EIO && e->tries < TRIES_MAX &&
+                   ++e->tries == TRIES_MAX) {
+            log_error("cannot sync committed data, the next fsync will retry "
+                      "and report the result ino=%#llx",
+                      (unsigned long long)e->ino);
         }
     }
-    (void)pthread_mutex_unlock(&list->lock);
 }
 
 /* Sync until the first failure, because the others would probably time out too.
- * `*ret_failed` is the index of the failed entry, or `n`. */
+ * An entry stays listed meanwhile, so that a concurrent caller also waits for
+ * it. Entries that are added during the call are left out. */
 static int sync_all(struct unsynced *list,
-                    const struct todo *todos,
-                    size_t n,
-                    enum log_wait wait,
-                    size_t *ret_failed)
+                    uint64_t ino,
+                    int64_t before_ms,
+                    unsigned tries_max,
+                    enum log_wait wait)
 {
+    const struct entry *next;
+    uint64_t last;
     int rc = 0;
-    size_t i;
 
-    for (i = 0; i < n; i++) {
-        bool is_unused;
+    (void)pthread_mutex_lock(&list->lock);
+    last = list->n_added;
+    next = TAILQ_FIRST(&list->entries);
+    while (rc == 0 && next != NULL && next->number <= last) {
+        const struct entry copy = *next;
 
-        rc = sync_one(list, &todos[i], wait, &is_unused);
-        if (rc != 0) {
-            break;
+        next = TAILQ_NEXT(next, link);
+        if ((ino == UNSYNCED_ALL || copy.ino == ino) &&
+            copy.since_ms <= before_ms && copy.tries < tries_max) {
+            (void)log_object_ref(copy.object);
+            (void)pthread_mutex_unlock(&list->lock);
+            rc = sync_one(list, &copy, wait);
+            (void)pthread_mutex_lock(&list->lock);
+            conclude_locked(list, &copy, wait, rc);
+            log_object_unref(copy.object);
+            next = TAILQ_FIRST(&list->entries);
         }
-        if (is_unused) {
-            forget(list, &todos[i]);
-        }
     }
-    if (n > 0) {
-        forget_durable(list);
-    }
-    *ret_failed = i;
-    return rc;
-}
-
-static void free_todos(struct todo *todos, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        log_object_unref(todos[i].object);
-    }
-    free(todos);
-}
-
-static int sync_and_report(struct unsynced *list,
-                           uint64_t ino,
-                           unsigned tries_max)
-{
-    struct todo *todos = NULL;
-    size_t n = 0;
-    size_t failed = 0;
-    int rc = collect(list, ino, INT64_MAX, tries_max, &todos, &n);
-
-    if (rc != 0) {
-        return rc;
-    }
-    do {
-        rc = sync_all(list, todos, n, LOG_WAIT_FULL, &failed);
-    } while (objio_must_retry(list->objio, rc));
-    if (rc == -EIO) {
-        mark_reported(list, &todos[failed]);
-    }
-    free_todos(todos, n);
+    (void)pthread_mutex_unlock(&list->lock);
     return rc;
 }
 
 int unsynced_sync(struct unsynced *list, uint64_t ino)
 {
-    return sync_and_report(list, ino, TRIES_REPORTED);
+    return sync_all(list, ino, INT64_MAX, TRIES_REPORTED, LOG_WAIT_FULL);
 }
 
 int unsynced_sync_strict(struct unsynced *list, uint64_t ino)
 {
-    return sync_and_report(list, ino, UINT_MAX);
+    return sync_all(list, ino, INT64_MAX, UINT_MAX, LOG_WAIT_FULL);
 }
 
 int unsynced_write_back(struct unsynced *list, int64_t before_ms)
 {
-    struct todo *todos = NULL;
-    size_t n = 0;
-    size_t failed = 0;
-    int rc = collect(list, UNSYNCED_ALL, before_ms, TRIES_MAX, &todos, &n);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = sync_all(list, todos, n, LOG_WAIT_BRIEF, &failed);
-    if (rc == -EIO && count_try(list, &todos[failed])) {
-        log_error("cannot sync committed data, the next fsync will retry and "
-                  "report the result ino=%#llx",
-                  (unsigned long long)todos[failed].ino);
-    }
-    free_todos(todos, n);
-    return rc;
+    return sync_all(list, UNSYNCED_ALL, before_ms, TRIES_MAX, LOG_WAIT_BRIEF);
 }

@@ -21,12 +21,12 @@ struct write_memory {
     pthread_mutex_t lock;         /* guards all below */
     pthread_cond_t changed;       /* `changes` was incremented */
     uint64_t limit;               /* bytes */
-    uint64_t used;                /* bytes in buffers that live */
+    _Atomic uint64_t used;        /* bytes in buffers that live */
     _Atomic uint64_t small_used;  /* of those, in small files */
     size_t stripe_size;           /* bytes of the buffers in the free list */
-    unsigned unsent_max;          /* stripes */
-    unsigned n_unsent;            /* stripes queued or being stored */
-    uint64_t changes;             /* see write_memory_changes() */
+    _Atomic unsigned unsent_max;  /* stripes */
+    _Atomic unsigned n_unsent;    /* stripes queued or being stored */
+    _Atomic uint64_t changes;     /* see write_memory_changes() */
     bool making_room;             /* a thread is freeing memory */
     size_t refs;                  /* buffers that live, and the owner */
     size_t free_max;              /* buffers that free_list may keep */
@@ -168,16 +168,12 @@ int write_memory_take_small(struct write_memory *memory,
 
 void write_memory_set_window(struct write_memory *memory, unsigned window)
 {
-    (void)pthread_mutex_lock(&memory->lock);
     memory->unsent_max = window + BACKLOG_MAX;
-    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 void write_memory_queued(struct write_memory *memory)
 {
-    (void)pthread_mutex_lock(&memory->lock);
     memory->n_unsent++;
-    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 void write_memory_done(struct write_memory *memory)
@@ -191,12 +187,7 @@ void write_memory_done(struct write_memory *memory)
 
 uint64_t write_memory_changes(struct write_memory *memory)
 {
-    uint64_t changes;
-
-    (void)pthread_mutex_lock(&memory->lock);
-    changes = memory->changes;
-    (void)pthread_mutex_unlock(&memory->lock);
-    return changes;
+    return memory->changes;
 }
 
 bool write_memory_wait(struct write_memory *memory, uint64_t changes)
@@ -239,12 +230,7 @@ void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms)
 
 uint64_t write_memory_used(struct write_memory *memory)
 {
-    uint64_t used;
-
-    (void)pthread_mutex_lock(&memory->lock);
-    used = memory->used;
-    (void)pthread_mutex_unlock(&memory->lock);
-    return used;
+    return memory->used;
 }
 
 bool write_memory_is_scarce(struct write_memory *memory)

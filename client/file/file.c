@@ -9,13 +9,6 @@
 #include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
 
-static void note_put_error(void *context, int rc)
-{
-    struct file *file = context;
-
-    __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
-}
-
 static struct file *new_file(struct file_store *store, uint64_t ino)
 {
     struct file *file = calloc(1, sizeof *file);
@@ -30,9 +23,8 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->active_since = OP_POSITION_NONE;
     file->removed_at = OP_POSITION_NONE;
     file->log.env = &store->env;
-    file->log.pool = store->config.meta->pool(store->config.meta, ino);
-    file->log.failed = note_put_error;
-    file->log.context = file;
+    file->log.pool = file_pool(file);
+    file->log.put_error = &file->put_error;
     (void)pthread_mutex_init(&file->flush_lock, NULL);
     (void)pthread_mutex_init(&file->lock, NULL);
     (void)pthread_cond_init(&file->changed, NULL);
@@ -53,55 +45,47 @@ static void free_file(struct file *file)
     free(file);
 }
 
-static struct file *find_locked(struct file_store *store, uint64_t ino)
+/* NULL if the file neither exists nor can be created. */
+static struct file *get(struct file_store *store, uint64_t ino, bool may_create)
 {
-    return HASH_ENTRY(hash_table_find(&store->files, hash_u64(ino)),
+    struct file *file;
+
+    (void)pthread_mutex_lock(&store->lock);
+    file = HASH_ENTRY(hash_table_find(&store->files, hash_u64(ino)),
                       struct file, link);
-}
-
-int file_get(struct file_store *store, uint64_t ino, struct file **ret_file)
-{
-    struct file *file;
-
-    (void)pthread_mutex_lock(&store->lock);
-    file = find_locked(store, ino);
     if (file != NULL) {
         file->refs++;
-    } else {
-        file = new_file(store, ino);
-        if (file != NULL) {
-            hash_table_insert(&store->files, &file->link, hash_u64(ino));
-        }
-    }
-    (void)pthread_mutex_unlock(&store->lock);
-    *ret_file = file;
-    return file != NULL ? 0 : -ENOMEM;
-}
-
-struct file *file_find(struct file_store *store, uint64_t ino)
-{
-    struct file *file;
-
-    (void)pthread_mutex_lock(&store->lock);
-    file = find_locked(store, ino);
-    if (file != NULL) {
-        file->refs++;
+    } else if (may_create && (file = new_file(store, ino)) != NULL) {
+        hash_table_insert(&store->files, &file->link, hash_u64(ino));
     }
     (void)pthread_mutex_unlock(&store->lock);
     return file;
 }
 
+int file_get(struct file_store *store, uint64_t ino, struct file **ret_file)
+{
+    *ret_file = get(store, ino, true);
+    return *ret_file != NULL ? 0 : -ENOMEM;
+}
+
+struct file *file_find(struct file_store *store, uint64_t ino)
+{
+    return get(store, ino, false);
+}
+
 void file_put(struct file *file)
 {
-    struct file_store *store = file->store;
     bool last;
 
-    (void)pthread_mutex_lock(&store->lock);
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&file->store->lock);
     last = --file->refs == 0;
     if (last) {
-        hash_table_remove(&store->files, &file->link);
+        hash_table_remove(&file->store->files, &file->link);
     }
-    (void)pthread_mutex_unlock(&store->lock);
+    (void)pthread_mutex_unlock(&file->store->lock);
     if (last) {
         free_file(file);
     }
@@ -120,9 +104,8 @@ void file_set_dirty_locked(struct file *file)
     struct file_store *store = file->store;
 
     if (file->active_since == OP_POSITION_NONE) {
-        file->active_since = store->config.meta->now(store->config.meta);
-        file->active.n_losses =
-            store->config.meta->n_losses(store->config.meta);
+        file->active_since = session_last_deferred(store->session);
+        file->active.n_losses = session_n_data_losses(store->session);
     }
     if (file->is_dirty) {
         return;
@@ -141,7 +124,7 @@ void file_mark_closed_dirty_locked(struct file *file)
 {
     if (file->is_dirty && !file->is_closed_dirty) {
         file->is_closed_dirty = true;
-        (void)__atomic_add_fetch(&file->store->n_left, 1, __ATOMIC_SEQ_CST);
+        file->store->n_left++;
     }
 }
 
@@ -163,28 +146,29 @@ void file_restart_age_locked(struct file *file)
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-bool file_take_dirty_locked(struct file *file)
+void file_set_clean_locked(struct file *file)
 {
     struct file_store *store = file->store;
 
     if (!file->is_dirty) {
-        return false;
+        return;
     }
     if (file->is_closed_dirty) {
         file->is_closed_dirty = false;
-        (void)__atomic_sub_fetch(&store->n_left, 1, __ATOMIC_SEQ_CST);
+        store->n_left--;
     }
     assert(pending_is_empty(&file->active));
     pending_clear(&file->active);
-    file_settle_promise_locked(file);
+    file_trim_promise_locked(file);
     file->is_dirty = false;
     file->is_stuck = false;
     file->active_since = OP_POSITION_NONE;
     (void)pthread_mutex_lock(&store->lock);
     file->since = OP_POSITION_NONE;
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
+    assert(file->refs > 1);
+    file->refs--;
     (void)pthread_mutex_unlock(&store->lock);
-    return true;
 }
 
 /* The size with the pending data, if the committed data has `size`. */
@@ -209,7 +193,7 @@ int64_t file_ctime_locked(const struct file *file)
 int file_take_error_locked(struct file *file)
 {
     int rc = file->is_gone ? -EIO : file->lost_error;
-    int put_error = __atomic_exchange_n(&file->put_error, 0, __ATOMIC_RELAXED);
+    int put_error = atomic_exchange(&file->put_error, 0);
 
     file->lost_error = 0;
     return rc != 0 ? rc : put_error;
@@ -259,6 +243,11 @@ void file_set_conditional_locked(struct file *file)
     set_late(&file->flushing, &file->base);
 }
 
+bool file_has_failed(const struct file *file)
+{
+    return file->has_failed;
+}
+
 bool file_check_losses(struct file *file, uint64_t *n_seen)
 {
     bool has_lost;
@@ -287,26 +276,12 @@ void file_created(struct file *file, const struct file_attr *attr)
 
 void file_set_policy(struct file *file, uint32_t policy)
 {
-    (void)pthread_mutex_lock(&file->lock);
     file->policy = policy;
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 void file_expect_stream(struct file *file, uint64_t size)
 {
-    (void)pthread_mutex_lock(&file->lock);
     file->is_stream = size >= LARGE_STRIPE_MAX;
-    (void)pthread_mutex_unlock(&file->lock);
-}
-
-uint32_t file_policy(struct file *file)
-{
-    uint32_t policy;
-
-    (void)pthread_mutex_lock(&file->lock);
-    policy = file->policy;
-    (void)pthread_mutex_unlock(&file->lock);
-    return policy;
 }
 
 void file_revalidate(struct file *file, const struct file_attr *attr)

@@ -28,10 +28,14 @@
 #include "client/data/file_types.h"
 
 struct file_store_config {
-    struct objio *objio;        /* borrowed */
-    struct file_meta *meta;     /* borrowed */
+    struct objio *objio;     /* borrowed */
+    struct file_meta *meta;  /* borrowed */
+    struct session *session; /* borrowed: has the deferred ops and promises */
     struct objio_policy policy; /* default storage policy */
-    uint64_t cache_size;        /* bytes of memory for data, at least 32 MiB */
+    /* Borrowed, atomic; may be NULL. Unless it is 0, this packed policy
+     * (common/object/policy.h) has replaced `policy` as the default. */
+    const uint32_t *newest_policy;
+    uint64_t cache_size;  /* bytes of memory for data, at least 32 MiB */
     int64_t writeback_ms; /* dirty data older than this is committed; 0: 1 s */
     /* Whether the calling thread should fail a read with -EINTR although
      * objio_must_retry() would retry it. May be NULL. */
@@ -67,8 +71,8 @@ MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
 bool file_store_has_closed(struct file_store *store);
 
 /* For each of the first `n_shards` shards, which must include all that have
- * files, the op position (file_meta.now()) of its oldest pending data, or
- * UINT64_MAX if it has none. */
+ * files, the op position (session_last_deferred()) of its oldest pending data,
+ * or UINT64_MAX if it has none. */
 void file_store_dirty_since(struct file_store *store,
                             size_t n_shards,
                             uint64_t *ret_since);
@@ -92,9 +96,9 @@ bool file_store_is_stalled(struct file_store *store, int64_t since_ms);
 /* Whether the inode has pending data that a close has promised. */
 bool file_store_has_promise(struct file_store *store, uint64_t ino);
 
-/* Handle the loss of the session. Other mounts may have written to files since.
- * The pending data of such files is lost, which is reported like any other
- * commit error. */
+/* Call before a lost session is replaced. Other mounts may have written to
+ * files since. The pending data of such files is lost, which is reported like
+ * any other commit error. */
 void file_store_session_lost(struct file_store *store);
 
 /* The inode has been removed and is not open. Drop its pending data as soon as
@@ -126,7 +130,7 @@ struct file;
 MUST_CHECK int file_get(struct file_store *store,
                         uint64_t ino,
                         struct file **ret_file);
-void file_put(struct file *file);
+void file_put(struct file *file); /* NULL is allowed */
 
 /* Get a reference to the inode's file if it exists; otherwise return NULL. */
 struct file *file_find(struct file_store *store, uint64_t ino);
@@ -238,7 +242,7 @@ void file_store_commit_rejected(struct file_store *store, uint64_t ino);
 void file_store_creation_rejected(struct file_store *store, uint64_t ino);
 
 /* Whether the file's last flush has failed. */
-bool file_has_failed(struct file *file);
+bool file_has_failed(const struct file *file);
 
 /* Whether written data has been lost since the last call with this counter, so
  * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
@@ -277,7 +281,15 @@ MUST_CHECK int file_commit_deferred_attr(struct file *file);
  * change it. */
 void file_mtime_was_set(struct file *file);
 
-/* fallocate(2); `how` as in metadata.proto's Allocate. */
+/* `how` of file_allocate(), as in metadata.proto. */
+enum allocate_how {
+    ALLOCATE_EXTEND = 1,      /* the size, if needed */
+    ALLOCATE_PUNCH = 2,       /* keeping the size */
+    ALLOCATE_ZERO = 3,        /* keeping the size */
+    ALLOCATE_ZERO_EXTEND = 4, /* the size, if needed */
+};
+
+/* fallocate(2). */
 MUST_CHECK int file_allocate(struct file *file,
                              uint64_t offset,
                              uint64_t length,

@@ -13,14 +13,6 @@
 #include "client/file/file_impl.h"
 #include "client/meta/borrow.h"
 
-/* `how` of file_allocate(), as in metadata.proto. */
-enum allocate_how {
-    ALLOCATE_EXTEND = 1,      /* the size, if needed */
-    ALLOCATE_PUNCH = 2,       /* keeping the size */
-    ALLOCATE_ZERO = 3,        /* keeping the size */
-    ALLOCATE_ZERO_EXTEND = 4, /* the size, if needed */
-};
-
 /* Number of pending holes at which a file is committed. */
 #define HOLES_MAX 4096u
 
@@ -98,7 +90,7 @@ static int prepare_change_held(struct file *file)
  * stored. It then replaces the pending cuts, and does not wait for them. */
 static bool replaces_failed(struct file *file, uint64_t size)
 {
-    return size == 0 && file_has_failed(file);
+    return size == 0 && file->has_failed;
 }
 
 static void drop_cuts(struct pending *pending)
@@ -113,7 +105,8 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
     bool is_replacing;
-    int rc = size <= FILE_SIZE_MAX ? meta->flush_deferred(meta) : -EFBIG;
+    int rc = size <= FILE_SIZE_MAX ? session_flush_all(file->store->session)
+                                   : -EFBIG;
 
     if (rc != 0) {
         return rc;
@@ -157,7 +150,7 @@ int file_allocate(struct file *file,
     int rc = check_allocate(offset, length, how);
 
     if (rc == 0) {
-        rc = meta->flush_deferred(meta);
+        rc = session_flush_all(file->store->session);
     }
     if (rc != 0) {
         return rc;
@@ -212,13 +205,12 @@ static bool hides_more_locked(const struct file *file, const struct cut *cut)
  * the file, a crash would then lose both. */
 static bool must_flush_first(struct file *file, const struct cut *cut)
 {
-    struct file_meta *meta = file->store->config.meta;
     bool must;
 
     (void)pthread_mutex_lock(&file->lock);
     must = file->is_dirty && hides_more_locked(file, cut) &&
-           !__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED) &&
-           (file->since < meta->now(meta) ||
+           !file->store->is_failing &&
+           (file->since < session_last_deferred(file->store->session) ||
             file->active.holes.count >= HOLES_MAX);
     (void)pthread_mutex_unlock(&file->lock);
     return must;
@@ -231,7 +223,7 @@ static bool is_urgent_locked(const struct file *file, const struct cut *cut)
 {
     return hides_more_locked(file, cut) && !pending_has_cuts(&file->active) &&
            !pending_has_cuts(&file->flushing) &&
-           (__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED) ||
+           (file->store->is_failing ||
             MIN(MIN(cut->to, older_end_locked(file)) - cut->from,
                 file->attr.allocated) > FREED_MAX);
 }
@@ -240,14 +232,13 @@ static bool is_urgent_locked(const struct file *file, const struct cut *cut)
  * earlier promises. It needs no space. */
 static bool can_promise_locked(struct file *file, const struct cut *cut)
 {
-    struct file_meta *meta = file->store->config.meta;
     bool drops_all = cut->from == 0 && cut->to == UINT64_MAX;
 
     if (file->flushing.basis.is_late ||
         (file->active.basis.is_late && !drops_all) ||
-        !meta->promise(meta, file_shard(file), 0,
-                       hides_more_locked(file, cut) &&
-                           file->attr.allocated > 0)) {
+        !session_promise(file->store->session, file_shard(file), 0,
+                         hides_more_locked(file, cut) &&
+                             file->attr.allocated > 0)) {
         return false;
     }
     if (file->active.basis.is_late) {
@@ -341,44 +332,25 @@ int file_defer_allocate(struct file *file,
 /* Files of this size are cloned even if that has to wait for write-back. */
 #define ALWAYS_CLONED_SIZE (2u << 20)
 
-/* Whether copying the file's bytes from `offset` is cheaper than sharing its
- * extents. A copy is written back with other files. A clone waits for up to
- * three commits, and so for the write-back of all files before it. Nothing is
- * left to share in the last call of cp, at the end of the file. */
-static bool is_cheap_to_copy(struct file *file, uint64_t offset)
-{
-    uint64_t pending = write_memory_used(file->store->memory);
-    uint64_t size;
-
-    (void)pthread_mutex_lock(&file->lock);
-    size = file->attr_known ? file_size_locked(file) : UINT64_MAX;
-    (void)pthread_mutex_unlock(&file->lock);
-    return size < BORROW_LENGTH_MIN || size <= offset ||
-           (size < ALWAYS_CLONED_SIZE && 2 * size < pending);
-}
-
 static int copy_bytes(struct file *source,
-                      uint64_t source_offset,
                       struct file *file,
-                      uint64_t offset,
-                      uint64_t length,
+                      const struct file_clone_range *range,
                       uint64_t *ret_length)
 {
     uint8_t *bytes = malloc(COPY_PIECE);
+    uint64_t length = MIN(range->length, COPY_MAX);
     uint64_t done = 0;
     int rc = bytes != NULL ? 0 : -ENOMEM;
 
-    length = MIN(length, COPY_MAX);
     while (rc == 0 && done < length) {
-        size_t n =
-            length - done < COPY_PIECE ? (size_t)(length - done) : COPY_PIECE;
+        size_t n = MIN(length - done, COPY_PIECE);
 
-        rc = file_read(source, source_offset + done, n, bytes, &n);
+        rc = file_read(source, range->source_offset + done, n, bytes, &n);
         if (rc == 0 && n == 0) {
             break;
         }
         if (rc == 0) {
-            rc = file_write(file, offset + done, n, bytes, false);
+            rc = file_write(file, range->offset + done, n, bytes, false);
         }
         done += rc == 0 ? n : 0;
     }
@@ -421,20 +393,18 @@ static bool may_have_data(struct file *file, uint64_t offset, uint64_t length)
 }
 
 static int share_extents(struct file *source,
-                         uint64_t source_offset,
                          struct file *file,
-                         uint64_t offset,
-                         uint64_t length,
+                         const struct file_clone_range *range,
                          uint64_t *ret_length)
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc = meta->flush_deferred(meta);
+    int rc = session_flush_all(file->store->session);
 
     if (rc == 0) {
         rc = flush_first(source);
     }
-    if (rc == 0 && replaces(file, offset)) {
+    if (rc == 0 && replaces(file, range->offset)) {
         rc = unsynced_sync_strict(file->store->unsynced, source->ino);
     }
     if (rc != 0) {
@@ -447,15 +417,7 @@ static int share_extents(struct file *source,
         rc = unsynced_add_clone(file->store->unsynced, source->ino, file->ino);
     }
     if (rc == 0) {
-        rc = meta->clone(meta,
-                         &(struct file_clone_range){
-                             .source = source->ino,
-                             .source_offset = source_offset,
-                             .ino = file->ino,
-                             .offset = offset,
-                             .length = length,
-                         },
-                         ret_length, &attr);
+        rc = meta->clone(meta, range, ret_length, &attr);
     }
     if (rc == 0) {
         (void)pthread_mutex_lock(&file->lock);
@@ -469,37 +431,33 @@ static int share_extents(struct file *source,
     return rc;
 }
 
-/* How many of `length` bytes from `offset` the file has, as far as is known. */
-static uint64_t known_length(struct file *file,
-                             uint64_t offset,
-                             uint64_t length)
-{
-    (void)pthread_mutex_lock(&file->lock);
-    if (file->attr_known) {
-        uint64_t size = file_size_locked(file);
-
-        length = MIN(length, size - MIN(size, offset));
-    }
-    (void)pthread_mutex_unlock(&file->lock);
-    return length;
-}
-
 /* Extents cannot be shared between realms, which each have their own objects.
  * Data that is copied to a file with another policy must be stored under that
  * policy. Between shards, only a long range is worth the loans. */
-static bool can_share(struct file *source,
-                      uint64_t source_offset,
-                      struct file *file,
-                      uint64_t length)
+static bool should_share(struct file *source,
+                         const struct file *file,
+                         const struct file_clone_range *range)
 {
-    const struct file_meta *meta = file->store->config.meta;
-    uint32_t from = meta->pool(meta, source->ino);
-    uint32_t to = meta->pool(meta, file->ino);
+    uint64_t pending = write_memory_used(file->store->memory);
+    uint32_t from = file_pool(source);
+    uint32_t to = file_pool(file);
+    uint64_t size;
 
+    (void)pthread_mutex_lock(&source->lock);
+    size = source->attr_known ? file_size_locked(source) : UINT64_MAX;
+    (void)pthread_mutex_unlock(&source->lock);
+
+    /* A copy is written back with other files. A clone waits for up to three
+     * commits, and so for the write-back of all files before it. Nothing is
+     * left to share in the last call of cp, at the end of the file. */
+    if (size < BORROW_LENGTH_MIN || size <= range->source_offset ||
+        (size < ALWAYS_CLONED_SIZE && 2 * size < pending)) {
+        return false;
+    }
     return object_pool_realm(from) == object_pool_realm(to) &&
-           file_policy(source) == file_policy(file) &&
-           (from == to ||
-            known_length(source, source_offset, length) >= BORROW_LENGTH_MIN);
+           source->policy == file->policy &&
+           (from == to || MIN(range->length, size - range->source_offset) >=
+                              BORROW_LENGTH_MIN);
 }
 
 int file_clone(struct file *source,
@@ -509,23 +467,21 @@ int file_clone(struct file *source,
                uint64_t length,
                uint64_t *ret_length)
 {
+    struct file_clone_range range = { source->ino, source_offset, file->ino,
+                                      offset, 0 };
     int rc = -EOPNOTSUPP;
 
     /* SSIZE_MAX means "all there is". */
     if (source_offset > FILE_SIZE_MAX || offset > FILE_SIZE_MAX) {
         return -EFBIG;
     }
-    length = MIN(length, FILE_SIZE_MAX - source_offset);
-    length = MIN(length, FILE_SIZE_MAX - offset);
-    if (can_share(source, source_offset, file, length) &&
-        !is_cheap_to_copy(source, source_offset) &&
-        !may_have_data(file, offset, length)) {
-        rc = share_extents(source, source_offset, file, offset, length,
-                           ret_length);
+    range.length = MIN(length, FILE_SIZE_MAX - MAX(source_offset, offset));
+    if (should_share(source, file, &range) &&
+        !may_have_data(file, offset, range.length)) {
+        rc = share_extents(source, file, &range, ret_length);
     }
     if (rc == -EOPNOTSUPP || rc == -EINVAL) {
-        rc =
-            copy_bytes(source, source_offset, file, offset, length, ret_length);
+        rc = copy_bytes(source, file, &range, ret_length);
     }
     return rc;
 }

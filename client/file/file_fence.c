@@ -41,7 +41,7 @@ void file_fence(struct file *file)
         file->lost_error = -EIO;
     }
     pending_discard(&file->active);
-    file_settle_promise_locked(file);
+    file_trim_promise_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
 }
 

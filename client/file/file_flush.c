@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -68,10 +69,8 @@ static void run(struct file_store *store,
         int rc = items[i].rc;
 
         if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
-            __atomic_store_n(&store->is_failing,
-                             rc != 0 && rc != -ERESTART &&
-                                 !flush_error_is_permanent(rc),
-                             __ATOMIC_RELAXED);
+            store->is_failing =
+                rc != 0 && rc != -ERESTART && !flush_error_is_permanent(rc);
         }
     }
 }
@@ -89,10 +88,6 @@ static void repeat(struct flush_item *item,
                                      .must_sync = i > 0,
                                      .was_refused = item->was_refused };
         run(file->store, item, 1, how, wait);
-        if (item->is_clean) {
-            /* Never the last reference: the caller holds one. */
-            file_put(file);
-        }
         if (item->rc == -EBUSY) {
             backoff.deadline_ms =
                 MIN(backoff.deadline_ms, clock_mono_ms() + PAUSES_MS);
@@ -139,7 +134,7 @@ static void note_error(struct file *file, int rc)
         file->lost_error = user_error(rc);
     } else if (rc != -EINTR && rc != FLUSH_STALLED &&
                rc != FLUSH_POSTPONED) { /* those concern only this caller */
-        __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
+        file->put_error = rc;
     }
     (void)pthread_mutex_unlock(&file->lock);
 }
@@ -224,21 +219,17 @@ struct choice {
     uint64_t limit;  /* files that became dirty later are excluded */
 };
 
-static void limit_choice(struct choice *choice, uint64_t limit)
-{
-    choice->limit = limit < choice->limit ? limit : choice->limit;
-}
-
 /* The file's flush_lock is held. */
-static void choose(struct file_meta *meta,
-                   struct choice *choice,
-                   struct file *file)
+static void choose(struct choice *choice, struct file *file)
 {
-    uint64_t since = file_since(file);
+    uint64_t since = file->since;
 
     if (since < choice->oldest) {
+        uint64_t limit =
+            session_message_limit(file->store->session, file->ino, since);
+
         choice->oldest = since;
-        limit_choice(choice, meta->reach(meta, file->ino, since));
+        choice->limit = MIN(choice->limit, limit);
     }
     choice->load = add_load(file, &choice->load);
     choice->items[choice->n_items++] = (struct flush_item){ .file = file };
@@ -247,18 +238,15 @@ static void choose(struct file_meta *meta,
 /* Lock one more file of the batch's shard.
  * Errors: -EAGAIN it is busy, or belongs to another pool or policy; -E2BIG the
  * batch ends before it */
-static int lock_next(struct file_meta *meta,
-                     const struct choice *choice,
-                     struct file *file)
+static int lock_next(const struct choice *choice, struct file *file)
 {
     struct load sum = add_load(file, &choice->load);
-    uint64_t since = file_since(file);
+    uint64_t since = file->since;
 
     if (since != OP_POSITION_NONE && since > choice->limit) {
         return -E2BIG;
     }
-    if (meta->pool(meta, file->ino) !=
-            meta->pool(meta, choice->items[0].file->ino) ||
+    if (file_pool(file) != file_pool(choice->items[0].file) ||
         sum.policy != choice->load.policy) {
         return -EAGAIN;
     }
@@ -294,8 +282,7 @@ static bool lock_first(struct file *file)
  * for the first file's lock. No file overtakes an older one of its shard, so
  * that a crash loses only the latest writes. The chosen entries are set to
  * NULL. */
-static size_t choose_batch(struct file_meta *meta,
-                           struct file **files,
+static size_t choose_batch(struct file **files,
                            size_t n,
                            struct flush_item *ret_items,
                            bool *ret_has_stalled)
@@ -320,13 +307,15 @@ static size_t choose_batch(struct file_meta *meta,
         if (choice.n_items == 0) {
             shard = file_shard(file);
         } else {
-            rc = lock_next(meta, &choice, file);
+            rc = lock_next(&choice, file);
         }
         if (rc == 0) {
-            choose(meta, &choice, file);
+            choose(&choice, file);
             files[i] = NULL;
         } else if (rc == -EAGAIN) {
-            limit_choice(&choice, file_since(file));
+            uint64_t since = file->since;
+
+            choice.limit = MIN(choice.limit, since);
         } else {
             break;
         }
@@ -334,57 +323,37 @@ static size_t choose_batch(struct file_meta *meta,
     return choice.n_items;
 }
 
-/* Drop what a flush of the items has taken and locked. */
-static void release_batch(struct flush_item *items, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        (void)pthread_mutex_unlock(&items[i].file->flush_lock);
-        if (items[i].is_clean) {
-            file_put(items[i].file);
-        }
-    }
-}
-
-/* The shard is unreachable: skip the files that would time out as
- * well. */
-static void skip_pool(struct file_meta *meta,
-                      struct file **files,
-                      size_t n,
-                      uint32_t pool)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (files[i] != NULL && meta->pool(meta, files[i]->ino) == pool) {
-            files[i] = NULL;
-        }
-    }
-}
-
 int file_flush_many(struct file_store *store,
-                    struct file **files,
+                    struct file *const *files,
                     size_t n,
                     enum flush_how how)
 {
-    struct file_meta *meta = store->config.meta;
-    size_t max = n < FLUSH_FILES_MAX ? n : FLUSH_FILES_MAX;
-    struct flush_item *items = calloc(max + 1, sizeof *items);
+    struct flush_item items[FLUSH_FILES_MAX];
+    struct file **left = calloc(n + 1, sizeof(struct file *));
     bool has_stalled = false;
     size_t n_items;
     int first_rc = 0;
 
-    if (items == NULL) {
+    if (left == NULL) {
         return -ENOMEM;
     }
-    while ((n_items = choose_batch(meta, files, n, items, &has_stalled)) > 0) {
-        uint32_t pool = meta->pool(meta, items[0].file->ino);
+    memcpy(left, files, n * sizeof(struct file *));
+    while ((n_items = choose_batch(left, n, items, &has_stalled)) > 0) {
+        uint32_t pool = file_pool(items[0].file);
         int rc = flush_batch(store, items, n_items, how);
 
-        release_batch(items, n_items);
-        if (file_error_is_transient(rc)) {
-            skip_pool(meta, files, n, pool);
+        for (size_t i = 0; i < n_items; i++) {
+            (void)pthread_mutex_unlock(&items[i].file->flush_lock);
+        }
+        /* The shard is unreachable: its other files would time out as well. */
+        for (size_t i = 0; file_error_is_transient(rc) && i < n; i++) {
+            if (left[i] != NULL && file_pool(left[i]) == pool) {
+                left[i] = NULL;
+            }
         }
         first_rc = file_flush_combine(first_rc, rc);
     }
-    free(items);
+    free(left);
     return file_flush_combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
 }
 
@@ -424,16 +393,16 @@ static int flush_in_order(struct file *file, enum flush_how how)
 static int flush_and_report(struct file *file, enum flush_how how)
 {
     int rc = user_error(flush_in_order(file, how));
-    int told;
+    int earlier_rc;
 
     (void)pthread_mutex_lock(&file->lock);
     file->is_new = false;
-    told = file->is_gone ? -EIO : file->lost_error;
+    earlier_rc = file->is_gone ? -EIO : file->lost_error;
     file->lost_error = 0;
     /* Data that failed earlier is now stored, or `rc` has the error. */
-    __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
+    file->put_error = 0;
     (void)pthread_mutex_unlock(&file->lock);
-    return rc != 0 ? rc : told;
+    return rc != 0 ? rc : earlier_rc;
 }
 
 int file_flush(struct file *file)
@@ -469,8 +438,7 @@ static void limit_backlog(struct file_store *store, uint32_t shard)
 {
     if (clock_mono_ms() < store->eager_until_ms &&
         (store->promised >= BACKLOG_SIZE_MAX ||
-         __atomic_load_n(&store->n_left, __ATOMIC_RELAXED) >=
-             BACKLOG_FILES_MAX)) {
+         store->n_left >= BACKLOG_FILES_MAX)) {
         int rc = file_store_commit(store, shard);
 
         (void)rc; /* as in writeback, each file's next caller gets its error */
@@ -547,9 +515,6 @@ static int defer_commit(struct file *file)
         run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
     }
     (void)pthread_mutex_unlock(&file->flush_lock);
-    if (item.is_clean) {
-        file_put(file);
-    }
     return item.rc == -ERESTART ? 0 : user_error(item.rc);
 }
 

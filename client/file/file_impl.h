@@ -14,6 +14,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -35,6 +36,8 @@
 #include "client/data/write_memory.h"
 #include "client/file/file.h"
 #include "client/meta/lost_reply.h"
+#include "client/meta/session.h"
+#include "client/meta/session_promise.h"
 
 #define FILE_SIZE_MAX   ((uint64_t)INT64_MAX)
 #define FLUSH_FILES_MAX 256u
@@ -74,8 +77,9 @@ struct file {
     struct hash_link link;        /* guarded by the store's lock */
     TAILQ_ENTRY(file) dirty_link; /* guarded by the store's lock */
     int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
-    uint64_t since; /* position of the oldest pending data, or OP_POSITION_NONE;
-                       changed under both the store's and the file's lock */
+    _Atomic uint64_t
+        since; /* position of the oldest pending data, or OP_POSITION_NONE;
+          changed under both the store's and the file's lock */
 
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;
@@ -90,9 +94,9 @@ struct file {
     struct pending active;    /* newest bytes */
     struct pending flushing;  /* being committed */
     struct stripe_log log;    /* where bytes of `active` are appended */
-    uint32_t policy;          /* see file_set_policy() */
+    _Atomic uint32_t policy;  /* see file_set_policy() */
     uint32_t log_policy;      /* the policy of log.env */
-    bool is_stream;           /* see file_expect_stream() */
+    _Atomic bool is_stream;   /* see file_expect_stream() */
     struct layout_map layout; /* committed extents; empty unless layout_valid */
     struct extent_map inlined; /* committed inline since the last packing */
     struct file_attr attr;     /* latest from the shard, if attr_known */
@@ -116,22 +120,21 @@ struct file {
     _Atomic bool is_refused;   /* see file_promise_refused() */
     _Atomic bool is_stuck; /* only its own calls and writeback retry it (W4) */
     bool is_gone;          /* the shard does not have the inode */
-    bool has_failed;       /* the last flush failed */
-    bool layout_valid;     /* layout_version is set */
-    bool knows_inlined;    /* little is inline apart from `inlined` */
-    bool is_synced_here;   /* has small synced writes of this mount */
-    bool attr_known;       /* attr is valid */
-    bool is_new;           /* newly created: see file_defer_attr() */
-    bool has_attr_ops;     /* see file_stop_deferring_attr() */
-    bool is_closed;        /* file_close() was called */
+    _Atomic bool has_failed; /* the last flush failed */
+    bool layout_valid;       /* layout_version is set */
+    bool knows_inlined;      /* little is inline apart from `inlined` */
+    bool is_synced_here;     /* has small synced writes of this mount */
+    bool attr_known;         /* attr is valid */
+    bool is_new;             /* newly created: see file_defer_attr() */
+    bool has_attr_ops;       /* see file_stop_deferring_attr() */
+    bool is_closed;          /* file_close() was called */
     bool
         is_closed_dirty; /* closed while dirty: counted in the store's n_left */
     bool is_flushing;    /* `flushing` may be non-empty */
     bool is_loading;     /* a thread is fetching the layout */
     bool is_dirty;       /* in the store's list, which holds a reference */
     int lost_error;      /* data was discarded; reported once; 0: none */
-    int put_error; /* atomic: data could not be stored yet; reported once; 0:
-                      none */
+    _Atomic int put_error; /* data is not stored yet; reported once; or 0 */
     struct readahead readahead;
 };
 
@@ -143,9 +146,8 @@ struct file {
 
 /* Parameters for creating objects of a non-default policy. */
 struct policy_env {
-    uint32_t policy;
     struct log_env env;
-    struct policy_env *next;
+    struct hash_link link;
 };
 
 /* How often `writeback` runs while data is dirty or not yet durable. */
@@ -153,23 +155,23 @@ struct policy_env {
 
 struct file_store {
     struct file_store_config config;
-    struct log_env env;            /* of the configured policy */
-    const uint32_t *newest_policy; /* see default_policy_follow(); or NULL */
-    struct log_outage outage;      /* for env */
-    struct io_window *writes;      /* owned */
-    struct io_window *reads;       /* owned */
-    struct write_memory *memory;   /* owned */
-    struct read_cache *cache;      /* owned */
-    struct unsynced *unsynced;     /* owned */
-    int64_t retry_ms;           /* when writeback next retries a stuck file */
-    bool is_failing;            /* atomic: the last commit attempt failed */
-    _Atomic uint64_t n_dirtied; /* the last dirty_number */
-    _Atomic int refusal_rc;     /* see file_store_refusal() */
-    _Atomic size_t n_refused;   /* files with is_refused set */
-    _Atomic uint64_t promised;  /* the sum over the files */
-    size_t n_left;              /* atomic: files with is_closed_dirty set */
-    uint64_t short_bytes;       /* atomic: buffers held by short objects */
-    uint64_t n_cursors;         /* atomic: layout cursors that may cache */
+    struct log_env env;           /* of the configured policy */
+    struct session *session;      /* that of `config` */
+    struct log_outage outage;     /* for env */
+    struct io_window *writes;     /* owned */
+    struct io_window *reads;      /* owned */
+    struct write_memory *memory;  /* owned */
+    struct read_cache *cache;     /* owned */
+    struct unsynced *unsynced;    /* owned */
+    int64_t retry_ms;             /* when writeback next retries a stuck file */
+    _Atomic bool is_failing;      /* the last commit attempt failed */
+    _Atomic uint64_t n_dirtied;   /* the last dirty_number */
+    _Atomic int refusal_rc;       /* see file_store_refusal() */
+    _Atomic size_t n_refused;     /* files with is_refused set */
+    _Atomic uint64_t promised;    /* the sum over the files */
+    _Atomic size_t n_left;        /* files with is_closed_dirty set */
+    _Atomic uint64_t short_bytes; /* buffers held by short objects */
+    _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched;
     struct worker writeback;
     _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
@@ -178,7 +180,7 @@ struct file_store {
     struct log_limit sync_limit;    /* for background sync failures */
     pthread_mutex_t lock;           /* guards all below */
     TAILQ_HEAD(, file) dirty;       /* counted, oldest first */
-    struct policy_env *policies;    /* owned list; lives as long as the store */
+    struct hash_table policies;     /* owned: never shrinks */
     struct hash_table files;        /* by inode number */
 };
 
@@ -200,9 +202,9 @@ void file_renew_since_locked(struct file *file);
 /* Restart the dirty file's writeback timer. The file's lock must be held. */
 void file_restart_age_locked(struct file *file);
 
-/* Remove the file from the dirty list. If true is returned, the caller owns the
- * list's reference. The file's lock must be held. */
-bool file_take_dirty_locked(struct file *file);
+/* Remove the file from the dirty list. The caller holds the file's lock, and a
+ * reference besides that of the list. */
+void file_set_clean_locked(struct file *file);
 
 /* The file size that applications on this mount see. If `attr` is not known,
  * the result covers only the pending data. */
@@ -242,7 +244,7 @@ MUST_CHECK bool file_promise_locked(struct file *file);
 bool file_outgrows_promise_locked(const struct file *file, size_t length);
 
 /* Return the granted space of data that is no longer pending. */
-void file_settle_promise_locked(struct file *file);
+void file_trim_promise_locked(struct file *file);
 
 /* A flush of promised data has been refused with `rc`, and will be retried. */
 void file_promise_refused(struct file *file, int rc);
@@ -344,7 +346,7 @@ void file_find_locked(const struct file *file,
 /* fetch_pieces(), retried for as long as objio_must_retry() requires.
  * Errors: also -EINTR */
 MUST_CHECK int file_store_fetch(struct file_store *store,
-                                const struct fetch_piece *pieces,
+                                struct fetch_piece *pieces,
                                 size_t n);
 
 /* file_flush.c --------------------------------------------------------------
@@ -356,7 +358,7 @@ MUST_CHECK int file_store_fetch(struct file_store *store,
  * its next caller. Returns a transient error if there is one, otherwise the
  * first error. */
 MUST_CHECK int file_flush_many(struct file_store *store,
-                               struct file **files,
+                               struct file *const *files,
                                size_t n,
                                enum flush_how how);
 
@@ -379,10 +381,10 @@ bool file_may_inline_locked(const struct file *file);
 /* file_order.c --------------------------------------------------------------
  */
 
+/* The file's pool (common/object_id.h) and shard, which change if its slot
+ * moves. */
+uint32_t file_pool(const struct file *file);
 uint32_t file_shard(const struct file *file);
-
-/* Return the file's `since`. The file's lock must not be held. */
-uint64_t file_since(struct file *file);
 
 /* Stable sort by `since`. The store's lock must be held. */
 void file_order_sort_locked(struct file **files, size_t n);
@@ -411,9 +413,6 @@ MUST_CHECK int file_store_wait_memory(struct file_store *store,
  * file_error_is_transient() matches; other errors are reported to the callers
  * of the affected files. */
 MUST_CHECK int file_store_commit_older(struct file *file);
-
-/* See file_set_policy(). */
-uint32_t file_policy(struct file *file);
 
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */

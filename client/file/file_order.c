@@ -1,9 +1,9 @@
 /* The order between pending data and deferred namespace changes.
  *
- * Deferred changes are numbered in sequence (file_meta.now()). A position in
- * that sequence is an *op position*, and `since` is the position at which a
- * file became dirty. The mount may crash after any message, so this invariant
- * holds:
+ * Deferred changes are numbered in sequence (session_last_deferred()). A
+ * position in that sequence is an *op position*, and `since` is the position at
+ * which a file became dirty. The mount may crash after any message, so this
+ * invariant holds:
  *
  *   No change reaches a shard before that shard's data that was dirty at an
  *   earlier position, except in the same message.
@@ -20,23 +20,18 @@
  * The invariant is waived for data that cannot be stored and has not been
  * promised (file_promise.c). Its converse does not hold: a commit includes all
  * data of its files, however recent. */
+#include <sys/param.h>
+
 #include "client/file/flush_batch.h"
+
+uint32_t file_pool(const struct file *file)
+{
+    return file->store->config.meta->pool(file->store->config.meta, file->ino);
+}
 
 uint32_t file_shard(const struct file *file)
 {
-    const struct file_meta *meta = file->store->config.meta;
-
-    return object_pool_shard(meta->pool(meta, file->ino));
-}
-
-uint64_t file_since(struct file *file)
-{
-    uint64_t since;
-
-    (void)pthread_mutex_lock(&file->lock);
-    since = file->since;
-    (void)pthread_mutex_unlock(&file->lock);
-    return since;
+    return object_pool_shard(file_pool(file));
 }
 
 void file_order_sort_locked(struct file **files, size_t n)
@@ -51,16 +46,6 @@ void file_order_sort_locked(struct file **files, size_t n)
         }
         files[at] = file;
     }
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 static bool is_taken(const struct file *file,
@@ -106,7 +91,7 @@ void file_store_dirty_since(struct file_store *store,
          file = TAILQ_NEXT(file, dirty_link)) {
         uint64_t *since = &ret_since[file_shard(file)];
 
-        *since = earlier(*since, file->since);
+        *since = MIN(*since, file->since);
     }
     (void)pthread_mutex_unlock(&store->lock);
 }
@@ -115,26 +100,26 @@ uint64_t file_order_position(const struct flush_item *items,
                              size_t n,
                              uint64_t now)
 {
-    struct file_meta *meta = items[0].file->store->config.meta;
+    struct session *session = items[0].file->store->session;
     uint64_t behind = find_left_behind(items, n);
     uint64_t oldest = now;
     uint64_t op_position;
 
     for (size_t i = 0; i < n; i++) {
-        oldest = earlier(oldest, file_since(items[i].file));
+        oldest = MIN(oldest, items[i].file->since);
     }
-    op_position = earlier(now, meta->reach(meta, items[0].file->ino, oldest));
+    op_position = session_message_limit(session, items[0].file->ino, oldest);
     /* The change at `behind` could be sent, but it probably creates that
      * file. */
-    op_position = earlier(op_position, behind > 0 ? behind - 1 : 0);
+    op_position = MIN(MIN(op_position, now), behind > 0 ? behind - 1 : 0);
     for (size_t i = 0; i < n; i++) {
-        struct file *file = items[i].file;
-        uint64_t since = items[i].is_taken ? file_since(file) : 0;
+        uint64_t since = items[i].is_taken ? items[i].file->since : 0;
+        uint64_t needed =
+            since <= behind
+                ? since
+                : session_last_deferred_on(session, items[i].file->ino, since);
 
-        op_position =
-            later(op_position, since <= behind
-                                   ? since
-                                   : meta->last_change(meta, file->ino, since));
+        op_position = MAX(op_position, needed);
     }
     return op_position;
 }

@@ -25,7 +25,7 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
               file->ino, size, reason);
     file->n_losses++;
     if (file->promised > 0) {
-        meta->promise_broken(meta, file->since, -EIO, true);
+        session_promise_broken(file->store->session, file->since, -EIO, true);
     }
     if (meta->discarded != NULL) {
         meta->discarded(meta, file->ino);
@@ -38,7 +38,7 @@ void file_end_flush_locked(struct file *file)
     file->ticket = NULL;
     pending_retire(&file->flushing);
     pending_clear(&file->flushing);
-    file_settle_promise_locked(file);
+    file_trim_promise_locked(file);
     file->is_flushing = false;
 }
 
@@ -195,7 +195,7 @@ static int drop_overtaken_held(struct file *file)
                               "another client has written to the file since");
         file->lost_error = -EIO;
         pending_discard(&file->active);
-        file_settle_promise_locked(file);
+        file_trim_promise_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
     return 0;

@@ -10,7 +10,6 @@
 #include <sys/param.h>
 
 #include "client/file/file_impl.h"
-#include "client/meta/session_promise.h"
 
 /* ---------------------------------------------------------------- promising */
 
@@ -36,8 +35,7 @@ static bool is_certain_locked(struct file *file)
     struct file_store *store = file->store;
     uint64_t logged = logged_bytes_locked(file);
 
-    if (__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED) ||
-        file->has_failed || file->storing_since_ms != 0 ||
+    if (store->is_failing || file->has_failed || file->storing_since_ms != 0 ||
         file->active.basis.is_late || file->flushing.basis.is_late) {
         return false;
     }
@@ -49,7 +47,6 @@ static bool is_certain_locked(struct file *file)
 
 bool file_promise_locked(struct file *file)
 {
-    struct file_meta *meta = file->store->config.meta;
     uint64_t active = space_for(&file->active);
     uint64_t flushing = space_for(&file->flushing);
     uint64_t more = active + flushing - MIN(active + flushing, file->promised);
@@ -62,15 +59,15 @@ bool file_promise_locked(struct file *file)
         file->promise_shard = file_shard(file);
     }
     if (!is_certain_locked(file) ||
-        !meta->promise(meta, file->promise_shard, more,
-                       file_destroys_locked(file, &file->active))) {
+        !session_promise(file->store->session, file->promise_shard, more,
+                         file_destroys_locked(file, &file->active))) {
         return false;
     }
     file->promised += more;
     file->store->promised += more;
     file->active.promised = active;
     file->flushing.promised = flushing;
-    file_settle_promise_locked(file);
+    file_trim_promise_locked(file);
     return true;
 }
 
@@ -80,14 +77,14 @@ bool file_outgrows_promise_locked(const struct file *file, size_t length)
            logged_bytes_locked(file) + length > LOG_KEPT_MAX;
 }
 
-void file_settle_promise_locked(struct file *file)
+void file_trim_promise_locked(struct file *file)
 {
-    struct file_meta *meta = file->store->config.meta;
     uint64_t left = file->active.promised + file->flushing.promised;
 
     assert(left <= file->promised);
     if (left < file->promised) {
-        meta->promise_end(meta, file->promise_shard, file->promised - left);
+        session_promise_end(file->store->session, file->promise_shard,
+                            file->promised - left);
         file->store->promised -= file->promised - left;
         file->promised = left;
     }
@@ -101,11 +98,9 @@ void file_settle_promise_locked(struct file *file)
 
 void file_promise_refused(struct file *file, int rc)
 {
-    struct file_meta *meta = file->store->config.meta;
-
     (void)pthread_mutex_lock(&file->lock);
     if (file->promised > 0) {
-        meta->promise_broken(meta, file->since, rc, false);
+        session_promise_broken(file->store->session, file->since, rc, false);
         file->store->refusal_rc = rc;
         file->store->n_refused += !file->is_refused;
         file->is_refused = true;
@@ -140,8 +135,7 @@ int file_check_destroy_locked(const struct file *file)
     struct file_store *store = file->store;
     int rc = 0;
 
-    if (store->config.meta->n_losses(store->config.meta) >
-        file->flushing.n_losses) {
+    if (session_n_data_losses(store->session) > file->flushing.n_losses) {
         return -ECANCELED;
     }
     if (store->n_refused == 0 && !file->flushing.basis.is_late) {
@@ -181,7 +175,7 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
                               "the shard rejected the file's creation");
         pending_discard(&file->active);
         file->flushing.is_fenced = file->is_flushing;
-        file_settle_promise_locked(file);
+        file_trim_promise_locked(file);
         file_set_gone_locked(file);
         (void)pthread_mutex_unlock(&file->lock);
         file_put(file);
@@ -193,9 +187,7 @@ bool file_store_has_promise(struct file_store *store, uint64_t ino)
     struct file *file = file_find(store, ino);
     bool has = file != NULL && file->promised > 0;
 
-    if (file != NULL) {
-        file_put(file);
-    }
+    file_put(file);
     return has;
 }
 

@@ -34,21 +34,9 @@ struct read {
     bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
-    struct source *
-        *sources; /* owned, each counted: keeps this mount's objects alive */
-    struct fetch_piece *ahead; /* owned: what to read ahead */
+    struct fetch_piece *ahead;  /* owned: what to read ahead */
     size_t n_ahead;
 };
-
-static struct fetch_piece *add_piece(struct read *read, struct source *source)
-{
-    if (ARRAY_GROW(&read->pieces, read->n_pieces) != 0 ||
-        ARRAY_GROW(&read->sources, read->n_pieces) != 0) {
-        return NULL;
-    }
-    read->sources[read->n_pieces] = source_ref(source);
-    return &read->pieces[read->n_pieces++];
-}
 
 /* Describe the source's object, for a layout that may be stale. Returns false
  * if its data must not be cached yet. */
@@ -93,19 +81,15 @@ static int want_object(struct read *read,
 
     info.may_be_deleted = !read->is_current;
     while (length > 0) {
-        struct fetch_piece *piece = add_piece(read, range->source);
         size_t n = MIN(length, chunk - offset % chunk);
+        bool use_cache = may_cache && read_cache_admit(read->file->store->cache,
+                                                       &info, offset, n, hint);
 
-        if (piece == NULL) {
+        if (ARRAY_GROW(&read->pieces, read->n_pieces) != 0) {
             return -ENOMEM;
         }
-        piece->object = info;
-        piece->offset = offset;
-        piece->length = n;
-        piece->target = target;
-        piece->use_cache =
-            may_cache &&
-            read_cache_admit(read->file->store->cache, &info, offset, n, hint);
+        read->pieces[read->n_pieces++] =
+            (struct fetch_piece){ info, offset, n, target, use_cache };
         offset += n;
         target += n;
         length -= n;
@@ -168,14 +152,6 @@ static int resolve_locked(struct read *read)
         done += piece.length;
     }
     return rc;
-}
-
-static void forget_pieces(struct read *read)
-{
-    for (size_t i = 0; i < read->n_pieces; i++) {
-        source_unref(read->sources[i]);
-    }
-    read->n_pieces = 0;
 }
 
 /* Add a range to the read-ahead, chunk by chunk. Out of memory, less is read
@@ -242,12 +218,7 @@ static void cut_locked(struct read *read, size_t length)
                        file->fetched_size < file->attr.size;
     uint64_t size = is_outgrown ? file->fetched_size : file_size_locked(file);
 
-    read->length = 0;
-    if (read->offset < size) {
-        read->length = length < size - read->offset
-                           ? length
-                           : (size_t)(size - read->offset);
-    }
+    read->length = read->offset < size ? MIN(length, size - read->offset) : 0;
 }
 
 /* Whether some of the range can only be found with the layout. */
@@ -302,7 +273,7 @@ static int prepare(struct read *read, size_t length)
 }
 
 int file_store_fetch(struct file_store *store,
-                     const struct fetch_piece *pieces,
+                     struct fetch_piece *pieces,
                      size_t n)
 {
     struct fetch_env env = { .objio = store->config.objio,
@@ -411,7 +382,7 @@ static int run_read(struct read *read, size_t length)
         if (rc == 0) {
             rc = fetch(read);
         }
-        forget_pieces(read);
+        read->n_pieces = 0;
         if (rc != -EIO) {
             break;
         }
@@ -424,7 +395,6 @@ static int run_read(struct read *read, size_t length)
         }
     }
     free(read->pieces);
-    free(read->sources);
     free(read->ahead);
     return rc;
 }

@@ -54,113 +54,95 @@ static bool is_wanted_locked(const struct file *file,
            file->dirty_number < wanted->below_number;
 }
 
-/* List the selected files and all older ones, oldest first, each with a
- * reference. The caller frees the array.
- * Errors: -ENOMEM */
-static int collect(struct file_store *store,
-                   struct wanted wanted,
-                   struct file ***ret_files,
-                   size_t *ret_n)
+/* Files, each with a reference. */
+struct file_list {
+    struct file **files; /* owned; NULL: out of memory */
+    size_t n;
+};
+
+static const struct wanted all_dirty = { .shard = UINT32_MAX,
+                                         .before = OP_POSITION_NONE };
+
+/* List the selected files and all older ones, oldest first. */
+static struct file_list collect(struct file_store *store, struct wanted wanted)
 {
-    struct file **files;
+    struct file_list list = { .n = 0 };
+    struct file *file;
     size_t n_due = 0;
     size_t n = 0;
 
     (void)pthread_mutex_lock(&store->lock);
-    for (struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
-         file = TAILQ_NEXT(file, dirty_link)) {
-        if (is_wanted_locked(file, &wanted, &n_due) &&
-            file->since > wanted.before) {
-            wanted.before = file->since;
+    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
+        if (is_wanted_locked(file, &wanted, &n_due)) {
+            wanted.before = MAX(wanted.before, file->since);
         }
         n++;
     }
-    files = calloc(n + 1, sizeof(struct file *));
+    list.files = calloc(n + 1, sizeof(struct file *));
     n_due = 0;
-    n = 0;
-    for (struct file *file = TAILQ_FIRST(&store->dirty);
-         files != NULL && file != NULL; file = TAILQ_NEXT(file, dirty_link)) {
-        if (is_wanted_locked(file, &wanted, &n_due)) {
+    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
+        if (list.files != NULL && is_wanted_locked(file, &wanted, &n_due)) {
             file->refs++;
-            files[n++] = file;
+            list.files[list.n++] = file;
         }
     }
-    file_order_sort_locked(files, n);
+    file_order_sort_locked(list.files, list.n);
     (void)pthread_mutex_unlock(&store->lock);
-    *ret_files = files;
-    *ret_n = n;
-    return files != NULL ? 0 : -ENOMEM;
+    return list;
 }
 
-/* As collect(), for all dirty files. */
-static int collect_all(struct file_store *store,
-                       struct file ***ret_files,
-                       size_t *ret_n)
+static void release(struct file_list list)
 {
-    const struct wanted wanted = { .shard = UINT32_MAX,
-                                   .before = OP_POSITION_NONE };
-
-    return collect(store, wanted, ret_files, ret_n);
+    for (size_t i = 0; i < list.n; i++) {
+        file_put(list.files[i]);
+    }
+    free(list.files);
 }
 
 /* Flush the dirty files of all shards one by one, in the order of their
  * dirty_number, in which none has to wait for a later one. */
 static int flush_by_number(struct file_store *store, enum flush_how how)
 {
-    struct file **files;
-    size_t n;
-    int rc = collect_all(store, &files, &n);
+    struct file_list list = collect(store, all_dirty);
+    int rc = list.files != NULL ? 0 : -ENOMEM;
 
-    for (size_t i = 0; files != NULL && i < n; i++) {
-        size_t first = i;
-        struct file *file;
+    for (size_t i = 0; i < list.n && !file_error_is_transient(rc); i++) {
+        for (size_t j = i + 1; j < list.n; j++) {
+            struct file *other = list.files[j];
 
-        for (size_t j = i + 1; j < n; j++) {
-            first =
-                files[j]->dirty_number < files[first]->dirty_number ? j : first;
+            if (other->dirty_number < list.files[i]->dirty_number) {
+                list.files[j] = list.files[i];
+                list.files[i] = other;
+            }
         }
-        file = files[first];
-        files[first] = files[i];
-        if (!file_error_is_transient(rc)) {
-            rc = file_flush_combine(
-                rc, file_flush_many(store, &(struct file *){ file }, 1, how));
-        }
-        file_put(file);
+        rc = file_flush_combine(rc,
+                                file_flush_many(store, &list.files[i], 1, how));
     }
-    free(files);
+    release(list);
     return rc;
 }
 
 /* Flush and release the files; errors are noted for their next callers. */
-static int flush_collected(struct file_store *store,
-                           struct file **files,
-                           size_t n,
-                           enum flush_how how,
-                           enum log_wait wait)
+static int flush_list(struct file_store *store,
+                      struct file_list list,
+                      enum flush_how how,
+                      enum log_wait wait)
 {
-    struct file **left = calloc(n + 1, sizeof(struct file *));
-    int rc = left != NULL ? 0 : -ENOMEM;
+    int rc = list.files != NULL
+                 ? file_flush_many(store, list.files, list.n, how)
+                 : -ENOMEM;
 
-    for (size_t i = 0; i < n && rc == 0; i++) {
-        left[i] = files[i];
-    }
-    if (rc == 0 && n > 0) {
-        rc = file_flush_many(store, left, n, how);
-    }
     /* This repeats only if programs change the order meanwhile. */
     while (rc == FLUSH_POSTPONED) {
         rc = flush_by_number(store, how);
     }
     if (rc == FLUSH_STALLED && wait == LOG_WAIT_FULL) {
         rc = 0;
-        for (size_t i = 0; i < n && rc == 0; i++) {
-            rc = file_flush_waiting(files[i], how);
+        for (size_t i = 0; i < list.n && rc == 0; i++) {
+            rc = file_flush_waiting(list.files[i], how);
         }
     }
-    for (size_t i = 0; i < n; i++) {
-        file_put(files[i]);
-    }
-    free(left);
+    release(list);
     return rc;
 }
 
@@ -175,27 +157,21 @@ static int commit_oldest(struct file_store *store,
                                    .before_ms = before_ms,
                                    .max = FLUSH_FILES_MAX,
                                    .omits_stuck = wait == LOG_WAIT_BRIEF };
-    struct file **files;
-    int rc = collect(store, wanted, &files, ret_n);
+    struct file_list list = collect(store, wanted);
 
-    if (rc == 0) {
-        rc = flush_collected(store, files, *ret_n, FLUSH_COMMIT, wait);
-        free(files);
-    }
-    return rc;
+    *ret_n = list.n;
+    return flush_list(store, list, FLUSH_COMMIT, wait);
 }
 
 int file_store_commit_older(struct file *file)
 {
     struct file_store *store = file->store;
-    struct file_meta *meta = store->config.meta;
     struct wanted wanted = { .shard = file_shard(file), .omits_stuck = true };
-    struct file **files;
-    size_t n;
     int rc;
 
-    if (file_since(file) != OP_POSITION_NONE) {
-        wanted.before = meta->last_change(meta, file->ino, OP_POSITION_NONE);
+    if (file->since != OP_POSITION_NONE) {
+        wanted.before = session_last_deferred_on(store->session, file->ino,
+                                                 OP_POSITION_NONE);
     }
     (void)pthread_mutex_lock(&file->lock);
     if (store->promised > file->promised &&
@@ -207,11 +183,8 @@ int file_store_commit_older(struct file *file)
     if (wanted.before == 0 && wanted.below_number == 0) {
         return 0;
     }
-    rc = collect(store, wanted, &files, &n);
-    if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_COMMIT, LOG_WAIT_BRIEF);
-        free(files);
-    }
+    rc =
+        flush_list(store, collect(store, wanted), FLUSH_COMMIT, LOG_WAIT_BRIEF);
     return file_error_is_transient(rc) ? rc : 0;
 }
 
@@ -262,7 +235,7 @@ static int retry_stuck(struct file_store *store)
 
     while (clock_mono_ms() >= store->retry_ms &&
            (file = oldest_stuck(store)) != NULL) {
-        rc = file_flush_many(store, &(struct file *){ file }, 1, FLUSH_COMMIT);
+        rc = file_flush_many(store, &file, 1, FLUSH_COMMIT);
         if (file->is_stuck) {
             store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
         }
@@ -362,11 +335,9 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
     if ((policy & ENV_LARGE_BLOCKS) != 0) {
         enlarge_blocks(store, &how);
     }
-    added->policy = policy;
     added->env = store->env;
     set_policy(&added->env, &how);
-    added->next = store->policies;
-    store->policies = added;
+    hash_table_insert(&store->policies, &added->link, hash_u64(policy));
     return added;
 }
 
@@ -378,10 +349,8 @@ const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
         return &store->env;
     }
     (void)pthread_mutex_lock(&store->lock);
-    found = store->policies;
-    while (found != NULL && found->policy != policy) {
-        found = found->next;
-    }
+    found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(policy)),
+                       struct policy_env, link);
     if (found == NULL) {
         found = add_policy(store, policy);
     }
@@ -427,14 +396,17 @@ static int init_parts(struct file_store *store)
     return rc;
 }
 
-static void free_parts(struct file_store *store)
+void file_store_free(struct file_store *store)
 {
-    while (store->policies != NULL) {
-        struct policy_env *next = store->policies->next;
-
-        free(store->policies);
-        store->policies = next;
+    if (store == NULL) {
+        return;
     }
+    worker_stop(&store->writeback);
+    assert(store->files.n_entries == 0);
+    HASH_TABLE_FOR_EACH (link, &store->policies) {
+        free(HASH_ENTRY(link, struct policy_env, link));
+    }
+    hash_table_close(&store->policies);
     io_window_free(store->writes);
     io_window_free(store->reads);
     read_cache_free(store->cache);
@@ -460,6 +432,7 @@ int file_store_new(const struct file_store_config *config,
         return -ENOMEM;
     }
     store->config = *config;
+    store->session = config->session;
     (void)pthread_mutex_init(&store->lock, NULL);
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
@@ -469,21 +442,11 @@ int file_store_new(const struct file_store_config *config,
                           store, 1);
     }
     if (rc != 0) {
-        free_parts(store);
+        file_store_free(store);
         return rc;
     }
     *ret_store = store;
     return 0;
-}
-
-void file_store_free(struct file_store *store)
-{
-    if (store == NULL) {
-        return;
-    }
-    worker_stop(&store->writeback);
-    assert(store->files.n_entries == 0);
-    free_parts(store);
 }
 
 void file_store_get_stats(struct file_store *store,
@@ -508,40 +471,32 @@ void file_store_get_stats(struct file_store *store,
 
 static uint64_t count_pending(struct file_store *store)
 {
-    struct file **files;
+    struct file_list list = collect(store, all_dirty);
     uint64_t sum = 0;
-    size_t n;
 
-    if (collect_all(store, &files, &n) != 0) {
-        return 0;
+    for (size_t i = 0; i < list.n; i++) {
+        struct file *file = list.files[i];
+
+        (void)pthread_mutex_lock(&file->lock);
+        sum += file->active.map.bytes + file->flushing.map.bytes;
+        (void)pthread_mutex_unlock(&file->lock);
     }
-    for (size_t i = 0; i < n; i++) {
-        (void)pthread_mutex_lock(&files[i]->lock);
-        sum += files[i]->active.map.bytes + files[i]->flushing.map.bytes;
-        (void)pthread_mutex_unlock(&files[i]->lock);
-        file_put(files[i]);
-    }
-    free(files);
+    release(list);
     return sum;
 }
 
 void file_store_session_lost(struct file_store *store)
 {
-    struct file **files;
-    size_t n;
+    struct file_list list = collect(store, all_dirty);
 
-    if (collect_all(store, &files, &n) != 0) {
+    if (list.files == NULL) {
         log_error("out of memory: data written before the session expired may "
                   "overwrite newer data");
-        return;
     }
-    for (size_t i = 0; i < n; i++) {
-        (void)pthread_mutex_lock(&files[i]->lock);
-        file_set_conditional_locked(files[i]);
-        (void)pthread_mutex_unlock(&files[i]->lock);
-        file_put(files[i]);
+    for (size_t i = 0; i < list.n; i++) {
+        file_set_late(list.files[i]);
     }
-    free(files);
+    release(list);
 }
 
 int file_store_commit(struct file_store *store, uint32_t shard)
@@ -549,15 +504,9 @@ int file_store_commit(struct file_store *store, uint32_t shard)
     const struct wanted wanted = { .shard = shard,
                                    .before = OP_POSITION_NONE,
                                    .omits_stuck = true };
-    struct file **files;
-    size_t n;
-    int rc = collect(store, wanted, &files, &n);
 
-    if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_COMMIT, LOG_WAIT_BRIEF);
-        free(files);
-    }
-    return rc;
+    return flush_list(store, collect(store, wanted), FLUSH_COMMIT,
+                      LOG_WAIT_BRIEF);
 }
 
 int file_store_commit_closed(struct file_store *store, uint64_t ino)
@@ -579,9 +528,7 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
 
 bool file_store_has_closed(struct file_store *store)
 {
-    return store->promised > 0 ||
-           (__atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
-            !__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED));
+    return store->promised > 0 || (store->n_left > 0 && !store->is_failing);
 }
 
 bool file_store_lacks_nodes(struct file_store *store)
@@ -597,38 +544,20 @@ bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
 
 static void drop_pending(struct file *file)
 {
-    struct pending dropped;
-    bool was_dirty;
-
     (void)pthread_mutex_lock(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
     stripe_log_seal(&file->log);
     file_end_flush_locked(file);
-    dropped = file->active;
-    memset(&file->active, 0, sizeof file->active);
-    was_dirty = file_take_dirty_locked(file);
+    pending_retire(&file->active);
+    pending_clear(&file->active);
+    file_set_clean_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
-    pending_retire(&dropped);
-    pending_clear(&dropped);
     (void)pthread_mutex_unlock(&file->flush_lock);
-    if (was_dirty) {
-        file_put(file);
-    }
-}
-
-bool file_has_failed(struct file *file)
-{
-    bool has_failed;
-
-    (void)pthread_mutex_lock(&file->lock);
-    has_failed = file->has_failed;
-    (void)pthread_mutex_unlock(&file->lock);
-    return has_failed;
 }
 
 void file_store_discard(struct file_store *store, uint64_t ino)
 {
-    uint64_t now = store->config.meta->now(store->config.meta);
+    uint64_t now = session_last_deferred(store->session);
     struct file *file = file_find(store, ino);
     bool is_next;  /* the removal is the first change after the bytes */
     bool was_sent; /* then only a flush can free its blocks */
@@ -650,16 +579,10 @@ void file_store_discard(struct file_store *store, uint64_t ino)
 
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
-    struct file **files;
-    size_t n;
-    int rc = collect_all(store, &files, &n);
-    int sync_rc;
+    int rc =
+        flush_list(store, collect(store, all_dirty), FLUSH_SYNC, LOG_WAIT_FULL);
+    int sync_rc = unsynced_sync(store->unsynced, UNSYNCED_ALL);
 
-    if (rc == 0) {
-        rc = flush_collected(store, files, n, FLUSH_SYNC, LOG_WAIT_FULL);
-        free(files);
-    }
-    sync_rc = unsynced_sync(store->unsynced, UNSYNCED_ALL);
     rc = rc != 0 ? rc : sync_rc;
     *ret_lost = rc != 0 ? count_pending(store) : 0;
     return rc;

@@ -5,7 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/file/default_policy.h"
+#include "common/object/policy.h"
+
 #include "client/file/file_impl.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
@@ -145,11 +146,22 @@ static int move_small(struct file *file)
     return 0;
 }
 
+/* The policy for a new object. 0 stands for the store's configured policy. */
+static uint32_t resolve_policy(const struct file_store_config *config,
+                               uint32_t policy)
+{
+    if (policy == 0 && config->newest_policy != NULL) {
+        policy = __atomic_load_n(config->newest_policy, __ATOMIC_RELAXED);
+    }
+    return policy != policy_pack(config->policy.k, config->policy.m) ? policy
+                                                                     : 0;
+}
+
 /* Start a new object if the file's policy has changed. A stream chooses its
  * block size after each flush. */
 static int follow_policy(struct file *file)
 {
-    uint32_t policy = default_policy_resolve(file->store, file->policy);
+    uint32_t policy = resolve_policy(&file->store->config, file->policy);
     const struct log_env *env;
     bool is_large;
 
@@ -181,7 +193,7 @@ static int write_log(struct file *file, const struct request *request)
     if (file_outgrows_promise_locked(file, request->length + moving)) {
         return NEED_FLUSH;
     }
-    rc = stripe_log_reserve(&file->log, request->length + moving, false);
+    rc = stripe_log_reserve(&file->log, request->length + moving);
     if (rc == 0 && file->promised > 0) {
         bool is_whole = log_object_pin(file->log.current);
 

@@ -14,17 +14,16 @@
 
 /* ------------------------------------------------------------------- taking */
 
-int flush_add_object(struct flush *flush, struct log_object *log, size_t item)
+int flush_add_object(struct flush *flush,
+                     struct log_object *log,
+                     struct flush_item *item)
 {
     int rc = ARRAY_GROW(&flush->objects, flush->n_objects);
 
     if (rc == 0) {
-        struct flush_object *object = &flush->objects[flush->n_objects];
-
-        memset(object, 0, sizeof *object);
-        object->log = log;
-        object->item = item;
-        object->info_index = NO_INDEX;
+        flush->objects[flush->n_objects] = (struct flush_object){
+            .log = log, .item = item, .info_index = NO_INDEX
+        };
         log_object_set_tag(log, (uint32_t)flush->n_objects++);
     }
     return rc;
@@ -89,30 +88,22 @@ static bool choose_inline_locked(const struct flush *flush, struct file *file)
     return file_may_inline_locked(file);
 }
 
-uint32_t flush_pool_of(const struct flush *flush, size_t index)
-{
-    return flush->store->config.meta->pool(flush->store->config.meta,
-                                           flush->items[index].file->ino);
-}
-
-bool flush_is_in_pool(const struct flush *flush,
-                      const struct flush_object *object)
+bool flush_is_in_pool(const struct flush_object *object)
 {
     return object_id_pool(&log_object_source(object->log)->info.id) ==
-           flush_pool_of(flush, object->item);
+           file_pool(object->item->file);
 }
 
 /* Move the file's pending bytes to `flushing`. */
-static void take(struct flush *flush, size_t index)
+static void take(struct flush *flush, struct flush_item *item)
 {
-    struct flush_item *item = &flush->items[index];
     struct file *file = item->file;
 
     (void)pthread_mutex_lock(&file->lock);
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
-        file->log.pool = flush_pool_of(flush, index);
+        file->log.pool = file_pool(file);
         file->flushing = file->active;
         memset(&file->active, 0, sizeof file->active);
         file->active_since = OP_POSITION_NONE;
@@ -145,15 +136,13 @@ static bool may_drop(const struct flush *flush, struct file *file)
     removed_at = file->removed_at;
     (void)pthread_mutex_unlock(&file->lock);
     return removed_at != OP_POSITION_NONE &&
-           (removed_at <= flush->op_position ||
-            __atomic_load_n(&flush->store->is_failing, __ATOMIC_RELAXED) ||
+           (removed_at <= flush->op_position || flush->store->is_failing ||
             file_store_lacks_nodes(flush->store));
 }
 
 /* Find the objects of what has been taken. */
-static void list_objects(struct flush *flush, size_t index)
+static void list_objects(struct flush *flush, struct flush_item *item)
 {
-    struct flush_item *item = &flush->items[index];
     const struct pending *pending = &item->file->flushing;
 
     if (!item->is_taken || item->is_inline || item->rc != 0) {
@@ -162,7 +151,7 @@ static void list_objects(struct flush *flush, size_t index)
     item->is_dropped = may_drop(flush, item->file);
     /* Only the holder of flush_lock changes `flushing`. */
     for (size_t i = 0; i < pending->n_objects && item->rc == 0; i++) {
-        item->rc = flush_add_object(flush, pending->objects[i], index);
+        item->rc = flush_add_object(flush, pending->objects[i], item);
     }
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
         if (item->rc == 0 && !item->is_dropped && extent.source->log != NULL) {
@@ -256,9 +245,8 @@ static void name_dropped_objects(struct flush *flush,
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
 
-        if (&flush->items[object->item] == item &&
-            log_object_was_sent(object->log) &&
-            flush_is_in_pool(flush, object)) {
+        if (object->item == item && log_object_was_sent(object->log) &&
+            flush_is_in_pool(object)) {
             flush->infos[name_object(flush, object)].missing = 0;
         }
     }
@@ -315,10 +303,9 @@ static void objects_committed(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
-        size_t item = object->item;
+        const struct flush_item *item = object->item;
 
-        if (item == flush->n_items || flush->items[item].rc != 0 ||
-            flush->items[item].is_dropped) {
+        if (item == NULL || item->rc != 0 || item->is_dropped) {
             continue;
         }
         if (object->is_packed) {
@@ -327,7 +314,7 @@ static void objects_committed(struct flush *flush)
         if (object->info_index != NO_INDEX) {
             log_object_set_committed(object->log);
             if (!log_object_is_synced(object->log)) {
-                note_unsynced(flush, flush->items[item].file, object->log);
+                note_unsynced(flush, item->file, object->log);
             }
         }
     }
@@ -350,7 +337,7 @@ static void add_write(const struct flush *flush,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,
-        .is_encrypted = policy_is_encrypted(file_policy(item->file)),
+        .is_encrypted = policy_is_encrypted(item->file->policy),
     };
     commit->is_promised = commit->is_promised || item->is_promised;
     if (item->destroys) {
@@ -425,9 +412,9 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
 
 static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
 {
-    struct file_meta *meta = flush->store->config.meta;
-    bool is_restart = rc == -ESTALE ? recover_stale(flush, item)
-                                    : meta->session(meta) != flush->session;
+    bool is_restart =
+        rc == -ESTALE ? recover_stale(flush, item)
+                      : session_number(flush->store->session) != flush->session;
 
     if (rc == -EBADSLT ||
         (rc == -EINVAL && has_object_of_lost_session(flush))) {
@@ -472,8 +459,7 @@ static void keep_order(struct flush *flush)
 
 static void commit(struct flush *flush)
 {
-    struct flush_item **committing =
-        calloc(flush->n_items + 1, sizeof(struct flush_item *));
+    struct flush_item *committing[FLUSH_FILES_MAX];
     size_t n = 0;
 
     flush->infos = calloc(flush->n_objects + 1, sizeof flush->infos[0]);
@@ -483,7 +469,7 @@ static void commit(struct flush *flush)
         if (!item->is_taken) {
             continue;
         }
-        if (committing == NULL || flush->infos == NULL) {
+        if (flush->infos == NULL) {
             flush_fail_item(item, -ENOMEM);
         } else if (item->rc == 0 && build_item(flush, item)) {
             committing[n++] = item;
@@ -496,7 +482,6 @@ static void commit(struct flush *flush)
             fail_commit(flush, committing[i], rc);
         }
     }
-    free(committing);
 }
 
 /* --------------------------------------------------------------- finishing */
@@ -550,13 +535,13 @@ static void finish_item(struct flush *flush, struct flush_item *item)
         finish_failed_locked(flush, item);
     } else if (item->is_taken) {
         /* What could not be stored before is stored now. */
-        __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
+        file->put_error = 0;
     }
     file->is_stuck = (item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
                      file->promised == 0 && file->active.basis.is_late;
     file_end_flush_locked(file);
     if (pending_is_empty(&file->active)) {
-        item->is_clean = file_take_dirty_locked(file);
+        file_set_clean_locked(file);
     } else {
         file_renew_since_locked(file);
     }
@@ -598,7 +583,6 @@ void flush_batch_run(struct file_store *store,
                      enum flush_how how,
                      enum log_wait wait)
 {
-    struct file_meta *meta = store->config.meta;
     struct flush batch = {
         .store = store, .how = how, .wait = wait, .items = items, .n_items = n
     };
@@ -606,23 +590,24 @@ void flush_batch_run(struct file_store *store,
     bool is_any_taken = false;
     uint64_t now;
 
+    assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
     resolve(items, n);
-    now = meta->now(meta);
+    now = session_last_deferred(store->session);
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
-    flush->session = meta->session(meta);
+    flush->session = session_number(store->session);
     for (size_t i = 0; i < flush->n_items; i++) {
-        take(flush, i);
+        take(flush, &items[i]);
         is_any_taken = is_any_taken || items[i].is_taken;
     }
     if (is_any_taken) {
         flush->op_position = how == FLUSH_DEFER
-                                 ? file_since(items[0].file)
+                                 ? items[0].file->since
                                  : file_order_position(items, n, now);
     }
     for (size_t i = 0; i < flush->n_items; i++) {
-        list_objects(flush, i);
+        list_objects(flush, &items[i]);
     }
     flush_store(flush);
     for (size_t i = 0; i < flush->n_items; i++) {

@@ -27,9 +27,7 @@ struct flush_item {
                          then copied */
 
     /* Results. */
-    bool is_clean; /* nothing is pending any more; the caller must drop a file
-                      reference after releasing flush_lock */
-    bool is_taken; /* the file had pending data */
+    bool is_taken;    /* the file had pending data */
     bool is_promised; /* that data had been promised */
     bool is_dropped;  /* the file is removed, and its data was not stored */
     /* 0, or

@@ -7,12 +7,12 @@
 
 /* An object that a file of the batch wrote to, or the pack. */
 struct flush_object {
-    struct log_object *log; /* borrowed: the file's, or its copy */
-    size_t item;            /* index of its item; n_items for the pack */
-    bool is_live;           /* extents refer to it */
-    bool is_packed;         /* its bytes are committed as part of the pack */
-    uint64_t pack_offset;   /* of its bytes in the pack */
-    uint32_t info_index;    /* in the commit's objects, or NO_INDEX */
+    struct log_object *log;  /* borrowed: the file's, or its copy */
+    struct flush_item *item; /* borrowed; NULL for the pack */
+    bool is_live;            /* extents refer to it */
+    bool is_packed;          /* its bytes are committed as part of the pack */
+    uint64_t pack_offset;    /* of its bytes in the pack */
+    uint32_t info_index;     /* in the commit's objects, or NO_INDEX */
 };
 
 struct flush {
@@ -35,16 +35,13 @@ struct flush {
     struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
 };
 
-/* Add an object of the item with this index. Errors: -ENOMEM */
+/* Add an object of the item . Errors: -ENOMEM */
 MUST_CHECK int flush_add_object(struct flush *flush,
                                 struct log_object *log,
-                                size_t item);
+                                struct flush_item *item);
 
-/* The pool of an item's file, which changes if its slot moves; and whether an
- * object has the pool of its file. */
-uint32_t flush_pool_of(const struct flush *flush, size_t index);
-bool flush_is_in_pool(const struct flush *flush,
-                      const struct flush_object *object);
+/* Whether an object has the pool of its file. */
+bool flush_is_in_pool(const struct flush_object *object);
 
 /* Set the item's error, unless it has one. */
 void flush_fail_item(struct flush_item *item, int rc);

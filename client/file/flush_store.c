@@ -22,7 +22,7 @@ static int pack_object(struct flush *flush, struct flush_object *object)
         return 0;
     }
     if (flush->pack == NULL) {
-        rc = log_object_new(env, flush_pool_of(flush, object->item), NULL, NULL,
+        rc = log_object_new(env, file_pool(object->item->file), NULL,
                             &flush->pack);
     }
     if (rc != 0) {
@@ -47,7 +47,7 @@ static void pack_objects(struct flush *flush)
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (flush->objects[i].is_live &&
-            !file_has_failed(flush->items[flush->objects[i].item].file)) {
+            !flush->objects[i].item->file->has_failed) {
             rc = pack_object(flush, &flush->objects[i]);
         }
     }
@@ -57,7 +57,7 @@ static void pack_objects(struct flush *flush)
     log_object_seal(flush->pack);
     if (log_object_size(flush->pack) > 0 && rc == 0) {
         flush->pack_index = (uint32_t)flush->n_objects;
-        rc = flush_add_object(flush, flush->pack, flush->n_items);
+        rc = flush_add_object(flush, flush->pack, NULL);
     }
     for (size_t i = 0; i < n && rc != 0; i++) {
         flush->objects[i].is_packed = false;
@@ -68,7 +68,7 @@ static void push_objects(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
-        bool is_pack = object->item == flush->n_items;
+        bool is_pack = object->item == NULL;
         bool is_last = i + 1 == flush->n_objects;
 
         if (is_pack || (object->is_live && !object->is_packed)) {
@@ -90,7 +90,7 @@ static void fail_packed(struct flush *flush, int rc)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         if (flush->objects[i].is_packed) {
-            flush_fail_item(&flush->items[flush->objects[i].item], rc);
+            flush_fail_item(flush->objects[i].item, rc);
         }
     }
 }
@@ -103,10 +103,10 @@ static void wait_objects(struct flush *flush)
         struct flush_object *object = &flush->objects[i];
         int rc = log_object_wait(object->log, flush->wait);
 
-        if (rc != 0 && object->item == flush->n_items) {
+        if (rc != 0 && object->item == NULL) {
             fail_packed(flush, rc);
         } else if (rc != 0 && object->is_live) {
-            flush_fail_item(&flush->items[object->item], rc);
+            flush_fail_item(object->item, rc);
         }
     }
 }
@@ -115,8 +115,8 @@ static void wait_objects(struct flush *flush)
 static int replace_object(const struct flush *flush,
                           struct flush_object *object)
 {
-    return log_copy_get(object->log, flush_pool_of(flush, object->item),
-                        flush->wait, &object->log);
+    return log_copy_get(object->log, file_pool(object->item->file), flush->wait,
+                        &object->log);
 }
 
 /* Only the shard in an object's id can record it. Objects that were begun
@@ -126,10 +126,9 @@ static void move_objects(struct flush *flush)
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
 
-        if (object->is_live && !object->is_packed &&
-            flush->items[object->item].rc == 0 &&
-            !flush_is_in_pool(flush, object)) {
-            flush->items[object->item].rc = replace_object(flush, object);
+        if (object->is_live && !object->is_packed && object->item->rc == 0 &&
+            !flush_is_in_pool(object)) {
+            object->item->rc = replace_object(flush, object);
         }
     }
 }
@@ -154,11 +153,10 @@ static void sync_objects(struct flush *flush)
 
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
-        struct flush_item *item =
-            object->is_live ? &flush->items[object->item] : NULL;
+        struct flush_item *item = object->item;
         int rc = transient_rc;
 
-        if (item == NULL || !item->must_sync || item->rc != 0) {
+        if (!object->is_live || !item->must_sync || item->rc != 0) {
             continue;
         }
         if (rc == 0) {

@@ -87,13 +87,12 @@ static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
 static void try_to_join_cache(struct file_store *store,
                               struct layout_cursor *cursor)
 {
-    uint64_t n = __atomic_load_n(&store->n_cursors, __ATOMIC_RELAXED);
+    uint64_t n = store->n_cursors;
 
     while (!cursor->may_cache &&
            n < store->config.cache_size / CACHE_PER_CURSOR) {
         cursor->may_cache =
-            __atomic_compare_exchange_n(&store->n_cursors, &n, n + 1, false,
-                                        __ATOMIC_RELAXED, __ATOMIC_RELAXED);
+            atomic_compare_exchange_strong(&store->n_cursors, &n, n + 1);
     }
 }
 
@@ -102,7 +101,7 @@ void layout_cursor_close(struct file_store *store, struct layout_cursor *cursor)
     extent_map_clear(&cursor->layout.extents);
     if (cursor->may_cache) {
         cursor->may_cache = false;
-        (void)__atomic_fetch_sub(&store->n_cursors, 1, __ATOMIC_RELAXED);
+        store->n_cursors--;
     }
 }
 

@@ -1,5 +1,4 @@
 client_sources += files(
-  'default_policy.c',
   'file.c',
   'file_change.c',
   'file_fence.c',

@@ -15,24 +15,18 @@ static bool has_stripe_buffer(const struct short_object *object)
     return object->size > FILE_INLINE_MAX;
 }
 
-static void return_budget(struct file_store *store, size_t size)
-{
-    (void)__atomic_sub_fetch(&store->short_bytes, size, __ATOMIC_RELAXED);
-}
-
 /* Errors: -ENOBUFS, -ENOMEM */
 static int take_stripe_buffer(struct file_store *store,
                               size_t size,
                               struct buf **ret_buf)
 {
-    uint64_t held =
-        __atomic_add_fetch(&store->short_bytes, size, __ATOMIC_RELAXED);
+    uint64_t held = store->short_bytes += size;
     int rc = held <= store->config.cache_size / CACHE_PART
                  ? write_memory_take(store->memory, size, false, ret_buf)
                  : -EAGAIN;
 
     if (rc != 0) {
-        return_budget(store, size);
+        store->short_bytes -= size;
     }
     return rc == -EAGAIN ? -ENOBUFS : rc;
 }
@@ -122,7 +116,7 @@ int short_object_store(const struct short_object *object,
 void short_object_clear(struct short_object *object)
 {
     if (has_stripe_buffer(object)) {
-        return_budget(object->store, object->buf->size);
+        object->store->short_bytes -= object->buf->size;
     }
     buf_unref(object->buf);
     object->buf = NULL;

@@ -11,7 +11,6 @@
 #include "client/inode/inode_pages.h"
 #include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"
-#include "client/meta/session_promise.h"
 
 /* SetAttr.valid */
 #define VALID_SIZE  8u
@@ -43,60 +42,9 @@ static uint32_t pool_of(const struct file_meta *base, uint64_t ino)
     return object_pool(meta_client_shard(meta->meta, ino), ino_realm(ino));
 }
 
-static uint64_t reach(struct file_meta *base, uint64_t ino, uint64_t first)
-{
-    return session_message_limit(of(base)->session, ino, first);
-}
-
-static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
-{
-    return session_last_deferred_on(of(base)->session, ino, last);
-}
-
-static bool promise(struct file_meta *base,
-                    uint32_t shard,
-                    uint64_t size,
-                    bool destroys)
-{
-    return session_promise(of(base)->session, shard, size, destroys);
-}
-
-static void promise_end(struct file_meta *base, uint32_t shard, uint64_t size)
-{
-    session_promise_end(of(base)->session, shard, size);
-}
-
-static void promise_broken(struct file_meta *base,
-                           uint64_t position,
-                           int rc,
-                           bool is_lost)
-{
-    session_promise_broken(of(base)->session, position, rc, is_lost);
-}
-
-static uint64_t n_losses(struct file_meta *base)
-{
-    return session_n_data_losses(of(base)->session);
-}
-
-static uint64_t current_session(struct file_meta *base)
-{
-    return session_number(of(base)->session);
-}
-
-static uint64_t now(struct file_meta *base)
-{
-    return session_last_deferred(of(base)->session);
-}
-
 static int pack(struct file_meta *base, uint64_t ino, uint64_t end)
 {
     return meta_client_pack_file(of(base)->meta, ino, end);
-}
-
-static int flush_deferred(struct file_meta *base)
-{
-    return session_flush_all(of(base)->session);
 }
 
 /* ------------------------------------------------------------------ layouts */
@@ -264,9 +212,7 @@ static int submit_change(struct file_meta_rpc *meta,
     const Gabion__Attr *attr;
     int rc;
 
-    if (meta->inodes != NULL) {
-        inode_change_begin(meta->inodes, ino, &change);
-    }
+    inode_change_begin(meta->inodes, ino, &change);
     rc = session_submit(meta->session, ino, op, &result);
     attr = session_result_attr(&result, ino);
     inode_change_end(&change, attr);
@@ -347,8 +293,7 @@ static int clone_range(struct file_meta *base,
 
 static void discarded(struct file_meta *base, uint64_t ino)
 {
-    struct inode_table *inodes = of(base)->inodes;
-    struct inode *inode = inodes != NULL ? inode_find(inodes, ino) : NULL;
+    struct inode *inode = inode_find(of(base)->inodes, ino);
 
     if (inode != NULL) {
         inode_pages_mark_stale(inode, 0);
@@ -365,34 +310,14 @@ static int new_object_id(struct file_meta *base,
     return 0;
 }
 
-void file_meta_rpc_init(struct file_meta_rpc *meta,
-                        struct meta_client *client,
-                        struct session *session,
-                        struct inode_table *inodes,
-                        struct layout_cache *ahead,
-                        struct key_ring *keys)
-{
-    meta->base.pool = pool_of;
-    meta->base.reach = reach;
-    meta->base.last_change = last_change;
-    meta->base.promise = promise;
-    meta->base.promise_end = promise_end;
-    meta->base.promise_broken = promise_broken;
-    meta->base.n_losses = n_losses;
-    meta->base.session = current_session;
-    meta->base.now = now;
-    meta->base.get_layout = get_layout;
-    meta->base.commit = file_meta_commit;
-    meta->base.pack = pack;
-    meta->base.flush_deferred = flush_deferred;
-    meta->base.set_size = set_size;
-    meta->base.allocate = allocate;
-    meta->base.clone = clone_range;
-    meta->base.discarded = discarded;
-    meta->base.new_object_id = new_object_id;
-    meta->meta = client;
-    meta->session = session;
-    meta->inodes = inodes;
-    meta->ahead = ahead;
-    meta->keys = keys;
-}
+const struct file_meta file_meta_rpc_calls = {
+    .pool = pool_of,
+    .get_layout = get_layout,
+    .commit = file_meta_commit,
+    .pack = pack,
+    .set_size = set_size,
+    .allocate = allocate,
+    .clone = clone_range,
+    .discarded = discarded,
+    .new_object_id = new_object_id,
+};

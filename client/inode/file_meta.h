@@ -11,11 +11,12 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 
+/* All pointers are borrowed. */
 struct file_meta_rpc {
     struct file_meta base; /* passed to the file layer */
     struct meta_client *meta;
     struct session *session;
-    struct inode_table *inodes; /* NULL: nothing is cached */
+    struct inode_table *inodes;
     struct layout_cache *ahead;
     struct file_store
         *files;            /* set once it exists; NULL: no data is prefetched */
@@ -29,13 +30,8 @@ struct file_meta_rpc {
     void *context; /* borrowed */
 };
 
-/* All borrowed, for as long as the file layer lives. */
-void file_meta_rpc_init(struct file_meta_rpc *meta,
-                        struct meta_client *client,
-                        struct session *session,
-                        struct inode_table *inodes,
-                        struct layout_cache *ahead,
-                        struct key_ring *keys);
+/* The value of `base`. */
+extern const struct file_meta file_meta_rpc_calls;
 
 /* Convert a validated reply to a layout, decrypting its inline data. Takes over
  * the reply, even after an error. Errors: -ENOKEY, -ENOMEM */

@@ -266,7 +266,7 @@ static int submit_commit(struct file_meta_rpc *meta,
     if (changes == NULL) {
         return -ENOMEM;
     }
-    for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         const struct file_write *write = &what->writes[i];
         uint64_t last = session_commit_position(meta->session, write->ino,
                                                 what->op_position);

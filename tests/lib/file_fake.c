@@ -13,6 +13,7 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     struct fake_mount *mount = &fake->mounts[index];
     struct file_store_config config = { .objio = fake->objio,
                                         .meta = &mount->meta,
+                                        .session = (struct session *)mount,
                                         .policy = *fake->config.policy,
                                         .cache_size = fake->config.cache_size };
 

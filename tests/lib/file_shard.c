@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "client/data/pending.h"
+#include "client/meta/session.h"
+#include "client/meta/session_promise.h"
 
 static struct file_fake *fake_of(struct file_meta *meta)
 {
@@ -258,62 +260,79 @@ static uint32_t shard_of(const struct file_meta *meta, uint64_t ino)
     return n_shards > 0 ? (uint32_t)(ino % n_shards) : 0;
 }
 
-static uint64_t session(struct file_meta *meta)
+/* The session of a fake mount is the mount itself. */
+__typeof__(session_number) __wrap_session_number;
+uint64_t __wrap_session_number(struct session *session)
 {
-    return ((struct fake_mount *)meta)->session;
+    return ((struct fake_mount *)session)->session;
 }
 
-static uint64_t now(struct file_meta *meta)
+__typeof__(session_last_deferred) __wrap_session_last_deferred;
+uint64_t __wrap_session_last_deferred(struct session *session)
 {
-    return __atomic_load_n(&fake_of(meta)->now, __ATOMIC_SEQ_CST);
+    return __atomic_load_n(&((struct fake_mount *)session)->fake->now,
+                           __ATOMIC_SEQ_CST);
 }
 
-static uint64_t reach(struct file_meta *meta, uint64_t ino, uint64_t first)
+__typeof__(session_message_limit) __wrap_session_message_limit;
+uint64_t __wrap_session_message_limit(struct session *session,
+                                      uint64_t ino,
+                                      uint64_t first)
 {
-    (void)meta;
+    (void)session;
     (void)ino;
     return first + FAKE_MESSAGE_NAMES - 1;
 }
 
-static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
+__typeof__(session_last_deferred_on) __wrap_session_last_deferred_on;
+uint64_t __wrap_session_last_deferred_on(struct session *session,
+                                         uint64_t ino,
+                                         uint64_t last)
 {
-    (void)meta;
+    (void)session;
     (void)ino;
     (void)last;
     return 0;
 }
 
-static bool promise(struct file_meta *meta,
-                    uint32_t shard,
-                    uint64_t size,
-                    bool destroys)
+__typeof__(session_promise) __wrap_session_promise;
+bool __wrap_session_promise(struct session *session,
+                            uint32_t shard,
+                            uint64_t size,
+                            bool destroys)
 {
-    (void)meta, (void)shard, (void)size, (void)destroys;
+    (void)session, (void)shard, (void)size, (void)destroys;
     return true;
 }
 
-static void promise_end(struct file_meta *meta, uint32_t shard, uint64_t size)
+__typeof__(session_promise_end) __wrap_session_promise_end;
+void __wrap_session_promise_end(struct session *session,
+                                uint32_t shard,
+                                uint64_t size)
 {
-    (void)meta, (void)shard, (void)size;
+    (void)session, (void)shard, (void)size;
 }
 
-static void promise_broken(struct file_meta *meta,
-                           uint64_t position,
-                           int rc,
-                           bool is_lost)
+__typeof__(session_promise_broken) __wrap_session_promise_broken;
+void __wrap_session_promise_broken(struct session *session,
+                                   uint64_t position,
+                                   int rc,
+                                   bool is_lost)
 {
-    (void)meta, (void)position, (void)rc, (void)is_lost;
+    (void)session, (void)position, (void)rc, (void)is_lost;
 }
 
-static uint64_t n_losses(struct file_meta *meta)
+__typeof__(session_n_data_losses) __wrap_session_n_data_losses;
+uint64_t __wrap_session_n_data_losses(struct session *session)
 {
-    (void)meta;
+    (void)session;
     return 0;
 }
 
-static int flush_deferred(struct file_meta *meta)
+__typeof__(session_flush_all) __wrap_session_flush_all;
+int __wrap_session_flush_all(struct session *session)
 {
-    (void)meta;
+    (void)session;
     return 0;
 }
 
@@ -599,17 +618,8 @@ static int pack(struct file_meta *meta, uint64_t ino, uint64_t end)
 void file_shard_connect(struct file_meta *meta)
 {
     meta->pool = shard_of;
-    meta->reach = reach;
-    meta->last_change = last_change;
-    meta->promise = promise;
-    meta->promise_end = promise_end;
-    meta->promise_broken = promise_broken;
-    meta->n_losses = n_losses;
-    meta->session = session;
-    meta->now = now;
     meta->get_layout = get_layout;
     meta->commit = commit;
-    meta->flush_deferred = flush_deferred;
     meta->set_size = set_size;
     meta->allocate = allocate;
     meta->clone = clone_range;

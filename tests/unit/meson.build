@@ -291,6 +291,10 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
               'pthread_cond_signal', 'pthread_cond_broadcast', 'nanosleep', 'clock_gettime',
               'pthread_getspecific', 'pthread_setspecific', 'pthread_mutex_clocklock']
 
+# What lib/file_shard.c replaces.
+fake_session = ['session_flush_all', 'session_last_deferred', 'session_last_deferred_on', 'session_message_limit',
+  'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken', 'session_promise_end']
+
 # Functions of the product that a test looks in on.
 wrapped = {
   'archive': ['fsync', 'renameat', 'unlinkat'],
@@ -304,6 +308,7 @@ wrapped = {
                  'meta_client_find_lock', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
+  'io_window': ['thread_pool_resize'],
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64'],
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
@@ -374,7 +379,7 @@ optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', '
 foreach source, shared : unit_tests
   t = fs.stem(source).substring(5) # without test_
   link_args = []
-  foreach f : wrapped.get(t, [])
+  foreach f : wrapped.get(t, []) + ('lib/file_shard.c' in shared ? fake_session : [])
     link_args += '-Wl,--wrap=' + f
   endforeach
   objects = []

@@ -9,6 +9,15 @@
 
 #define MS INT64_C(1000000)
 
+static unsigned n_threads; /* the jobs that the window lets run */
+
+__typeof__(thread_pool_resize) __wrap_thread_pool_resize;
+void __wrap_thread_pool_resize(struct thread_pool *pool, unsigned n)
+{
+    (void)pool;
+    n_threads = n;
+}
+
 /* A link carries one transfer at a time, and each then takes the delay. */
 struct link {
     int64_t transfer_ns;
@@ -45,8 +54,7 @@ static void stream(struct link link, unsigned n, bool is_full)
     while (n-- > 0) {
         struct transfer *transfer;
 
-        while (n_begun - n_ended <
-               (io_window_is_draining(window) ? 1 : io_window_size(window))) {
+        while (n_begun - n_ended < n_threads) {
             transfer = &transfers[n_begun++ % IO_WINDOW_MAX];
             transfer->sample = io_window_begin(window, now_ns);
             link_free_ns = MAX(link_free_ns, now_ns) + link.transfer_ns;
