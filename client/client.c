@@ -300,6 +300,7 @@ static int find_root(struct client *client, struct errmsg *msg)
     }
     client->is_read_only = restrictions.is_read_only;
     client->is_squashed = restrictions.squash != GABION__SQUASH__SQUASH_NONE;
+    client->squash = restrictions.squash;
     client->root_depth = restrictions.depth;
     rc = fs_snapshots_init(client, ino, path, msg);
     while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
@@ -360,21 +361,15 @@ static int open_leases(struct client *client)
     return client_has_leases(client) ? leases_new(&config, &client->leases) : 0;
 }
 
-static int open_quotas(struct client *client, struct errmsg *msg)
+static int open_quotas(struct client *client)
 {
     struct quotas_config config = { .meta = client->meta,
                                     .session = client->session,
                                     .inodes = client->inodes,
                                     .files = client->files,
-                                    .leases = client->leases };
-    struct restrictions restrictions;
-    int rc =
-        restrictions_find(&client->config, client->map, &restrictions, msg);
+                                    .leases = client->leases,
+                                    .squash = client->squash };
 
-    if (rc != 0) {
-        return rc;
-    }
-    config.squash = restrictions.squash;
     return quotas_new(&config, &client->quotas);
 }
 
@@ -428,7 +423,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = open_leases(client);
     }
     if (rc == 0) {
-        rc = open_quotas(client, msg);
+        rc = open_quotas(client);
     }
     if (rc == 0) {
         rc = open_locks(client);

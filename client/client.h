@@ -72,7 +72,8 @@ struct client {
     struct inode *root_inode;    /* counted: `root` is never looked up */
     unsigned root_depth;         /* depth of `root` in the filesystem */
     bool is_read_only;           /* the cluster grants read-only access */
-    bool is_squashed;            /* root squash: see proto/root_only.h */
+    Gabion__Squash squash; /* what the nodes do with the ids of this client */
+    bool is_squashed;      /* root squash: see proto/root_only.h */
     uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
                          second; 0: unlimited */
     uint32_t default_policy; /* atomic: file_store_config.newest_policy */

@@ -13,8 +13,8 @@
 struct subject {
     struct inode *inode;         /* counted */
     struct file *file;           /* open, if the inode is a regular file */
-    Gabion__InspectReply *reply; /* owned */
-    struct portable_inode state; /* borrows from `reply` */
+    Gabion__InodeInfo *info;     /* owned */
+    struct portable_inode state; /* borrows from `info` */
 };
 
 static bool may_access(const struct fs_caller *caller, uint64_t ino)
@@ -43,21 +43,16 @@ static struct portable_inode describe(const Gabion__InodeInfo *info)
 static int inspect(struct client *client, struct subject *subject)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    const Gabion__InodeInfo *info;
     int rc;
 
     query.ino = inode_number(subject->inode);
-    rc = inspect_queue_run(client->inspections, &query, &subject->reply);
+    rc = inspect_queue_run(client->inspections, &query, &subject->info);
     if (rc != 0) {
         return rc;
     }
-    info = subject->reply->info[0];
-    if (info->error != 0) {
-        return -info->error;
-    }
-    subject->state = describe(info);
+    subject->state = describe(subject->info);
     if (subject->file != NULL) {
-        const struct file_attr data = fs_data_attr(info->attr);
+        const struct file_attr data = fs_data_attr(subject->info->attr);
 
         file_revalidate(subject->file, &data);
     }
@@ -108,7 +103,7 @@ static int subject_open(struct client *client,
 
 static void subject_close(struct subject *subject)
 {
-    gabion__inspect_reply__free_unpacked(subject->reply, NULL);
+    gabion__inode_info__free_unpacked(subject->info, NULL);
     if (subject->file != NULL) {
         inode_close(subject->inode);
     }
@@ -159,15 +154,13 @@ static int submit(struct client *client,
                   const struct portable_import *import)
 {
     Gabion__Annotate body = GABION__ANNOTATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     Gabion__Attr attr;
     int rc;
 
     body.ino = inode_number(subject->inode);
     body.expected = subject->state.annotation;
     body.annotation = import->annotation;
-    op.body_case = GABION__OP__BODY_ANNOTATE;
-    op.annotate = &body;
     rc = body.annotation.len <= ANNOTATION_SIZE_MAX
              ? fs_submit_change(client, subject->inode, &op, &attr)
              : -E2BIG;

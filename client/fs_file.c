@@ -147,45 +147,34 @@ static int prepare_handle(const struct fs_caller *caller,
                                       handle->file, 0);
 }
 
-static int open_inode(const struct fs_caller *caller,
-                      uint64_t ino,
-                      int flags,
-                      struct fs_file **ret_handle)
-{
-    struct fs_file *handle;
-    struct inode *inode;
-    int rc = inode_get(caller->client->inodes, ino, &inode);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = new_handle(caller->client, inode, flags, &handle);
-    if (rc == 0) {
-        rc = prepare_handle(caller, handle);
-        if (rc == 0) {
-            *ret_handle = handle;
-        } else {
-            free_handle(handle);
-        }
-    }
-    inode_put(inode);
-    return rc;
-}
-
 int fs_open(const struct fs_caller *caller,
             uint64_t ino,
             int flags,
             struct fs_file **ret_file)
 {
+    struct fs_file *handle = NULL;
+    struct inode *inode = NULL;
     struct file *changed = NULL;
     int rc = (flags & O_TRUNC) != 0
                  ? fs_change_begin(caller->client, ino, NULL, &changed)
                  : 0;
 
     if (rc == 0) {
-        rc = open_inode(caller, ino, flags, ret_file);
-        fs_change_end(changed);
+        rc = inode_get(caller->client->inodes, ino, &inode);
     }
+    if (rc == 0) {
+        rc = new_handle(caller->client, inode, flags, &handle);
+    }
+    if (rc == 0) {
+        rc = prepare_handle(caller, handle);
+    }
+    if (rc == 0) {
+        *ret_file = handle;
+    } else if (handle != NULL) {
+        free_handle(handle);
+    }
+    inode_put(inode);
+    fs_change_end(changed);
     return rc;
 }
 

@@ -21,7 +21,7 @@ int fs_submit_policy(struct client *client,
                      uint32_t policy)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     Gabion__Attr attr;
     struct file *file;
     int rc;
@@ -29,8 +29,6 @@ int fs_submit_policy(struct client *client,
     body.ino = inode_number(inode);
     body.valid = VALID_POLICY;
     body.policy = policy;
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
     op.manages_retention = client->config.manages_retention;
     rc = fs_submit_change(client, inode, &op, &attr);
     file = rc == 0 ? inode_file_pin(inode) : NULL;

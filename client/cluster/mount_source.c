@@ -77,8 +77,8 @@ int mount_source_parse(const char *source,
     const char *colon = strstr(source, ":/");
     char **seeds = NULL;
     size_t n_seeds = 0;
-    char *hosts = NULL;
-    int rc = -ENOMEM;
+    char *hosts;
+    int rc;
 
     if (colon == NULL) {
         errmsg_set(msg,
@@ -87,22 +87,16 @@ int mount_source_parse(const char *source,
         return -EINVAL;
     }
     hosts = strndup(source, (size_t)(colon - source));
-    if (hosts == NULL) {
-        goto fail;
-    }
-    rc = parse_hosts(hosts, &seeds, &n_seeds, msg);
+    rc = hosts != NULL ? parse_hosts(hosts, &seeds, &n_seeds, msg) : -ENOMEM;
+    free(hosts);
     if (rc == 0) {
         rc = parse_subdir(colon + 1, ret_subdir, msg);
     }
     if (rc != 0) {
-        goto fail;
+        mount_source_free_seeds(seeds, n_seeds);
+        return rc;
     }
-    free(hosts);
     *ret_seeds = seeds;
     *ret_n_seeds = n_seeds;
     return 0;
-fail:
-    free(hosts);
-    mount_source_free_seeds(seeds, n_seeds);
-    return rc;
 }

@@ -93,10 +93,10 @@ static bool should_abort(void *context)
 }
 
 /* Send the request to the leader of shard 0, which stores the map. */
-static int ask(struct policies *policies,
-               const struct cluster_map *map,
-               uint32_t policy,
-               struct errmsg *msg)
+static int request_admission(struct policies *policies,
+                             const struct cluster_map *map,
+                             uint32_t policy,
+                             struct errmsg *msg)
 {
     Gabion__AdmitPolicyRequest request = GABION__ADMIT_POLICY_REQUEST__INIT;
     struct leader_call call = {
@@ -144,7 +144,7 @@ int policies_admit(struct policies *policies,
         policy_is_encrypted(policy) ||
         (policy_is_compressed(policy) &&
          map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
-        rc = ask(policies, map, policy, msg);
+        rc = request_admission(policies, map, policy, msg);
     }
     cluster_map_unref(map);
     if (rc == 0 && n_blocks > policies->n_admitted) {

@@ -26,7 +26,7 @@ struct statfs_cache {
     pthread_cond_t renewed;
     /* Guarded by lock. */
     struct statvfs stat; /* the last result */
-    int64_t picked_ms;   /* when it was requested; 0: never */
+    int64_t queried_ms;  /* when it was requested; 0: never */
     int rc;              /* of the last renewal */
     bool has_stat;
     bool is_renewing;
@@ -61,9 +61,9 @@ void statfs_cache_free(struct statfs_cache *cache)
     }
 }
 
-static int ask_all(struct statfs_cache *cache,
-                   const struct cluster_map *map,
-                   struct statvfs *ret_stat)
+static int query_nodes(struct statfs_cache *cache,
+                       const struct cluster_map *map,
+                       struct statvfs *ret_stat)
 {
     uint64_t total;
     uint64_t available;
@@ -99,9 +99,9 @@ static void renew_locked(struct statfs_cache *cache)
     int rc;
 
     cache->is_renewing = true;
-    cache->picked_ms = clock_mono_ms();
+    cache->queried_ms = clock_mono_ms();
     (void)pthread_mutex_unlock(&cache->lock);
-    rc = ask_all(cache, map, &stat);
+    rc = query_nodes(cache, map, &stat);
     cluster_map_unref(map);
     (void)pthread_mutex_lock(&cache->lock);
     cache->is_renewing = false;
@@ -119,7 +119,7 @@ int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
 
     (void)pthread_mutex_lock(&cache->lock);
     if (!cache->is_renewing &&
-        (!cache->has_stat || clock_mono_ms() - cache->picked_ms >= FRESH_MS)) {
+        (!cache->has_stat || clock_mono_ms() - cache->queried_ms >= FRESH_MS)) {
         renew_locked(cache);
     }
     while (cache->is_renewing && !cache->has_stat) {

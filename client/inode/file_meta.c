@@ -233,14 +233,12 @@ static int set_size(struct file_meta *base,
                     struct file_attr *ret_attr)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
 
     body.ino = ino;
     body.valid = VALID_SIZE | VALID_MTIME;
     body.size = size;
     body.mtime_ns = mtime_ns;
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
     return submit_change(of(base), ino, &op, NULL, ret_attr);
 }
 
@@ -252,14 +250,12 @@ static int allocate(struct file_meta *base,
                     struct file_attr *ret_attr)
 {
     Gabion__Allocate body = GABION__ALLOCATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
 
     body.ino = ino;
     body.offset = offset;
     body.length = length;
     body.how = how;
-    op.body_case = GABION__OP__BODY_ALLOCATE;
-    op.allocate = &body;
     return submit_change(of(base), ino, &op, NULL, ret_attr);
 }
 
@@ -270,7 +266,7 @@ static int clone_range(struct file_meta *base,
 {
     struct file_meta_rpc *meta = of(base);
     Gabion__Clone body = GABION__CLONE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct borrow *borrow = NULL;
     int rc = 0;
 
@@ -279,8 +275,6 @@ static int clone_range(struct file_meta *base,
     body.ino = range->ino;
     body.offset = range->offset;
     body.length = range->length;
-    op.body_case = GABION__OP__BODY_CLONE;
-    op.clone = &body;
     if (pool_of(base, range->source) != pool_of(base, range->ino)) {
         rc = borrow_extents(meta->meta, meta->session, &body, &borrow);
     }

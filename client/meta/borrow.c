@@ -152,7 +152,7 @@ static int take_loans(struct session *session,
                       uint32_t borrower)
 {
     Gabion__LendObjects body = GABION__LEND_OBJECTS__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct session_result result = { NULL, NULL };
     int rc;
 
@@ -166,8 +166,6 @@ static int take_loans(struct session *session,
     }
     body.borrower = borrower;
     body.id = borrow->ids;
-    op.body_case = GABION__OP__BODY_LEND_OBJECTS;
-    op.lend_objects = &body;
     rc = session_submit_to(session, owner, &op, 0, &result);
     for (size_t i = 0; rc == 0 && i < borrow->content.n_object; i++) {
         if (owner_of(borrow->objects[i]) == owner) {

@@ -25,7 +25,7 @@ struct waiter {
     pthread_cond_t wake;
     enum waiter_state state;
     int rc;
-    Gabion__InspectReply *reply; /* owned, if `rc` is 0 */
+    Gabion__InodeInfo *info; /* owned, if `rc` is 0 */
 };
 
 struct shard_queue {
@@ -64,32 +64,12 @@ void inspect_queue_free(struct inspect_queue *queue)
     }
 }
 
-/* Make a reply that owns `info`. On failure `info` is freed. */
-static int wrap_info(Gabion__InodeInfo *info, Gabion__InspectReply **ret_reply)
-{
-    Gabion__InspectReply *reply = malloc(sizeof *reply);
-    Gabion__InodeInfo **infos = calloc(1, sizeof(Gabion__InodeInfo *));
-
-    if (reply == NULL || infos == NULL) {
-        gabion__inode_info__free_unpacked(info, NULL);
-        free(infos);
-        free(reply);
-        return -ENOMEM;
-    }
-    gabion__inspect_reply__init(reply);
-    infos[0] = info;
-    reply->info = infos;
-    reply->n_info = 1;
-    *ret_reply = reply;
-    return 0;
-}
-
 static void send_batch(struct meta_client *meta,
                        struct waiter *const *batch,
                        size_t n)
 {
     Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
-    Gabion__InspectReply *reply;
+    Gabion__InspectReply *reply = NULL;
     int rc;
 
     for (size_t i = 0; i < n; i++) {
@@ -97,13 +77,13 @@ static void send_batch(struct meta_client *meta,
     }
     rc = meta_client_inspect(meta, queries, n, &reply);
     for (size_t i = 0; i < n; i++) {
-        batch[i]->rc =
-            rc != 0 ? rc : wrap_info(reply->info[i], &batch[i]->reply);
+        batch[i]->rc = rc != 0 ? rc : -reply->info[i]->error;
+        if (batch[i]->rc == 0) {
+            batch[i]->info = reply->info[i];
+            reply->info[i] = NULL; /* protobuf-c frees only the others */
+        }
     }
-    if (rc == 0) {
-        reply->n_info = 0; /* the waiters own them */
-        gabion__inspect_reply__free_unpacked(reply, NULL);
-    }
+    gabion__inspect_reply__free_unpacked(reply, NULL);
 }
 
 /* Send the query of `own` and the others that are queued. Drops the lock while
@@ -160,7 +140,7 @@ static void await_result(struct inspect_queue *queue,
 
 int inspect_queue_run(struct inspect_queue *queue,
                       Gabion__InodeQuery *query,
-                      Gabion__InspectReply **ret_reply)
+                      Gabion__InodeInfo **ret_info)
 {
     uint32_t shard = meta_client_shard(queue->meta, query->ino);
     struct waiter waiter = { .query = query, .state = WAITER_QUEUED };
@@ -168,18 +148,12 @@ int inspect_queue_run(struct inspect_queue *queue,
     clock_cond_init(&waiter.wake);
     await_result(queue, &queue->shards[shard], &waiter);
     (void)pthread_cond_destroy(&waiter.wake);
-    if (waiter.rc == -EBADSLT) { /* the batch is no longer of one shard */
-        return meta_client_inspect(queue->meta, &query, 1, ret_reply);
-    }
-    if (waiter.rc != 0) {
-        return waiter.rc;
-    }
 
-    /* The query would have delayed the others, or overfilled the reply. */
-    if (waiter.reply->info[0]->error == EAGAIN) {
-        gabion__inspect_reply__free_unpacked(waiter.reply, NULL);
-        return meta_client_inspect(queue->meta, &query, 1, ret_reply);
+    /* The batch is no longer of one shard; or the query would have delayed the
+     * others, or overfilled the reply. */
+    if (waiter.rc == -EBADSLT || waiter.rc == -EAGAIN) {
+        send_batch(queue->meta, &(struct waiter *){ &waiter }, 1);
     }
-    *ret_reply = waiter.reply;
-    return 0;
+    *ret_info = waiter.info;
+    return waiter.rc;
 }

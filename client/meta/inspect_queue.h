@@ -17,7 +17,8 @@ MUST_CHECK int inspect_queue_new(struct meta_client *meta,
                                  struct inspect_queue **ret_queue);
 void inspect_queue_free(struct inspect_queue *queue); /* NULL is allowed */
 
-/* As meta_client_inspect() with this one query. */
+/* As meta_client_inspect() with this one query, whose error is returned too.
+ * The caller frees `*ret_info`, which is NULL after an error. */
 MUST_CHECK int inspect_queue_run(struct inspect_queue *queue,
                                  Gabion__InodeQuery *query,
-                                 Gabion__InspectReply **ret_reply);
+                                 Gabion__InodeInfo **ret_info);

@@ -19,9 +19,9 @@ enum ticket_state {
 struct commit_ticket {
     struct session *session; /* borrowed; its lock guards all that changes */
     uint32_t shard;
-    uint64_t number;            /* of the session */
-    struct commit_ticket *next; /* borrowed: in the shard's list */
-    unsigned refs;
+    uint64_t number;                /* of the session */
+    LIST_ENTRY(commit_ticket) link; /* in the shard's list */
+    _Atomic unsigned refs;
     enum ticket_state state;
     uint64_t sequence;           /* of the op; while sending, a lower bound */
     enum commit_outcome outcome; /* once resolved */
@@ -30,10 +30,10 @@ struct commit_ticket {
 /* Keep the acknowledged mark below the ops of all listed tickets. */
 static void hold_results_locked(struct session_shard *shard)
 {
+    const struct commit_ticket *ticket;
     uint64_t lowest = 0;
 
-    for (const struct commit_ticket *ticket = shard->tickets; ticket != NULL;
-         ticket = ticket->next) {
+    LIST_FOREACH (ticket, &shard->tickets, link) {
         if (ticket->number == shard->number &&
             (lowest == 0 || ticket->sequence < lowest)) {
             lowest = ticket->sequence;
@@ -45,13 +45,9 @@ static void hold_results_locked(struct session_shard *shard)
 static void unlist_locked(struct commit_ticket *ticket)
 {
     struct session_shard *shard = &ticket->session->shards[ticket->shard];
-    struct commit_ticket **link = &shard->tickets;
     bool was_full = sequence_window_is_full(&shard->window);
 
-    while (*link != ticket) {
-        link = &(*link)->next;
-    }
-    *link = ticket->next;
+    LIST_REMOVE(ticket, link);
     ticket->state = TICKET_RESOLVED;
     hold_results_locked(shard);
     if (was_full) {
@@ -61,9 +57,7 @@ static void unlist_locked(struct commit_ticket *ticket)
 
 struct commit_ticket *commit_ticket_ref(struct commit_ticket *ticket)
 {
-    (void)pthread_mutex_lock(&ticket->session->lock);
     ticket->refs++;
-    (void)pthread_mutex_unlock(&ticket->session->lock);
     return ticket;
 }
 
@@ -106,14 +100,12 @@ static int query(const struct commit_ticket *ticket,
                  enum commit_outcome *ret_outcome)
 {
     Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&nothing.base);
     struct session_result result;
     int rc;
 
     op.session = ticket->number;
     op.sequence = ticket->sequence;
-    op.body_case = GABION__OP__BODY_GIVE_LEASES;
-    op.give_leases = &nothing;
     rc = session_send_numbered(ticket->session->config.meta, ticket->shard, &op,
                                0, &result);
     if (rc == 0) {
@@ -155,7 +147,7 @@ int commit_ticket_resolve(struct commit_ticket *ticket,
 static int resolve_all_locked(struct session *session,
                               const struct session_shard *shard)
 {
-    struct commit_ticket *ticket = shard->tickets;
+    struct commit_ticket *ticket = LIST_FIRST(&shard->tickets);
     int rc = 0;
 
     while (rc == 0 && ticket != NULL) {
@@ -164,7 +156,7 @@ static int resolve_all_locked(struct session *session,
         /* A ticket leaves the list before it is freed.
          * NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
         if (ticket->state != TICKET_IN_DOUBT) {
-            ticket = ticket->next;
+            ticket = LIST_NEXT(ticket, link);
             continue;
         }
         ticket->refs++;
@@ -172,7 +164,7 @@ static int resolve_all_locked(struct session *session,
         rc = commit_ticket_resolve(ticket, &outcome);
         commit_ticket_unref(ticket);
         (void)pthread_mutex_lock(&session->lock);
-        ticket = shard->tickets;
+        ticket = LIST_FIRST(&shard->tickets);
     }
     return rc;
 }
@@ -197,11 +189,10 @@ int commit_ticket_new(struct session *session,
         *ticket = (struct commit_ticket){ .session = session,
                                           .shard = shard,
                                           .number = number,
-                                          .next = state->tickets,
                                           .refs = 1,
                                           .state = TICKET_SENDING,
                                           .sequence = state->window.next };
-        state->tickets = ticket;
+        LIST_INSERT_HEAD(&state->tickets, ticket, link);
         hold_results_locked(state);
         *ret_ticket = ticket;
     } else {

@@ -5,7 +5,6 @@ client_sources += files(
   'meta_call.c',
   'meta_client.c',
   'meta_scatter.c',
-  'node_heartbeat.c',
   'sequence_window.c',
   'session.c',
   'session_defer.c',

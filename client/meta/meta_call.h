@@ -34,8 +34,8 @@ struct meta_caller {
     struct shard_routes *routes; /* owned by the creator of this struct */
     int64_t timeout_ms;
     bool hard;
-    bool stopping; /* atomic: no more retries */
-    bool refusing; /* atomic: see meta_client_refuse_calls() */
+    _Atomic bool stopping; /* no more retries */
+    _Atomic bool refusing; /* see meta_client_refuse_calls() */
     bool (*is_interrupted)(void);
 };
 
@@ -58,11 +58,6 @@ bool meta_call_is_unresponsive(int rc, const struct shard_target *target);
 MUST_CHECK int meta_call_run(struct meta_caller *caller,
                              struct meta_call *call,
                              ProtobufCMessage **ret_reply);
-
-/* See meta_client_await_slots(). */
-MUST_CHECK int meta_call_await_slots(const struct meta_caller *caller,
-                                     uint64_t version,
-                                     int64_t deadline_ms);
 
 /* One of the concurrent calls of meta_call_scatter(). */
 struct meta_scatter_call {

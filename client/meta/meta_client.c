@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
@@ -19,6 +20,10 @@
 
 /* How long an fsync or close waits for the shard to pack the file. */
 #define PACK_MS 2000
+
+/* How long meta_client_await_slots() waits, and how often it polls. */
+#define SLOTS_MS      200
+#define SLOTS_POLL_MS 10
 
 int meta_client_new(const struct meta_client_config *config,
                     struct meta_client **ret_client)
@@ -67,12 +72,12 @@ void meta_client_set_attach(struct meta_client *client,
 
 void meta_client_stop_retrying(struct meta_client *client)
 {
-    __atomic_store_n(&client->caller.stopping, true, __ATOMIC_RELAXED);
+    client->caller.stopping = true;
 }
 
 void meta_client_refuse_calls(struct meta_client *client)
 {
-    __atomic_store_n(&client->caller.refusing, true, __ATOMIC_RELAXED);
+    client->caller.refusing = true;
 }
 
 int64_t meta_client_deadline_ms(const struct meta_client *client)
@@ -113,7 +118,16 @@ int meta_client_await_slots(const struct meta_client *client,
                             uint64_t version,
                             int64_t deadline_ms)
 {
-    return meta_call_await_slots(&client->caller, version, deadline_ms);
+    struct backoff backoff = { deadline_ms, SLOTS_POLL_MS, SLOTS_POLL_MS,
+                               client->caller.is_interrupted };
+    int64_t end_ms = clock_mono_ms() + SLOTS_MS;
+    int rc = 0;
+
+    while (rc == 0 && clock_mono_ms() < end_ms &&
+           meta_client_slots_version(client) == version) {
+        rc = client->caller.stopping ? -ETIMEDOUT : backoff_wait(&backoff);
+    }
+    return rc;
 }
 
 /* -------------------------------------------------------------- validation */
@@ -615,17 +629,6 @@ int meta_client_inspect(struct meta_client *client,
     return n > 1 ? read_once(client, ino, call, &request.base, ret_reply)
                  : meta_client_read(client, ino, call.method, &request.base,
                                     call.reply_type, ret_reply);
-}
-
-int meta_client_list_by_name(struct meta_client *client,
-                             const Gabion__ListByNameRequest *query,
-                             Gabion__ListByNameReply **ret_reply)
-{
-    Gabion__ListByNameRequest request = *query;
-
-    return meta_client_read(client, request.ino, "/gabion.Meta/ListByName",
-                            &request.base,
-                            &gabion__list_by_name_reply__descriptor, ret_reply);
 }
 
 int meta_client_await_turn(struct meta_client *client, uint64_t ino)

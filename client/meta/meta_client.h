@@ -97,7 +97,7 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
 /* Send any read to the shard of an inode, or to a given shard, which may fail
  * with -EBADSLT. They set the request's cluster, shard and session. `ret_reply`
  * is the address of a pointer to the reply's type. The caller validates the
- * reply, unless a function below sends the same method. */
+ * reply, unless the method is ListByName or one that a function below sends. */
 MUST_CHECK int meta_client_read(struct meta_client *client,
                                 uint64_t ino,
                                 const char *method,
@@ -180,12 +180,6 @@ MUST_CHECK int meta_client_inspect(struct meta_client *client,
                                    size_t n,
                                    Gabion__InspectReply **ret_reply);
 
-/* List a directory by name. The caller fills in `query`, except `cluster`,
- * `shard` and `session`. */
-MUST_CHECK int meta_client_list_by_name(struct meta_client *client,
-                                        const Gabion__ListByNameRequest *query,
-                                        Gabion__ListByNameReply **ret_reply);
-
 /* Find a lock that conflicts with `lock` and belongs to an owner other than
  * this session's `lock->owner`. The reply has no lock if there is no
  * conflict. */
@@ -209,13 +203,14 @@ MUST_CHECK int meta_client_count_inodes(struct meta_client *client,
                                         uint64_t *ret_n);
 
 /* Count the inodes of each of `n` shards from `first` on. A shard that has not
- * replied by `deadline_ms` (clock_mono_ms()) gets META_COUNT_UNKNOWN. */
+ * replied by `deadline_ms` (clock_mono_ms()) gets META_COUNT_UNKNOWN. Returns
+ * the first error. */
 #define META_COUNT_UNKNOWN UINT64_MAX
-void meta_client_count_shards(struct meta_client *client,
-                              uint32_t first,
-                              size_t n,
-                              int64_t deadline_ms,
-                              uint64_t *ret_counts);
+int meta_client_count_shards(struct meta_client *client,
+                             uint32_t first,
+                             size_t n,
+                             int64_t deadline_ms,
+                             uint64_t *ret_counts);
 
 /* A heartbeat to one shard. */
 struct meta_heartbeat {

@@ -1,22 +1,21 @@
 /* The calls of meta_client.h that go to many shards at once: inode counts and
  * heartbeats. */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "proto/ino.h"
 
 #include "client/meta/meta_client_internal.h"
-#include "client/meta/node_heartbeat.h"
 
 #define STATS_MS 2000 /* df(1) does not wait for longer */
 
-/* Returns the first error. */
-static int count_shards(struct meta_client *client,
-                        uint32_t first,
-                        size_t n,
-                        int64_t deadline_ms,
-                        uint64_t *ret_counts)
+int meta_client_count_shards(struct meta_client *client,
+                             uint32_t first,
+                             size_t n,
+                             int64_t deadline_ms,
+                             uint64_t *ret_counts)
 {
     Gabion__ShardStatsRequest requests[SHARDS_MAX];
     struct meta_scatter_call shots[SHARDS_MAX];
@@ -45,26 +44,118 @@ static int count_shards(struct meta_client *client,
     return rc;
 }
 
-void meta_client_count_shards(struct meta_client *client,
-                              uint32_t first,
-                              size_t n,
-                              int64_t deadline_ms,
-                              uint64_t *ret_counts)
-{
-    (void)count_shards(client, first, n, deadline_ms, ret_counts);
-}
-
 int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
 {
     size_t n = meta_client_n_shards(client);
     uint64_t counts[SHARDS_MAX];
-    int rc = count_shards(client, 0, n, clock_mono_ms() + STATS_MS, counts);
+    int rc = meta_client_count_shards(client, 0, n, clock_mono_ms() + STATS_MS,
+                                      counts);
 
     *ret_n = 0;
     for (size_t i = 0; i < n; i++) {
         *ret_n += counts[i] != META_COUNT_UNKNOWN ? counts[i] : 0;
     }
     return rc;
+}
+
+/* A heartbeat's part in a NodeHeartbeat RPC. */
+struct part {
+    struct shard_target target;
+    struct part *first; /* borrowed: of those for its node, which has the RPC */
+    size_t index;       /* in that RPC */
+    struct rpc_call rpc;
+    size_t n_sent; /* heartbeats in `rpc` */
+};
+
+/* Start the RPC for the first of `n` heartbeats and the others of its node. */
+static void start_node(struct rpc_queue *queue,
+                       struct meta_heartbeat *beats,
+                       struct part *parts,
+                       size_t n,
+                       int64_t deadline_ms)
+{
+    Gabion__NodeHeartbeatRequest request = GABION__NODE_HEARTBEAT_REQUEST__INIT;
+    Gabion__HeartbeatRequest *list[SHARDS_MAX];
+
+    for (size_t i = 0; i < n; i++) {
+        if (parts[i].target.node == parts->target.node) {
+            parts[i].first = parts;
+            parts[i].index = request.n_shard;
+            list[request.n_shard++] = &beats[i].request;
+        }
+    }
+    request.cluster = beats->request.cluster;
+    request.shard = list;
+    parts->n_sent = request.n_shard;
+    parts->rpc = (struct rpc_call){
+        .method = "/gabion.Meta/NodeHeartbeat",
+        .lane = RPC_CONTROL,
+        .request = &request.base,
+        .reply_type = &gabion__node_heartbeat_reply__descriptor,
+        .deadline_ms = deadline_ms,
+    };
+    rpc_call_start(queue, parts->target.peer, &parts->rpc);
+    parts->rpc.request = NULL;
+}
+
+/* Update the leader cache, and take the heartbeat's reply if it is a success.
+ */
+static void conclude(struct shard_routes *routes,
+                     const struct part *part,
+                     struct meta_heartbeat *beat)
+{
+    const struct rpc_call *rpc = &part->first->rpc;
+    Gabion__NodeHeartbeatReply *all = (void *)rpc->reply;
+    Gabion__HeartbeatReply *reply =
+        rpc->rc == 0 && all->n_shard == part->first->n_sent
+            ? all->shard[part->index]
+            : NULL;
+
+    if (meta_call_is_unresponsive(rpc->rc, &part->target)) {
+        shard_routes_failed(routes, &part->target);
+    } else if (reply != NULL && reply->error == EREMCHG) {
+        (void)shard_routes_not_leader(routes, &part->target, reply->leader);
+    } else if (reply != NULL) {
+        shard_routes_replied(routes, &part->target);
+    }
+    if (reply != NULL && reply->error == 0) {
+        beat->rc = 0;
+        beat->reply = reply;
+        all->shard[part->index] = NULL; /* protobuf-c frees only the others */
+    }
+}
+
+/* Send each heartbeat once to its presumed leader, in one RPC per node. Only
+ * those that succeed get a result. */
+static void send_by_node(struct meta_caller *caller,
+                         struct meta_heartbeat *beats,
+                         size_t n,
+                         int64_t deadline_ms)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
+    struct part *parts = queue != NULL ? calloc(n, sizeof *parts) : NULL;
+
+    if (parts == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        shard_routes_pick(caller->routes, beats[i].request.shard,
+                          &parts[i].target);
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (parts[i].first == NULL) {
+            start_node(queue, &beats[i], &parts[i], n - i, deadline_ms);
+        }
+    }
+    /* Backwards, so that an RPC is cleared after all its parts. */
+    for (size_t i = n; i-- > 0;) {
+        while (!parts[i].first->rpc.is_finished) {
+            (void)rpc_queue_wait(queue, clock_mono_ms() + META_PATIENCE_MS);
+        }
+        conclude(caller->routes, &parts[i], &beats[i]);
+        rpc_call_clear(&parts[i].rpc);
+    }
+    free(parts);
 }
 
 /* Send the heartbeats whose `rc` is -EAGAIN, each in an RPC of its own. */
@@ -88,9 +179,7 @@ static void send_singly(struct meta_client *client,
             };
         }
     }
-    if (n_left > 0) {
-        meta_call_scatter(&client->caller, shots, n_left, deadline_ms);
-    }
+    meta_call_scatter(&client->caller, shots, n_left, deadline_ms);
     for (size_t i = 0; i < n_left; i++) {
         left[i]->rc = shots[i].rc;
         left[i]->reply = (Gabion__HeartbeatReply *)shots[i].reply;
@@ -107,10 +196,11 @@ void meta_client_heartbeat(struct meta_client *client,
     for (size_t i = 0; i < n; i++) {
         beats[i].request.cluster = client->cluster;
         beats[i].rc = -EAGAIN;
+        beats[i].reply = NULL;
         may_combine = may_combine && beats[i].may_combine;
     }
     if (may_combine) {
-        node_heartbeat_send(&client->caller, beats, n, deadline_ms);
+        send_by_node(&client->caller, beats, n, deadline_ms);
     }
     send_singly(client, beats, n, deadline_ms);
 }

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -34,11 +35,25 @@
 
 /* --------------------------------------------------------------- submitting */
 
+Gabion__Op session_op(ProtobufCMessage *body)
+{
+    const ProtobufCFieldDescriptor *field = gabion__op__descriptor.fields;
+    Gabion__Op op = GABION__OP__INIT;
+
+    while (field->descriptor != body->descriptor ||
+           field->offset != offsetof(Gabion__Op, create)) {
+        field++;
+        assert(field <
+               op.base.descriptor->fields + op.base.descriptor->n_fields);
+    }
+    op.body_case = (Gabion__Op__BodyCase)field->id;
+    op.create = (Gabion__Create *)body; /* the bodies share a union */
+    return op;
+}
+
 void session_result_clear(struct session_result *result)
 {
-    if (result->reply != NULL) {
-        gabion__submit_reply__free_unpacked(result->reply, NULL);
-    }
+    gabion__submit_reply__free_unpacked(result->reply, NULL);
     result->reply = NULL;
     result->op = NULL;
 }
@@ -68,19 +83,6 @@ void session_clear_abandoned(Gabion__Op *op)
 {
     op->n_given_up = 0;
     op->given_up = NULL;
-}
-
-/* Wait for room in a window. Errors: -ETIMEDOUT */
-static int wait_for_room_locked(struct session *session, int64_t deadline_ms)
-{
-    int64_t now_ms = clock_mono_ms();
-
-    if (now_ms >= deadline_ms) {
-        return -ETIMEDOUT;
-    }
-    (void)clock_cond_wait(&session->room, &session->lock,
-                          now_ms + ROOM_SLICE_MS);
-    return 0;
 }
 
 /* Ops that do not fit in the window are dropped from the submission. */
@@ -130,7 +132,12 @@ static int begin_ops(struct session *session,
     (void)pthread_mutex_lock(&session->lock);
     while (rc == 0 && shard->number == session->number &&
            sequence_window_is_full(&shard->window)) {
-        rc = wait_for_room_locked(session, deadline_ms);
+        if (clock_mono_ms() >= deadline_ms) {
+            rc = -ETIMEDOUT;
+        } else {
+            (void)clock_cond_wait(&session->room, &session->lock,
+                                  clock_mono_ms() + ROOM_SLICE_MS);
+        }
     }
     if ((is_commit(op) || is_idleness(op)) && op->session != 0 &&
         op->session != session->number) {
@@ -147,10 +154,10 @@ static int begin_ops(struct session *session,
 
 void session_notify_abandoned(struct session *session, uint32_t index, int rc)
 {
-    bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
-                     rc == -ESTALE || rc == -EACCES;
+    bool is_reply = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
+                    rc == -ESTALE || rc == -EACCES;
 
-    if (!is_answer && session->config.abandoned != NULL) {
+    if (!is_reply && session->config.abandoned != NULL) {
         session->config.abandoned(session->config.context, index);
     }
 }
@@ -274,11 +281,12 @@ static int submit_open(struct session *session,
                        uint64_t *ret_number)
 {
     Gabion__OpenSession body;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op;
     struct session_result result;
     int rc;
 
     gabion__open_session__init(&body);
+    op = session_op(&body.base);
     body.host = session->host;
     body.takes_shares = session->config.attached != NULL;
     if (number == 0 &&
@@ -287,8 +295,6 @@ static int submit_open(struct session *session,
     }
     op.session = number;
     op.sequence = 1;
-    op.body_case = GABION__OP__BODY_OPEN_SESSION;
-    op.open_session = &body;
     rc = session_send_numbered(session->config.meta, index, &op, deadline_ms,
                                &result);
     if (rc == 0) {
@@ -339,7 +345,7 @@ static void attached_locked(struct session *session,
     shard->number = number;
     shard->grant = 0;
     shard->numbers = (struct ino_range){ 0 };
-    shard->spare = (struct ino_range){ 0 };
+    shard->prefetched = (struct ino_range){ 0 };
     shard->next_beat_ms = clock_mono_ms();
     shard->alive_until_ms = session_valid_until(shard, since_ms);
     sequence_window_init(&shard->window);
@@ -557,7 +563,7 @@ int session_set_idle(struct session *session,
                      bool is_idle)
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     uint64_t current;
 
     if (!is_attached(session, shard, &current) || current != number) {
@@ -566,8 +572,6 @@ int session_set_idle(struct session *session,
     body.idleness = is_idle ? GABION__IDLENESS__IDLENESS_BEGINS
                             : GABION__IDLENESS__IDLENESS_ENDS;
     op.session = number;
-    op.body_case = GABION__OP__BODY_GIVE_LEASES;
-    op.give_leases = &body;
     return submit_own(session, shard, &op, clock_mono_ms() + IDLENESS_MS);
 }
 
@@ -635,12 +639,7 @@ bool session_is_current(struct session *session, uint64_t number)
 
 uint64_t session_number(struct session *session)
 {
-    uint64_t number;
-
-    (void)pthread_mutex_lock(&session->lock);
-    number = session->number;
-    (void)pthread_mutex_unlock(&session->lock);
-    return number;
+    return session->number;
 }
 
 /* --------------------------------------------------------------------- life */
@@ -655,8 +654,6 @@ static void free_session(struct session *session)
     (void)pthread_cond_destroy(&session->room);
     (void)pthread_mutex_destroy(&session->lock);
     (void)pthread_mutex_destroy(&session->beat_lock);
-    free(session->shards);
-    free(session->host);
     free(session);
 }
 
@@ -673,13 +670,8 @@ static int new_session(const struct session_config *config,
     clock_cond_init(&session->room);
     clock_cond_init(&session->changed);
     session->config = *config;
-    session->host = strdup(config->host);
+    (void)snprintf(session->host, sizeof session->host, "%s", config->host);
     session->config.host = session->host;
-    session->shards = calloc(SHARDS_MAX, sizeof(struct session_shard));
-    if (session->host == NULL || session->shards == NULL) {
-        free_session(session);
-        return -ENOMEM;
-    }
     add_shards(session, meta_client_n_shards(config->meta));
     session->followed_version = meta_client_slots_version(config->meta);
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
@@ -740,18 +732,6 @@ int session_open(const struct session_config *config,
     return 0;
 }
 
-static int submit_close(struct session *session,
-                        uint32_t index,
-                        int64_t deadline_ms)
-{
-    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
-    op.close_session = &body;
-    return submit_own(session, index, &op, deadline_ms);
-}
-
 /* Close at the numbering shard last, so that it knows the session for as long
  * as any other shard may. */
 int session_close_at_shards(struct session *session)
@@ -760,12 +740,14 @@ int session_close_at_shards(struct session *session)
     int first_rc = 0;
 
     for (uint32_t i = (uint32_t)session->n_shards; i-- > 0;) {
+        Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+        Gabion__Op op = session_op(&body.base);
         uint64_t number;
         int rc = 0;
 
         if (is_attached(session, i, &number)) {
             rc = clock_mono_ms() < deadline_ms
-                     ? submit_close(session, i, deadline_ms)
+                     ? submit_own(session, i, &op, deadline_ms)
                      : -ETIMEDOUT;
         }
         first_rc = first_rc != 0 ? first_rc : rc;

@@ -141,6 +141,9 @@ uint32_t session_feature_level(struct session *session, uint32_t shard);
  * the first one if need be, and is otherwise cheap. */
 bool session_has_quotas(struct session *session);
 
+/* An op that borrows this initialized body. */
+Gabion__Op session_op(ProtobufCMessage *body);
+
 /* The result of an op. */
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */

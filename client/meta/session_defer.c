@@ -54,16 +54,6 @@ static int begin_sending_locked(struct session *session,
     return 0;
 }
 
-static void end_sending_locked(struct session *session,
-                               struct session_shard *shard,
-                               int rc)
-{
-    assert(shard->is_sending);
-    shard->is_sending = false;
-    shard->is_stuck = rc != 0 && shard->n_deferred > 0;
-    (void)pthread_cond_broadcast(&session->room);
-}
-
 /* Complete the first op of the queue, which has its reply or will never get
  * one. */
 static void complete_first(struct session *session,
@@ -155,44 +145,15 @@ static bool begin_one_locked(struct session *session,
     return true;
 }
 
-/* Assign sequence numbers to the first `n` ops of the queue. Returns how many
- * have one, or 0 if the session is no longer attached or the first is
- * cancelled. Ops that were sent before come first, and may need a reply before
- * the window has room for more. */
+/* Make a message of the first ops of the queue, at most `limit`, and number
+ * them. Returns how many, or 0 if the session is no longer attached or the
+ * first is cancelled. Ops that were sent before come first, and may need a
+ * reply before the window has room for more. */
 static size_t begin_ops(struct session *session,
                         struct session_shard *shard,
-                        size_t n,
+                        size_t limit,
+                        Gabion__Op *ops[SESSION_MESSAGE_OPS],
                         struct given_up *space)
-{
-    struct deferred *next = TAILQ_FIRST(&shard->queue);
-    uint64_t previous = 0;
-    size_t n_begun = 0;
-
-    (void)pthread_mutex_lock(&session->lock);
-    while (n_begun < n && !is_cancelled_locked(session, next) &&
-           begin_one_locked(session, shard, next, n_begun == 0)) {
-        next = TAILQ_NEXT(next, link);
-        n_begun++;
-    }
-    next = TAILQ_FIRST(&shard->queue);
-    if (n_begun > 0) {
-        session_add_abandoned_locked(shard, next->op, space);
-    }
-    for (size_t i = 0; i < n_begun; i++, next = TAILQ_NEXT(next, link)) {
-        next->op->acked = sequence_window_acked(&shard->window);
-        next->op->depends_on = previous;
-        previous = next->op->sequence;
-    }
-    (void)pthread_mutex_unlock(&session->lock);
-    return n_begun;
-}
-
-/* List the first ops of the queue, at most `limit`. Only the sending thread
- * removes ops from the queue. */
-static size_t list_front(struct session *session,
-                         const struct session_shard *shard,
-                         size_t limit,
-                         Gabion__Op *ops[SESSION_MESSAGE_OPS])
 {
     const struct deferred *next;
     size_t size = 0;
@@ -202,10 +163,17 @@ static size_t list_front(struct session *session,
     next = TAILQ_FIRST(&shard->queue);
     assert(limit > 0 && limit <= shard->n_deferred);
     limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
-    while (n < limit && n < SESSION_MESSAGE_OPS && size < MESSAGE_BYTES) {
+    while (n < MIN(limit, SESSION_MESSAGE_OPS) && size < MESSAGE_BYTES &&
+           !is_cancelled_locked(session, next) &&
+           begin_one_locked(session, shard, next, n == 0)) {
+        next->op->acked = sequence_window_acked(&shard->window);
+        next->op->depends_on = n > 0 ? ops[n - 1]->sequence : 0;
         ops[n++] = next->op;
         size += next->size;
         next = TAILQ_NEXT(next, link);
+    }
+    if (n > 0) {
+        session_add_abandoned_locked(shard, ops[0], space);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return n;
@@ -249,26 +217,26 @@ static size_t take_reply(struct session *session,
 
     for (size_t i = 0; i < n; i++) {
         struct deferred *first = TAILQ_FIRST(&shard->queue);
-        const Gabion__OpResult *answer = reply->result[i];
+        const Gabion__OpResult *result = reply->result[i];
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
 
-        if (answer->error == EBADSLT && first->result == NULL) {
+        if (result->error == EBADSLT && first->result == NULL) {
             session_resubmit(session, first, &repeated);
-            answer = &repeated;
+            result = &repeated;
         }
-        if (session_rename_conflict(session, first, answer)) {
+        if (session_rename_conflict(session, first, result)) {
             n = i;
             break;
         }
         if (first->result != NULL) {
             assert(!is_taken); /* only the sender waits in the queue */
             first->result->reply = reply;
-            first->result->op = answer;
+            first->result->op = result;
             is_taken = true;
         }
         complete_first(
             session, shard,
-            lost_reply_is_no_loss(session, first, answer) ? 0 : -answer->error);
+            lost_reply_is_no_loss(session, first, result) ? 0 : -result->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
@@ -314,7 +282,6 @@ static int send_front(struct session *session,
 {
     struct session_shard *shard = &session->shards[index];
     Gabion__Op *ops[SESSION_MESSAGE_OPS];
-    size_t n = list_front(session, shard, limit, ops);
     struct meta_submission submission = { .shard = index,
                                           .ops = ops,
                                           .deadline_ms = deadline_ms };
@@ -324,11 +291,11 @@ static int send_front(struct session *session,
     int rc = session_attach(session, index, deadline_ms);
 
     *ret_done = 0;
-    n = rc == 0 ? begin_ops(session, shard, n, &space) : 0;
-    if (n == 0) {
+    submission.n_ops =
+        rc == 0 ? begin_ops(session, shard, limit, ops, &space) : 0;
+    if (submission.n_ops == 0) {
         return rc; /* the caller retries under the new session */
     }
-    submission.n_ops = n;
     number = ops[0]->session;
     rc = session_call(session, &submission, &reply);
     session_clear_abandoned(ops[0]);
@@ -444,28 +411,37 @@ int session_flush_all(struct session *session)
                : 0;
 }
 
+/* Send the queue up to `last`, and then the synchronous op `own`, unless NULL.
+ */
 static int flush_queue(struct session *session,
                        uint32_t index,
                        uint64_t last,
-                       int64_t deadline_ms)
+                       int64_t deadline_ms,
+                       struct deferred *own)
 {
     struct session_shard *shard = &session->shards[index];
-    size_t n;
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    if (session_queue_count_locked(shard, last) > 0) {
-        rc = begin_sending_locked(session, shard, deadline_ms);
-        n = rc == 0 ? session_queue_count_locked(shard, last) : 0;
-        if (rc == 0) {
-            (void)pthread_mutex_unlock(&session->lock);
-            rc = send_first(session, index, n, deadline_ms);
-            (void)pthread_mutex_lock(&session->lock);
-            end_sending_locked(session, shard, rc);
+    if ((own != NULL || session_queue_count_locked(shard, last) > 0) &&
+        (rc = begin_sending_locked(session, shard, deadline_ms)) == 0) {
+        size_t n = own != NULL
+                       ? session_queue_put_locked(session, shard, last, own)
+                       : session_queue_count_locked(shard, last);
+
+        (void)pthread_mutex_unlock(&session->lock);
+        rc = send_first(session, index, n, deadline_ms);
+        (void)pthread_mutex_lock(&session->lock);
+        if (own != NULL && !own->is_done) {
+            session_queue_withdraw_locked(shard, own);
         }
+        assert(shard->is_sending);
+        shard->is_sending = false;
+        shard->is_stuck = rc != 0 && shard->n_deferred > 0;
+        (void)pthread_cond_broadcast(&session->room);
     }
     (void)pthread_mutex_unlock(&session->lock);
-    return rc;
+    return own != NULL && own->is_done ? own->rc : rc;
 }
 
 /* Send the ops up to `last` that involve the shard, whichever queue has them.
@@ -477,11 +453,11 @@ static int flush_shard(struct session *session,
 {
     uint32_t borrower;
     uint64_t lent = session_last_loan(session, index, &borrower);
-    int rc = lent != 0
-                 ? flush_queue(session, borrower, MIN(last, lent), deadline_ms)
-                 : 0;
+    int rc = lent != 0 ? flush_queue(session, borrower, MIN(last, lent),
+                                     deadline_ms, NULL)
+                       : 0;
 
-    return rc != 0 ? rc : flush_queue(session, index, last, deadline_ms);
+    return rc != 0 ? rc : flush_queue(session, index, last, deadline_ms, NULL);
 }
 
 int session_flush(struct session *session, uint32_t shard, uint64_t last)
@@ -493,7 +469,7 @@ int session_flush(struct session *session, uint32_t shard, uint64_t last)
         return flush_shard(session, shard, last, deadline_ms);
     }
     for (uint32_t i = 0; i < session->n_shards; i++) {
-        int rc = flush_queue(session, i, last, deadline_ms);
+        int rc = flush_queue(session, i, last, deadline_ms, NULL);
 
         first_rc = first_rc != 0 ? first_rc : rc;
     }
@@ -523,7 +499,7 @@ void session_flush_reachable(struct session *session, uint64_t last)
         (void)pthread_mutex_unlock(&session->lock);
         if (!is_stuck) {
             int rc = flush_queue(session, i, MIN(last, harmless),
-                                 clock_mono_ms() + SESSION_SLOW_MS);
+                                 clock_mono_ms() + SESSION_SLOW_MS, NULL);
 
             (void)rc; /* they stay deferred */
         }
@@ -548,49 +524,17 @@ int session_flush_inode(struct session *session,
     return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
 
-static int submit_queued(struct session *session,
-                         const struct session_commit *commit,
-                         struct session_result *ret_result)
-{
-    struct session_shard *shard = &session->shards[commit->shard];
-    int64_t deadline_ms = meta_client_deadline_ms(session->config.meta);
-    struct deferred waiting = { .op = commit->op,
-                                .losses_max = commit->losses_max,
-                                .result = ret_result };
-    size_t place = 0;
-    int rc;
-
-    (void)pthread_mutex_lock(&session->lock);
-    rc = begin_sending_locked(session, shard, deadline_ms);
-    if (rc == 0) {
-        place =
-            session_queue_put_locked(session, shard, commit->last, &waiting);
-    }
-    (void)pthread_mutex_unlock(&session->lock);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = send_first(session, commit->shard, place, deadline_ms);
-    (void)pthread_mutex_lock(&session->lock);
-    if (!waiting.is_done) {
-        session_queue_withdraw_locked(shard, &waiting);
-    }
-    end_sending_locked(session, shard, rc);
-    (void)pthread_mutex_unlock(&session->lock);
-    rc = waiting.is_done ? waiting.rc : rc;
-    if (rc != 0) {
-        session_result_clear(ret_result);
-    }
-    return rc;
-}
-
 int session_submit_writes(struct session *session,
                           const struct session_commit *commit,
                           struct session_result *ret_result)
 {
     const struct session_shard *shard = &session->shards[commit->shard];
     Gabion__Op *op = commit->op;
+    struct deferred own = { .op = op,
+                            .losses_max = commit->losses_max,
+                            .result = ret_result };
     bool must_queue;
+    int rc;
 
     *ret_result = (struct session_result){ NULL, NULL };
     (void)pthread_mutex_lock(&session->lock);
@@ -603,5 +547,10 @@ int session_submit_writes(struct session *session,
         return session_submit_to(session, commit->shard, op, 0, ret_result);
     }
     op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
-    return submit_queued(session, commit, ret_result);
+    rc = flush_queue(session, commit->shard, commit->last,
+                     meta_client_deadline_ms(session->config.meta), &own);
+    if (rc != 0) {
+        session_result_clear(ret_result);
+    }
+    return rc;
 }

@@ -12,23 +12,17 @@
 
 bool session_is_evicted(const struct session *session)
 {
-    return __atomic_load_n(&session->is_evicted, __ATOMIC_ACQUIRE);
+    return session->is_evicted;
 }
 
 /* The administrator may have named the session that the mount has just lost. */
 static bool is_listed(struct session *session)
 {
     const struct session_config *config = &session->config;
-    uint64_t previous;
-    uint64_t number;
 
-    (void)pthread_mutex_lock(&session->lock);
-    number = session->number;
-    previous = session->previous;
-    (void)pthread_mutex_unlock(&session->lock);
     return config->is_evicted != NULL &&
-           (config->is_evicted(config->context, number) ||
-            config->is_evicted(config->context, previous));
+           (config->is_evicted(config->context, session->number) ||
+            config->is_evicted(config->context, session->previous));
 }
 
 /* Wait for a renewal in progress, which fails once calls are refused. */
@@ -38,7 +32,7 @@ static void mark_evicted(struct session *session)
     while (session->is_renewing) {
         (void)pthread_cond_wait(&session->changed, &session->lock);
     }
-    __atomic_store_n(&session->is_evicted, true, __ATOMIC_RELEASE);
+    session->is_evicted = true;
     for (size_t i = 0; i < session->n_shards; i++) {
         session->shards[i].alive_until_ms = 0;
     }

@@ -107,7 +107,7 @@ static Gabion__CoarseSet *list_known(const struct session *session,
     return &known->message;
 }
 
-static void fill_beat(const struct session *session,
+static void fill_beat(struct session *session,
                       uint64_t number,
                       uint32_t index,
                       struct known *known,
@@ -193,32 +193,17 @@ static void set_next_beat(struct session *session,
 
 uint32_t session_n_writers(struct session *session, uint32_t shard)
 {
-    uint32_t n;
-
-    (void)pthread_mutex_lock(&session->lock);
-    n = session->shards[shard].n_writers;
-    (void)pthread_mutex_unlock(&session->lock);
-    return n;
+    return session->shards[shard].n_writers;
 }
 
 bool session_has_trash(struct session *session)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&session->lock);
-    has = session->has_trash;
-    (void)pthread_mutex_unlock(&session->lock);
-    return has;
+    return session->has_trash;
 }
 
 uint32_t session_feature_level(struct session *session, uint32_t shard)
 {
-    uint32_t level;
-
-    (void)pthread_mutex_lock(&session->lock);
-    level = session->shards[shard].feature_level;
-    (void)pthread_mutex_unlock(&session->lock);
-    return level;
+    return session->shards[shard].feature_level;
 }
 
 /* `reply` is NULL after an error. */
@@ -294,8 +279,8 @@ bool session_has_quotas(struct session *session)
 
 int64_t session_overdue_ms_locked(const struct session_shard *shard)
 {
-    int64_t heard_ms = shard->alive_until_ms - session_valid_until(shard, 0);
-    int64_t due_ms = heard_ms + beat_period_ms(shard);
+    int64_t replied_ms = shard->alive_until_ms - session_valid_until(shard, 0);
+    int64_t due_ms = replied_ms + beat_period_ms(shard);
     int64_t now_ms = clock_boot_ms();
 
     return shard->number != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
@@ -312,16 +297,17 @@ struct work {
     uint32_t refill; /* a shard to fetch numbers from; SHARDS_MAX: none */
 };
 
-static void find_work_locked(struct session *session, struct work *work)
+/* Returns the time until work is due, at most BEAT_MS. */
+static int64_t find_work_locked(struct session *session, struct work *work)
 {
     int64_t now_ms = clock_mono_ms();
-    uint32_t n = (uint32_t)session->n_shards;
+    int64_t until_ms = now_ms + BEAT_MS;
 
     work->number = session->number;
     work->n_beats = 0;
     work->attach = SHARDS_MAX;
     work->refill = SHARDS_MAX;
-    for (uint32_t i = 0; i < n; i++) {
+    for (uint32_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
         if (shard->number == 0) {
@@ -330,7 +316,9 @@ static void find_work_locked(struct session *session, struct work *work)
         if (shard->number == session->number && shard->wants_refill &&
             !shard->is_refilling) {
             work->refill = i;
+            until_ms = now_ms;
         }
+        until_ms = MIN(until_ms, shard->next_beat_ms);
         if (shard->next_beat_ms > now_ms) {
             continue;
         }
@@ -340,6 +328,7 @@ static void find_work_locked(struct session *session, struct work *work)
             work->attach = i;
         }
     }
+    return MAX(until_ms - now_ms, 0);
 }
 
 static void beat(struct session *session, const struct work *work)
@@ -382,28 +371,6 @@ static void attach_again(struct session *session, uint32_t index)
     }
 }
 
-static bool has_work(const struct work *work)
-{
-    return work->n_beats > 0 || work->attach < SHARDS_MAX ||
-           work->refill < SHARDS_MAX;
-}
-
-/* The time until the next heartbeat is due, at most BEAT_MS. */
-static int64_t idle_ms_locked(const struct session *session)
-{
-    int64_t now_ms = clock_mono_ms();
-    int64_t until_ms = now_ms + BEAT_MS;
-
-    for (size_t i = 0; i < session->n_shards; i++) {
-        const struct session_shard *shard = &session->shards[i];
-
-        if (shard->number != 0 && shard->next_beat_ms < until_ms) {
-            until_ms = shard->next_beat_ms;
-        }
-    }
-    return until_ms > now_ms ? until_ms - now_ms : 0;
-}
-
 int64_t session_heartbeat_step(void *context)
 {
     struct session *session = context;
@@ -415,8 +382,7 @@ int64_t session_heartbeat_step(void *context)
     }
     session_follow_slots(session);
     (void)pthread_mutex_lock(&session->lock);
-    find_work_locked(session, &work);
-    delay_ms = has_work(&work) ? 0 : idle_ms_locked(session);
+    delay_ms = find_work_locked(session, &work);
     (void)pthread_mutex_unlock(&session->lock);
     if (work.n_beats > 0) {
         beat(session, &work);

@@ -37,20 +37,21 @@ struct session_loan {
 
 /* The session's state for one shard. */
 struct session_shard {
-    /* Guarded by the session's lock. */
-    uint64_t number; /* session number that is attached; 0: never attached */
+    /* Guarded by the session's lock. Atomic ones may be read without it. */
+    _Atomic uint64_t
+        number; /* session number that is attached; 0: never attached */
     struct sequence_window window;
-    struct commit_ticket *tickets; /* borrowed: the unresolved ones */
+    LIST_HEAD(, commit_ticket) tickets; /* borrowed: the unresolved ones */
     struct ino_range numbers;
-    struct ino_range spare; /* used after `numbers` */
-    bool is_refilling;      /* a thread is fetching a range */
-    bool wants_refill;      /* the worker should fetch a range */
+    struct ino_range prefetched; /* used after `numbers` */
+    bool is_refilling;           /* a thread is fetching a range */
+    bool wants_refill;           /* the worker should fetch a range */
     bool is_at_rest;        /* as of the last heartbeat: see session_config */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
-    uint32_t feature_level; /* see session_feature_level() */
-    uint32_t n_writers;     /* see session_n_writers() */
-    int64_t next_beat_ms;   /* when the worker next serves this shard */
+    _Atomic uint32_t feature_level; /* see session_feature_level() */
+    _Atomic uint32_t n_writers;     /* see session_n_writers() */
+    int64_t next_beat_ms;           /* when the worker next serves this shard */
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */
@@ -59,9 +60,9 @@ struct session_shard {
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */
     struct session_loan loan;
-    bool is_stuck;     /* the last send failed */
-    uint64_t grant;    /* SubmitReply.grant */
-    uint64_t promised; /* bytes: see session_promise.h */
+    bool is_stuck;             /* the last send failed */
+    uint64_t grant;            /* SubmitReply.grant */
+    _Atomic uint64_t promised; /* bytes: see session_promise.h */
 
     /* Guarded by beat_lock. */
     uint64_t beat_number;  /* session that the members below refer to */
@@ -119,9 +120,9 @@ struct deferred {
 
 struct session {
     struct session_config config; /* its host is the copy below */
-    char *host;                   /* owned */
+    char host[256];
     struct worker heartbeat;
-    struct session_shard *shards; /* owned: SHARDS_MAX, by shard */
+    struct session_shard shards[SHARDS_MAX];
     /* Includes every shard that was ever attached. Rises under `lock`. */
     _Atomic size_t n_shards;
     atomic_bool has_quotas;   /* see session_has_quotas() */
@@ -136,20 +137,20 @@ struct session {
     pthread_cond_t room;    /* a window has room again */
     pthread_cond_t changed; /* a renewal or a refill has ended */
 
-    /* Guarded by lock. */
-    uint64_t number;     /* of the session */
-    uint64_t previous;   /* the session that was lost last; 0: none */
-    bool is_evicted;     /* also read atomically, without the lock */
-    uint64_t serial;     /* of the last object id allocated */
-    bool has_trash;      /* see session_has_trash() */
-    bool is_renewing;    /* a thread is opening a new session */
-    int renewal_rc;      /* result of the last renewal */
-    uint64_t n_lost;     /* see session_n_lost() */
-    uint64_t last_order; /* see session_last_deferred() */
-    uint64_t writer;     /* Op.writer */
-    uint64_t promised;   /* the sum over the shards */
-    _Atomic uint64_t n_data_losses; /* also read without the lock */
-    int protect_rc;                 /* see session_check_destroy() */
+    /* Guarded by lock. The atomic ones may be read without it. */
+    _Atomic uint64_t number;   /* of the session */
+    _Atomic uint64_t previous; /* the session that was lost last; 0: none */
+    _Atomic bool is_evicted;
+    uint64_t serial;         /* of the last object id allocated */
+    _Atomic bool has_trash;  /* see session_has_trash() */
+    bool is_renewing;        /* a thread is opening a new session */
+    int renewal_rc;          /* result of the last renewal */
+    _Atomic uint64_t n_lost; /* see session_n_lost() */
+    uint64_t last_order;     /* see session_last_deferred() */
+    uint64_t writer;         /* Op.writer */
+    uint64_t promised;       /* the sum over the shards */
+    _Atomic uint64_t n_data_losses;
+    int protect_rc; /* see session_check_destroy() */
     int64_t protect_until_ms;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
     uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
@@ -257,8 +258,8 @@ void session_follow_slots(struct session *session);
 /* session_numbers.c ---------------------------------------------------------
  */
 
-/* Fetch a range of inode numbers from the shard, as the current or the spare
- * range. Only one thread does so at a time. The lock is held on entry and on
+/* Fetch a range of inode numbers from the shard, into `prefetched`.
+ * Only one thread does so at a time. The lock is held on entry and on
  * return. `deadline_ms`: as in meta_client_submit(). Errors: those of
  * session_submit() */
 MUST_CHECK int session_refill_locked(struct session *session,

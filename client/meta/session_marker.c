@@ -21,7 +21,7 @@
 /* Timeout for closing all dead sessions, and the polling interval while another
  * mount does so. */
 #define CLOSE_MS 5000
-#define LOOK_MS  20
+#define POLL_MS  20
 
 /* No session outlives its mount for so long, unless its cluster is down. */
 #define AGE_MAX_S 86400
@@ -30,8 +30,9 @@
 #define NAME_SIZE 34u
 
 struct session_marker {
-    int folder;
-    int file; /* locked */
+    DIR *list;  /* owned */
+    int folder; /* borrowed from `list` */
+    int file;   /* locked */
     uint64_t cluster;
     char name[NAME_SIZE];
 };
@@ -79,7 +80,7 @@ static int make_folder(char *path)
 static int lock_folder(int folder)
 {
     struct backoff backoff =
-        backoff_until(clock_mono_ms() + INT64_C(2) * CLOSE_MS, LOOK_MS);
+        backoff_until(clock_mono_ms() + INT64_C(2) * CLOSE_MS, POLL_MS);
 
     while (flock(folder, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK) {
@@ -93,21 +94,17 @@ static int lock_folder(int folder)
 }
 
 /* Open and lock it. */
-static int enter_folder(int *ret_folder)
+static int enter_folder(struct session_marker *mark)
 {
     char *path = folder_path();
     int rc = path != NULL ? make_folder(path) : -ENOENT;
-    int folder = -1;
 
     if (rc == 0) {
-        folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        rc = folder >= 0 ? lock_folder(folder) : -errno;
+        mark->list = opendir(path);
+        mark->folder = mark->list != NULL ? dirfd(mark->list) : -1;
+        rc = mark->list != NULL ? lock_folder(mark->folder) : -errno;
     }
     free(path);
-    if (rc != 0 && folder >= 0) {
-        (void)close(folder);
-    }
-    *ret_folder = folder;
     return rc;
 }
 
@@ -119,14 +116,12 @@ static int close_at(struct meta_client *meta,
                     int64_t deadline_ms)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct session_result result;
     int rc;
 
     op.session = number;
     op.sequence = INT64_MAX; /* after all that it has done */
-    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
-    op.close_session = &body;
     rc = session_send_numbered(meta, shard, &op, deadline_ms, &result);
     rc = rc != 0 ? rc : -result.op->error;
     session_result_clear(&result);
@@ -156,13 +151,6 @@ static bool close_session(struct meta_client *meta,
     return first_rc == 0;
 }
 
-/* Whether the mount that created the file has died. If so, the caller now holds
- * the file's lock. */
-static bool is_dead(int file)
-{
-    return file >= 0 && flock(file, LOCK_EX | LOCK_NB) == 0;
-}
-
 static bool is_old(int file)
 {
     struct stat attr;
@@ -185,14 +173,14 @@ static bool parse_name(const char *name,
     return *end == '\0';
 }
 
-static void close_dead(struct meta_client *meta, uint64_t cluster, int folder)
+/* The lock of a marker is free once its mount has died. */
+static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
 {
     int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
-    int copy = dup(folder);
-    DIR *list = copy >= 0 ? fdopendir(copy) : NULL;
+    int folder = dirfd(list);
     const struct dirent *entry;
 
-    while (list != NULL && (entry = readdir(list)) != NULL) { /* NOLINT */
+    while ((entry = readdir(list)) != NULL) { /* NOLINT */
         uint64_t its_cluster;
         uint64_t number;
         int file;
@@ -201,19 +189,15 @@ static void close_dead(struct meta_client *meta, uint64_t cluster, int folder)
             continue;
         }
         file = openat(folder, entry->d_name, O_RDONLY | O_CLOEXEC);
-        if (is_dead(file) && ((its_cluster == cluster &&
-                               close_session(meta, number, deadline_ms)) ||
-                              is_old(file))) {
+        if (file >= 0 && flock(file, LOCK_EX | LOCK_NB) == 0 &&
+            ((its_cluster == cluster &&
+              close_session(meta, number, deadline_ms)) ||
+             is_old(file))) {
             (void)unlinkat(folder, entry->d_name, 0);
         }
         if (file >= 0) {
             (void)close(file);
         }
-    }
-    if (list != NULL) {
-        (void)closedir(list);
-    } else if (copy >= 0) {
-        (void)close(copy);
     }
 }
 
@@ -243,14 +227,12 @@ int session_marker_new(struct meta_client *meta,
     mark->file = -1;
     mark->cluster = cluster;
     name_of(cluster, number, mark->name);
-    rc = enter_folder(&mark->folder);
-    if (rc != 0) {
-        free(mark);
-        return rc;
+    rc = enter_folder(mark);
+    if (mark->list != NULL && rc == 0) {
+        close_dead(meta, cluster, mark->list);
+        rc = make_file(mark);
+        (void)flock(mark->folder, LOCK_UN);
     }
-    close_dead(meta, cluster, mark->folder);
-    rc = make_file(mark);
-    (void)flock(mark->folder, LOCK_UN);
     if (rc != 0) {
         session_marker_free(mark, true);
         return rc;
@@ -284,6 +266,8 @@ void session_marker_free(struct session_marker *mark, bool is_closed)
     if (mark->file >= 0) {
         (void)close(mark->file);
     }
-    (void)close(mark->folder);
+    if (mark->list != NULL) {
+        (void)closedir(mark->list);
+    }
     free(mark);
 }

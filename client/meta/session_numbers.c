@@ -15,15 +15,13 @@ static int reserve_range(struct session *session,
                          struct ino_range *ret_range)
 {
     Gabion__ReserveInodes body = GABION__RESERVE_INODES__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct session_result result;
     int rc;
 
     ret_range->slots_version = meta_client_slots_version(session->config.meta);
     body.count = INO_RANGE;
     op.slots_version = ret_range->slots_version + 1;
-    op.body_case = GABION__OP__BODY_RESERVE_INODES;
-    op.reserve_inodes = &body;
     rc = session_submit_to(session, index, &op, deadline_ms, &result);
     if (rc == 0) {
         ret_range->next = ino_sequence(result.op->ino);
@@ -48,7 +46,7 @@ int session_refill_locked(struct session *session,
     (void)pthread_mutex_lock(&session->lock);
     shard->is_refilling = false;
     if (rc == 0 && shard->number == number) {
-        shard->spare = range;
+        shard->prefetched = range;
     }
     (void)pthread_cond_broadcast(&session->changed);
     return rc;
@@ -59,8 +57,8 @@ static void want_refill_locked(struct session *session,
                                struct session_shard *shard)
 {
     if (shard->numbers.end - shard->numbers.next < INO_RANGE / 2 &&
-        shard->spare.next == shard->spare.end && !shard->is_refilling &&
-        !shard->wants_refill) {
+        shard->prefetched.next == shard->prefetched.end &&
+        !shard->is_refilling && !shard->wants_refill) {
         shard->wants_refill = true;
         worker_wake(&session->heartbeat);
     }
@@ -87,9 +85,9 @@ static int take_sequence(struct session *session,
     }
     (void)pthread_mutex_lock(&session->lock);
     while (rc == 0 && !is_usable(numbers, slots_version)) {
-        if (shard->spare.next != shard->spare.end) {
-            *numbers = shard->spare;
-            shard->spare = (struct ino_range){ 0 };
+        if (shard->prefetched.next != shard->prefetched.end) {
+            *numbers = shard->prefetched;
+            shard->prefetched = (struct ino_range){ 0 };
         } else if (shard->is_refilling) {
             (void)pthread_cond_wait(&session->changed, &session->lock);
         } else {

@@ -108,12 +108,7 @@ void session_promise_end(struct session *session, uint32_t shard, uint64_t size)
 
 bool session_has_promises(struct session *session, uint32_t shard)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&session->lock);
-    has = session->shards[shard].promised > 0;
-    (void)pthread_mutex_unlock(&session->lock);
-    return has;
+    return session->shards[shard].promised > 0;
 }
 
 /* --------------------------------------------------------------------- ops */

@@ -85,12 +85,7 @@ uint64_t session_last_deferred(struct session *session)
 
 uint64_t session_n_lost(struct session *session)
 {
-    uint64_t n;
-
-    (void)pthread_mutex_lock(&session->lock);
-    n = session->n_lost;
-    (void)pthread_mutex_unlock(&session->lock);
-    return n;
+    return session->n_lost;
 }
 
 /* --------------------------------------------------------------- the queue */
@@ -165,8 +160,8 @@ void session_queue_take_locked(struct session *session,
 }
 
 /* Whether the current send has had no reply for this long. */
-static bool is_unanswered_locked(const struct session_shard *shard,
-                                 int64_t for_ms)
+static bool awaits_reply_locked(const struct session_shard *shard,
+                                int64_t for_ms)
 {
     return shard->is_sending &&
            clock_mono_ms() - shard->sending_since_ms > for_ms;
@@ -174,12 +169,12 @@ static bool is_unanswered_locked(const struct session_shard *shard,
 
 bool session_queue_is_stuck_locked(const struct session_shard *shard)
 {
-    return shard->is_stuck || is_unanswered_locked(shard, SESSION_SLOW_MS);
+    return shard->is_stuck || awaits_reply_locked(shard, SESSION_SLOW_MS);
 }
 
-static bool is_away_locked(const struct session_shard *shard)
+static bool is_unreachable_locked(const struct session_shard *shard)
 {
-    return is_unanswered_locked(shard, SESSION_UNREACHABLE_MS) ||
+    return awaits_reply_locked(shard, SESSION_UNREACHABLE_MS) ||
            session_overdue_ms_locked(shard) > SESSION_UNREACHABLE_MS;
 }
 
@@ -191,7 +186,7 @@ bool session_has_unreachable_shard(struct session *session)
     for (size_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
-        lacks = lacks || shard->is_stuck || is_away_locked(shard);
+        lacks = lacks || shard->is_stuck || is_unreachable_locked(shard);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return lacks;
@@ -200,7 +195,7 @@ bool session_has_unreachable_shard(struct session *session)
 static bool is_responsive_locked(const struct session_shard *shard)
 {
     return session_overdue_ms_locked(shard) <= SESSION_SLOW_MS &&
-           !is_unanswered_locked(shard, SESSION_SLOW_MS);
+           !awaits_reply_locked(shard, SESSION_SLOW_MS);
 }
 
 /* Whether all shards whose ops share a queue with this one's are responsive. */
@@ -221,20 +216,20 @@ static bool is_reachable_locked(const struct session *session, uint32_t index)
 size_t session_list_reachable(struct session *session,
                               uint32_t ret_shards[SHARDS_MAX])
 {
-    bool is_any_away = false;
+    bool is_any_unreachable = false;
     size_t n = 0;
 
     (void)pthread_mutex_lock(&session->lock);
     for (uint32_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
-        is_any_away = is_any_away || is_away_locked(shard);
+        is_any_unreachable = is_any_unreachable || is_unreachable_locked(shard);
         if (is_reachable_locked(session, i)) {
             ret_shards[n++] = i;
         }
     }
     (void)pthread_mutex_unlock(&session->lock);
-    return is_any_away ? n : 0;
+    return is_any_unreachable ? n : 0;
 }
 
 /* Ops that may wait at one shard. */
@@ -273,42 +268,13 @@ static int enqueue_locked(struct session *session,
     return 0;
 }
 
-int session_defer(struct session *session,
-                  const Gabion__Op *op,
-                  const uint64_t *inos,
-                  size_t n_inos)
-{
-    return session_defer_after(session, op, inos, n_inos, UINT64_MAX);
-}
-
-int session_defer_after(struct session *session,
-                        const Gabion__Op *op,
-                        const uint64_t *inos,
-                        size_t n_inos,
-                        uint64_t last)
-{
-    uint32_t index = meta_client_shard(session->config.meta, inos[0]);
-    struct session_shard *shard = &session->shards[index];
-    struct deferred *deferred = copy_op(op, inos, n_inos);
-    int rc;
-
-    if (deferred == NULL) {
-        return -ENOMEM;
-    }
-    (void)pthread_mutex_lock(&session->lock);
-    rc = enqueue_locked(session, shard, deferred, last);
-    (void)pthread_mutex_unlock(&session->lock);
-    if (rc != 0) {
-        session_deferred_free(deferred);
-    }
-    return rc;
-}
-
-int session_defer_across(struct session *session,
-                         const Gabion__Op *op,
-                         const uint64_t *inos,
-                         size_t n_inos,
-                         const uint64_t dirty_since[SHARDS_MAX])
+/* `dirty_since` is NULL unless the op involves several shards. */
+static int defer(struct session *session,
+                 const Gabion__Op *op,
+                 const uint64_t *inos,
+                 size_t n_inos,
+                 uint64_t last,
+                 const uint64_t *dirty_since)
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct deferred *deferred = copy_op(op, inos, n_inos);
@@ -323,12 +289,13 @@ int session_defer_across(struct session *session,
                       meta_client_shard(session->config.meta, inos[i]));
     }
     (void)pthread_mutex_lock(&session->lock);
-    rc = session_loan_choose_locked(session, &shards, dirty_since, &index);
+    rc = dirty_since != NULL
+             ? session_loan_choose_locked(session, &shards, dirty_since, &index)
+             : 0;
     if (rc == 0) {
-        rc = enqueue_locked(session, &session->shards[index], deferred,
-                            UINT64_MAX);
+        rc = enqueue_locked(session, &session->shards[index], deferred, last);
     }
-    if (rc == 0) {
+    if (rc == 0 && dirty_since != NULL) {
         session_loan_begin_locked(session, index, &shards, deferred);
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -336,6 +303,32 @@ int session_defer_across(struct session *session,
         session_deferred_free(deferred);
     }
     return rc;
+}
+
+int session_defer(struct session *session,
+                  const Gabion__Op *op,
+                  const uint64_t *inos,
+                  size_t n_inos)
+{
+    return defer(session, op, inos, n_inos, UINT64_MAX, NULL);
+}
+
+int session_defer_after(struct session *session,
+                        const Gabion__Op *op,
+                        const uint64_t *inos,
+                        size_t n_inos,
+                        uint64_t last)
+{
+    return defer(session, op, inos, n_inos, last, NULL);
+}
+
+int session_defer_across(struct session *session,
+                         const Gabion__Op *op,
+                         const uint64_t *inos,
+                         size_t n_inos,
+                         const uint64_t dirty_since[SHARDS_MAX])
+{
+    return defer(session, op, inos, n_inos, UINT64_MAX, dirty_since);
 }
 
 /* ------------------------------------------------------------------ places */

@@ -82,16 +82,6 @@ void session_resubmit(struct session *session,
     session_result_clear(&result);
 }
 
-static bool was_attached(struct session *session, uint32_t index)
-{
-    bool was;
-
-    (void)pthread_mutex_lock(&session->lock);
-    was = session->shards[index].number != 0;
-    (void)pthread_mutex_unlock(&session->lock);
-    return was;
-}
-
 /* The target of a move adopts the sessions of the source, and expires those
  * that do not attach. After several moves at once the sources are unknown. */
 void session_follow_slots(struct session *session)
@@ -113,8 +103,8 @@ void session_follow_slots(struct session *session)
         uint32_t from = session->followed[slot];
         uint32_t to = shards[slot];
 
-        if (from != to && (!is_one_move || was_attached(session, from)) &&
-            !was_attached(session, to) &&
+        if (from != to && (!is_one_move || session->shards[from].number != 0) &&
+            session->shards[to].number == 0 &&
             session_attach(session, to, clock_mono_ms() + ATTACH_MS) != 0) {
             return; /* until the next call */
         }

@@ -16,7 +16,7 @@
 struct node {
     uint32_t id;
     struct rpc_peer *peer; /* borrowed from the rpc client */
-    uint64_t attr_stamp;   /* its last reply, on the routes' clock; 0: never */
+    uint64_t reply_stamp;  /* its last reply, on the routes' clock; 0: never */
     bool is_failing;       /* timed out, and has not replied since */
     int64_t failed_ms;     /* its last timeout; clock_mono_ms() */
 };
@@ -24,13 +24,13 @@ struct node {
 /* Why a replica is the presumed leader. */
 enum reason {
     REASON_GUESS, /* next in rotation */
-    REASON_TOLD,  /* by another replica */
-    REASON_ANSWER /* it has replied as the leader */
+    REASON_HINT,  /* another replica has named it */
+    REASON_REPLY  /* it has replied as the leader */
 };
 
 /* One shard and its presumed leader. */
 struct route {
-    uint32_t replicas[REPLICAS_MAX]; /* indices into the nodes */
+    struct node *replicas[REPLICAS_MAX]; /* borrowed from the table */
     size_t n_replicas;
     size_t leader;              /* index into replicas */
     uint64_t leader_generation; /* generation of the presumed leader */
@@ -74,58 +74,34 @@ static struct node *find_node(struct table *table, uint32_t id)
     return NULL;
 }
 
-static int fill_nodes(struct rpc_client *rpc,
+/* The caller clears the table, also after an error. */
+static int make_table(struct rpc_client *rpc,
                       const struct cluster_map *map,
                       struct table *table)
 {
-    int rc = 0;
+    int rc;
 
+    table->n_nodes = map->n_nodes;
+    table->nodes = calloc(map->n_nodes + 1, sizeof *table->nodes);
+    table->routes = calloc(map->n_shards + 1, sizeof *table->routes);
+    rc = table->nodes != NULL && table->routes != NULL ? 0 : -ENOMEM;
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         table->nodes[i].id = map->nodes[i].id;
         rc = rpc_client_node(rpc, map->nodes[i].id, map->nodes[i].address,
                              &table->nodes[i].peer);
     }
-    return rc;
-}
-
-static int fill_route(const struct cluster_shard *shard,
-                      struct table *table,
-                      struct route *route)
-{
-    for (size_t i = 0; i < shard->n_replicas; i++) {
-        const struct node *node = find_node(table, shard->replicas[i]);
-
-        if (node == NULL) {
-            return -EINVAL;
-        }
-        route->replicas[i] = (uint32_t)(node - table->nodes);
-    }
-    route->n_replicas = shard->n_replicas;
-    route->leader_generation = 1;
-    return route->n_replicas > 0 ? 0 : -EINVAL;
-}
-
-static int make_table(struct rpc_client *rpc,
-                      const struct cluster_map *map,
-                      struct table *ret_table)
-{
-    struct table table = { .n_nodes = map->n_nodes };
-    int rc = -ENOMEM;
-
-    table.nodes = calloc(map->n_nodes + 1, sizeof *table.nodes);
-    table.routes = calloc(map->n_shards + 1, sizeof *table.routes);
-    if (table.nodes != NULL && table.routes != NULL) {
-        rc = fill_nodes(rpc, map, &table);
-    }
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
-        rc = fill_route(&map->shards[i], &table, &table.routes[i]);
+        struct route *route = &table->routes[i];
+
+        route->n_replicas = map->shards[i].n_replicas;
+        route->leader_generation = 1;
+        rc = route->n_replicas > 0 ? 0 : -EINVAL;
+        for (size_t j = 0; j < route->n_replicas && rc == 0; j++) {
+            route->replicas[j] = find_node(table, map->shards[i].replicas[j]);
+            rc = route->replicas[j] != NULL ? 0 : -EINVAL;
+        }
     }
-    if (rc != 0) {
-        clear_table(&table);
-        return rc;
-    }
-    *ret_table = table;
-    return 0;
+    return rc;
 }
 
 int shard_routes_new(struct rpc_client *rpc,
@@ -139,17 +115,12 @@ int shard_routes_new(struct rpc_client *rpc,
         return -ENOMEM;
     }
     routes->rpc = rpc;
-    routes->n_shards = map->n_shards;
-    routes->slots_version = map->slots_version;
-    _Static_assert(sizeof routes->slot_shard == sizeof map->slot_shard,
-                   "a shard for each slot");
-    memcpy(routes->slot_shard, map->slot_shard, sizeof routes->slot_shard);
-    rc = make_table(rpc, map, &routes->table);
+    (void)pthread_mutex_init(&routes->lock, NULL);
+    rc = shard_routes_set_map(routes, map);
     if (rc != 0) {
-        free(routes);
+        shard_routes_free(routes);
         return rc;
     }
-    (void)pthread_mutex_init(&routes->lock, NULL);
     *ret_routes = routes;
     return 0;
 }
@@ -176,11 +147,11 @@ static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
     for (size_t i = 0; i < n_shards; i++) {
         const struct route *from = &old->routes[i];
         struct route *to = &new->routes[i];
-        uint32_t leader = old->nodes[from->replicas[from->leader]].id;
+        uint32_t leader = from->replicas[from->leader]->id;
 
         to->leader_generation = from->leader_generation + 1;
         for (size_t j = 0; j < to->n_replicas; j++) {
-            if (new->nodes[to->replicas[j]].id == leader) {
+            if (to->replicas[j]->id == leader) {
                 to->leader = j;
                 to->reason = from->reason;
             }
@@ -193,6 +164,9 @@ static bool may_follow(struct shard_routes *routes,
                        const struct cluster_map *map)
 {
     uint64_t version = shard_routes_slots_version(routes);
+
+    _Static_assert(sizeof routes->slot_shard == sizeof map->slot_shard,
+                   "a shard for each slot");
 
     return map->n_shards >= routes->n_shards &&
            (map->slots_version > version ||
@@ -215,24 +189,21 @@ static void set_slots_locked(struct shard_routes *routes,
 int shard_routes_set_map(struct shard_routes *routes,
                          const struct cluster_map *map)
 {
-    struct table table;
-    struct table old;
-    int rc;
+    struct table table = { 0 };
+    int rc = routes->n_shards == 0 || may_follow(routes, map)
+                 ? make_table(routes->rpc, map, &table)
+                 : -EINVAL;
 
-    if (!may_follow(routes, map)) {
-        return -EINVAL;
-    }
-    rc = make_table(routes->rpc, map, &table);
     if (rc != 0) {
+        clear_table(&table);
         return rc;
     }
     (void)pthread_mutex_lock(&routes->lock);
-    old = routes->table;
-    keep_leaders(&old, &table, routes->n_shards);
+    keep_leaders(&routes->table, &table, routes->n_shards);
+    clear_table(&routes->table);
     routes->table = table;
     set_slots_locked(routes, map);
     (void)pthread_mutex_unlock(&routes->lock);
-    clear_table(&old);
     return 0;
 }
 
@@ -256,14 +227,7 @@ uint64_t shard_routes_slots_version(struct shard_routes *routes)
     return version;
 }
 
-/* ------------------------------------------------------------------ beliefs */
-
-static struct node *replica(const struct table *table,
-                            const struct route *route,
-                            size_t index)
-{
-    return &table->nodes[route->replicas[index]];
-}
+/* ------------------------------------------------------------------ leaders */
 
 /* Whether the node has failed recently and not replied since. */
 static bool has_just_failed(const struct node *node, int64_t now_ms)
@@ -272,13 +236,11 @@ static bool has_just_failed(const struct node *node, int64_t now_ms)
 }
 
 /* Index of the replica on that node; n_replicas if there is none. */
-static size_t find_replica(const struct table *table,
-                           const struct route *route,
-                           uint32_t id)
+static size_t find_replica(const struct route *route, uint32_t id)
 {
     size_t i = 0;
 
-    while (i < route->n_replicas && replica(table, route, i)->id != id) {
+    while (i < route->n_replicas && route->replicas[i]->id != id) {
         i++;
     }
     return i;
@@ -286,22 +248,21 @@ static size_t find_replica(const struct table *table,
 
 /* The replica to try after the one with that index: the next that has not
  * failed recently, or else simply the next. */
-static size_t next_replica(const struct table *table,
-                           const struct route *route,
+static size_t next_replica(const struct route *route,
                            size_t index,
                            int64_t now_ms)
 {
     for (size_t i = 1; i < route->n_replicas; i++) {
         size_t at = (index + i) % route->n_replicas;
 
-        if (!has_just_failed(replica(table, route, at), now_ms)) {
+        if (!has_just_failed(route->replicas[at], now_ms)) {
             return at;
         }
     }
     return (index + 1) % route->n_replicas;
 }
 
-static void believe(struct route *route, size_t leader, enum reason reason)
+static void set_leader(struct route *route, size_t leader, enum reason reason)
 {
     if (route->leader != leader) {
         route->leader = leader;
@@ -311,15 +272,13 @@ static void believe(struct route *route, size_t leader, enum reason reason)
 }
 
 /* Move on from a node that has failed recently, if another is available. */
-static void skip_failed(const struct table *table,
-                        struct route *route,
-                        int64_t now_ms)
+static void skip_failed(struct route *route, int64_t now_ms)
 {
-    size_t next = next_replica(table, route, route->leader, now_ms);
+    size_t next = next_replica(route, route->leader, now_ms);
 
-    if (has_just_failed(replica(table, route, route->leader), now_ms) &&
-        !has_just_failed(replica(table, route, next), now_ms)) {
-        believe(route, next, REASON_GUESS);
+    if (has_just_failed(route->replicas[route->leader], now_ms) &&
+        !has_just_failed(route->replicas[next], now_ms)) {
+        set_leader(route, next, REASON_GUESS);
     }
 }
 
@@ -327,16 +286,15 @@ void shard_routes_pick(struct shard_routes *routes,
                        uint32_t shard,
                        struct shard_target *ret_target)
 {
-    struct table *table = &routes->table;
     int64_t now_ms = clock_mono_ms();
     struct route *route;
     struct node *node;
 
     assert(shard < shard_routes_count(routes));
     (void)pthread_mutex_lock(&routes->lock);
-    route = &table->routes[shard];
-    skip_failed(table, route, now_ms);
-    node = replica(table, route, route->leader);
+    route = &routes->table.routes[shard];
+    skip_failed(route, now_ms);
+    node = route->replicas[route->leader];
     *ret_target =
         (struct shard_target){ .shard = shard,
                                .node = node->id,
@@ -349,13 +307,13 @@ void shard_routes_pick(struct shard_routes *routes,
 }
 
 /* NULL: the node is not in the map any more. */
-static struct node *note_answer_locked(struct shard_routes *routes,
-                                       const struct shard_target *target)
+static struct node *note_reply_locked(struct shard_routes *routes,
+                                      const struct shard_target *target)
 {
     struct node *node = find_node(&routes->table, target->node);
 
     if (node != NULL) {
-        node->attr_stamp = ++routes->clock;
+        node->reply_stamp = ++routes->clock;
         node->is_failing = false;
     }
     return node;
@@ -364,44 +322,41 @@ static struct node *note_answer_locked(struct shard_routes *routes,
 void shard_routes_replied(struct shard_routes *routes,
                           const struct shard_target *target)
 {
-    struct table *table = &routes->table;
     struct route *route;
     size_t index;
 
     (void)pthread_mutex_lock(&routes->lock);
-    route = &table->routes[target->shard];
-    index = find_replica(table, route, target->node);
+    route = &routes->table.routes[target->shard];
+    index = find_replica(route, target->node);
     /* A reply that was delayed does not identify the current leader. */
-    if (note_answer_locked(routes, target) != NULL &&
+    if (note_reply_locked(routes, target) != NULL &&
         index < route->n_replicas &&
         (route->leader_generation == target->leader_generation ||
-         route->reason != REASON_ANSWER)) {
-        believe(route, index, REASON_ANSWER);
+         route->reason != REASON_REPLY)) {
+        set_leader(route, index, REASON_REPLY);
     }
     (void)pthread_mutex_unlock(&routes->lock);
 }
 
-static bool follow_locked(struct table *table,
-                          struct route *route,
+static bool follow_locked(struct route *route,
                           const struct shard_target *target,
                           uint32_t leader)
 {
     int64_t now_ms = clock_mono_ms();
-    size_t named = find_replica(table, route, leader);
-    size_t refused = find_replica(table, route, target->node);
+    size_t named = find_replica(route, leader);
+    size_t refused = find_replica(route, target->node);
 
     if (route->leader_generation != target->leader_generation &&
         route->leader != refused) {
         return route->reason != REASON_GUESS; /* already updated */
     }
     if (named < route->n_replicas && named != refused &&
-        !has_just_failed(replica(table, route, named), now_ms)) {
-        believe(route, named, REASON_TOLD);
+        !has_just_failed(route->replicas[named], now_ms)) {
+        set_leader(route, named, REASON_HINT);
         return true;
     }
     if (refused < route->n_replicas) {
-        believe(route, next_replica(table, route, refused, now_ms),
-                REASON_GUESS);
+        set_leader(route, next_replica(route, refused, now_ms), REASON_GUESS);
     }
     return false;
 }
@@ -410,13 +365,12 @@ bool shard_routes_not_leader(struct shard_routes *routes,
                              const struct shard_target *target,
                              uint32_t leader)
 {
-    struct table *table = &routes->table;
     bool at_once;
 
     (void)pthread_mutex_lock(&routes->lock);
-    (void)note_answer_locked(routes, target);
+    (void)note_reply_locked(routes, target);
     at_once =
-        follow_locked(table, &table->routes[target->shard], target, leader);
+        follow_locked(&routes->table.routes[target->shard], target, leader);
     (void)pthread_mutex_unlock(&routes->lock);
     return at_once;
 }
@@ -424,21 +378,20 @@ bool shard_routes_not_leader(struct shard_routes *routes,
 void shard_routes_failed(struct shard_routes *routes,
                          const struct shard_target *target)
 {
-    struct table *table = &routes->table;
     int64_t now_ms = clock_mono_ms();
     struct route *route;
     struct node *node;
 
     (void)pthread_mutex_lock(&routes->lock);
-    route = &table->routes[target->shard];
-    node = find_node(table, target->node);
-    if (node != NULL && node->attr_stamp < target->request_stamp) {
+    route = &routes->table.routes[target->shard];
+    node = find_node(&routes->table, target->node);
+    if (node != NULL && node->reply_stamp < target->request_stamp) {
         node->is_failing = true;
         node->failed_ms = now_ms;
     }
-    if (replica(table, route, route->leader)->id == target->node) {
-        believe(route, next_replica(table, route, route->leader, now_ms),
-                REASON_GUESS);
+    if (route->replicas[route->leader]->id == target->node) {
+        set_leader(route, next_replica(route, route->leader, now_ms),
+                   REASON_GUESS);
     }
     (void)pthread_mutex_unlock(&routes->lock);
 }
@@ -447,18 +400,17 @@ bool shard_routes_is_stuck(struct shard_routes *routes,
                            const struct shard_target *target,
                            int64_t attempt_timeout_ms)
 {
-    struct table *table = &routes->table;
     const struct route *route;
     const struct node *node;
     bool is_stuck;
 
     (void)pthread_mutex_lock(&routes->lock);
-    route = &table->routes[target->shard];
-    node = find_node(table, target->node);
+    route = &routes->table.routes[target->shard];
+    node = find_node(&routes->table, target->node);
     is_stuck = node == NULL ||
-               (route->reason == REASON_ANSWER &&
-                replica(table, route, route->leader)->id != target->node) ||
-               (node->attr_stamp < target->request_stamp &&
+               (route->reason == REASON_REPLY &&
+                route->replicas[route->leader]->id != target->node) ||
+               (node->reply_stamp < target->request_stamp &&
                 clock_mono_ms() - target->picked_ms >= attempt_timeout_ms);
     (void)pthread_mutex_unlock(&routes->lock);
     return is_stuck;

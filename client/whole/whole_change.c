@@ -27,11 +27,6 @@ Gabion__Condition whole_encode_condition(struct fs_condition condition)
     return encoded;
 }
 
-ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation)
-{
-    return wire_bytes(annotation.data, annotation.size);
-}
-
 /* ---------------------------------------------------------------- removing */
 
 /* Errors: those of fs_check_name() */
@@ -42,8 +37,7 @@ static int encode_removal(struct fs_name name,
     gabion__remove__init(ret_body);
     ret_body->parent = name.parent;
     ret_body->name = wire_text(name.name);
-    op->body_case = GABION__OP__BODY_REMOVE;
-    op->remove = ret_body;
+    *op = session_op(&ret_body->base);
     op->held_open = true; /* a reader may need the file */
     return fs_check_name(name.name);
 }
@@ -137,7 +131,8 @@ static int remove_directory(struct client *client,
     if (expected != NULL) {
         condition.attr_version_below = expected->attr_version + 1;
         condition.checks_annotation = true;
-        condition.annotation = whole_encode_annotation(expected->annotation);
+        condition.annotation =
+            wire_bytes(expected->annotation.data, expected->annotation.size);
     }
     op.held_open = false;
     body.directory = true;
@@ -212,53 +207,16 @@ static int find_slot(const struct client *client,
     return -EINVAL;
 }
 
-static int new_directory_ino(struct client *client,
-                             struct fs_name name,
-                             const struct fs_placement *placement,
-                             uint64_t *ret_ino)
-{
-    unsigned slot = placement == NULL ? default_slot(client, name) : 0;
-    int rc = placement != NULL
-                 ? find_slot(client, name.parent, placement->shard, &slot)
-                 : 0;
-
-    return rc != 0 ? rc : whole_new_ino(client, name.parent, slot, ret_ino);
-}
-
-static int create_directory(struct client *client,
-                            struct fs_name name,
-                            uint64_t ino,
-                            const struct fs_properties *properties,
-                            const struct fs_placement *placement,
-                            struct fs_info *ret_info)
-{
-    Gabion__DirectoryPresets presets = GABION__DIRECTORY_PRESETS__INIT;
-    Gabion__Create body = GABION__CREATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    presets.annotation = whole_encode_annotation(properties->annotation);
-    presets.sets_policy = placement != NULL;
-    presets.policy = placement != NULL ? placement->policy : 0;
-    body.parent = name.parent;
-    body.name = wire_text(name.name);
-    body.ino = ino;
-    body.mode = S_IFDIR | (properties->mode & ALLPERMS);
-    body.uid = properties->uid;
-    body.gid = properties->gid;
-    body.exclusive = true;
-    body.presets = &presets;
-    op.body_case = GABION__OP__BODY_CREATE;
-    op.create = &body;
-    return whole_submit_creation(client, name, &op, ino, ret_info);
-}
-
 int fs_whole_mkdir(struct client *client,
                    struct fs_name name,
                    const struct fs_properties *properties,
                    const struct fs_placement *placement,
                    struct fs_info *ret_info)
 {
-    uint64_t ino;
+    Gabion__DirectoryPresets presets = GABION__DIRECTORY_PRESETS__INIT;
+    Gabion__Create body = GABION__CREATE__INIT;
+    Gabion__Op op = session_op(&body.base);
+    unsigned slot = 0;
     int rc = properties->annotation.size > FS_ANNOTATION_MAX
                  ? -E2BIG
                  : fs_check_name(name.name);
@@ -266,12 +224,28 @@ int fs_whole_mkdir(struct client *client,
     if (ret_info != NULL) {
         memset(ret_info, 0, sizeof *ret_info);
     }
-    if (rc == 0) {
-        rc = new_directory_ino(client, name, placement, &ino);
+    if (rc == 0 && placement != NULL) {
+        presets.sets_policy = true;
+        presets.policy = placement->policy;
+        rc = find_slot(client, name.parent, placement->shard, &slot);
+    } else if (rc == 0) {
+        slot = default_slot(client, name);
     }
-    return rc != 0 ? rc
-                   : create_directory(client, name, ino, properties, placement,
-                                      ret_info);
+    if (rc == 0) {
+        rc = whole_new_ino(client, name.parent, slot, &body.ino);
+    }
+    presets.annotation =
+        wire_bytes(properties->annotation.data, properties->annotation.size);
+    body.parent = name.parent;
+    body.name = wire_text(name.name);
+    body.mode = S_IFDIR | (properties->mode & ALLPERMS);
+    body.uid = properties->uid;
+    body.gid = properties->gid;
+    body.exclusive = true;
+    body.presets = &presets;
+    return rc != 0
+               ? rc
+               : whole_submit_creation(client, name, &op, body.ino, ret_info);
 }
 
 /* ------------------------------------------------------------- annotations */
@@ -283,7 +257,7 @@ int fs_whole_annotate(struct client *client,
     const struct fs_properties *properties = &change->properties;
     Gabion__Annotate body = GABION__ANNOTATE__INIT;
     Gabion__SetAttr set = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
 
     if (properties->annotation.size > FS_ANNOTATION_MAX ||
         change->expected.size > FS_ANNOTATION_MAX) {
@@ -295,11 +269,10 @@ int fs_whole_annotate(struct client *client,
     set.uid = properties->uid;
     set.gid = properties->gid;
     body.ino = ino;
-    body.expected = whole_encode_annotation(change->expected);
-    body.annotation = whole_encode_annotation(properties->annotation);
+    body.expected = wire_bytes(change->expected.data, change->expected.size);
+    body.annotation =
+        wire_bytes(properties->annotation.data, properties->annotation.size);
     body.set = set.valid != 0 ? &set : NULL;
-    op.body_case = GABION__OP__BODY_ANNOTATE;
-    op.annotate = &body;
     return whole_submit(client, on_inode(ino), &op, NULL);
 }
 
@@ -322,7 +295,7 @@ int fs_whole_retain(struct client *client,
 {
     Gabion__Retention retention = whole_encode_retention(&change->retention);
     Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     int rc;
 
     body.ino = file->ino;
@@ -330,8 +303,6 @@ int fs_whole_retain(struct client *client,
     body.retention = &retention;
     body.sets_period = change->sets_period;
     body.bypasses_governance = change->bypasses_governance;
-    op.body_case = GABION__OP__BODY_SET_RETENTION;
-    op.set_retention = &body;
     rc = whole_submit(client, on_inode(file->ino), &op, NULL);
     return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
 }
@@ -339,11 +310,9 @@ int fs_whole_retain(struct client *client,
 int fs_whole_pin(struct client *client, uint64_t directory)
 {
     Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
 
     body.ino = directory;
-    op.body_case = GABION__OP__BODY_SET_RETENTION;
-    op.set_retention = &body;
     return whole_submit(client, on_inode(directory), &op, NULL);
 }
 

@@ -15,7 +15,6 @@ struct clones {
     struct whole_batch batch;
     Gabion__Clone bodies[WHOLE_BATCH_MAX];
     size_t indexes[WHOLE_BATCH_MAX]; /* of their ranges */
-    struct borrow *borrow; /* owned: for a range in another shard; or NULL */
 };
 
 static int copy_from(struct fs_draft *draft,
@@ -99,7 +98,6 @@ static void add_clones(const struct fs_draft *draft,
                            may_share(draft, &ranges[i]);
          i++) {
         Gabion__Clone *body = &clones->bodies[batch->n_ops];
-        Gabion__Op *op;
 
         if (ranges[i].length == 0) {
             continue;
@@ -117,9 +115,7 @@ static void add_clones(const struct fs_draft *draft,
         body->length = ranges[i].length;
         offset += ranges[i].length;
         clones->indexes[batch->n_ops] = i;
-        op = whole_batch_add(batch);
-        op->body_case = GABION__OP__BODY_CLONE;
-        op->clone = body;
+        *whole_batch_add(batch) = session_op(&body->base);
     }
 }
 
@@ -172,25 +168,6 @@ static int submit_clones(struct fs_draft *draft,
     return rc;
 }
 
-/* Like submit_clones(), for the one op of a range in another shard. */
-static int submit_borrowed(struct fs_draft *draft,
-                           const struct fs_range *ranges,
-                           struct clones *clones,
-                           size_t *next)
-{
-    struct client *client = draft->client;
-    int rc = borrow_extents(client->meta, client->session, &clones->bodies[0],
-                            &clones->borrow);
-
-    if (rc == -EOPNOTSUPP) {
-        return copy_range(draft, &ranges[(*next)++]);
-    }
-    if (rc == -EIDRM || rc == -ENOENT) {
-        return -ESTALE;
-    }
-    return rc != 0 ? rc : submit_clones(draft, ranges, clones, next);
-}
-
 /* Share the ranges from `*next` on with one message, and advance `*next`. */
 static int share_ranges(struct fs_draft *draft,
                         const struct fs_range *ranges,
@@ -198,6 +175,7 @@ static int share_ranges(struct fs_draft *draft,
                         size_t *next)
 {
     struct clones *clones = calloc(1, sizeof *clones);
+    struct borrow *borrow = NULL;
     int rc = clones != NULL ? whole_draft_stage(draft) : -ENOMEM;
 
     if (rc == 0) {
@@ -208,11 +186,19 @@ static int share_ranges(struct fs_draft *draft,
         return rc;
     }
     add_clones(draft, ranges, *next, n_ranges, clones);
-    rc = is_remote(draft, &ranges[*next])
-             ? submit_borrowed(draft, ranges, clones, next)
-             : submit_clones(draft, ranges, clones, next);
+    if (is_remote(draft, &ranges[*next])) {
+        rc = borrow_extents(draft->client->meta, draft->client->session,
+                            &clones->bodies[0], &borrow);
+    }
+    if (rc == 0) {
+        rc = submit_clones(draft, ranges, clones, next);
+    } else if (rc == -EOPNOTSUPP) {
+        rc = copy_range(draft, &ranges[(*next)++]);
+    } else if (rc == -EIDRM || rc == -ENOENT) {
+        rc = -ESTALE;
+    }
     whole_batch_clear(&clones->batch);
-    borrow_free(clones->borrow);
+    borrow_free(borrow);
     free(clones);
     return rc;
 }

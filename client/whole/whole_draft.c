@@ -56,36 +56,21 @@ int whole_draft_check(const struct fs_draft *draft, uint64_t size)
 }
 
 /* The inode is held before it exists, so that no heartbeat releases it. */
-static int open_inode(struct fs_draft *draft)
+static int create_inode(struct fs_draft *draft)
 {
-    struct client *client = draft->client;
-    struct inode *inode;
-    uint64_t ino;
-    int rc = whole_new_ino(client, draft->directory, ino_slot(draft->directory),
-                           &ino);
+    static const struct file_attr empty = { .data_version = 1 };
+    Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
+    Gabion__Op op = session_op(&body.base);
+    int rc = whole_new_ino(draft->client, draft->directory,
+                           ino_slot(draft->directory), &body.ino);
 
     if (rc == 0) {
-        rc = inode_get(client->inodes, ino, &inode);
+        rc = whole_hold(draft->client, body.ino, &draft->file, &draft->inode);
     }
     if (rc != 0) {
         return rc;
     }
-    rc = inode_open(inode, true, &draft->file);
-    draft->inode = rc == 0 ? inode : NULL;
-    inode_put(inode);
-    return rc;
-}
-
-static int create_inode(const struct fs_draft *draft)
-{
-    static const struct file_attr empty = { .data_version = 1 };
-    Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    body.ino = inode_number(draft->inode);
     body.policy = draft->memory.policy;
-    op.body_case = GABION__OP__BODY_CREATE_DRAFT;
-    op.create_draft = &body;
     file_created(draft->file, &empty);
     file_set_policy(draft->file, body.policy);
     file_expect_stream(draft->file, draft->expected_size);
@@ -100,10 +85,7 @@ int whole_draft_stage(struct fs_draft *draft)
     if (draft->inode != NULL) {
         return 0;
     }
-    rc = open_inode(draft);
-    if (rc == 0) {
-        rc = create_inode(draft);
-    }
+    rc = create_inode(draft);
     if (rc == 0 && memory->size > 0) {
         rc = file_write(draft->file, 0, memory->size, memory->buf->data, false);
     }

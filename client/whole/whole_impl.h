@@ -31,11 +31,11 @@ struct fs_draft {
 /* Whether the cluster has this level. Its shards migrate shortly after. */
 bool whole_has_level(struct client *client, uint32_t feature_level);
 
-/* Run one query, and follow a name to the shard of its inode. The result is
- * `(*ret_reply)->info[0]`; the caller frees the reply. */
+/* Run one query, and follow a name to the shard of its inode. The caller frees
+ * the result. */
 MUST_CHECK int whole_inspect(struct client *client,
                              const Gabion__InodeQuery *query,
-                             Gabion__InspectReply **ret_reply);
+                             Gabion__InodeInfo **ret_info);
 
 /* Get a directory's attributes, from the cache if possible. */
 MUST_CHECK int whole_directory_attr(struct client *client,
@@ -51,12 +51,12 @@ struct fs_info whole_info(const struct client *client,
 
 /* ---------------------------------------------------------- whole_submit.c */
 
-/* Keep the shard from freeing the inode when it loses its last name. Errors:
- * -ENOMEM */
+/* Keep the shard from freeing the inode when it loses its last name, until
+ * inode_close(). `ret_file` may be NULL. Errors: -ENOMEM */
 MUST_CHECK int whole_hold(struct client *client,
                           uint64_t ino,
+                          struct file **ret_file,
                           struct inode **ret_inode);
-void whole_release(struct inode *inode); /* NULL is allowed */
 
 /* Allocate an inode number in the slot, and in the realm of `directory`. */
 MUST_CHECK int whole_new_ino(struct client *client,
@@ -121,7 +121,6 @@ void whole_batch_clear(struct whole_batch *batch);
 
 Gabion__Condition whole_encode_condition(struct fs_condition condition);
 Gabion__Retention whole_encode_retention(const struct fs_retention *retention);
-ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation);
 
 /* ---------------------------------------------------------- whole_reader.c */
 

@@ -80,17 +80,17 @@ static int query_name(struct client *client,
                       Gabion__InodeInfo *entry)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    Gabion__InspectReply *reply;
+    Gabion__InodeInfo *info;
     int rc;
 
     query.ino = directory;
     query.name = entry->name;
-    rc = whole_inspect(client, &query, &reply);
+    rc = whole_inspect(client, &query, &info);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    rc = take_result(entry, reply->info[0]);
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    rc = take_result(entry, info);
+    gabion__inode_info__free_unpacked(info, NULL);
     return rc;
 }
 
@@ -185,7 +185,9 @@ static int read_page(struct client *client,
     int rc = leases_flush(client->leases);
 
     if (rc == 0) {
-        rc = meta_client_list_by_name(client->meta, request, &reply);
+        rc = meta_client_read(client->meta, request->ino,
+                              "/gabion.Meta/ListByName", &request->base,
+                              &gabion__list_by_name_reply__descriptor, &reply);
     }
     if (rc != 0) {
         return rc;

@@ -167,14 +167,14 @@ bool whole_has_level(struct client *client, uint32_t feature_level)
  * migration. */
 static int send_query(struct client *client,
                       Gabion__InodeQuery *query,
-                      Gabion__InspectReply **ret_reply)
+                      Gabion__InodeInfo **ret_info)
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + MIGRATION_MS, MIGRATION_PAUSE_MS);
     int rc;
 
     do {
-        rc = inspect_queue_run(client->inspections, query, ret_reply);
+        rc = inspect_queue_run(client->inspections, query, ret_info);
     } while (rc == -EOPNOTSUPP &&
              whole_has_level(client, FEATURE_LEVEL_WHOLE_FILES) &&
              backoff_wait(&backoff) == 0);
@@ -184,30 +184,20 @@ static int send_query(struct client *client,
 /* One query, whose result may be partial. */
 static int inspect_once(struct client *client,
                         Gabion__InodeQuery query,
-                        Gabion__InspectReply **ret_reply)
+                        Gabion__InodeInfo **ret_info)
 {
     inode_stamp stamp = inode_table_now(client->inodes);
-    Gabion__InspectReply *reply;
-    int rc = send_query(client, &query, &reply);
+    int rc = send_query(client, &query, ret_info);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0 && S_ISDIR((*ret_info)->attr->mode)) {
+        cache_directory(client, &query, *ret_info, stamp);
     }
-    rc = -reply->info[0]->error;
-    if (rc != 0) {
-        gabion__inspect_reply__free_unpacked(reply, NULL);
-        return rc;
-    }
-    if (S_ISDIR(reply->info[0]->attr->mode)) {
-        cache_directory(client, &query, reply->info[0], stamp);
-    }
-    *ret_reply = reply;
-    return 0;
+    return rc;
 }
 
 int whole_inspect(struct client *client,
                   const Gabion__InodeQuery *query,
-                  Gabion__InspectReply **ret_reply)
+                  Gabion__InodeInfo **ret_info)
 {
     int rc = leases_flush(client->leases);
 
@@ -217,14 +207,14 @@ int whole_inspect(struct client *client,
     for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
         Gabion__InodeQuery by_number = *query;
 
-        rc = inspect_once(client, *query, ret_reply);
-        if (rc != 0 || !whole_is_partial((*ret_reply)->info[0])) {
+        rc = inspect_once(client, *query, ret_info);
+        if (rc != 0 || !whole_is_partial(*ret_info)) {
             return rc;
         }
-        by_number.ino = (*ret_reply)->info[0]->attr->ino;
+        by_number.ino = (*ret_info)->attr->ino;
         by_number.name.len = 0;
-        gabion__inspect_reply__free_unpacked(*ret_reply, NULL);
-        rc = inspect_once(client, by_number, ret_reply);
+        gabion__inode_info__free_unpacked(*ret_info, NULL);
+        rc = inspect_once(client, by_number, ret_info);
         if (rc != -ENOENT) {
             return rc;
         }
@@ -242,7 +232,7 @@ static int use_inode(struct client *client,
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     uint64_t cached = name != NULL ? cached_directory(client, ino, name) : ino;
-    Gabion__InspectReply *reply;
+    Gabion__InodeInfo *info;
     int rc = name_cache_use_blob(client->names, NAME_BLOB_ANNOTATION, cached,
                                  use, context);
 
@@ -251,17 +241,16 @@ static int use_inode(struct client *client,
     }
     query.ino = cached != 0 ? cached : ino;
     query.name = wire_text(cached != 0 || name == NULL ? "" : name);
-    rc = whole_inspect(client, &query, &reply);
+    rc = whole_inspect(client, &query, &info);
     if (rc != 0) {
         return rc;
     }
 
     /* A file that has just been replaced is still a valid result for a name. */
-    rc = reply->info[0]->attr->nlink > 0 ||
-                 (name != NULL && !S_ISDIR(reply->info[0]->attr->mode))
-             ? use(context, reply->info[0])
+    rc = info->attr->nlink > 0 || (name != NULL && !S_ISDIR(info->attr->mode))
+             ? use(context, info)
              : -ENOENT;
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inode_info__free_unpacked(info, NULL);
     return rc;
 }
 

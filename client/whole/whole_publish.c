@@ -28,13 +28,11 @@ static int publication_init(struct publication *publication,
 
     *publication = (struct publication){
         .name = name,
-        .op = GABION__OP__INIT,
         .body = GABION__PUBLISH__INIT,
         .condition = whole_encode_condition(condition),
         .properties = GABION__FILE_PROPERTIES__INIT,
     };
-    publication->op.body_case = GABION__OP__BODY_PUBLISH;
-    publication->op.publish = &publication->body;
+    publication->op = session_op(&publication->body.base);
     publication->op.held_open = true; /* a reader may need the replaced file */
     publication->body.parent = name.parent;
     publication->body.name = wire_text(name.name);
@@ -43,7 +41,8 @@ static int publication_init(struct publication *publication,
         encoded->mode = properties->mode & ALLPERMS;
         encoded->uid = properties->uid;
         encoded->gid = properties->gid;
-        encoded->annotation = whole_encode_annotation(properties->annotation);
+        encoded->annotation = wire_bytes(properties->annotation.data,
+                                         properties->annotation.size);
         publication->body.properties = encoded;
         if (fs_retention_is_set(&properties->retention)) {
             publication->retention =

@@ -19,11 +19,10 @@
 #define USUAL_EXTENT_SIZE (UINT64_C(4) << 20)
 
 struct fs_reader {
-    struct client *client;       /* borrowed */
-    Gabion__InspectReply *reply; /* owned: of the open, without its layout */
-    struct fs_info info;         /* borrows the annotation of `reply` */
-    struct inode *inode;         /* held, unless all data is in the page */
-    uint64_t page_start;         /* the page describes the file from here on */
+    struct client *client; /* borrowed */
+    struct fs_info info;   /* when it was opened */
+    struct inode *inode;   /* held, unless all data is in the page */
+    uint64_t page_start;   /* the page describes the file from here on */
     struct layout_cursor cursor;
 };
 
@@ -55,21 +54,21 @@ static int take_page(struct fs_reader *reader,
 static int fetch_page(struct fs_reader *reader, uint64_t offset)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
-    Gabion__InspectReply *reply;
+    Gabion__InodeInfo *info;
     int rc;
 
     query.ino = reader->info.ino;
     query.offset = offset;
     query.n_extents = offset == reader->cursor.layout.end ? LAYOUT_PAGE_LONG
                                                           : LAYOUT_PAGE_SHORT;
-    rc = whole_inspect(reader->client, &query, &reply);
+    rc = whole_inspect(reader->client, &query, &info);
     if (rc != 0) {
         return fs_stale_if_missing(rc);
     }
-    rc = reply->info[0]->content_version == reader->info.content_version
-             ? take_page(reader, reply->info[0], offset)
+    rc = info->content_version == reader->info.content_version
+             ? take_page(reader, info, offset)
              : -ESTALE;
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inode_info__free_unpacked(info, NULL);
     return rc;
 }
 
@@ -80,27 +79,28 @@ static int open_once(struct client *client,
                      struct fs_reader **ret_reader)
 {
     struct fs_reader *reader = calloc(1, sizeof *reader);
-    Gabion__InspectReply *reply;
-    int rc = reader != NULL ? whole_inspect(client, query, &reply) : -ENOMEM;
+    Gabion__InodeInfo *info;
+    int rc = reader != NULL ? whole_inspect(client, query, &info) : -ENOMEM;
 
     if (rc != 0) {
         free(reader);
         return rc;
     }
     reader->client = client;
-    reader->reply = reply;
-    reader->info = whole_info(client, reply->info[0]);
+    reader->info = whole_info(client, info);
+    info->annotation = (ProtobufCBinaryData){ 0 }; /* the reader owns it now */
     reader->cursor.end = reader->info.size;
     if (S_ISREG(reader->info.mode)) {
-        const Gabion__GetLayoutReply *page = reply->info[0]->layout;
+        const Gabion__GetLayoutReply *page = info->layout;
         bool has_all = page != NULL && query->offset == 0 && page->end &&
                        page->n_object == 0;
 
-        rc = take_page(reader, reply->info[0], query->offset);
+        rc = take_page(reader, info, query->offset);
         if (rc == 0 && !has_all) {
-            rc = whole_hold(client, reader->info.ino, &reader->inode);
+            rc = whole_hold(client, reader->info.ino, NULL, &reader->inode);
         }
     }
+    gabion__inode_info__free_unpacked(info, NULL);
     if (rc != 0) {
         fs_reader_close(reader);
         return rc;
@@ -176,9 +176,11 @@ void fs_reader_close(struct fs_reader *reader)
     if (reader == NULL) {
         return;
     }
-    whole_release(reader->inode);
+    if (reader->inode != NULL) {
+        inode_close(reader->inode);
+    }
     layout_cursor_close(reader->client->files, &reader->cursor);
-    gabion__inspect_reply__free_unpacked(reader->reply, NULL);
+    fs_info_clear(&reader->info);
     free(reader);
 }
 

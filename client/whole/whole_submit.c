@@ -5,25 +5,22 @@
 
 #include "client/whole/whole_impl.h"
 
-int whole_hold(struct client *client, uint64_t ino, struct inode **ret_inode)
+int whole_hold(struct client *client,
+               uint64_t ino,
+               struct file **ret_file,
+               struct inode **ret_inode)
 {
     struct inode *inode;
     struct file *unused;
     int rc = inode_get(client->inodes, ino, &inode);
 
     if (rc == 0) {
-        rc = inode_open(inode, false, &unused);
+        rc = inode_open(inode, ret_file != NULL,
+                        ret_file != NULL ? ret_file : &unused);
         inode_put(inode);
     }
     *ret_inode = rc == 0 ? inode : NULL;
     return rc;
-}
-
-void whole_release(struct inode *inode)
-{
-    if (inode != NULL) {
-        inode_close(inode);
-    }
 }
 
 int whole_new_ino(struct client *client,
@@ -96,11 +93,12 @@ int whole_submit_creation(struct client *client,
     Gabion__Attr attr = { .ino = created };
     const Gabion__InodeInfo info = { .attr = &attr };
     struct inode *inode;
-    int rc = whole_hold(client, created, &inode);
+    int rc = whole_hold(client, created, NULL, &inode);
 
-    if (rc == 0) {
-        rc = whole_submit(client, on_name(name, 0), op, &attr);
+    if (rc != 0) {
+        return rc;
     }
+    rc = whole_submit(client, on_name(name, 0), op, &attr);
 
     /* A result omits the attributes of a directory in another shard. */
     if (rc == 0 && ret_info != NULL && whole_is_partial(&info) &&
@@ -110,7 +108,7 @@ int whole_submit_creation(struct client *client,
     if (rc == 0 && ret_info != NULL) {
         *ret_info = whole_info(client, &info);
     }
-    whole_release(inode);
+    inode_close(inode);
     return rc;
 }
 
@@ -157,9 +155,7 @@ int whole_batch_submit(struct client *client,
     Gabion__Op *first = &batch->ops[0];
     int rc;
 
-    gabion__op__init(first);
-    first->body_case = GABION__OP__BODY_GIVE_LEASES;
-    first->give_leases = &nothing;
+    *first = session_op(&nothing.base);
     rc = submit(client, effect, first, batch->n_ops, &batch->result);
     first->give_leases = NULL;
     batch->n_ops = rc == 0 ? batch->result.reply->n_result - 1 : 0;
