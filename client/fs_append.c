@@ -59,11 +59,10 @@ struct append_request {
 struct fs_appends {
     struct client *client; /* borrowed */
     struct worker timer;
-    pthread_mutex_t mutex;        /* guards the next three members */
+    pthread_mutex_t mutex;        /* guards all below */
     struct append_locks retained; /* owned */
-    size_t n_retained;            /* also read atomically without the mutex */
+    _Atomic size_t n_retained;    /* lets appends and closes skip the mutex */
     bool is_ticking;              /* the timer will run again */
-    pthread_mutex_t order_mutex;  /* guards `requests` */
     pthread_cond_t request_ended;
     LIST_HEAD(, append_request) requests; /* borrowed */
 };
@@ -153,11 +152,6 @@ static int release(struct client *client,
     return rc;
 }
 
-static bool is_lost(const struct append_lock *lock)
-{
-    return __atomic_load_n(&lock->holder.is_lost, __ATOMIC_SEQ_CST);
-}
-
 /* Continue with the retained lock `*lock`, or acquire one if that is NULL. A
  * lock that has expired with the session is replaced, because no application
  * relies on it. The caller releases `*lock`, unless it is NULL, also after an
@@ -180,7 +174,7 @@ static int ensure_lock(const struct fs_caller *caller,
         }
         rc = file_locks_check(client->locks, (*lock)->lock.ino,
                               &(*lock)->holder);
-        if (!is_lost(*lock)) {
+        if (!(*lock)->holder.is_lost) {
             return rc;
         }
         (void)release(client, *lock, file_flush_keep_errors);
@@ -196,19 +190,14 @@ static int write_under_lock(struct append_lock *lock,
 {
     int rc;
 
-    __atomic_store_n(&lock->holder.is_idle, false, __ATOMIC_SEQ_CST);
-    rc = is_lost(lock) ? -EIO : file_write(lock->file, 0, size, data, true);
-    __atomic_store_n(&lock->holder.is_idle, true, __ATOMIC_SEQ_CST);
+    lock->holder.is_idle = false;
+    rc = lock->holder.is_lost ? -EIO
+                              : file_write(lock->file, 0, size, data, true);
+    lock->holder.is_idle = true;
     return rc;
 }
 
 /* ---------------------------------------------------------- retained locks */
-
-/* Lets small appends and closes skip the mutex. */
-static bool has_retained(const struct fs_appends *appends)
-{
-    return __atomic_load_n(&appends->n_retained, __ATOMIC_ACQUIRE) > 0;
-}
 
 static void retain(struct fs_appends *appends,
                    struct append_lock *lock,
@@ -219,7 +208,7 @@ static void retain(struct fs_appends *appends,
     lock->is_expiring = false;
     lock->n_ticks = 0;
     LIST_INSERT_HEAD(&appends->retained, lock, link);
-    (void)__atomic_add_fetch(&appends->n_retained, 1, __ATOMIC_RELEASE);
+    appends->n_retained++;
     if (!appends->is_ticking) {
         appends->is_ticking = true;
         worker_wake(&appends->timer);
@@ -230,7 +219,7 @@ static void retain(struct fs_appends *appends,
 static void remove_locked(struct fs_appends *appends, struct append_lock *lock)
 {
     LIST_REMOVE(lock, link);
-    (void)__atomic_sub_fetch(&appends->n_retained, 1, __ATOMIC_RELEASE);
+    appends->n_retained--;
 }
 
 /* Take over the file's retained lock, or return NULL. If `handle` is not NULL,
@@ -241,7 +230,7 @@ static struct append_lock *take_retained(struct fs_appends *appends,
 {
     struct append_lock *lock;
 
-    if (!has_retained(appends)) {
+    if (appends->n_retained == 0) {
         return NULL;
     }
     (void)pthread_mutex_lock(&appends->mutex);
@@ -293,7 +282,7 @@ void fs_append_start_timeout(const struct fs_file *handle)
 {
     struct fs_appends *appends = handle->client->appends;
 
-    if (!has_retained(appends)) {
+    if (appends->n_retained == 0) {
         return;
     }
     (void)pthread_mutex_lock(&appends->mutex);
@@ -364,21 +353,20 @@ static void begin_request(const struct fs_file *handle,
     int64_t wait_ms = max_wait_ms(handle, request->offset);
     int64_t until_ms = wait_ms > 0 ? clock_mono_ms() + wait_ms : 0;
 
-    (void)pthread_mutex_lock(&appends->order_mutex);
+    (void)pthread_mutex_lock(&appends->mutex);
     LIST_INSERT_HEAD(&appends->requests, request, link);
     for (;;) {
         if (has_earlier_locked(appends, request)) {
-            (void)pthread_cond_wait(&appends->request_ended,
-                                    &appends->order_mutex);
+            (void)pthread_cond_wait(&appends->request_ended, &appends->mutex);
         } else if (wait_ms > 0 && clock_mono_ms() < until_ms &&
                    inode_pages_append_end(request->inode) != request->offset) {
-            (void)clock_cond_wait(&appends->request_ended,
-                                  &appends->order_mutex, until_ms);
+            (void)clock_cond_wait(&appends->request_ended, &appends->mutex,
+                                  until_ms);
         } else {
             break;
         }
     }
-    (void)pthread_mutex_unlock(&appends->order_mutex);
+    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 static void end_request(struct fs_appends *appends,
@@ -386,10 +374,10 @@ static void end_request(struct fs_appends *appends,
                         size_t size)
 {
     inode_pages_appended(request->inode, request->offset + size);
-    (void)pthread_mutex_lock(&appends->order_mutex);
+    (void)pthread_mutex_lock(&appends->mutex);
     LIST_REMOVE(request, link);
     (void)pthread_cond_broadcast(&appends->request_ended);
-    (void)pthread_mutex_unlock(&appends->order_mutex);
+    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 /* ----------------------------------------------------------------- appends */
@@ -454,7 +442,6 @@ int fs_appends_new(struct client *client, struct fs_appends **ret_appends)
     }
     appends->client = client;
     (void)pthread_mutex_init(&appends->mutex, NULL);
-    (void)pthread_mutex_init(&appends->order_mutex, NULL);
     clock_cond_init(&appends->request_ended);
     rc = worker_start(&appends->timer, "append_timer", tick, appends, 0);
     if (rc != 0) {
@@ -477,7 +464,6 @@ void fs_appends_free(struct fs_appends *appends)
 {
     if (appends != NULL) {
         (void)pthread_cond_destroy(&appends->request_ended);
-        (void)pthread_mutex_destroy(&appends->order_mutex);
         (void)pthread_mutex_destroy(&appends->mutex);
         free(appends);
     }

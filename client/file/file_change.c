@@ -23,15 +23,6 @@
 #define COPY_MAX   ((uint64_t)64 << 20)
 #define COPY_PIECE ((size_t)1 << 20)
 
-static bool has_extents(const struct extent_map *map,
-                        uint64_t from,
-                        uint64_t to)
-{
-    struct map_extent extent;
-
-    return extent_map_find(map, from, &extent) && extent.offset < to;
-}
-
 /* The shard has removed from..to-1 (nothing if they are equal) and returned
  * `attr`. Apply the same change locally. */
 static int changed_locked(struct file *file,
@@ -39,7 +30,7 @@ static int changed_locked(struct file *file,
                           uint64_t to,
                           const struct file_attr *attr)
 {
-    bool is_expected = false;
+    struct map_extent first;
     int rc = 0;
 
     if (from < to && file->attr.allocated > 0 &&
@@ -56,13 +47,13 @@ static int changed_locked(struct file *file,
     if (file->layout_valid && attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
          * no effect, it came from another mount. */
-        bool has_effect = !file->attr_known || attr->size != file->attr.size ||
-                          has_extents(&file->layout.extents, from, to);
+        bool has_effect =
+            !file->attr_known || attr->size != file->attr.size ||
+            (extent_map_find(&file->layout.extents, from, &first) &&
+             first.offset < to);
 
-        is_expected = has_effect &&
-                      attr->data_version == file->layout_version + 1 &&
-                      layout_map_punch(&file->layout, from, to) == 0;
-        if (is_expected) {
+        if (has_effect && attr->data_version == file->layout_version + 1 &&
+            layout_map_punch(&file->layout, from, to) == 0) {
             file->layout_version = attr->data_version;
         } else {
             file_drop_layout_locked(file);

@@ -255,12 +255,13 @@ static int load_locked(struct read *read, size_t length)
 }
 
 /* Copy what is in memory, collect what to read and what to read ahead. */
-static int prepare(struct read *read, size_t length)
+static int prepare(struct read *read, size_t length, uint64_t *ret_version)
 {
     struct file *file = read->file;
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
+    *ret_version = file->layout_version;
     rc = load_locked(read, length);
     if (rc == 0 && read->length > 0 && collect_ahead_locked(read)) {
         rc = load_locked(read, length);
@@ -353,16 +354,14 @@ static int fetch(struct read *read)
 static bool has_changed(const struct read *read, uint64_t version)
 {
     struct file *file = read->file;
-    bool changed = false;
+    bool changed = true;
 
     (void)pthread_mutex_lock(&file->lock);
     if (!file->layout_valid || file->layout_version == version) {
         file_drop_layout_locked(file);
-        if (file_load_layout_locked(file, read->offset, read->length) == 0) {
-            changed = file->layout_version != version;
-        }
-    } else {
-        changed = true;
+        changed =
+            file_load_layout_locked(file, read->offset, read->length) == 0 &&
+            file->layout_version != version;
     }
     (void)pthread_mutex_unlock(&file->lock);
     return changed;
@@ -370,15 +369,11 @@ static bool has_changed(const struct read *read, uint64_t version)
 
 static int run_read(struct read *read, size_t length)
 {
-    struct file *file = read->file;
     uint64_t version = 0;
     int rc = 0;
 
     for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        (void)pthread_mutex_lock(&file->lock);
-        version = file->layout_version;
-        (void)pthread_mutex_unlock(&file->lock);
-        rc = prepare(read, length);
+        rc = prepare(read, length, &version);
         if (rc == 0) {
             rc = fetch(read);
         }

@@ -111,14 +111,6 @@ static void wait_objects(struct flush *flush)
     }
 }
 
-/* Commit a durable copy in place of the object. */
-static int replace_object(const struct flush *flush,
-                          struct flush_object *object)
-{
-    return log_copy_get(object->log, file_pool(object->item->file), flush->wait,
-                        &object->log);
-}
-
 /* Only the shard in an object's id can record it. Objects that were begun
  * before their file moved to another shard are therefore copied. */
 static void move_objects(struct flush *flush)
@@ -128,7 +120,9 @@ static void move_objects(struct flush *flush)
 
         if (object->is_live && !object->is_packed && object->item->rc == 0 &&
             !flush_is_in_pool(object)) {
-            object->item->rc = replace_object(flush, object);
+            object->item->rc =
+                log_copy_get(object->log, file_pool(object->item->file),
+                             flush->wait, &object->log);
         }
     }
 }
@@ -142,7 +136,9 @@ static int make_durable(const struct flush *flush, struct flush_object *object)
     int rc =
         log_object_needs_copy(log) ? -EIO : log_object_sync(log, flush->wait);
 
-    return rc == -EIO ? replace_object(flush, object) : rc;
+    return rc == -EIO ? log_copy_get(object->log, file_pool(object->item->file),
+                                     flush->wait, &object->log)
+                      : rc;
 }
 
 /* Sync the objects of the items that need it; an item whose sync fails is not

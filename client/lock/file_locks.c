@@ -7,15 +7,17 @@
 
 /* --------------------------------------------------------------- give back */
 
-/* Check that the session is alive, by releasing a lock that no owner holds. If
- * it has expired, file_locks_session_lost() is called before this returns. */
+/* If the session may have expired, check it by releasing a lock that no owner
+ * holds. If it has expired, file_locks_session_lost() is called before this
+ * returns. */
 static int confirm_session(struct file_locks *locks, uint64_t ino)
 {
     Gabion__LockFile none = GABION__LOCK_FILE__INIT;
-    struct file_lock_grant unused;
 
     none.ino = ino;
-    return held_submit(locks, &none, &unused);
+    return clock_boot_ms() < session_alive_until(locks->config.session)
+               ? 0
+               : held_submit(locks, &none, false, NULL);
 }
 
 /* Locks by fcntl(2), or flock(2) if `whole`, that the shard may have. */
@@ -101,7 +103,7 @@ bool file_locks_begin_close(struct file_locks *locks,
 {
     bool has = false;
 
-    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+    if (!holder->has_locks) {
         return false;
     }
     (void)pthread_mutex_lock(&locks->lock);
@@ -124,7 +126,7 @@ void file_locks_close(struct file_locks *locks,
     struct leased_file *file;
     struct held *held;
 
-    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+    if (!holder->has_locks) {
         return;
     }
     (void)pthread_mutex_lock(&locks->lock);
@@ -145,7 +147,7 @@ void file_locks_close(struct file_locks *locks,
 /* -------------------------------------------------------------- take, find */
 
 /* Wait while this mount is releasing a lock on the file. Errors: -EINTR */
-static int await_giving_locked(struct file_locks *locks, uint64_t ino)
+static int await_release_locked(struct file_locks *locks, uint64_t ino)
 {
     for (;;) {
         const struct held *held = held_first(locks, ino);
@@ -179,7 +181,7 @@ static int take(struct file_locks *locks,
     int rc;
 
     (void)pthread_mutex_lock(&locks->lock);
-    rc = await_giving_locked(locks, lock->ino);
+    rc = await_release_locked(locks, lock->ino);
     if (rc == 0 && leased_locks_find_locked(locks, lock->ino) != NULL) {
         rc = -EREMOTE; /* leased meanwhile */
     }
@@ -190,7 +192,7 @@ static int take(struct file_locks *locks,
     }
     held->n_trying++;
     (void)pthread_mutex_unlock(&locks->lock);
-    rc = held_submit(locks, lock, ret_view);
+    rc = held_submit(locks, lock, false, ret_view);
     (void)pthread_mutex_lock(&locks->lock);
     held->n_trying--;
     wait = lock_waits_find_locked(locks, lock);
@@ -214,13 +216,12 @@ static int take(struct file_locks *locks,
 /* Part of the file may stay locked. */
 static int give(struct file_locks *locks, const Gabion__LockFile *lock)
 {
-    struct file_lock_grant unused;
     int rc;
 
     (void)pthread_mutex_lock(&locks->lock);
     wal_locks_mark_locked(locks, lock);
     (void)pthread_mutex_unlock(&locks->lock);
-    rc = held_submit(locks, lock, &unused);
+    rc = held_submit(locks, lock, false, NULL);
     (void)pthread_mutex_lock(&locks->lock);
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
@@ -236,14 +237,11 @@ static int set_leased(struct file_locks *locks,
                       struct file_lock_holder *holder,
                       struct file_lock_grant *ret_view)
 {
-    int rc = 0;
+    int rc = confirm_session(locks, lock->ino);
 
-    if (clock_boot_ms() >= session_alive_until(locks->config.session)) {
-        rc = confirm_session(locks, lock->ino);
-    }
     (void)pthread_mutex_lock(&locks->lock);
     if (rc == 0) {
-        rc = await_giving_locked(locks, lock->ino);
+        rc = await_release_locked(locks, lock->ino);
     }
     if (rc == 0) {
         rc = leased_locks_set_locked(locks, lock, holder, ret_view);
@@ -328,13 +326,11 @@ int file_locks_query(struct file_locks *locks,
     int rc;
 
     gabion__lock_file__init(ret_found);
-    rc = find_own(locks, lock, ret_found);
     *ret_is_watched = true;
-    if (rc == -EREMOTE) {
-        rc = meta_client_find_lock(locks->config.meta, lock, &reply);
-    } else {
-        return rc;
+    if (find_own(locks, lock, ret_found) == 0) {
+        return 0;
     }
+    rc = meta_client_find_lock(locks->config.meta, lock, &reply);
     if (rc != 0) {
         return rc;
     }
@@ -378,13 +374,11 @@ int file_locks_check(struct file_locks *locks,
 {
     int rc = 0;
 
-    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+    if (!holder->has_locks) {
         return 0;
     }
-    if (clock_boot_ms() >= session_alive_until(locks->config.session)) {
-        rc = confirm_session(locks, ino);
-    }
-    return __atomic_load_n(&holder->is_lost, __ATOMIC_ACQUIRE) ? -EIO : rc;
+    rc = confirm_session(locks, ino);
+    return holder->is_lost ? -EIO : rc;
 }
 
 bool file_locks_any_held(struct file_locks *locks)
@@ -410,6 +404,7 @@ int file_locks_new(const struct file_locks_config *config,
         return -ENOMEM;
     }
     locks->config = *config;
+    TAILQ_INIT(&locks->waits);
     (void)pthread_mutex_init(&locks->lock, NULL);
     clock_cond_init(&locks->changed);
     rc = worker_start(&locks->retrier, "lock-waits", lock_waits_step, locks, 0);
@@ -428,7 +423,7 @@ void file_locks_free(struct file_locks *locks)
     }
     file_locks_stop(locks);
     leased_locks_free(locks);
-    lost_locks_free(locks);
+    free(locks->lost);
     free(locks->abandoned);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         free(HASH_ENTRY(link, struct held, link));

@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
 
@@ -47,11 +48,11 @@ void file_locks_free(struct file_locks *locks); /* NULL is allowed */
 
 /* An open file through which locks are taken. Its owner zeroes it. */
 struct file_lock_holder {
-    bool has_locks; /* private; both members are atomic */
-    bool is_lost;
-    /* Atomic. While it is set, the loss of the holder's locks does not fence
+    _Atomic bool has_locks; /* private */
+    _Atomic bool is_lost;
+    /* While it is set, the loss of the holder's locks does not fence
      * the file. The owner clears it, then tests is_lost. */
-    bool is_idle;
+    _Atomic bool is_idle;
 };
 
 /* The state of a file when a lock on it was granted. */
@@ -87,9 +88,9 @@ MUST_CHECK int file_locks_find(struct file_locks *locks,
 
 /* A blocked lock request. */
 struct file_lock_wait {
-    struct file_lock_wait *next; /* private */
-    int64_t due_ms;              /* private: time of the next attempt */
-    int64_t pause_ms;            /* private: backoff after that attempt */
+    TAILQ_ENTRY(file_lock_wait) link; /* private */
+    int64_t due_ms;                   /* private: time of the next attempt */
+    int64_t pause_ms;                 /* private: backoff after that attempt */
     inode_stamp watched; /* private: of the shared lease that wakes it, or 0 */
     bool is_queued;      /* private: the shard may have a place for it */
     Gabion__LockFile lock;

@@ -58,18 +58,18 @@ struct lock_run {
 struct file_locks {
     struct file_locks_config config;
     struct worker retrier;
-    pthread_mutex_t lock;         /* guards all below */
-    pthread_cond_t changed;       /* signaled on a release or a lease change */
-    struct hash_table held;       /* owned: struct held, by inode */
-    struct hash_table own;        /* owned: struct leased_file, by inode */
-    size_t n_unreleased;          /* entries of `held` with no holder */
-    struct file_lock_wait *waits; /* in order of arrival */
-    Gabion__LockFile *abandoned;  /* owned by the worker: places to give up */
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t changed; /* signaled on a release or a lease change */
+    struct hash_table held; /* owned: struct held, by inode */
+    struct hash_table own;  /* owned: struct leased_file, by inode */
+    size_t n_unreleased;    /* entries of `held` with no holder */
+    TAILQ_HEAD(, file_lock_wait) waits; /* in order of arrival */
+    Gabion__LockFile *abandoned; /* owned by the worker: places to give up */
     size_t n_abandoned;
     int64_t trim_due_ms;             /* of leased_locks_trim_locked() */
     struct lock_run runs[LOCK_RUNS]; /* by hash of the inode */
-    struct lost_lock *lost;          /* owned: see lost_locks.c */
-    size_t n_lost;                   /* atomic: entries of `lost` */
+    struct lost_lock *lost;          /* owned array: see lost_locks.c */
+    _Atomic size_t n_lost;
 };
 
 /* file_locks_find(). `*ret_is_watched`: see FindLockReply; the waits for leased
@@ -97,20 +97,16 @@ void lost_locks_close_locked(struct file_locks *locks,
                              uint64_t owner,
                              const struct file_lock_holder *holder);
 
-void lost_locks_free(struct file_locks *locks);
-
 /* held_locks.c ---------------------------------------------------------------
  */
 
-/* Submit a lock op to the shard. Errors: see file_locks_set() */
+/* Submit a lock op to the shard. A lock that `is_granted` under this mount's
+ * lease is accepted by a full shard too. `ret_view` may be NULL.
+ * Errors: see file_locks_set() */
 MUST_CHECK int held_submit(struct file_locks *locks,
                            const Gabion__LockFile *lock,
+                           bool is_granted,
                            struct file_lock_grant *ret_view);
-
-/* The same for a lock that this mount has granted under a lease. A full shard
- * accepts it too. */
-MUST_CHECK int held_register(struct file_locks *locks,
-                             const Gabion__LockFile *lock);
 
 /* Iterate over the entries of one inode. NULL at the end. */
 struct held *held_first(const struct file_locks *locks, uint64_t ino);

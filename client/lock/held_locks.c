@@ -47,7 +47,7 @@ struct held *held_get_locked(struct file_locks *locks,
         held->whole = lock->whole;
         held->holder = holder;
         hash_table_insert(&locks->held, &held->link, hash_u64(lock->ino));
-        __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
+        holder->has_locks = true;
     }
     return held;
 }
@@ -68,13 +68,14 @@ void held_prune_locked(struct file_locks *locks, uint64_t ino)
     }
 }
 
-static int submit(struct file_locks *locks,
-                  const Gabion__LockFile *lock,
-                  bool is_granted,
-                  struct file_lock_grant *ret_view)
+int held_submit(struct file_locks *locks,
+                const Gabion__LockFile *lock,
+                bool is_granted,
+                struct file_lock_grant *ret_view)
 {
     Gabion__LockFile body = *lock;
     Gabion__Op op = GABION__OP__INIT;
+    struct file_lock_grant unused;
     struct session_result result;
     const Gabion__Attr *attr;
     int rc;
@@ -82,6 +83,7 @@ static int submit(struct file_locks *locks,
     op.body_case = GABION__OP__BODY_LOCK_FILE;
     op.lock_file = &body;
     op.is_granted = is_granted;
+    ret_view = ret_view != NULL ? ret_view : &unused;
     ret_view->request_stamp = inode_table_now(locks->config.inodes);
     rc = session_submit(locks->config.session, lock->ino, &op, &result);
     ret_view->session = op.session;
@@ -94,20 +96,6 @@ static int submit(struct file_locks *locks,
     }
     session_result_clear(&result);
     return rc;
-}
-
-int held_submit(struct file_locks *locks,
-                const Gabion__LockFile *lock,
-                struct file_lock_grant *ret_view)
-{
-    return submit(locks, lock, false, ret_view);
-}
-
-int held_register(struct file_locks *locks, const Gabion__LockFile *lock)
-{
-    struct file_lock_grant unused;
-
-    return submit(locks, lock, true, &unused);
 }
 
 void held_mark_locked(struct file_locks *locks,
@@ -133,7 +121,6 @@ int held_release_locked(struct file_locks *locks,
 {
     Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
     struct file *file = file_locks_find_file(locks, ino);
-    struct file_lock_grant unused;
     int rc;
 
     if (file != NULL) {
@@ -147,7 +134,7 @@ int held_release_locked(struct file_locks *locks,
     wal_locks_mark_locked(locks, &lock);
     held_mark_locked(locks, &lock, true, -EINPROGRESS);
     (void)pthread_mutex_unlock(&locks->lock);
-    rc = held_submit(locks, &lock, &unused);
+    rc = held_submit(locks, &lock, false, NULL);
     if (rc != 0) {
         log_warn("cannot release a file lock, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));

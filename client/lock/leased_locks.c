@@ -67,8 +67,8 @@ static bool is_blocked_locked(const struct file_locks *locks,
                               const struct leased_file *file,
                               const Gabion__LockFile *lock)
 {
-    for (const struct file_lock_wait *wait = locks->waits;
-         wait != NULL && &wait->lock != lock; wait = wait->next) {
+    for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
+         wait != NULL && &wait->lock != lock; wait = TAILQ_NEXT(wait, link)) {
         const struct lock_range wanted = { .lock = wait->lock };
 
         if (wait->lock.ino == lock->ino &&
@@ -104,7 +104,7 @@ int leased_locks_set_locked(struct file_locks *locks,
         leases_note_locking(locks->config.leases, lock->ino);
     }
     file->used_ms = clock_mono_ms();
-    __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
+    holder->has_locks = true;
     lock_waits_wake_locked(locks, lock->ino);
     return lock_ranges_set(&file->ranges, lock, holder);
 }
@@ -138,8 +138,8 @@ static bool may_lease_locked(struct file_locks *locks,
 {
     const struct lock_run *run = get_run_locked(locks, lock->ino);
 
-    for (const struct file_lock_wait *wait = locks->waits; wait != NULL;
-         wait = wait->next) {
+    for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
+         wait != NULL; wait = TAILQ_NEXT(wait, link)) {
         if (wait->lock.ino == lock->ino && wait->is_queued) {
             return &wait->lock == lock && run->length >= RUN_FOR_TURNS;
         }
@@ -271,7 +271,7 @@ static int register_locked(struct file_locks *locks,
         rc = held_record_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
-            rc = held_register(locks, &range->lock);
+            rc = held_submit(locks, &range->lock, true, NULL);
             (void)pthread_mutex_lock(&locks->lock);
         }
     }
@@ -283,7 +283,7 @@ static int register_locked(struct file_locks *locks,
 static void register_waits_locked(struct file_locks *locks,
                                   const struct leased_file *file)
 {
-    struct file_lock_wait *wait = locks->waits;
+    struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
     int rc = -EBUSY;
 
     while (wait != NULL && rc == -EBUSY) {
@@ -291,18 +291,19 @@ static void register_waits_locked(struct file_locks *locks,
 
         if (lock.ino != file->ino || wait->is_queued ||
             lock_ranges_find(file->ranges, &lock) == NULL) {
-            wait = wait->next;
+            wait = TAILQ_NEXT(wait, link);
             continue;
         }
         /* It is granted only if the session, with its locks, ends meanwhile. */
         wait->is_queued = true;
         (void)pthread_mutex_unlock(&locks->lock);
-        rc = held_register(locks, &lock);
+        rc = held_submit(locks, &lock, true, NULL);
         (void)pthread_mutex_lock(&locks->lock);
         if (rc == 0) {
             rc = held_record_locked(locks, &lock, wait->holder);
         }
-        wait = wait->next; /* no wait for the file ends while it is changing */
+        /* No wait for the file ends while it is changing. */
+        wait = TAILQ_NEXT(wait, link);
     }
 }
 

@@ -1,8 +1,8 @@
 #include "client/lock/lock_ranges.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #define TYPE_NONE      0u
 #define TYPE_EXCLUSIVE 2u
@@ -17,8 +17,8 @@ static bool overlap(const Gabion__LockFile *a, const Gabion__LockFile *b)
     return a->first <= b->last && b->first <= a->last;
 }
 
-static bool is_in_the_way(const Gabion__LockFile *other,
-                          const Gabion__LockFile *lock)
+static bool conflicts(const Gabion__LockFile *other,
+                      const Gabion__LockFile *lock)
 {
     return other->whole == lock->whole && other->owner != lock->owner &&
            overlap(other, lock) &&
@@ -31,23 +31,12 @@ const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
     const struct lock_range *found = NULL;
 
     for (; ranges != NULL; ranges = ranges->next) {
-        if (is_in_the_way(&ranges->lock, lock) &&
+        if (conflicts(&ranges->lock, lock) &&
             (found == NULL || ranges->lock.first < found->lock.first)) {
             found = ranges;
         }
     }
     return found;
-}
-
-static void insert(struct lock_range **ranges,
-                   struct lock_range *range,
-                   const Gabion__LockFile *lock,
-                   struct file_lock_holder *holder)
-{
-    range->lock = *lock;
-    range->holder = holder;
-    range->next = *ranges;
-    *ranges = range;
 }
 
 static void remove_at(struct lock_range **place)
@@ -58,87 +47,60 @@ static void remove_at(struct lock_range **place)
     free(range);
 }
 
-/* Remove the bytes of `lock` from the range. If that splits it, `*spare` is
- * consumed for the second part. Returns false if nothing remains. */
-static bool cut(struct lock_range *range,
-                const Gabion__LockFile *lock,
-                struct lock_range **spare)
+/* Remove the bytes of `lock` from a range that also has others. A range that is
+ * split is its owner's only one near the lock. Errors: -ENOMEM */
+static int cut(struct lock_range *range, const Gabion__LockFile *lock)
 {
-    Gabion__LockFile rest = range->lock;
-
-    if (rest.first >= lock->first && rest.last <= lock->last) {
-        return false;
-    }
-    if (rest.first >= lock->first) {
+    if (range->lock.first >= lock->first) {
         range->lock.first = lock->last + 1;
-        return true;
+        return 0;
+    }
+    if (range->lock.last > lock->last) {
+        struct lock_range *rest = malloc(sizeof *rest);
+
+        if (rest == NULL) {
+            return -ENOMEM;
+        }
+        *rest = *range;
+        rest->lock.first = lock->last + 1;
+        range->next = rest;
     }
     range->lock.last = lock->first - 1;
-    if (rest.last > lock->last) {
-        assert(*spare !=
-               NULL); /* used once: an owner's ranges do not overlap */
-        rest.first = lock->last + 1;
-        insert(&range->next, *spare, &rest, range->holder);
-        *spare = NULL;
-    }
-    return true;
+    return 0;
 }
 
-/* Merge adjacent ranges of the same kind into the lock, and remove them. */
-static void absorb(struct lock_range **place,
-                   Gabion__LockFile *lock,
-                   const struct file_lock_holder *holder)
-{
-    while (*place != NULL) {
-        const Gabion__LockFile *other = &(*place)->lock;
-        bool is_before = other->last + 1 == lock->first;
-        bool is_behind = other->first == lock->last + 1;
-
-        if ((is_before || is_behind) && is_same_owner(other, lock) &&
-            other->type == lock->type && (*place)->holder == holder) {
-            lock->first = is_before ? other->first : lock->first;
-            lock->last = is_behind ? other->last : lock->last;
-            remove_at(place);
-        } else {
-            place = &(*place)->next;
-        }
-    }
-}
-
-/* Only one range of an owner can reach over both ends of a lock, so there are
- * at most two new ones: that lock, and the end of that range. */
 int lock_ranges_set(struct lock_range **ranges,
                     const Gabion__LockFile *lock,
                     struct file_lock_holder *holder)
 {
     struct lock_range *fresh = malloc(sizeof *fresh);
-    struct lock_range *spare = malloc(sizeof *spare);
-    struct lock_range **place = ranges;
     Gabion__LockFile merged = *lock;
+    int rc = fresh != NULL ? 0 : -ENOMEM;
 
-    if (fresh == NULL || spare == NULL) {
-        free(fresh);
-        free(spare);
-        return -ENOMEM;
-    }
-    while (*place != NULL) {
-        struct lock_range *range = *place;
+    for (struct lock_range **place = ranges; rc == 0 && *place != NULL;) {
+        const Gabion__LockFile *old = &(*place)->lock;
+        bool is_own = is_same_owner(old, lock);
+        bool is_covered = old->first >= lock->first && old->last <= lock->last;
+        bool joins = old->type == lock->type && (*place)->holder == holder &&
+                     old->first <= lock->last + 1 &&
+                     lock->first <= old->last + 1;
 
-        if (is_same_owner(&range->lock, lock) && overlap(&range->lock, lock) &&
-            !cut(range, lock, &spare)) {
+        if (is_own && (is_covered || joins)) {
+            merged.first = MIN(merged.first, old->first);
+            merged.last = MAX(merged.last, old->last);
             remove_at(place);
         } else {
-            place = &range->next;
+            rc = is_own && overlap(old, lock) ? cut(*place, lock) : 0;
+            place = &(*place)->next;
         }
     }
-    if (lock->type != TYPE_NONE) {
-        absorb(ranges, &merged, holder);
-        insert(ranges, fresh, &merged, holder);
-        fresh = NULL;
+    if (rc == 0 && lock->type != TYPE_NONE) {
+        *fresh = (struct lock_range){ *ranges, merged, holder };
+        *ranges = fresh;
+    } else {
+        free(fresh);
     }
-    free(fresh);
-    free(spare);
-    return 0;
+    return rc;
 }
 
 void lock_ranges_clear(struct lock_range **ranges)

@@ -35,18 +35,18 @@ void lock_waits_pause_locked(struct file_locks *locks)
 struct file_lock_wait *lock_waits_find_locked(const struct file_locks *locks,
                                               const Gabion__LockFile *lock)
 {
-    struct file_lock_wait *wait = locks->waits;
+    struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
 
     while (wait != NULL && &wait->lock != lock) {
-        wait = wait->next;
+        wait = TAILQ_NEXT(wait, link);
     }
     return wait;
 }
 
 void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino)
 {
-    for (struct file_lock_wait *wait = locks->waits; wait != NULL;
-         wait = wait->next) {
+    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits); wait != NULL;
+         wait = TAILQ_NEXT(wait, link)) {
         if (ino == 0 || wait->lock.ino == ino) {
             wait->is_queued = false;
             wait->due_ms = 0;
@@ -56,8 +56,8 @@ void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino)
 
 void lock_waits_wake_locked(struct file_locks *locks, uint64_t ino)
 {
-    for (struct file_lock_wait *wait = locks->waits; wait != NULL;
-         wait = wait->next) {
+    for (struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits); wait != NULL;
+         wait = TAILQ_NEXT(wait, link)) {
         if (wait->lock.ino == ino) {
             wait->due_ms = 0;
             worker_wake(&locks->retrier);
@@ -76,8 +76,8 @@ static const struct file_lock_wait *find_earlier(
     const struct file_lock_wait *wait,
     uint64_t owner)
 {
-    for (const struct file_lock_wait *other = locks->waits; other != wait;
-         other = other->next) {
+    for (const struct file_lock_wait *other = TAILQ_FIRST(&locks->waits);
+         other != wait; other = TAILQ_NEXT(other, link)) {
         if (!other->lock.whole && other->lock.owner == owner) {
             return other;
         }
@@ -173,11 +173,10 @@ static void leave_queues(struct file_locks *locks)
     for (size_t i = locks->n_abandoned;
          i-- > 0 && !worker_is_stopping(&locks->retrier);) {
         Gabion__LockFile *lock = &locks->abandoned[i];
-        struct file_lock_grant unused;
 
         lock->type = FILE_LOCK_NONE;
         lock->ends_wait = true;
-        if (held_submit(locks, lock, &unused) == 0) {
+        if (held_submit(locks, lock, false, NULL) == 0) {
             *lock = locks->abandoned[--locks->n_abandoned];
         }
     }
@@ -185,15 +184,14 @@ static void leave_queues(struct file_locks *locks)
 
 /* Remove the wait from the list and call its callback. */
 static void end_wait_locked(struct file_locks *locks,
-                            struct file_lock_wait **place,
+                            struct file_lock_wait *wait,
                             int rc,
                             const struct file_lock_grant *view)
 {
-    struct file_lock_wait *wait = *place;
     uint64_t ino = wait->lock.ino;
 
     (void)leased_locks_find_locked(locks, ino); /* a recall may be queuing it */
-    *place = wait->next;
+    TAILQ_REMOVE(&locks->waits, wait, link);
     if (wait->is_queued && wait->lock.waits &&
         ARRAY_GROW(&locks->abandoned, locks->n_abandoned) == 0) {
         locks->abandoned[locks->n_abandoned++] = wait->lock;
@@ -205,23 +203,24 @@ static void end_wait_locked(struct file_locks *locks,
     lock_waits_wake_locked(locks, ino);
 }
 
-/* Only the worker removes waits, and other threads only append. `place`
+/* Only the worker removes waits, and other threads only append. `next`
  * therefore stays valid while the lock is released. Returns the time until the
  * next attempt. */
 static int64_t serve_waits_locked(struct file_locks *locks)
 {
-    struct file_lock_wait **place = &locks->waits;
+    struct file_lock_wait *next = TAILQ_FIRST(&locks->waits);
     int64_t delay_ms = TICK_MS;
 
-    while (*place != NULL && !worker_is_stopping(&locks->retrier)) {
+    while (next != NULL && !worker_is_stopping(&locks->retrier)) {
+        struct file_lock_wait *wait = next;
         struct file_lock_grant view;
-        int rc = serve_locked(locks, *place, &view);
+        int rc = serve_locked(locks, wait, &view);
 
+        next = TAILQ_NEXT(wait, link);
         if (rc != -EBUSY) {
-            end_wait_locked(locks, place, rc, &view);
+            end_wait_locked(locks, wait, rc, &view);
         } else {
-            delay_ms = MIN(delay_ms, (*place)->due_ms - clock_mono_ms());
-            place = &(*place)->next;
+            delay_ms = MIN(delay_ms, wait->due_ms - clock_mono_ms());
         }
     }
     return MAX(delay_ms, 0);
@@ -267,12 +266,14 @@ int64_t lock_waits_step(void *context)
 
     leave_queues(locks);
     (void)pthread_mutex_lock(&locks->lock);
-    inode_table_watch_recalls(locks->config.inodes,
-                              locks->waits != NULL ? &locks->retrier : NULL);
+    inode_table_watch_recalls(locks->config.inodes, !TAILQ_EMPTY(&locks->waits)
+                                                        ? &locks->retrier
+                                                        : NULL);
     delay_ms = serve_waits_locked(locks);
     retry_releases_locked(locks);
     trim_ms = leased_locks_trim_locked(locks);
-    if (locks->waits == NULL && locks->n_unreleased + locks->n_abandoned == 0) {
+    if (TAILQ_EMPTY(&locks->waits) &&
+        locks->n_unreleased + locks->n_abandoned == 0) {
         delay_ms = trim_ms;
     }
     (void)pthread_mutex_unlock(&locks->lock);
@@ -287,8 +288,8 @@ void file_locks_stop(struct file_locks *locks)
     worker_stop(&locks->retrier);
     inode_table_watch_recalls(locks->config.inodes, NULL);
     (void)pthread_mutex_lock(&locks->lock);
-    while (locks->waits != NULL) {
-        end_wait_locked(locks, &locks->waits, -EINTR, NULL);
+    while (!TAILQ_EMPTY(&locks->waits)) {
+        end_wait_locked(locks, TAILQ_FIRST(&locks->waits), -EINTR, NULL);
     }
     (void)pthread_mutex_unlock(&locks->lock);
 }
@@ -296,19 +297,15 @@ void file_locks_stop(struct file_locks *locks)
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
 {
     uint32_t shard = meta_client_shard(locks->config.meta, wait->lock.ino);
-    struct file_lock_wait **last;
 
     wait->lock.waits = session_feature_level(locks->config.session, shard) >=
                        FEATURE_LEVEL_LOCK_QUEUE;
     wait->watched = 0;
     wait->is_queued = false;
-    wait->next = NULL;
     wait->due_ms = 0;
     wait->pause_ms = PAUSE_MS_MIN;
     (void)pthread_mutex_lock(&locks->lock);
-    for (last = &locks->waits; *last != NULL; last = &(*last)->next) {
-    }
-    *last = wait;
+    TAILQ_INSERT_TAIL(&locks->waits, wait, link);
     worker_wake(&locks->retrier);
     (void)pthread_mutex_unlock(&locks->lock);
 }

@@ -9,8 +9,8 @@
  * SQLite never locks its write-ahead log, so a lost lock on the log's index
  * fences the log too. */
 #include <errno.h>
-#include <stdlib.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 
@@ -23,7 +23,6 @@
 #define RELEASE_WAIT_MS 200
 
 struct lost_lock {
-    struct lost_lock *next; /* owned */
     uint64_t ino;
     uint64_t owner;
     bool whole;
@@ -40,25 +39,18 @@ void lost_locks_add_locked(struct file_locks *locks,
                            const Gabion__LockFile *lock,
                            struct file_lock_holder *holder)
 {
-    struct lost_lock *lost;
     struct file *file;
 
-    __atomic_store_n(&holder->is_lost, true, __ATOMIC_SEQ_CST);
-    if (__atomic_load_n(&holder->is_idle, __ATOMIC_SEQ_CST)) {
+    holder->is_lost = true;
+    if (holder->is_idle) {
         return;
     }
-    lost = malloc(sizeof *lost);
     file = file_locks_find_file(locks, lock->ino);
     log_warn("file lock lost because the session expired ino=%#llx",
              (unsigned long long)lock->ino);
-    if (lost != NULL) {
-        *lost = (struct lost_lock){ .next = locks->lost,
-                                    .ino = lock->ino,
-                                    .owner = lock->owner,
-                                    .whole = lock->whole,
-                                    .holder = holder };
-        locks->lost = lost;
-        (void)__atomic_add_fetch(&locks->n_lost, 1, __ATOMIC_SEQ_CST);
+    if (ARRAY_GROW(&locks->lost, locks->n_lost) == 0) {
+        locks->lost[locks->n_lost++] =
+            (struct lost_lock){ lock->ino, lock->owner, lock->whole, holder };
     } else {
         log_error("out of memory: only the locked descriptor is fenced "
                   "ino=%#llx",
@@ -75,43 +67,28 @@ void lost_locks_close_locked(struct file_locks *locks,
                              uint64_t owner,
                              const struct file_lock_holder *holder)
 {
-    struct lost_lock **link = &locks->lost;
+    for (size_t i = locks->n_lost; i-- > 0;) {
+        struct lost_lock *lost = &locks->lost[i];
 
-    while (*link != NULL) {
-        struct lost_lock *lost = *link;
-
-        if (lost->ino != ino ||
-            (holder != NULL ? lost->holder != holder
-                            : lost->whole || lost->owner != owner)) {
-            link = &lost->next;
-            continue;
+        if (lost->ino == ino &&
+            (holder != NULL ? lost->holder == holder
+                            : !lost->whole && lost->owner == owner)) {
+            *lost = locks->lost[--locks->n_lost];
+            (void)pthread_cond_broadcast(&locks->changed);
         }
-        *link = lost->next;
-        free(lost);
-        (void)__atomic_sub_fetch(&locks->n_lost, 1, __ATOMIC_SEQ_CST);
-        (void)pthread_cond_broadcast(&locks->changed);
-    }
-}
-
-void lost_locks_free(struct file_locks *locks)
-{
-    while (locks->lost != NULL) {
-        struct lost_lock *next = locks->lost->next;
-
-        free(locks->lost);
-        locks->lost = next;
     }
 }
 
 static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
 {
-    const struct lost_lock *lost = locks->lost;
+    bool has = false;
 
-    while (lost != NULL && lost->ino != ino &&
-           !inode_name_is_wal_of(locks->config.inodes, ino, lost->ino)) {
-        lost = lost->next;
+    for (size_t i = 0; !has && i < locks->n_lost; i++) {
+        has =
+            locks->lost[i].ino == ino ||
+            inode_name_is_wal_of(locks->config.inodes, ino, locks->lost[i].ino);
     }
-    return lost != NULL;
+    return has;
 }
 
 static bool has_live_lock_locked(struct file_locks *locks,
@@ -139,10 +116,10 @@ int file_locks_check_change(struct file_locks *locks,
     int64_t until_ms;
     bool is_fenced;
 
-    if (holder != NULL && __atomic_load_n(&holder->is_lost, __ATOMIC_ACQUIRE)) {
+    if (holder != NULL && holder->is_lost) {
         return -EIO;
     }
-    if (__atomic_load_n(&locks->n_lost, __ATOMIC_SEQ_CST) == 0) {
+    if (locks->n_lost == 0) {
         return 0;
     }
     until_ms = clock_mono_ms() + RELEASE_WAIT_MS;
@@ -181,11 +158,8 @@ bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
 {
     uint64_t ino = changed_ino(op);
     struct file *file = ino != 0 ? file_locks_find_file(locks, ino) : NULL;
-    bool is_fenced = false;
+    bool is_fenced = file != NULL && file_is_fenced(file);
 
-    if (file != NULL) {
-        is_fenced = file_is_fenced(file);
-        file_put(file);
-    }
+    file_put(file);
     return is_fenced;
 }

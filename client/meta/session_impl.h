@@ -12,7 +12,6 @@
 
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
-#include "client/meta/shard_set.h"
 
 /* A range of the sequence part of inode numbers, valid for any slot of the
  * shard. */
@@ -29,7 +28,7 @@ TAILQ_HEAD(deferred_queue, deferred);
 /* The latest loan of a shard to another shard's queue: see session_loans.c. */
 struct session_loan {
     uint32_t borrower;
-    size_t n_ops;   /* in the borrower's queue that involve the lent shard */
+    size_t n_ops;   /* in the borrower's queue, once per inode in this shard */
     uint64_t first; /* order of the op that began the loan */
     uint64_t last;  /* order of its latest op; 0: the shard was never lent */
     int64_t wanted_until_ms; /* no new op borrows the shard before this */
@@ -100,12 +99,12 @@ struct given_up {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;            /* see session_last_deferred() */
-    Gabion__Op *op;            /* owned, unless synchronous */
-    size_t size;               /* of the packed op */
-    struct shard_set borrowed; /* the shards that it borrows */
-    bool borrows;              /* any */
-    uint64_t number;           /* of the session */
+    uint64_t order;                         /* see session_last_deferred() */
+    Gabion__Op *op;                         /* owned, unless synchronous */
+    size_t size;                            /* of the packed op */
+    uint32_t shards[SESSION_OP_INODES_MAX]; /* of `inos`, with Op.cross_shard */
+    size_t n_shards;                        /* 0 for any other op */
+    uint64_t number;                        /* of the session */
     size_t n_seen; /* of Op.seen, which is sent only once the op is late */
     bool was_sent; /* in a lost session, which may have applied it */
     bool has_conflict_name; /* see session_rename_conflict() */
@@ -373,20 +372,20 @@ bool session_rename_conflict(struct session *session,
  * only for such an op. */
 bool session_loan_excludes_locked(struct session_shard *shard);
 
-/* Choose the queue of an op that involves the `shards`. `*index` is
+/* Choose the queue of an op that involves several shards. `*index` is
  * the preferred one on entry. `dirty_since`: as in session_defer_across().
  * Errors: -EAGAIN no queue may take the op */
 MUST_CHECK int session_loan_choose_locked(const struct session *session,
-                                          const struct shard_set *shards,
+                                          const struct deferred *deferred,
                                           const uint64_t *dirty_since,
                                           uint32_t *index);
 
 /* Record that the op has joined the queue `index`; that it has left it. */
 void session_loan_begin_locked(struct session *session,
                                uint32_t index,
-                               const struct shard_set *shards,
-                               struct deferred *deferred);
+                               const struct deferred *deferred);
 void session_loan_end_locked(struct session *session,
+                             uint32_t index,
                              const struct deferred *deferred);
 
 /* The queue that has the deferred ops of the shard: its borrower's or its own.

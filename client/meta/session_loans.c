@@ -49,27 +49,24 @@ static bool require(uint32_t *queue, uint32_t required)
 }
 
 int session_loan_choose_locked(const struct session *session,
-                               const struct shard_set *shards,
+                               const struct deferred *deferred,
                                const uint64_t *dirty_since,
                                uint32_t *index)
 {
-    int64_t now_ms = clock_mono_ms();
     uint32_t queue = NO_QUEUE;
     bool is_possible = true;
 
-    for (uint32_t i = 0; is_possible && i < session->n_shards; i++) {
+    for (size_t at = 0; is_possible && at < deferred->n_shards; at++) {
+        uint32_t i = deferred->shards[at];
         const struct session_shard *shard = &session->shards[i];
 
-        if (!shard_set_has(shards, i)) {
-            continue;
-        }
         if (session_queue_is_stuck_locked(shard) ||
             session_overdue_ms_locked(shard) > SESSION_SLOW_MS) {
             return -EAGAIN;
         }
         if (shard->n_deferred > 0 || shard->is_sending ||
             dirty_since[i] != UINT64_MAX ||
-            now_ms < shard->loan.wanted_until_ms) {
+            clock_mono_ms() < shard->loan.wanted_until_ms) {
             is_possible = require(&queue, i);
         }
         if (is_possible && is_lent(&shard->loan, dirty_since)) {
@@ -82,15 +79,12 @@ int session_loan_choose_locked(const struct session *session,
 
 void session_loan_begin_locked(struct session *session,
                                uint32_t index,
-                               const struct shard_set *shards,
-                               struct deferred *deferred)
+                               const struct deferred *deferred)
 {
-    for (uint32_t i = 0; i < session->n_shards; i++) {
-        struct session_loan *loan = &session->shards[i].loan;
+    for (size_t i = 0; i < deferred->n_shards; i++) {
+        struct session_loan *loan = &session->shards[deferred->shards[i]].loan;
 
-        if (i != index && shard_set_has(shards, i)) {
-            shard_set_add(&deferred->borrowed, i);
-            deferred->borrows = true;
+        if (deferred->shards[i] != index) {
             loan->first = loan->n_ops == 0 ? deferred->order : loan->first;
             loan->last = deferred->order;
             loan->borrower = index;
@@ -100,10 +94,12 @@ void session_loan_begin_locked(struct session *session,
 }
 
 void session_loan_end_locked(struct session *session,
+                             uint32_t index,
                              const struct deferred *deferred)
 {
-    for (uint32_t i = 0; deferred->borrows && i < session->n_shards; i++) {
-        session->shards[i].loan.n_ops -= shard_set_has(&deferred->borrowed, i);
+    for (size_t i = 0; i < deferred->n_shards; i++) {
+        session->shards[deferred->shards[i]].loan.n_ops -=
+            deferred->shards[i] != index;
     }
 }
 

@@ -155,7 +155,8 @@ void session_queue_take_locked(struct session *session,
     TAILQ_REMOVE(&shard->queue, first, link);
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
-    session_loan_end_locked(session, first);
+    session_loan_end_locked(session, (uint32_t)(shard - session->shards),
+                            first);
     session_promise_end_locked(session, shard, first->promised);
 }
 
@@ -278,25 +279,22 @@ static int defer(struct session *session,
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct deferred *deferred = copy_op(op, inos, n_inos);
-    struct shard_set shards = { { 0 } };
     int rc;
 
     if (deferred == NULL) {
         return -ENOMEM;
     }
-    for (size_t i = 0; i < n_inos; i++) {
-        shard_set_add(&shards,
-                      meta_client_shard(session->config.meta, inos[i]));
+    for (size_t i = 0; dirty_since != NULL && i < n_inos; i++) {
+        deferred->shards[deferred->n_shards++] =
+            meta_client_shard(session->config.meta, inos[i]);
     }
     (void)pthread_mutex_lock(&session->lock);
-    rc = dirty_since != NULL
-             ? session_loan_choose_locked(session, &shards, dirty_since, &index)
-             : 0;
+    rc = session_loan_choose_locked(session, deferred, dirty_since, &index);
     if (rc == 0) {
         rc = enqueue_locked(session, &session->shards[index], deferred, last);
     }
-    if (rc == 0 && dirty_since != NULL) {
-        session_loan_begin_locked(session, index, &shards, deferred);
+    if (rc == 0) {
+        session_loan_begin_locked(session, index, deferred);
     }
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {

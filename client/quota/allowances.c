@@ -42,8 +42,8 @@ struct allowances {
     uint64_t *keys;             /* owned: of all quotas, ascending */
     size_t n_keys;
     uint64_t version;
-    int64_t until_ms; /* of `keys`, in clock_boot_ms() */
-    uint64_t n_begun; /* steps of the worker */
+    _Atomic int64_t until_ms; /* of `keys`, in clock_boot_ms() */
+    uint64_t n_begun;         /* steps of the worker */
     uint64_t n_ended;
     bool wants_flush;
 };
@@ -136,7 +136,6 @@ static int request_locked(struct allowances *allowances,
     Gabion__AllowanceClaim claims[QUOTA_SET_MAX];
     Gabion__AllowanceClaim *pointers[QUOTA_SET_MAX];
     int64_t until_ms = clock_boot_ms() + QUOTA_TERM_MS;
-    void *reply = NULL;
     int rc;
 
     for (size_t i = 0; i < set->n; i++) {
@@ -154,13 +153,12 @@ static int request_locked(struct allowances *allowances,
     (void)pthread_mutex_unlock(&allowances->lock);
     rc = meta_client_read(allowances->meta, 0, "/gabion.Meta/Allowance",
                           &request.base, &gabion__allowance_reply__descriptor,
-                          &reply);
+                          ret_reply);
     (void)pthread_mutex_lock(&allowances->lock);
-    *ret_reply = reply;
     if (rc != 0 || (*ret_reply)->n_allowance != set->n) {
         return rc != 0 ? rc : -EPROTO;
     }
-    accept_locked(allowances, &request, reply, until_ms);
+    accept_locked(allowances, &request, *ret_reply, until_ms);
     return 0;
 }
 
@@ -198,7 +196,8 @@ static void leave(struct allowances *allowances)
 
 /* ------------------------------------------------------------------ worker */
 
-/* A change that has failed for good takes no space, so it counts as saved. */
+/* A change that has failed permanently takes no space, so it counts as saved.
+ */
 static void flush(struct allowances *allowances)
 {
     bool is_saved = true;
@@ -314,36 +313,28 @@ int allowances_inquire(struct allowances *allowances,
                        const struct quota_set *set,
                        Gabion__AllowanceReply **ret_reply)
 {
-    Gabion__AllowanceReply *reply = NULL;
     int rc = enter(allowances);
 
+    *ret_reply = NULL;
     if (rc != 0) {
         return rc;
     }
     rc = open_locked(allowances, set);
     if (rc == 0) {
-        rc = request_locked(allowances, set, nothing, NULL, &reply);
+        rc = request_locked(allowances, set, nothing, NULL, ret_reply);
     }
     leave(allowances);
-    if (rc != 0) {
-        gabion__allowance_reply__free_unpacked(reply, NULL);
-        return rc;
-    }
-    *ret_reply = reply;
-    return 0;
+    return rc;
 }
 
 int allowances_refresh(struct allowances *allowances)
 {
     static const struct quota_set none = { .n = 0 };
     Gabion__AllowanceReply *reply = NULL;
-    bool is_valid;
-    int rc;
+    int rc = clock_boot_ms() < allowances->until_ms
+                 ? 0
+                 : allowances_inquire(allowances, &none, &reply);
 
-    (void)pthread_mutex_lock(&allowances->lock);
-    is_valid = clock_boot_ms() < allowances->until_ms;
-    (void)pthread_mutex_unlock(&allowances->lock);
-    rc = is_valid ? 0 : allowances_inquire(allowances, &none, &reply);
     gabion__allowance_reply__free_unpacked(reply, NULL);
     return rc;
 }

@@ -49,7 +49,8 @@ void allowances_spend(struct allowances *allowances,
 /* Wait until the totals include this client's changes. */
 MUST_CHECK int allowances_measure(struct allowances *allowances);
 
-/* Get the limits and the usage of the set. The caller frees the reply. */
+/* Get the limits and the usage of the set. The caller frees the reply, also
+ * after an error. */
 MUST_CHECK int allowances_inquire(struct allowances *allowances,
                                   const struct quota_set *set,
                                   Gabion__AllowanceReply **ret_reply);

@@ -79,17 +79,15 @@ static int fetch_parent(struct quotas *quotas,
     Gabion__AncestorsRequest request = GABION__ANCESTORS_REQUEST__INIT;
     int64_t read_ms = clock_boot_ms();
     Gabion__AncestorsReply *reply;
-    void *message = NULL;
     int rc;
 
     request.ino = ino;
     rc = meta_client_read(quotas->config.meta, ino, "/gabion.Meta/Ancestors",
                           &request.base, &gabion__ancestors_reply__descriptor,
-                          &message);
+                          &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = message;
     *ret_parent = reply->n_ino > 0 ? reply->ino[0]
                                    : inode_found_in(quotas->config.inodes, ino);
     (void)pthread_mutex_lock(&quotas->lock);
@@ -222,7 +220,6 @@ int quotas_total(struct quotas *quotas,
 {
     Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply;
-    void *message = NULL;
     int rc = allowances_measure(quotas->allowances);
 
     request.directory = &directory;
@@ -230,12 +227,11 @@ int quotas_total(struct quotas *quotas,
     if (rc == 0) {
         rc = meta_client_read(quotas->config.meta, directory,
                               "/gabion.Meta/Usage", &request.base,
-                              &gabion__usage_reply__descriptor, &message);
+                              &gabion__usage_reply__descriptor, &reply);
     }
     if (rc != 0) {
         return rc;
     }
-    reply = message;
     rc = reply->n_directory == 1 ? 0 : -EPROTO;
     if (rc == 0) {
         *ret_total = (struct quota_amount){ reply->directory[0]->bytes,
