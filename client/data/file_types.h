@@ -31,7 +31,7 @@ struct file_attr {
     int64_t ctime_ns;
     uint64_t data_version; /* changes whenever the data changes */
     uint64_t attr_version; /* as in metadata.proto's Attr */
-    bool is_nameless;      /* only in the results of commits */
+    bool is_nameless;
 };
 
 /* Bits of metadata.proto's SetAttr.valid. */
@@ -62,8 +62,7 @@ struct layout {
     struct file_attr attr;
     struct extent_map extents; /* the owner of the page clears it */
     size_t n_extents; /* that the shard has sent; the map may merge some */
-    uint64_t
-        end; /* of the range that it describes; UINT64_MAX: the last page */
+    uint64_t end;     /* of the range that it describes, or UINT64_MAX */
 };
 
 /* The state of the file, as known to this mount, on which a write is based. */
@@ -107,10 +106,9 @@ struct file_commit {
     /* Only queue the commit, after `op_position`, and predict its result. For
      * one file that has never been committed. -EAGAIN if that is impossible. */
     bool is_deferred;
-    bool is_promised; /* some of the data has granted space */
-    bool
-        destroys; /* -ECANCELED if session_n_data_losses() exceeds `n_losses` */
-    uint64_t n_losses;
+    bool is_promised;  /* some of the data has granted space */
+    bool destroys;     /* -ECANCELED after more than `n_losses` losses */
+    uint64_t n_losses; /* see session_n_data_losses() */
     struct file_last_write
         *ret_last_write; /* borrowed, or NULL: of the first file */
     uint64_t session;    /* send only under this session; 0: the current one */
@@ -170,7 +168,7 @@ struct file_meta {
      * cached. Does not wait; the file's lock is held. May be NULL. */
     void (*discarded)(struct file_meta *meta, uint64_t ino);
     /* Allocate an object id for files of the pool, without an RPC. */
-    int (*new_object_id)(struct file_meta *meta,
-                         uint32_t pool,
-                         struct object_id *ret_id);
+    void (*new_object_id)(struct file_meta *meta,
+                          uint32_t pool,
+                          struct object_id *ret_id);
 };

@@ -59,11 +59,9 @@ int log_object_new(const struct log_env *env,
         return -ENOMEM;
     }
     info = &object->source.info;
-    rc = env->meta->new_object_id(env->meta, pool, &info->id);
-    if (rc == 0) {
-        rc = object_writer_new(env->objio, &env->policy, &info->id,
-                               &object->writer);
-    }
+    env->meta->new_object_id(env->meta, pool, &info->id);
+    rc =
+        object_writer_new(env->objio, &env->policy, &info->id, &object->writer);
     if (rc != 0) {
         free(object);
         return rc;

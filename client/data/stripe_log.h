@@ -54,7 +54,7 @@ struct log_object;
 /* Create an object with a new id for files of `pool`. `*put_error`, unless
  * NULL, receives the error when a stripe could not be stored. It must stay
  * valid while stripes are in flight, or until log_object_retire(). The caller
- * owns a reference to the object's source. Errors: those of new_object_id() and
+ * owns a reference to the object's source. Errors: those of
  * object_writer_new(); -ENOMEM */
 MUST_CHECK int log_object_new(const struct log_env *env,
                               uint32_t pool,

@@ -77,9 +77,9 @@ struct file {
     struct hash_link link;        /* guarded by the store's lock */
     TAILQ_ENTRY(file) dirty_link; /* guarded by the store's lock */
     int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
-    _Atomic uint64_t
-        since; /* position of the oldest pending data, or OP_POSITION_NONE;
-          changed under both the store's and the file's lock */
+    /* The position of the oldest pending data, or OP_POSITION_NONE. It changes
+     * under both the store's and the file's lock. */
+    _Atomic uint64_t since;
 
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;

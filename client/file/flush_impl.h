@@ -35,7 +35,7 @@ struct flush {
     struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
 };
 
-/* Add an object of the item . Errors: -ENOMEM */
+/* Add an object of the item. Errors: -ENOMEM */
 MUST_CHECK int flush_add_object(struct flush *flush,
                                 struct log_object *log,
                                 struct flush_item *item);

@@ -21,7 +21,7 @@ struct layout_cursor {
     bool may_cache; /* private: it is one of the few that use the cache */
 };
 
-/* Call this when the cursor will read no more.  */
+/* Call this when the cursor will read no more. It frees the page. */
 void layout_cursor_close(struct file_store *store,
                          struct layout_cursor *cursor);
 

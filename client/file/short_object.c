@@ -75,32 +75,13 @@ int short_object_append(struct short_object *object,
     return rc;
 }
 
-static int put_and_sync(const struct short_object *object,
-                        const struct log_env *env,
-                        struct object_info *info)
-{
-    struct object_writer *writer;
-    int rc = object_writer_new(env->objio, &env->policy, &info->id, &writer);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = object_writer_put(writer, 0, object->buf, object->size);
-    if (rc == 0) {
-        rc = object_writer_sync(writer);
-    }
-    info->missing = object_writer_missing(writer);
-    info->layout = info->missing == 0 ? object_writer_layout(writer) : 0;
-    object_writer_free(writer);
-    return rc;
-}
-
 int short_object_store(const struct short_object *object,
                        uint64_t ino,
                        struct object_info *ret_info)
 {
     struct file_meta *meta = object->store->config.meta;
     const struct log_env *env = file_store_env(object->store, object->policy);
+    struct object_writer *writer;
     int rc;
 
     assert(has_stripe_buffer(object) && env != NULL);
@@ -109,8 +90,20 @@ int short_object_store(const struct short_object *object,
                               .k = env->policy.k,
                               .m = env->policy.m,
                               .unit = objio_policy_object_unit(&env->policy) };
-    rc = meta->new_object_id(meta, meta->pool(meta, ino), &ret_info->id);
-    return rc != 0 ? rc : put_and_sync(object, env, ret_info);
+    meta->new_object_id(meta, meta->pool(meta, ino), &ret_info->id);
+    rc = object_writer_new(env->objio, &env->policy, &ret_info->id, &writer);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = object_writer_put(writer, 0, object->buf, object->size);
+    if (rc == 0) {
+        rc = object_writer_sync(writer);
+    }
+    ret_info->missing = object_writer_missing(writer);
+    ret_info->layout =
+        ret_info->missing == 0 ? object_writer_layout(writer) : 0;
+    object_writer_free(writer);
+    return rc;
 }
 
 void short_object_clear(struct short_object *object)

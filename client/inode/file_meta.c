@@ -295,13 +295,12 @@ static void discarded(struct file_meta *base, uint64_t ino)
     }
 }
 
-static int new_object_id(struct file_meta *base,
-                         uint32_t pool,
-                         struct object_id *ret_id)
+static void new_object_id(struct file_meta *base,
+                          uint32_t pool,
+                          struct object_id *ret_id)
 {
     session_new_object(of(base)->session, object_pool_shard(pool), ret_id);
     object_id_set_realm(ret_id, object_pool_realm(pool));
-    return 0;
 }
 
 const struct file_meta file_meta_rpc_calls = {

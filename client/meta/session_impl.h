@@ -37,8 +37,7 @@ struct session_loan {
 /* The session's state for one shard. */
 struct session_shard {
     /* Guarded by the session's lock. Atomic ones may be read without it. */
-    _Atomic uint64_t
-        number; /* session number that is attached; 0: never attached */
+    _Atomic uint64_t number; /* of the attached session; 0: never attached */
     struct sequence_window window;
     LIST_HEAD(, commit_ticket) tickets; /* borrowed: the unresolved ones */
     struct ino_range numbers;

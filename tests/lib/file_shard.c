@@ -542,16 +542,15 @@ static int clone_range(struct file_meta *meta,
     return 0;
 }
 
-static int new_object_id(struct file_meta *meta,
-                         uint32_t shard,
-                         struct object_id *ret_id)
+static void new_object_id(struct file_meta *meta,
+                          uint32_t shard,
+                          struct object_id *ret_id)
 {
     struct fake_mount *mount = (struct fake_mount *)meta;
 
     ret_id->session = mount->session;
     ret_id->serial = object_serial(
         shard, __atomic_add_fetch(&mount->serial, 1, __ATOMIC_RELAXED));
-    return 0;
 }
 
 /* Store an inline extent as a durable object of its own. */
@@ -570,7 +569,7 @@ static int pack_extent(struct file_meta *meta,
     struct object_writer *writer;
     int rc;
 
-    (void)new_object_id(meta, shard, &info.id);
+    new_object_id(meta, shard, &info.id);
     rc = object_writer_new(fake->objio, policy, &info.id, &writer);
     assert(rc == 0 && buf != NULL);
     rc = extent->length <= stripe_size ? 0 : -EBUSY;
