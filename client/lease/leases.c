@@ -20,38 +20,39 @@
 
 /* ---------------------------------------------------------------- flushing */
 
-/* Commit the data of a borrower, if some is older than its op `lent`. */
-static int commit_borrower(struct leases *leases,
-                           uint32_t borrower,
-                           uint64_t lent)
+/* Commit the data of a carrier, if some is older than its op `diverted`. */
+static int commit_carrier(struct leases *leases,
+                          uint32_t carrier,
+                          uint64_t diverted)
 {
     uint64_t since[SHARDS_MAX];
 
     file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
-    return since[borrower] < lent
-               ? file_store_commit(leases->config.files, borrower)
+    return since[carrier] < diverted
+               ? file_store_commit(leases->config.files, carrier)
                : 0;
 }
 
-/* A shard is lent only while it has no dirty data, so its data is newer than
- * the borrower's ops and must follow them. Flush these first. */
-static int flush_loan(struct leases *leases, uint32_t shard)
+/* A shard is diverted only while it has no dirty data, so its data is newer
+ * than the carrier's ops and must follow them. Flush these first. */
+static int flush_diversion(struct leases *leases, uint32_t shard)
 {
-    uint32_t borrower;
-    uint64_t lent = session_last_loan(leases->config.session, shard, &borrower);
+    uint32_t carrier;
+    uint64_t diverted =
+        session_last_diversion(leases->config.session, shard, &carrier);
     int rc;
 
-    if (lent == 0) {
+    if (diverted == 0) {
         return 0;
     }
-    rc = commit_borrower(leases, borrower, lent);
+    rc = commit_carrier(leases, carrier, diverted);
     return file_error_is_transient(rc)
                ? rc
-               : session_flush(leases->config.session, shard, lent);
+               : session_flush(leases->config.session, shard, diverted);
 }
 
-/* Flush the loans of the shards that have dirty data. */
-static int flush_loans_before_data(struct leases *leases)
+/* Flush the diversions of the shards that have dirty data. */
+static int flush_diversions_before_data(struct leases *leases)
 {
     size_t n_shards = meta_client_n_shards(leases->config.meta);
     uint64_t since[SHARDS_MAX];
@@ -59,16 +60,16 @@ static int flush_loans_before_data(struct leases *leases)
     int rc = 0;
 
     for (uint32_t i = 0; i < n_shards && !file_error_is_transient(rc); i++) {
-        uint32_t borrower;
+        uint32_t carrier;
 
-        if (session_last_loan(leases->config.session, i, &borrower) == 0) {
+        if (session_last_diversion(leases->config.session, i, &carrier) == 0) {
             continue;
         }
         if (!has_since) {
             file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
             has_since = true;
         }
-        rc = since[i] != UINT64_MAX ? flush_loan(leases, i) : 0;
+        rc = since[i] != UINT64_MAX ? flush_diversion(leases, i) : 0;
     }
     return rc;
 }
@@ -77,8 +78,8 @@ int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
     /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
-    int rc = shard != UINT32_MAX ? flush_loan(leases, shard)
-                                 : flush_loans_before_data(leases);
+    int rc = shard != UINT32_MAX ? flush_diversion(leases, shard)
+                                 : flush_diversions_before_data(leases);
 
     if (!file_error_is_transient(rc)) {
         rc = file_store_commit(leases->config.files, shard);

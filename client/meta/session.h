@@ -228,8 +228,8 @@ uint64_t session_last_deferred_on(struct session *session,
  * `inos` lists the affected inodes; the first one selects the shard. Does not
  * block.
  * Errors: -EAGAIN the queue is full, the op cannot be promised
- *         (session_promise.h), or the shard is lent (session_defer_across()):
- *         submit the op directly instead; -ENOMEM */
+ *         (session_promise.h), or the shard is diverted
+ *         (session_defer_across()): submit the op directly instead; -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
@@ -245,7 +245,7 @@ MUST_CHECK int session_defer_after(struct session *session,
                                    uint64_t last);
 
 /* As session_defer(), for an op with Op.cross_shard. It joins the queue of one
- * shard, which borrows the op's other shards until it has been sent.
+ * shard, the *carrier*, to which its other shards are diverted meanwhile.
  * `dirty_since` has, by shard, the position (session_last_deferred()) of the
  * oldest uncommitted data, or UINT64_MAX if there is none.
  * Additional cause of -EAGAIN: more than one of the shards has pending work. */
@@ -255,14 +255,14 @@ MUST_CHECK int session_defer_across(struct session *session,
                                     size_t n_inos,
                                     const uint64_t dirty_since[SHARDS_MAX]);
 
-/* The latest op that has borrowed the shard, and in `*ret_borrower` its queue;
- * 0 if there was none. The borrower's older data belongs to that op. */
-uint64_t session_last_loan(struct session *session,
-                           uint32_t shard,
-                           uint32_t *ret_borrower);
+/* The latest op that has diverted the shard, and in `*ret_carrier` its queue;
+ * 0 if there was none. The carrier's older data belongs to that op. */
+uint64_t session_last_diversion(struct session *session,
+                                uint32_t shard,
+                                uint32_t *ret_carrier);
 
 /* The position up to which the deferred ops on the file precede a commit by
- * session_submit_writes() with this `last`. Those in a borrower's queue do not.
+ * session_submit_writes() with this `last`. Those in a carrier's queue do not.
  */
 uint64_t session_commit_position(struct session *session,
                                  uint64_t ino,

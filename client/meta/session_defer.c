@@ -451,11 +451,11 @@ static int flush_shard(struct session *session,
                        uint64_t last,
                        int64_t deadline_ms)
 {
-    uint32_t borrower;
-    uint64_t lent = session_last_loan(session, index, &borrower);
-    int rc = lent != 0 ? flush_queue(session, borrower, MIN(last, lent),
-                                     deadline_ms, NULL)
-                       : 0;
+    uint32_t carrier;
+    uint64_t diverted = session_last_diversion(session, index, &carrier);
+    int rc = diverted != 0 ? flush_queue(session, carrier, MIN(last, diverted),
+                                         deadline_ms, NULL)
+                           : 0;
 
     return rc != 0 ? rc : flush_queue(session, index, last, deadline_ms, NULL);
 }

@@ -25,13 +25,14 @@ struct ino_range {
 
 TAILQ_HEAD(deferred_queue, deferred);
 
-/* The latest loan of a shard to another shard's queue: see session_loans.c. */
-struct session_loan {
-    uint32_t borrower;
-    size_t n_ops;   /* in the borrower's queue, once per inode in this shard */
-    uint64_t first; /* order of the op that began the loan */
-    uint64_t last;  /* order of its latest op; 0: the shard was never lent */
-    int64_t wanted_until_ms; /* no new op borrows the shard before this */
+/* The latest diversion of a shard to another shard's queue: see
+ * session_divert.c. */
+struct session_diversion {
+    uint32_t carrier;
+    size_t n_ops;   /* in the carrier's queue, once per inode in this shard */
+    uint64_t first; /* order of the op that began the diversion */
+    uint64_t last; /* order of its latest op; 0: the shard was never diverted */
+    int64_t wanted_until_ms; /* no new op diverts the shard before this */
 };
 
 /* The session's state for one shard. */
@@ -57,7 +58,7 @@ struct session_shard {
     size_t n_deferred;
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */
-    struct session_loan loan;
+    struct session_diversion diversion;
     bool is_stuck;             /* the last send failed */
     uint64_t grant;            /* SubmitReply.grant */
     _Atomic uint64_t promised; /* bytes: see session_promise.h */
@@ -364,33 +365,33 @@ bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result);
 
-/* session_loans.c -----------------------------------------------------------
+/* session_divert.c -----------------------------------------------------------
  */
 
-/* Whether the shard is lent, so that an op of its own cannot be deferred. Call
- * only for such an op. */
-bool session_loan_excludes_locked(struct session_shard *shard);
+/* Whether the shard is diverted, so that an op of its own cannot be deferred.
+ * Call only for such an op. */
+bool session_divert_excludes_locked(struct session_shard *shard);
 
 /* Choose the queue of an op that involves several shards. `*index` is
  * the preferred one on entry. `dirty_since`: as in session_defer_across().
  * Errors: -EAGAIN no queue may take the op */
-MUST_CHECK int session_loan_choose_locked(const struct session *session,
-                                          const struct deferred *deferred,
-                                          const uint64_t *dirty_since,
-                                          uint32_t *index);
+MUST_CHECK int session_divert_choose_locked(const struct session *session,
+                                            const struct deferred *deferred,
+                                            const uint64_t *dirty_since,
+                                            uint32_t *index);
 
 /* Record that the op has joined the queue `index`; that it has left it. */
-void session_loan_begin_locked(struct session *session,
+void session_divert_begin_locked(struct session *session,
+                                 uint32_t index,
+                                 const struct deferred *deferred);
+void session_divert_end_locked(struct session *session,
                                uint32_t index,
                                const struct deferred *deferred);
-void session_loan_end_locked(struct session *session,
-                             uint32_t index,
-                             const struct deferred *deferred);
 
-/* The queue that has the deferred ops of the shard: its borrower's or its own.
+/* The queue that has the deferred ops of the shard: its carrier's or its own.
  */
-uint32_t session_loan_queue_locked(const struct session *session,
-                                   uint32_t index);
+uint32_t session_divert_queue_locked(const struct session *session,
+                                     uint32_t index);
 
 /* session_defer.c -----------------------------------------------------------
  */

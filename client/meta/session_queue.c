@@ -155,8 +155,8 @@ void session_queue_take_locked(struct session *session,
     TAILQ_REMOVE(&shard->queue, first, link);
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
-    session_loan_end_locked(session, (uint32_t)(shard - session->shards),
-                            first);
+    session_divert_end_locked(session, (uint32_t)(shard - session->shards),
+                              first);
     session_promise_end_locked(session, shard, first->promised);
 }
 
@@ -202,11 +202,11 @@ static bool is_responsive_locked(const struct session_shard *shard)
 /* Whether all shards whose ops share a queue with this one's are responsive. */
 static bool is_reachable_locked(const struct session *session, uint32_t index)
 {
-    uint32_t queue = session_loan_queue_locked(session, index);
+    uint32_t queue = session_divert_queue_locked(session, index);
     bool is = session->shards[index].number == session->number;
 
     for (uint32_t i = 0; is && i < session->n_shards; i++) {
-        is = session_loan_queue_locked(session, i) != queue ||
+        is = session_divert_queue_locked(session, i) != queue ||
              is_responsive_locked(&session->shards[i]);
     }
     return is;
@@ -259,7 +259,7 @@ static int enqueue_locked(struct session *session,
         before = TAILQ_PREV(before, deferred_queue, link);
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
-        session_loan_excludes_locked(shard) ||
+        session_divert_excludes_locked(shard) ||
         (next != NULL && (shard->is_sending || next->op->sequence != 0)) ||
         !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;
@@ -289,12 +289,12 @@ static int defer(struct session *session,
             meta_client_shard(session->config.meta, inos[i]);
     }
     (void)pthread_mutex_lock(&session->lock);
-    rc = session_loan_choose_locked(session, deferred, dirty_since, &index);
+    rc = session_divert_choose_locked(session, deferred, dirty_since, &index);
     if (rc == 0) {
         rc = enqueue_locked(session, &session->shards[index], deferred, last);
     }
     if (rc == 0) {
-        session_loan_begin_locked(session, index, deferred);
+        session_divert_begin_locked(session, index, deferred);
     }
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {
@@ -364,7 +364,7 @@ uint64_t session_last_deferred_on(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     if (may_have_deferred_locked(session, ino)) {
-        index = session_loan_queue_locked(session, index);
+        index = session_divert_queue_locked(session, index);
         next = TAILQ_FIRST(&session->shards[index].queue);
     }
     for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {

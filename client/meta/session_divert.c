@@ -1,0 +1,146 @@
+/* Choosing the queue of a deferred op that involves several shards.
+ *
+ * Each shard must get the mount's changes in call order, and queues are sent
+ * independently of each other. So such an op joins one queue, the *carrier*.
+ * Its other shards are *diverted* to that queue until the op has its reply:
+ *
+ * 1. A shard is diverted only while it has no ops and no dirty data of its own,
+ *    and to one queue at a time.
+ * 2. No op joins the queue of a diverted shard.
+ * 3. Flushing a diverted shard flushes the ops of its carrier.
+ *
+ * An op that these rules exclude is submitted directly, after a flush that ends
+ * all diversions. A shard whose own op was excluded is not diverted for a
+ * while, so that one program's renames do not slow another's local work. */
+#include <errno.h>
+
+#include "common/clock.h"
+
+#include "client/meta/session_impl.h"
+
+/* How long a shard is not diverted after a diversion has excluded one of its
+ * ops. */
+#define WANTED_MS 1000
+
+#define NO_QUEUE UINT32_MAX
+
+bool session_divert_excludes_locked(struct session_shard *shard)
+{
+    if (shard->diversion.n_ops > 0) {
+        shard->diversion.wanted_until_ms = clock_mono_ms() + WANTED_MS;
+    }
+    return shard->diversion.n_ops > 0;
+}
+
+/* Ops that went ahead of their data, for lack of nodes, keep the diversion open
+ * until that data is committed. */
+static bool is_diverted(const struct session_diversion *diversion,
+                        const uint64_t *dirty_since)
+{
+    return diversion->n_ops > 0 ||
+           dirty_since[diversion->carrier] < diversion->last;
+}
+
+/* Note that the op must join this queue. Returns false on a conflict. */
+static bool require(uint32_t *queue, uint32_t required)
+{
+    bool is_possible = *queue == NO_QUEUE || *queue == required;
+
+    *queue = required;
+    return is_possible;
+}
+
+int session_divert_choose_locked(const struct session *session,
+                                 const struct deferred *deferred,
+                                 const uint64_t *dirty_since,
+                                 uint32_t *index)
+{
+    uint32_t queue = NO_QUEUE;
+    bool is_possible = true;
+
+    for (size_t at = 0; is_possible && at < deferred->n_shards; at++) {
+        uint32_t i = deferred->shards[at];
+        const struct session_shard *shard = &session->shards[i];
+
+        if (session_queue_is_stuck_locked(shard) ||
+            session_overdue_ms_locked(shard) > SESSION_SLOW_MS) {
+            return -EAGAIN;
+        }
+        if (shard->n_deferred > 0 || shard->is_sending ||
+            dirty_since[i] != UINT64_MAX ||
+            clock_mono_ms() < shard->diversion.wanted_until_ms) {
+            is_possible = require(&queue, i);
+        }
+        if (is_possible && is_diverted(&shard->diversion, dirty_since)) {
+            is_possible = require(&queue, shard->diversion.carrier);
+        }
+    }
+    *index = queue != NO_QUEUE ? queue : *index;
+    return is_possible ? 0 : -EAGAIN;
+}
+
+void session_divert_begin_locked(struct session *session,
+                                 uint32_t index,
+                                 const struct deferred *deferred)
+{
+    for (size_t i = 0; i < deferred->n_shards; i++) {
+        struct session_diversion *diversion =
+            &session->shards[deferred->shards[i]].diversion;
+
+        if (deferred->shards[i] != index) {
+            diversion->first =
+                diversion->n_ops == 0 ? deferred->order : diversion->first;
+            diversion->last = deferred->order;
+            diversion->carrier = index;
+            diversion->n_ops++;
+        }
+    }
+}
+
+void session_divert_end_locked(struct session *session,
+                               uint32_t index,
+                               const struct deferred *deferred)
+{
+    for (size_t i = 0; i < deferred->n_shards; i++) {
+        session->shards[deferred->shards[i]].diversion.n_ops -=
+            deferred->shards[i] != index;
+    }
+}
+
+uint32_t session_divert_queue_locked(const struct session *session,
+                                     uint32_t index)
+{
+    const struct session_diversion *diversion =
+        &session->shards[index].diversion;
+
+    return diversion->n_ops > 0 ? diversion->carrier : index;
+}
+
+uint64_t session_last_diversion(struct session *session,
+                                uint32_t shard,
+                                uint32_t *ret_carrier)
+{
+    uint64_t last;
+
+    (void)pthread_mutex_lock(&session->lock);
+    last = session->shards[shard].diversion.last;
+    *ret_carrier = session->shards[shard].diversion.carrier;
+    (void)pthread_mutex_unlock(&session->lock);
+    return last;
+}
+
+uint64_t session_commit_position(struct session *session,
+                                 uint64_t ino,
+                                 uint64_t last)
+{
+    uint32_t index = meta_client_shard(session->config.meta, ino);
+    const struct session_diversion *diversion =
+        &session->shards[index].diversion;
+
+    (void)pthread_mutex_lock(&session->lock);
+    last = diversion->n_ops > 0 && diversion->first <= last
+               ? diversion->first - 1
+               : last;
+    (void)pthread_mutex_unlock(&session->lock);
+    return last;
+}
