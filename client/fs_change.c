@@ -311,14 +311,12 @@ bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
 int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     Gabion__Attr attr;
 
     body.ino = inode_number(inode);
     body.valid = FS_SET_MODE;
     body.mode = inode_mode(inode) & 07777u & ~bits;
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
     return fs_submit_change(client, inode, &op, &attr);
 }
 
@@ -326,14 +324,12 @@ int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 static int remove_capability(struct client *client, struct inode *inode)
 {
     Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     Gabion__Attr attr;
     int rc = fs_find_xattr(client, inode, FS_XATTR_CAPABILITY);
 
     body.ino = inode_number(inode);
     body.name = wire_text(FS_XATTR_CAPABILITY);
-    op.body_case = GABION__OP__BODY_REMOVE_XATTR;
-    op.remove_xattr = &body;
     if (rc == 0) {
         rc = fs_submit_change(client, inode, &op, &attr);
     }

@@ -86,9 +86,6 @@ int file_store_refusal(struct file_store *store);
  */
 void file_store_disowned(struct file_store *store, uint64_t ino);
 
-/* Whether too few nodes are reachable to store data. */
-bool file_store_lacks_nodes(struct file_store *store);
-
 /* Whether a thread that has been busy since `since_ms` probably waits for nodes
  * that are down. */
 bool file_store_is_stalled(struct file_store *store, int64_t since_ms);

@@ -77,13 +77,6 @@ static int prepare_change_held(struct file *file)
     return rc == 0 && has_cuts ? file_flush_held(file, FLUSH_COMMIT) : rc;
 }
 
-/* Whether a truncation to `size` leaves nothing of pending data that cannot be
- * stored. It then replaces the pending cuts, and does not wait for them. */
-static bool replaces_failed(struct file *file, uint64_t size)
-{
-    return size == 0 && file->has_failed;
-}
-
 static void drop_cuts(struct pending *pending)
 {
     extent_map_clear(&pending->holes);
@@ -103,7 +96,9 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    is_replacing = replaces_failed(file, size);
+    /* A truncation that leaves nothing of data that cannot be stored replaces
+     * the pending cuts, and does not wait for them. */
+    is_replacing = size == 0 && file->has_failed;
     rc = is_replacing ? file_resolve_held(file) : prepare_change_held(file);
     if (rc == 0) {
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);

@@ -35,7 +35,7 @@ static bool is_due(struct file *file, bool is_closed, uint64_t *ret_end)
           (is_closed ? size > FILE_INLINE_MAX : size >= INLINE_SIZE_MAX);
     *ret_end = file->inlined_end;
     (void)pthread_mutex_unlock(&file->lock);
-    return due && !file_store_lacks_nodes(file->store);
+    return due && !objio_lacks_nodes(file->store->config.objio);
 }
 
 /* Free the layout's copy of the packed bytes. Pages that predate their commits

@@ -531,11 +531,6 @@ bool file_store_has_closed(struct file_store *store)
     return store->promised > 0 || (store->n_left > 0 && !store->is_failing);
 }
 
-bool file_store_lacks_nodes(struct file_store *store)
-{
-    return objio_lacks_nodes(store->config.objio);
-}
-
 bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
 {
     return log_outage_check_stall(&store->outage, store->config.objio,

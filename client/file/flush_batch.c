@@ -137,7 +137,7 @@ static bool may_drop(const struct flush *flush, struct file *file)
     (void)pthread_mutex_unlock(&file->lock);
     return removed_at != OP_POSITION_NONE &&
            (removed_at <= flush->op_position || flush->store->is_failing ||
-            file_store_lacks_nodes(flush->store));
+            objio_lacks_nodes(flush->store->config.objio));
 }
 
 /* Find the objects of what has been taken. */

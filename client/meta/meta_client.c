@@ -256,9 +256,8 @@ static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
 static bool is_layout_sane(const Gabion__GetLayoutReply *reply,
                            const Gabion__GetLayoutRequest *request)
 {
-    return validate_layout_reply(reply, NULL) == 0 && reply->attr != NULL &&
-           is_attr_sane(reply->attr) && reply->n_extent <= request->limit &&
-           (reply->n_extent > 0 || reply->end);
+    return validate_layout_reply(reply, NULL) == 0 &&
+           is_attr_sane(reply->attr) && reply->n_extent <= request->limit;
 }
 
 static bool is_result_sane(const Gabion__OpResult *result)

@@ -657,14 +657,9 @@ static void free_session(struct session *session)
     free(session);
 }
 
-static int new_session(const struct session_config *config,
-                       struct session **ret_session)
+static void init_session(struct session *session,
+                         const struct session_config *config)
 {
-    struct session *session = calloc(1, sizeof *session);
-
-    if (session == NULL) {
-        return -ENOMEM;
-    }
     (void)pthread_mutex_init(&session->beat_lock, NULL);
     (void)pthread_mutex_init(&session->lock, NULL);
     clock_cond_init(&session->room);
@@ -678,8 +673,6 @@ static int new_session(const struct session_config *config,
         session->followed[slot] =
             (uint16_t)meta_client_slot_shard(config->meta, slot);
     }
-    *ret_session = session;
-    return 0;
 }
 
 static void describe_refusal(int rc, struct errmsg *msg)
@@ -704,13 +697,14 @@ int session_open(const struct session_config *config,
                  struct errmsg *msg)
 {
     int64_t since_ms = clock_boot_ms();
-    struct session *session;
+    struct session *session = calloc(1, sizeof *session);
     uint64_t number = 0;
-    int rc = new_session(config, &session);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
+    if (session == NULL) {
+        return -ENOMEM;
     }
+    init_session(session, config);
     rc = open_new(session, &number);
     if (rc != 0) {
         describe_refusal(rc, msg);

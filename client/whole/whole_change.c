@@ -48,7 +48,7 @@ int fs_whole_remove(struct client *client,
                     bool *ret_has_siblings)
 {
     Gabion__Condition encoded = whole_encode_condition(condition);
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op;
     Gabion__Remove body;
     Gabion__Attr parent = { .ino = name.parent };
     int rc = encode_removal(name, &body, &op);
@@ -124,7 +124,7 @@ static int remove_directory(struct client *client,
 {
     Gabion__Condition condition = whole_encode_condition(
         (struct fs_condition){ .kind = FS_IF_CONTENT, .ino = ino });
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op;
     Gabion__Remove body;
     int rc = encode_removal(name, &body, &op);
 

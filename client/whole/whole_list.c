@@ -6,14 +6,6 @@
 
 #include "client/whole/whole_impl.h"
 
-/* Entries whose inodes are queried with one RPC. */
-struct group {
-    size_t n;
-    Gabion__InodeInfo *entries[INSPECT_QUERIES_MAX]; /* borrowed */
-    Gabion__InodeQuery queries[INSPECT_QUERIES_MAX];
-    Gabion__InodeQuery *list[INSPECT_QUERIES_MAX];
-};
-
 static bool needs_query(const Gabion__InodeInfo *entry)
 {
     return entry->error == 0 && whole_is_partial(entry) &&
@@ -48,27 +40,30 @@ static int query_group(struct client *client,
                        size_t n)
 {
     uint32_t shard = meta_client_shard(client->meta, entries[0]->attr->ino);
-    struct group group = { .n = 0 };
+    Gabion__InodeInfo *queried[INSPECT_QUERIES_MAX];
+    Gabion__InodeQuery queries[INSPECT_QUERIES_MAX];
+    Gabion__InodeQuery *list[INSPECT_QUERIES_MAX] = { NULL };
+    size_t n_queries = 0;
     Gabion__InspectReply *reply;
     int rc;
 
-    for (size_t i = 0; i < n && group.n < INSPECT_QUERIES_MAX; i++) {
+    for (size_t i = 0; i < n && n_queries < INSPECT_QUERIES_MAX; i++) {
         uint64_t ino = entries[i]->attr->ino;
 
         if (needs_query(entries[i]) &&
             meta_client_shard(client->meta, ino) == shard) {
-            gabion__inode_query__init(&group.queries[group.n]);
-            group.queries[group.n].ino = ino;
-            group.list[group.n] = &group.queries[group.n];
-            group.entries[group.n++] = entries[i];
+            gabion__inode_query__init(&queries[n_queries]);
+            queries[n_queries].ino = ino;
+            list[n_queries] = &queries[n_queries];
+            queried[n_queries++] = entries[i];
         }
     }
-    rc = meta_client_inspect(client->meta, group.list, group.n, &reply);
+    rc = meta_client_inspect(client->meta, list, n_queries, &reply);
     if (rc != 0) {
         return rc == -EBADSLT ? 0 : rc;
     }
-    for (size_t i = 0; rc == 0 && i < group.n; i++) {
-        rc = take_result(group.entries[i], reply->info[i]);
+    for (size_t i = 0; rc == 0 && i < n_queries; i++) {
+        rc = take_result(queried[i], reply->info[i]);
     }
     gabion__inspect_reply__free_unpacked(reply, NULL);
     return rc;
