@@ -59,12 +59,12 @@ static struct storage storage_of(uint64_t ino)
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     struct storage storage = { .m = 0 };
     const Gabion__GetLayoutReply *layout;
-    Gabion__InspectReply *reply;
+    Gabion__InodeInfo *info;
 
     query.ino = ino;
     query.n_extents = 1;
-    OK(whole_inspect(one, &query, &reply));
-    layout = reply->info[0]->layout;
+    OK(whole_inspect(one, &query, &info));
+    layout = info->layout;
     ck_assert_uint_eq(layout->n_extent, 1);
     if (layout->n_object > 0) {
         object_id_decode(layout->object[0]->id.data, &storage.object);
@@ -73,7 +73,7 @@ static struct storage storage_of(uint64_t ino)
     }
     storage.is_encrypted =
         layout->extent[0]->stream != 0 || object_id_key(&storage.object) != 0;
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    gabion__inode_info__free_unpacked(info, NULL);
     return storage;
 }
 
