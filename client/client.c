@@ -258,12 +258,20 @@ static int open_files(struct client *client)
     client->file_meta.meta = client->meta;
     client->file_meta.session = client->session;
     client->file_meta.inodes = client->inodes;
-    client->file_meta.ahead = client->layouts;
     client->file_meta.keys = mount_keys_ring(client->keys);
     rc = file_store_new(&config, &client->files);
     if (rc == 0) {
-        client->file_meta.files = client->files;
+        const struct layout_cache_config layouts = {
+            .inodes = client->inodes,
+            .names = client->names,
+            .meta = client->meta,
+            .size_max = (size_t)client->config.cache_size / LAYOUTS_PART,
+            .expected = file_meta_prefetch,
+            .context = client->files,
+        };
+
         inode_table_set_store(client->inodes, client->files);
+        rc = layout_cache_new(&layouts, &client->file_meta.ahead);
     }
     return rc;
 }
@@ -278,10 +286,6 @@ static int make_tables(struct client *client)
 
     if (rc == 0) {
         rc = rename_guard_new(client->inodes, &client->renames);
-    }
-    if (rc == 0) {
-        rc = layout_cache_new(client->inodes, fs_list_near, client,
-                              cache_size / LAYOUTS_PART, &client->layouts);
     }
     return rc;
 }
@@ -563,6 +567,7 @@ int fs_disconnect(struct client *client)
         meta_client_stop_retrying(client->meta);
     }
     inode_pages_join(client->inodes);
+    layout_cache_stop(client->file_meta.ahead);
     quotas_free(client->quotas);
     atime_writer_free(client->atimes);
     if (client->renewer != NULL) {
@@ -597,7 +602,7 @@ int fs_disconnect(struct client *client)
     rename_guard_free(client->renames);
     name_cache_free(client->names);
     inspect_queue_free(client->inspections);
-    layout_cache_free(client->layouts);
+    layout_cache_free(client->file_meta.ahead);
     free(client);
     return 0;
 }

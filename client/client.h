@@ -55,7 +55,6 @@ struct client {
     struct name_cache *names;
     struct rename_guard *renames;
     struct dir_placement *placement;
-    struct layout_cache *layouts;
     struct inspect_queue *inspections;
     struct lease_renewer *renewer;
     struct statfs_cache *statfs;

@@ -123,19 +123,6 @@ int fs_fsyncdir(struct fs_dir *dir)
     return leases_sync(dir->client->leases, &dir->error_seq);
 }
 
-size_t fs_list_near(void *context,
-                    uint64_t ino,
-                    bool is_tree,
-                    size_t max,
-                    uint64_t *ret_inos)
-{
-    const struct client *client = context;
-
-    return name_cache_near(client->names, ino,
-                           is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA, max,
-                           ret_inos);
-}
-
 /* ------------------------------------------------------------------- pages */
 
 /* How many entries to request after the cookie `after`. */

@@ -263,11 +263,6 @@ void fs_note_name(struct client *client,
                   const struct inode_change *change,
                   bool is_last);
 
-/* ---------------------------------------------------------------- fs_dir.c */
-
-/* A layout_cache_near for a client. */
-layout_cache_near fs_list_near;
-
 /* --------------------------------------------------------------- fs_file.c */
 
 /* fs_fsync() without logging. */

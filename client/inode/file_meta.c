@@ -61,19 +61,6 @@ static struct object_info decode_object(const Gabion__ObjectInfo *from)
     return object;
 }
 
-/* Cache the attributes in the reply, as if they had been requested. */
-static void learn_attr(const struct file_meta_rpc *meta,
-                       inode_stamp request_stamp,
-                       const Gabion__Attr *attr)
-{
-    struct inode *inode = inode_find(meta->inodes, attr->ino);
-
-    if (inode != NULL && !inode_is_owned(inode)) {
-        (void)inode_cache_attr(inode, request_stamp, attr);
-    }
-    inode_put(inode);
-}
-
 /* Add an extent of a validated reply to the map, decrypting inline data.
  * `sources` has a reference to each object that has been used so far. */
 static int add_extent(struct key_ring *keys,
@@ -108,13 +95,12 @@ static int add_extent(struct key_ring *keys,
     return rc;
 }
 
-/* A layout_cache_expected: start reading the data of a small file. */
-static void prefetch_data(void *files, const Gabion__GetLayoutReply *layout)
+void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout)
 {
     const Gabion__Extent *first =
         layout->n_extent > 0 ? layout->extent[0] : NULL;
 
-    if (files != NULL && first != NULL && first->object != 0 &&
+    if (first != NULL && first->object != 0 &&
         layout->attr->size <= READ_CHUNK_MAX) {
         struct object_info object =
             decode_object(layout->object[first->object - 1]);
@@ -122,31 +108,6 @@ static void prefetch_data(void *files, const Gabion__GetLayoutReply *layout)
         object.may_be_deleted = true;
         file_store_guess(files, &object, first->object_offset);
     }
-}
-
-static int ask_layout(const struct file_meta_rpc *meta,
-                      uint64_t ino,
-                      uint64_t offset,
-                      uint32_t limit,
-                      Gabion__GetLayoutReply **ret_reply)
-{
-    Gabion__GetLayoutRequest query = GABION__GET_LAYOUT_REQUEST__INIT;
-    inode_stamp request_stamp = inode_table_now(meta->inodes);
-    uint64_t also[LAYOUTS_ALSO_MAX];
-    int rc;
-
-    query.ino = ino;
-    query.offset = offset;
-    query.limit = limit;
-    query.also = also;
-    query.n_also =
-        offset == 0 ? layout_cache_choose(meta->ahead, ino, also) : 0;
-    rc = meta_client_get_layout(meta->meta, &query, ret_reply);
-    if (rc == 0) {
-        learn_attr(meta, request_stamp, (*ret_reply)->attr);
-        layout_cache_put(meta->ahead, *ret_reply, prefetch_data, meta->files);
-    }
-    return rc;
 }
 
 int file_meta_take_layout(const struct file_meta_rpc *meta,
@@ -193,8 +154,7 @@ static int get_layout(struct file_meta *base,
         return meta->get_snapshot_layout(meta->context, ino, offset, limit,
                                          ret_layout);
     }
-    reply = offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
-    rc = reply == NULL ? ask_layout(meta, ino, offset, limit, &reply) : 0;
+    rc = layout_cache_get(meta->ahead, ino, offset, limit, &reply);
     return rc != 0 ? rc : file_meta_take_layout(meta, ino, reply, ret_layout);
 }
 

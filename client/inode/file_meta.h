@@ -18,8 +18,6 @@ struct file_meta_rpc {
     struct session *session;
     struct inode_table *inodes;
     struct layout_cache *ahead;
-    struct file_store
-        *files;            /* set once it exists; NULL: no data is prefetched */
     struct key_ring *keys; /* for inline data; NULL: no encryption */
     /* file_meta.get_layout for the ids of client/inode/snapshot_id.h. */
     int (*get_snapshot_layout)(void *context,
@@ -32,6 +30,9 @@ struct file_meta_rpc {
 
 /* The value of `base`. */
 extern const struct file_meta file_meta_rpc_calls;
+
+/* layout_cache_config.expected for a file store: start reading a small file. */
+void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout);
 
 /* Convert a validated reply to a layout, decrypting its inline data. Takes over
  * the reply, even after an error. Errors: -ENOKEY, -ENOMEM */

@@ -386,6 +386,18 @@ bool inode_cache_attr(struct inode *inode,
     return is_kept;
 }
 
+void inode_table_cache_attr(struct inode_table *table,
+                            inode_stamp request_stamp,
+                            const Gabion__Attr *attr)
+{
+    struct inode *inode = attr != NULL ? inode_find(table, attr->ino) : NULL;
+
+    if (inode != NULL && !inode_is_owned(inode)) {
+        (void)inode_cache_attr(inode, request_stamp, attr);
+    }
+    inode_put(inode);
+}
+
 bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp)

@@ -121,6 +121,12 @@ bool inode_cache_attr(struct inode *inode,
                       inode_stamp request_stamp,
                       const Gabion__Attr *attr);
 
+/* The same, if `attr` is not NULL and its inode is in the table and not owned.
+ */
+void inode_table_cache_attr(struct inode_table *table,
+                            inode_stamp request_stamp,
+                            const Gabion__Attr *attr);
+
 /* Whether no change by this mount has invalidated the reply to the request of
  * `request_stamp`. The inode need not be in the table. */
 bool inode_is_untouched(struct inode_table *table,

@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "common/hash_table.h"
+#include "proto/validate.h"
 
 /* Approximate memory of a layout besides its encoded size. */
 #define LAYOUT_SIZE 640u
@@ -25,24 +26,30 @@
 /* The files of a tree that one request considers. */
 #define CANDIDATES_MAX 512u
 
-/* Fewer uses of one reply do not show an order. */
-#define BATCH_USES_MIN 4u
+/* A use within one reply's length of the previous one raises the *streak*, and
+ * anything else halves it. From STREAK_MIN on, the order counts as predicted.
+ */
+#define STREAK_MIN 6u
+#define STREAK_MAX 32u
+
+/* How far the data is then read ahead: in files, and in their bytes. */
+#define EXPECTED_MAX      192u
+#define EXPECTED_SIZE_MAX ((uint64_t)32 << 20)
 
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) by_age;      /* in `unused` or `taken` */
-    Gabion__GetLayoutReply *layout; /* owned; NULL: it has been taken */
+    Gabion__GetLayoutReply *layout; /* owned; NULL: requested, or taken */
     size_t size;                    /* of `layout` */
-    uint64_t batch;
+    uint64_t serial;                /* in the order of the requests */
+    bool is_expected;               /* has been passed to config.expected */
 };
 
 TAILQ_HEAD(entry_list, entry);
 
 struct layout_cache {
-    struct inode_table *inodes; /* borrowed */
-    layout_cache_near *near;
-    void *context; /* borrowed */
-    size_t size_max;
+    struct layout_cache_config config;
+    struct worker prefetcher;
     pthread_mutex_t lock; /* guards what follows */
     size_t credit;
     struct hash_table by_ino; /* the entries of both lists */
@@ -50,32 +57,12 @@ struct layout_cache {
     struct entry_list taken;  /* owned: files not to prefetch again yet */
     size_t size;              /* of `unused` */
     size_t n_taken;
-    uint64_t batch;   /* number of the last reply with layouts */
-    size_t n_missing; /* uses of those until the order counts as predicted */
+    uint64_t n_requested;
+    uint64_t last_serial; /* of the last layout that was used */
+    uint64_t last_ino;    /* where the prefetcher continues; 0: nowhere */
+    unsigned streak;
+    uint64_t n_predicted; /* uses since the streak reached STREAK_MIN */
 };
-
-int layout_cache_new(struct inode_table *inodes,
-                     layout_cache_near *near,
-                     void *context,
-                     size_t size_max,
-                     struct layout_cache **ret_ahead)
-{
-    struct layout_cache *ahead = calloc(1, sizeof *ahead);
-
-    if (ahead == NULL) {
-        return -ENOMEM;
-    }
-    ahead->inodes = inodes;
-    ahead->near = near;
-    ahead->context = context;
-    ahead->size_max = size_max;
-    ahead->credit = LAYOUTS_ALSO_MAX;
-    TAILQ_INIT(&ahead->unused);
-    TAILQ_INIT(&ahead->taken);
-    (void)pthread_mutex_init(&ahead->lock, NULL);
-    *ret_ahead = ahead;
-    return 0;
-}
 
 static void drop_oldest_locked(struct layout_cache *ahead,
                                struct entry_list *list)
@@ -102,17 +89,6 @@ static void shrink_locked(struct layout_cache *ahead,
     }
 }
 
-void layout_cache_free(struct layout_cache *ahead)
-{
-    if (ahead == NULL) {
-        return;
-    }
-    shrink_locked(ahead, 0, 0);
-    hash_table_close(&ahead->by_ino);
-    (void)pthread_mutex_destroy(&ahead->lock);
-    free(ahead);
-}
-
 static struct entry *find_locked(const struct layout_cache *ahead, uint64_t ino)
 {
     return HASH_ENTRY(hash_table_find(&ahead->by_ino, hash_u64(ino)),
@@ -122,7 +98,7 @@ static struct entry *find_locked(const struct layout_cache *ahead, uint64_t ino)
 static bool is_current(const struct layout_cache *ahead,
                        const Gabion__GetLayoutReply *layout)
 {
-    struct inode *inode = inode_find(ahead->inodes, layout->attr->ino);
+    struct inode *inode = inode_find(ahead->config.inodes, layout->attr->ino);
     Gabion__Attr attr;
     bool is = inode != NULL && inode_attr(inode, &attr) &&
               attr.data_version == layout->attr->data_version &&
@@ -132,31 +108,60 @@ static bool is_current(const struct layout_cache *ahead,
     return is;
 }
 
+/* Record the use of an unused entry, and read ahead if it was predicted. */
+static void follow_locked(struct layout_cache *ahead, struct entry *entry)
+{
+    bool is_near = entry->serial + LAYOUTS_ALSO_MAX >= ahead->last_serial &&
+                   entry->serial <= ahead->last_serial + LAYOUTS_ALSO_MAX;
+    uint64_t size = 0;
+
+    ahead->streak =
+        is_near ? MIN(ahead->streak + 1, STREAK_MAX) : ahead->streak / 2;
+    ahead->last_serial = entry->serial;
+    if (ahead->streak < STREAK_MIN) {
+        ahead->last_ino = ahead->n_predicted = 0;
+        return;
+    }
+    ahead->last_ino = entry->layout->attr->ino;
+    if (++ahead->n_predicted % LAYOUTS_ALSO_MAX == LAYOUTS_ALSO_MAX / 4) {
+        worker_wake(&ahead->prefetcher);
+    }
+    for (size_t i = 0;
+         entry != NULL && i < EXPECTED_MAX && size < EXPECTED_SIZE_MAX; i++) {
+        if (!entry->is_expected) {
+            entry->is_expected = true;
+            ahead->config.expected(ahead->config.context, entry->layout);
+        }
+        size += entry->layout->attr->size;
+        entry = TAILQ_NEXT(entry, by_age);
+    }
+}
+
 static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
                                            uint64_t ino)
 {
     struct entry *entry = find_locked(ahead, ino);
     Gabion__GetLayoutReply *layout = entry != NULL ? entry->layout : NULL;
 
-    if (layout != NULL) {
-        TAILQ_REMOVE(&ahead->unused, entry, by_age);
-        TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
-        ahead->size -= entry->size;
-        ahead->n_taken++;
-        ahead->n_missing -=
-            entry->batch == ahead->batch && ahead->n_missing > 0;
-        entry->layout = NULL;
-        entry->size = 0;
-        ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
-        shrink_locked(ahead, ahead->size_max, TAKEN_MAX);
+    if (layout == NULL) {
+        ahead->streak /= 2;
+        return NULL;
     }
+    follow_locked(ahead, entry);
+    TAILQ_REMOVE(&ahead->unused, entry, by_age);
+    TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
+    ahead->size -= entry->size;
+    ahead->n_taken++;
+    entry->layout = NULL;
+    entry->size = 0;
+    ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
+    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
     return layout;
 }
 
 /* If one layout is outdated, its neighbours probably are, and they would keep
  * newer ones from being prefetched. */
-Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
-                                          uint64_t ino)
+static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
 {
     Gabion__GetLayoutReply *layout;
 
@@ -183,10 +188,10 @@ static size_t drop_opened(const struct layout_cache *ahead,
     size_t n_left = 0;
 
     for (size_t i = 0; i < n; i++) {
-        struct inode *inode = inode_find(ahead->inodes, inos[i]);
+        struct inode *inode = inode_find(ahead->config.inodes, inos[i]);
 
         if (inode == NULL || !inode_has_pages(inode) ||
-            inode_has_file_lease(ahead->inodes, inos[i])) {
+            inode_has_file_lease(ahead->config.inodes, inos[i])) {
             inos[n_left++] = inos[i];
         }
         inode_put(inode);
@@ -196,9 +201,9 @@ static size_t drop_opened(const struct layout_cache *ahead,
 
 /* At least one layout is always prefetched, to detect when that pays off
  * again. */
-size_t layout_cache_choose(struct layout_cache *ahead,
-                           uint64_t ino,
-                           uint64_t ret_inos[LAYOUTS_ALSO_MAX])
+static size_t choose(struct layout_cache *ahead,
+                     uint64_t ino,
+                     uint64_t ret_inos[LAYOUTS_ALSO_MAX])
 {
     uint64_t near[CANDIDATES_MAX];
     size_t n_chosen = 0;
@@ -208,80 +213,166 @@ size_t layout_cache_choose(struct layout_cache *ahead,
     (void)pthread_mutex_lock(&ahead->lock);
     is_tree = ahead->credit > LAYOUTS_ALSO_MAX;
     (void)pthread_mutex_unlock(&ahead->lock);
-    n = ahead->near(ahead->context, ino, is_tree,
-                    is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
+    n = name_cache_near(ahead->config.names, ino,
+                        is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA,
+                        is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
     n = drop_opened(ahead, near, n);
     (void)pthread_mutex_lock(&ahead->lock);
     ahead->credit =
         MAX(ahead->credit,
-            ahead->size < ahead->size_max / 4 * 3 ? CREDIT_REQUEST : 1);
+            ahead->size < ahead->config.size_max / 4 * 3 ? CREDIT_REQUEST : 1);
     for (size_t i = 0;
          i < n && n_chosen < LAYOUTS_ALSO_MAX && ahead->credit > 0; i++) {
-        if (find_locked(ahead, near[i]) == NULL) {
+        struct entry *entry = find_locked(ahead, near[i]) == NULL
+                                  ? calloc(1, sizeof *entry)
+                                  : NULL;
+
+        if (entry != NULL) {
+            entry->serial = ++ahead->n_requested;
+            hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(near[i]));
+            TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
+            ahead->n_taken++;
             ret_inos[n_chosen++] = near[i];
             ahead->credit--;
         }
     }
+    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
     (void)pthread_mutex_unlock(&ahead->lock);
     return n_chosen;
 }
 
-/* Returns false if the layout still belongs to the caller. */
-static bool keep(struct layout_cache *ahead,
-                 Gabion__GetLayoutReply *layout,
-                 size_t encoded_size)
+/* Cache a prefetched layout, if it is valid and complete. */
+static void keep(struct layout_cache *ahead, ProtobufCBinaryData encoded)
 {
-    uint64_t ino = layout->attr->ino;
+    Gabion__GetLayoutReply *layout =
+        gabion__get_layout_reply__unpack(NULL, encoded.len, encoded.data);
+    bool is_valid = layout != NULL && layout->error == 0 &&
+                    layout->attr != NULL && layout->attr->size <= INT64_MAX &&
+                    layout->end && validate_layout_reply(layout, NULL) == 0;
     struct entry *entry;
 
     (void)pthread_mutex_lock(&ahead->lock);
-    entry = find_locked(ahead, ino) == NULL ? calloc(1, sizeof *entry) : NULL;
-    if (entry != NULL) {
-        entry->layout = layout;
-        entry->batch = ahead->batch;
-        entry->size = LAYOUT_SIZE + encoded_size;
-        shrink_locked(ahead, ahead->size_max, TAKEN_MAX);
-        hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(ino));
+    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
+    entry = is_valid ? find_locked(ahead, layout->attr->ino) : NULL;
+    if (entry != NULL && entry->layout == NULL) {
+        TAILQ_REMOVE(&ahead->taken, entry, by_age);
         TAILQ_INSERT_TAIL(&ahead->unused, entry, by_age);
+        entry->layout = layout;
+        entry->size = LAYOUT_SIZE + encoded.len;
+        ahead->n_taken--;
         ahead->size += entry->size;
+        layout = NULL;
     }
     (void)pthread_mutex_unlock(&ahead->lock);
-    return entry != NULL;
+    gabion__get_layout_reply__free_unpacked(layout, NULL);
 }
 
-/* Whether half of the last reply's layouts have been used. */
-static bool begin_batch(struct layout_cache *ahead, size_t n)
+static int fetch(struct layout_cache *ahead,
+                 const Gabion__GetLayoutRequest *request,
+                 Gabion__GetLayoutReply **ret_reply)
 {
-    bool is_in_order;
+    int rc = meta_client_get_layout(ahead->config.meta, request, ret_reply);
+
+    for (size_t i = 0; rc == 0 && i < (*ret_reply)->n_also; i++) {
+        keep(ahead, (*ret_reply)->also[i]);
+    }
+    return rc;
+}
+
+int layout_cache_get(struct layout_cache *ahead,
+                     uint64_t ino,
+                     uint64_t offset,
+                     uint32_t limit,
+                     Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    inode_stamp stamp = inode_table_now(ahead->config.inodes);
+    uint64_t also[LAYOUTS_ALSO_MAX];
+    int rc;
+
+    *ret_reply = offset == 0 ? take(ahead, ino) : NULL;
+    if (*ret_reply != NULL) {
+        return 0;
+    }
+    request.ino = ino;
+    request.offset = offset;
+    request.limit = limit;
+    request.also = also;
+    request.n_also = offset == 0 ? choose(ahead, ino, also) : 0;
+    rc = fetch(ahead, &request, ret_reply);
+    if (rc == 0) {
+        inode_table_cache_attr(ahead->config.inodes, stamp, (*ret_reply)->attr);
+    }
+    return rc;
+}
+
+/* A worker_step. A request recalls the lease of its own file, so that is the
+ * one which has just been read. No reader waits for the reply: one that catches
+ * up sends its own request, which prefetches the files after these. */
+static int64_t prefetch(void *context)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    struct layout_cache *ahead = context;
+    uint64_t also[LAYOUTS_ALSO_MAX];
+    Gabion__GetLayoutReply *reply;
 
     (void)pthread_mutex_lock(&ahead->lock);
-    is_in_order = ahead->batch > 0 && ahead->n_missing == 0;
-    ahead->batch++;
-    ahead->n_missing = MAX(n / 2, BATCH_USES_MIN);
+    if (ahead->credit >= LAYOUTS_ALSO_MAX &&
+        ahead->size < ahead->config.size_max / 2) {
+        request.ino = ahead->last_ino;
+    }
     (void)pthread_mutex_unlock(&ahead->lock);
-    return is_in_order;
+    if (request.ino == 0 ||
+        inode_has_file_lease(ahead->config.inodes, request.ino)) {
+        return WORKER_NO_TIMER; /* the request would flush the file's changes */
+    }
+    request.limit = 1;
+    request.also = also;
+    request.n_also = choose(ahead, request.ino, also);
+    if (request.n_also == 0 || fetch(ahead, &request, &reply) != 0) {
+        return WORKER_NO_TIMER;
+    }
+    gabion__get_layout_reply__free_unpacked(reply, NULL);
+    return request.n_also == LAYOUTS_ALSO_MAX ? 0 : WORKER_NO_TIMER;
 }
 
-void layout_cache_put(struct layout_cache *ahead,
-                      const Gabion__GetLayoutReply *reply,
-                      layout_cache_expected *expected,
-                      void *context)
+int layout_cache_new(const struct layout_cache_config *config,
+                     struct layout_cache **ret_ahead)
 {
-    bool is_in_order = reply->n_also > 0 && begin_batch(ahead, reply->n_also);
+    struct layout_cache *ahead = calloc(1, sizeof *ahead);
+    int rc;
 
-    for (size_t i = 0; i < reply->n_also; i++) {
-        Gabion__GetLayoutReply *layout = gabion__get_layout_reply__unpack(
-            NULL, reply->also[i].len, reply->also[i].data);
-        bool is_valid = layout != NULL && layout->error == 0 &&
-                        layout->attr != NULL &&
-                        layout->attr->size <= INT64_MAX && layout->end &&
-                        validate_layout_reply(layout, NULL) == 0;
-
-        if (is_valid && is_in_order) {
-            expected(context, layout);
-        }
-        if (!is_valid || !keep(ahead, layout, reply->also[i].len)) {
-            gabion__get_layout_reply__free_unpacked(layout, NULL);
-        }
+    if (ahead == NULL) {
+        return -ENOMEM;
     }
+    ahead->config = *config;
+    ahead->credit = LAYOUTS_ALSO_MAX;
+    TAILQ_INIT(&ahead->unused);
+    TAILQ_INIT(&ahead->taken);
+    (void)pthread_mutex_init(&ahead->lock, NULL);
+    rc = worker_start(&ahead->prefetcher, "layouts", prefetch, ahead, 0);
+    if (rc != 0) {
+        layout_cache_free(ahead);
+        return rc;
+    }
+    *ret_ahead = ahead;
+    return 0;
+}
+
+void layout_cache_stop(struct layout_cache *ahead)
+{
+    if (ahead != NULL) {
+        worker_stop(&ahead->prefetcher);
+    }
+}
+
+void layout_cache_free(struct layout_cache *ahead)
+{
+    if (ahead == NULL) {
+        return;
+    }
+    shrink_locked(ahead, 0, 0);
+    hash_table_close(&ahead->by_ino);
+    (void)pthread_mutex_destroy(&ahead->lock);
+    free(ahead);
 }

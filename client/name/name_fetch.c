@@ -103,19 +103,6 @@ static inode_stamp prepare(struct name_cache *cache,
     return stamp;
 }
 
-/* The kernel needs the directory's attributes for its next lookup there. */
-static void cache_dir_attr(struct inode_table *inodes,
-                           const Gabion__Attr *attr,
-                           inode_stamp stamp)
-{
-    struct inode *inode = attr != NULL ? inode_find(inodes, attr->ino) : NULL;
-
-    if (inode != NULL && !inode_is_owned(inode)) {
-        (void)inode_cache_attr(inode, stamp, attr);
-    }
-    inode_put(inode);
-}
-
 static int read_dir(struct name_cache *cache,
                     uint64_t ino,
                     struct plan plan,
@@ -147,7 +134,9 @@ static int read_dir(struct name_cache *cache,
                              *ret_reply, *ret_stamp);
         name_cache_merge(cache, &request, *ret_reply, *ret_stamp);
         name_cache_unlock(cache);
-        cache_dir_attr(cache->config.inodes, (*ret_reply)->attr, *ret_stamp);
+        /* The kernel needs them for its next lookup in the directory. */
+        inode_table_cache_attr(cache->config.inodes, *ret_stamp,
+                               (*ret_reply)->attr);
     }
     return rc;
 }
