@@ -58,7 +58,7 @@ static void write_session(FILE *page, struct client *client)
                  (double)__atomic_load_n(&client->n_lost, __ATOMIC_RELAXED));
     metric_write(page, "gabion_mount_leases", METRIC_GAUGE,
                  "Directories under an exclusive lease",
-                 (double)leases_count(client->leases));
+                 (double)name_cache_n_leased(client->names));
     metric_write(page, "gabion_mount_deferred_ops", METRIC_GAUGE,
                  "Metadata changes not yet sent to their shards",
                  (double)session_n_deferred(client->session));

@@ -19,7 +19,7 @@ static bool is_referenced(void *context, uint64_t ino)
 {
     struct client *client = context;
 
-    return inode_is_referenced(client->inodes, ino);
+    return inode_info_of(client->inodes, ino).is_referenced;
 }
 
 /* session_config.alive */
@@ -167,10 +167,8 @@ static void refused(void *context, const Gabion__Op *op, int rc)
 static bool keeps_conflict(void *context, const Gabion__Create *create)
 {
     struct client *client = context;
-    struct inode *inode = inode_find(client->inodes, create->ino);
-    bool is_used = inode != NULL && inode_n_open(inode) > 0;
+    bool is_used = inode_info_of(client->inodes, create->ino).n_open > 0;
 
-    inode_put(inode);
     leases_invalidate(client->leases, create->parent, create->ino);
     return S_ISDIR(create->mode) ||
            (!is_used && file_store_has_promise(client->files, create->ino));

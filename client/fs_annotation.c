@@ -81,11 +81,8 @@ static int subject_open(struct client *client,
                         struct subject *subject)
 {
     Gabion__Attr attr;
-    int rc = inode_get(client->inodes, ino, &subject->inode);
+    int rc = fs_get_inode(client, ino, &subject->inode, &attr);
 
-    if (rc == 0) {
-        rc = fs_attr_get(client, subject->inode, &attr);
-    }
     if (rc != 0 || (must_exist && !attr.has_annotation)) {
         return rc != 0 ? rc : -ENODATA;
     }

@@ -322,7 +322,7 @@ static uint64_t cached_size(const struct fs_file *handle)
  * append or of the file, unless another client has changed the size. */
 static int64_t max_wait_ms(const struct fs_file *handle, uint64_t offset)
 {
-    uint64_t previous_end = inode_pages_append_end(handle->inode);
+    uint64_t previous_end = inode_info(handle->inode).append_end;
     uint64_t size = offset != previous_end ? cached_size(handle) : offset;
 
     if (offset > size) {
@@ -359,7 +359,7 @@ static void begin_request(const struct fs_file *handle,
         if (has_earlier_locked(appends, request)) {
             (void)pthread_cond_wait(&appends->request_ended, &appends->mutex);
         } else if (wait_ms > 0 && clock_mono_ms() < until_ms &&
-                   inode_pages_append_end(request->inode) != request->offset) {
+                   inode_info(request->inode).append_end != request->offset) {
             (void)clock_cond_wait(&appends->request_ended, &appends->mutex,
                                   until_ms);
         } else {

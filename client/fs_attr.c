@@ -1,6 +1,7 @@
 /* Reading attributes: from the cache while a lease covers them, otherwise from
  * the shard, and with this client's uncommitted changes laid over them. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "proto/ino.h"
 
@@ -19,7 +20,7 @@ static void revalidate_data(struct inode *inode,
                             const Gabion__Attr *attr,
                             bool is_current)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
 
     if (file != NULL) {
         const struct file_attr data = fs_data_attr(attr);
@@ -28,7 +29,7 @@ static void revalidate_data(struct inode *inode,
         if (is_current) {
             file_set_policy(file, attr->policy);
         }
-        inode_file_unpin(inode);
+        file_put(file);
     }
 }
 
@@ -36,7 +37,7 @@ bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr)
 {
     bool is_fresh = inode_attr(inode, ret_attr);
 
-    if (is_fresh && S_ISREG(ret_attr->mode) && !inode_is_owned(inode)) {
+    if (is_fresh && S_ISREG(ret_attr->mode) && !inode_info(inode).is_owned) {
         revalidate_data(inode, ret_attr, true);
     }
     return is_fresh;
@@ -48,7 +49,7 @@ void fs_attr_update(struct inode *inode,
                     Gabion__Attr *ret_attr)
 {
     /* The local state of an owned inode is newer than the shard's. */
-    if (inode_is_owned(inode) && inode_attr(inode, ret_attr)) {
+    if (inode_info(inode).is_owned && inode_attr(inode, ret_attr)) {
         return;
     }
     revalidate_data(inode, attr, inode_cache_attr(inode, stamp, attr));
@@ -99,7 +100,7 @@ int fs_attr_get(struct client *client,
     if (fs_attr_cached(inode, ret_attr)) {
         return 0;
     }
-    if (S_ISDIR(inode_mode(inode))) {
+    if (S_ISDIR(inode_info(inode).mode)) {
         struct name_query query = { .target = { inode_number(inode),
                                                 S_IFDIR } };
         int rc = name_fetch_attr(client->names, &query);
@@ -141,46 +142,24 @@ void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
     ret_stat->st_ctim = to_timespec(attr->ctime_ns);
 }
 
-/* Apply the time of this client's last read, unless the inode changed since. */
-static void overlay_atime(struct inode *inode,
-                          const Gabion__Attr *attr,
-                          struct stat *stat)
-{
-    int64_t read_ns = inode_atime(inode);
-
-    if (read_ns > attr->ctime_ns && read_ns > attr->atime_ns) {
-        stat->st_atim = to_timespec(read_ns);
-    }
-}
-
 /* Apply the file's uncommitted writes and attribute changes. */
-static void overlay_pending(struct file *file,
-                            const Gabion__Attr *attr,
-                            struct stat *stat)
+static void overlay_pending(struct file *file, Gabion__Attr *attr)
 {
     struct file_attr data = fs_data_attr(attr);
+    struct inode_edit edit = { 0 };
     struct file_set set;
 
+    if (file == NULL) {
+        return;
+    }
     file_overlay_attr(file, &data);
     file_deferred_attr(file, &set);
-    stat->st_size = (off_t)data.size;
-    stat->st_blocks = (blkcnt_t)((data.allocated + 511) / 512);
-    stat->st_mtim = to_timespec(data.mtime_ns);
-    if (set.ctime_ns > attr->ctime_ns) {
-        stat->st_ctim = to_timespec(set.ctime_ns);
-    }
-    if ((set.valid & FS_SET_MODE) != 0) {
-        stat->st_mode = (stat->st_mode & S_IFMT) | set.mode;
-    }
-    if ((set.valid & FS_SET_UID) != 0) {
-        stat->st_uid = set.uid;
-    }
-    if ((set.valid & FS_SET_GID) != 0) {
-        stat->st_gid = set.gid;
-    }
-    if ((set.valid & FS_SET_ATIME) != 0) {
-        stat->st_atim = to_timespec(set.atime_ns);
-    }
+    edit.ctime_ns = MAX(attr->ctime_ns, set.ctime_ns);
+    edit.set = file_meta_encode_set(attr->ino, &set);
+    inode_edit_apply(&edit, attr);
+    attr->size = data.size;
+    attr->allocated = data.allocated;
+    attr->mtime_ns = data.mtime_ns;
 }
 
 void fs_fill_attr(const struct client *client,
@@ -188,40 +167,45 @@ void fs_fill_attr(const struct client *client,
                   const Gabion__Attr *attr,
                   struct fs_attr *ret_attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    int64_t read_ns = inode_info(inode).read_ns;
     Gabion__Attr latest = *attr;
 
     ret_attr->cache_ms = inode_export_attr(inode, &latest);
     /* Data that was pending when `attr` was requested may have been committed
      * since. The reply to that commit has the current attributes. */
     inode_later_attr(inode, &latest);
+    if (read_ns > latest.ctime_ns) { /* no change since this client's read */
+        latest.atime_ns = MAX(latest.atime_ns, read_ns);
+    }
+    overlay_pending(file, &latest);
+    file_put(file);
     fs_fill_stat(&latest, &ret_attr->stat);
     ret_attr->stat.st_ino = fs_st_ino(client, latest.ino);
-    overlay_atime(inode, &latest, &ret_attr->stat);
-    if (file != NULL) {
-        overlay_pending(file, &latest, &ret_attr->stat);
-        inode_file_unpin(inode);
-    }
+}
+
+int fs_get_inode(struct client *client,
+                 uint64_t ino,
+                 struct inode **ret_inode,
+                 Gabion__Attr *ret_attr)
+{
+    int rc = inode_get(client->inodes, ino, ret_inode);
+
+    return rc != 0 ? rc : fs_attr_get(client, *ret_inode, ret_attr);
 }
 
 int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
 {
-    struct file *file = NULL;
     struct inode *inode;
     Gabion__Attr attr;
-    int rc = inode_get(client->inodes, ino, &inode);
+    int rc = fs_get_inode(client, ino, &inode, &attr);
 
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_attr_get(client, inode, &attr);
     if (rc == 0) {
+        struct file *file = S_ISREG(attr.mode) ? inode_find_file(inode) : NULL;
+
+        overlay_pending(file, &attr);
+        file_put(file);
         fs_fill_stat(&attr, ret_stat);
-        file = S_ISREG(attr.mode) ? inode_file_pin(inode) : NULL;
-    }
-    if (file != NULL) {
-        overlay_pending(file, &attr, ret_stat);
-        inode_file_unpin(inode);
     }
     inode_put(inode);
     return rc;
@@ -229,13 +213,13 @@ int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
 
 uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
     struct file_set set = { .valid = 0 };
     Gabion__Attr latest;
 
     if (file != NULL) {
         file_deferred_attr(file, &set);
-        inode_file_unpin(inode);
+        file_put(file);
     }
     if ((set.valid & FS_SET_MODE) != 0) {
         return S_IFREG | set.mode;
@@ -253,19 +237,9 @@ void fs_fill_entry(const struct client *client,
     int64_t min_ms = client->config.entry_ms;
 
     ret_entry->ino = attr->ino;
-    ret_entry->generation = inode_generation(inode);
+    ret_entry->generation = inode_info(inode).generation;
     ret_entry->cache_ms = name_ms > min_ms ? name_ms : min_ms;
     fs_fill_attr(client, inode, attr, &ret_entry->attr);
-}
-
-void fs_grant_entry(const struct client *client,
-                    struct inode *inode,
-                    const Gabion__Attr *attr,
-                    int64_t name_ms,
-                    struct fs_entry *ret_entry)
-{
-    fs_fill_entry(client, inode, attr, name_ms, ret_entry);
-    inode_lookup_add(inode);
 }
 
 void fs_forget(struct client *client, uint64_t ino, uint64_t n)
@@ -277,12 +251,8 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
 {
     Gabion__Attr attr;
     struct inode *inode;
-    int rc = inode_get(client->inodes, ino, &inode);
+    int rc = fs_get_inode(client, ino, &inode, &attr);
 
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_attr_get(client, inode, &attr);
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ret_attr);
     }

@@ -223,7 +223,7 @@ int fs_cache_write(const struct fs_caller *caller,
         return rc;
     }
     if (io->is_cached && !io->is_writeback) {
-        inode_pages_written(file->inode);
+        inode_pages_fill(file->inode, UINT64_MAX);
     }
     if (io->is_append && has_other_end(file, io)) {
         inode_pages_mark_stale(file->inode, 0);

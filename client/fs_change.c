@@ -71,13 +71,10 @@ void fs_change_end(struct file *file)
 
 int fs_commit_deferred_attr(struct inode *inode)
 {
-    struct file *file = inode_file_pin(inode);
-    int rc = 0;
+    struct file *file = inode_find_file(inode);
+    int rc = file != NULL ? file_commit_deferred_attr(file) : 0;
 
-    if (file != NULL) {
-        rc = file_commit_deferred_attr(file);
-        inode_file_unpin(inode);
-    }
+    file_put(file);
     return rc;
 }
 
@@ -88,15 +85,15 @@ bool fs_acquire_attr(struct client *client, struct inode *inode)
     Gabion__Attr attr;
 
     if (client->is_squashed) {
-        return inode_is_owned(inode) &&
-               !inode_has_file_lease(client->inodes, ino);
+        return inode_info(inode).is_owned &&
+               !inode_info_of(client->inodes, ino).has_file_lease;
     }
     if (!leases_acquire_inode(client->leases, ino) &&
-        S_ISDIR(inode_mode(inode)) &&
+        S_ISDIR(inode_info(inode).mode) &&
         !leases_acquire_early(client->leases, ino)) {
         leases_note_change(client->leases, ino);
     }
-    return inode_is_owned(inode) && fs_attr_get(client, inode, &attr) == 0;
+    return inode_info(inode).is_owned && fs_attr_get(client, inode, &attr) == 0;
 }
 
 /* A shard does not recall a client's leases for that client's own ops, so the
@@ -230,7 +227,7 @@ void fs_note_data_change(struct fs_file *handle)
 
 void fs_end_owned(struct inode *inode, struct file *file)
 {
-    if (!inode_is_owned(inode)) {
+    if (!inode_info(inode).is_owned) {
         file_set_late(file);
     }
     inode_end_owned(inode);
@@ -265,7 +262,8 @@ int fs_truncate_data(struct client *client,
 {
     int rc = -EREMOTE;
 
-    if (S_ISREG(inode_mode(inode)) && begin_local_cut(client, inode, file)) {
+    if (S_ISREG(inode_info(inode).mode) &&
+        begin_local_cut(client, inode, file)) {
         rc = file_defer_truncate(file, size);
         fs_end_owned(inode, file);
     }
@@ -316,7 +314,7 @@ int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 
     body.ino = inode_number(inode);
     body.valid = FS_SET_MODE;
-    body.mode = inode_mode(inode) & 07777u & ~bits;
+    body.mode = inode_info(inode).mode & 07777u & ~bits;
     return fs_submit_change(client, inode, &op, &attr);
 }
 
@@ -353,7 +351,7 @@ int fs_drop_privileges(const struct fs_caller *caller,
                        bool setid)
 {
     struct client *client = caller->client;
-    uint32_t mode = setid ? inode_mode(inode) : 0;
+    uint32_t mode = setid ? inode_info(inode).mode : 0;
     uint32_t bits = mode & S_ISUID;
 
     if ((mode & S_ISGID) != 0 &&
@@ -369,5 +367,5 @@ int fs_drop_privileges(const struct fs_caller *caller,
         /* After a direct write the kernel would keep the old mode. */
         fs_cache_invalidate_attr(client, inode_number(inode));
     }
-    return inode_has_xattrs(inode) ? remove_capability(client, inode) : 0;
+    return inode_info(inode).has_xattrs ? remove_capability(client, inode) : 0;
 }

@@ -58,49 +58,33 @@ void fs_closedir(struct fs_dir *dir)
     free(dir);
 }
 
-static int open_dir(struct client *client,
-                    struct inode *inode,
-                    struct fs_dir **ret_dir)
+int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
 {
     struct fs_dir *dir = calloc(1, sizeof *dir);
     struct file *none;
     Gabion__Attr attr;
-    int rc = dir != NULL ? inode_open(inode, false, &none) : -ENOMEM;
+    int rc =
+        dir != NULL ? inode_get(client->inodes, ino, &dir->inode) : -ENOMEM;
 
+    if (rc == 0) {
+        rc = inode_open(dir->inode, false, &none);
+        inode_put(dir->inode);
+    }
     if (rc != 0) {
         free(dir);
         return rc;
     }
     (void)pthread_mutex_init(&dir->lock, NULL);
     dir->client = client;
-    dir->inode = inode;
     dir->error_seq = leases_error_seq(client->leases);
-    rc = fs_attr_get(client, inode, &attr);
-    if (rc == 0 && !S_ISDIR(attr.mode)) {
-        rc = -ENOTDIR;
-    }
-    if (rc != 0) {
+    rc = fs_attr_get(client, dir->inode, &attr);
+    if (rc != 0 || !S_ISDIR(attr.mode)) {
         fs_closedir(dir);
-        return fs_stale_if_missing(rc);
+        return rc != 0 ? fs_stale_if_missing(rc) : -ENOTDIR;
     }
-    dir->parent = inode_number(inode);
-    if (dir->parent != client->root && attr.parent != 0) {
-        dir->parent = attr.parent;
-    }
+    dir->parent = ino != client->root && attr.parent != 0 ? attr.parent : ino;
     *ret_dir = dir;
     return 0;
-}
-
-int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
-{
-    struct inode *inode;
-    int rc = inode_get(client->inodes, ino, &inode);
-
-    if (rc == 0) {
-        rc = open_dir(client, inode, ret_dir);
-        inode_put(inode);
-    }
-    return rc;
 }
 
 /* The front end may cache the listing of a directory that no other client can
@@ -264,7 +248,6 @@ static bool add_with_attr(struct listing *listing,
         return false;
     }
     inode_lookup_add(inode);
-    inode_set_found_in(inode, parent);
     inode_name_set(inode, parent, dirent.name);
     return true;
 }

@@ -91,7 +91,7 @@ static int fetch_attr(const struct fs_file *handle,
 static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
 {
     struct inode *inode = handle->inode;
-    bool will_read = !fs_is_writable(handle) && !inode_has_pages(inode);
+    bool will_read = !fs_is_writable(handle) && !inode_info(inode).was_opened;
     int rc = fs_attr_cached(inode, ret_attr)
                  ? 0
                  : fetch_attr(handle, will_read, ret_attr);
@@ -105,7 +105,8 @@ static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
     if (ret_attr->is_retained && fs_is_writable(handle)) {
         return -EPERM;
     }
-    return ret_attr->nlink == 0 && !inode_may_open_orphan(inode) ? -ESTALE : 0;
+    return ret_attr->nlink == 0 && !inode_info(inode).may_open_orphan ? -ESTALE
+                                                                      : 0;
 }
 
 /* Whether the front end may keep its cached pages. If they are stale, it must
@@ -116,7 +117,7 @@ static bool check_pages(const struct fs_file *handle)
         fs_cache_invalidate_attr(handle->client, inode_number(handle->inode));
         return false;
     }
-    return inode_has_pages(handle->inode);
+    return inode_info(handle->inode).was_opened;
 }
 
 static int prepare_handle(const struct fs_caller *caller,
@@ -213,7 +214,8 @@ int fs_create(const struct fs_caller *caller,
         handle->is_new = true;
         file_set_policy(handle->file, attr.policy);
         mark_created(handle->file, &attr);
-        fs_grant_entry(caller->client, inode, &attr, 0, &ret_created->entry);
+        fs_fill_entry(caller->client, inode, &attr, 0, &ret_created->entry);
+        inode_lookup_add(inode);
         ret_created->file = handle;
     }
     inode_put(inode);
@@ -242,8 +244,8 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
         rc = file_flush(handle->file);
         return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
     }
-    rc = inode_is_owned(handle->inode) ? file_close(handle->file)
-                                       : file_flush(handle->file);
+    rc = inode_info(handle->inode).is_owned ? file_close(handle->file)
+                                            : file_flush(handle->file);
     if (rc != 0) {
         file_set_late(handle->file);
     }
@@ -298,7 +300,8 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     rc = flush_on_close(file, has_locks);
     fs_append_release(file);
     (void)fs_log_failure(file, "write back after close", rc);
-    file_locks_close(locks, ino, &file->locks, inode_n_open(file->inode) == 1);
+    file_locks_close(locks, ino, &file->locks,
+                     inode_info(file->inode).n_open == 1);
     if (closed != NULL) {
         closed(context, rc);
     }

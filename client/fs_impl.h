@@ -84,6 +84,12 @@ MUST_CHECK int fs_attr_get(struct client *client,
                            struct inode *inode,
                            Gabion__Attr *ret_attr);
 
+/* inode_get() and fs_attr_get(). Call inode_put(), also after an error. */
+MUST_CHECK int fs_get_inode(struct client *client,
+                            uint64_t ino,
+                            struct inode **ret_inode,
+                            Gabion__Attr *ret_attr);
+
 /* Get the attributes with the pending changes, for the library's own use. */
 MUST_CHECK int fs_attr_stat(struct client *client,
                             uint64_t ino,
@@ -98,19 +104,13 @@ void fs_fill_attr(const struct client *client,
 /* The mode of `attr`, with a change that file_defer_attr() has buffered. */
 uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr);
 
-/* As fs_fill_attr(), for a name that a lease covers for `name_ms`. */
+/* As fs_fill_attr(), for a name that a lease covers for `name_ms`. The caller
+ * adds the front end's reference with inode_lookup_add(). */
 void fs_fill_entry(const struct client *client,
                    struct inode *inode,
                    const Gabion__Attr *attr,
                    int64_t name_ms,
                    struct fs_entry *ret_entry);
-
-/* fs_fill_entry(), and add the front end's reference to the inode. */
-void fs_grant_entry(const struct client *client,
-                    struct inode *inode,
-                    const Gabion__Attr *attr,
-                    int64_t name_ms,
-                    struct fs_entry *ret_entry);
 
 /* ------------------------------------------------------------- fs_change.c */
 
@@ -247,12 +247,6 @@ MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
                                const char *name,
                                struct inode **ret_inode,
                                Gabion__Attr *ret_attr);
-
-/* The inode that the name last referred to; 0 if the name does not exist or is
- * not cached. */
-uint64_t fs_cached_ino(struct client *client,
-                       uint64_t parent,
-                       const char *name);
 
 /* Record that a shard has made the name refer to the inode of `attr`, or has
  * removed it if that is NULL. For the rest, see name_cache_note(). */

@@ -91,41 +91,18 @@ static void finish(const struct lookup *lookup, struct fs_entry *ret_entry)
     struct client *client = lookup->client;
     int64_t name_ms = 0;
 
-    inode_set_found_in(lookup->inode, lookup->query.parent);
     inode_name_set(lookup->inode, lookup->query.parent, lookup->query.name);
     if (S_ISDIR(lookup->attr.mode)) {
         name_ms =
             inode_export_name(lookup->inode, lookup->query.parent,
                               lookup->query.stamp, lookup->query.is_shared);
     }
-    fs_grant_entry(client, lookup->inode, &lookup->attr, name_ms, ret_entry);
+    fs_fill_entry(client, lookup->inode, &lookup->attr, name_ms, ret_entry);
+    inode_lookup_add(lookup->inode);
     inode_put(lookup->inode);
 }
 
 /* ------------------------------------------------------------ "." and ".." */
-
-/* Additional error: -ENOENT the inode has no name and is not open here */
-static int look_up_self(struct client *client,
-                        uint64_t ino,
-                        struct fs_entry *ret_entry)
-{
-    Gabion__Attr attr;
-    struct inode *inode;
-    int rc = inode_get(client->inodes, ino, &inode);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_attr_get(client, inode, &attr);
-    if (rc == 0 && attr.nlink == 0 && inode_n_open(inode) == 0) {
-        rc = -ENOENT;
-    }
-    if (rc == 0) {
-        fs_grant_entry(client, inode, &attr, 0, ret_entry);
-    }
-    inode_put(inode);
-    return rc;
-}
 
 /* Additional error: -ENOENT the path up has reached the root of the filesystem
  * without passing the client's root */
@@ -158,14 +135,24 @@ static int look_up_dots(struct client *client,
                         const char *name,
                         struct fs_entry *ret_entry)
 {
+    struct inode *inode = NULL;
+    Gabion__Attr attr;
     int rc = ino <= INT64_MAX ? 0 : -ESTALE;
 
     if (rc == 0 && strcmp(name, "..") == 0 && ino != client->root) {
         rc = find_parent(client, ino, &ino);
     }
     if (rc == 0) {
-        rc = look_up_self(client, ino, ret_entry);
+        rc = fs_get_inode(client, ino, &inode, &attr);
     }
+    if (rc == 0 && attr.nlink == 0 && inode_info(inode).n_open == 0) {
+        rc = -ESTALE;
+    }
+    if (rc == 0) {
+        fs_fill_entry(client, inode, &attr, 0, ret_entry);
+        inode_lookup_add(inode);
+    }
+    inode_put(inode);
     return fs_stale_if_missing(rc);
 }
 

@@ -29,11 +29,6 @@ int fs_check_name(const char *name)
 
 /* ------------------------------------------------------------ cached names */
 
-uint64_t fs_cached_ino(struct client *client, uint64_t parent, const char *name)
-{
-    return name_cache_hint(client->names, parent, name);
-}
-
 void fs_note_name(struct client *client,
                   uint64_t parent,
                   const char *name,
@@ -52,30 +47,16 @@ void fs_note_name(struct client *client,
 
 /* ---------------------------------------------------------------- creating */
 
-/* For an inode in another shard than its directory. */
-static int fetch_remote_attr(struct client *client,
-                             uint64_t ino,
-                             Gabion__Attr *ret_attr)
-{
-    struct inode *inode;
-    int rc = inode_get(client->inodes, ino, &inode);
-
-    if (rc == 0) {
-        rc = fs_attr_fetch(client, inode, ret_attr);
-        inode_put(inode);
-    }
-    return rc;
-}
-
-/* Submit the op that gives `ino` a name in the directory, and cache the new
+/* Submit the op that gives the inode a name in the directory, and cache the new
  * attributes of both. */
 static int submit_name(struct client *client,
                        Gabion__Op *op,
                        uint64_t parent,
                        const char *name,
-                       uint64_t ino,
+                       struct inode *inode,
                        Gabion__Attr *ret_attr)
 {
+    uint64_t ino = inode_number(inode);
     struct fs_submission submission = {
         .op = op, .effects[0] = { .parent = parent, .name = name, .ino = ino }
     };
@@ -89,14 +70,15 @@ static int submit_name(struct client *client,
         return rc;
     }
     attr = session_result_attr(&submission.result, ino);
-    if (attr == NULL) {
-        rc = fetch_remote_attr(client, ino, ret_attr);
+    if (attr == NULL) { /* it is in another shard than its directory */
+        rc = fs_attr_fetch(client, inode, ret_attr);
     } else {
         *ret_attr = *attr;
     }
     if (rc == 0) {
         fs_note_name(client, parent, name, ret_attr,
                      &submission.effects[0].directory, true);
+        leases_note_change(client->leases, parent);
     } else {
         fs_invalidate_names(client, &submission, rc);
     }
@@ -124,33 +106,6 @@ static unsigned choose_slot(const struct client *client,
                                : ino_slot(body->parent);
 }
 
-/* Create locally if the directory is leased, otherwise at its shard. */
-static int create_name(struct client *client,
-                       Gabion__Create *body,
-                       const char *name,
-                       Gabion__Attr *ret_attr)
-{
-    Gabion__Op op = GABION__OP__INIT;
-    int rc = leases_prepare(client->leases, body->parent, name);
-
-    if (rc == 0) {
-        rc = leases_create(client->leases, body, name, ret_attr);
-    }
-    if (rc != -EREMOTE) {
-        return rc;
-    }
-    op.body_case = GABION__OP__BODY_CREATE;
-    op.create = body;
-    rc = submit_name(client, &op, body->parent, name, body->ino, ret_attr);
-    if (rc == 0) {
-        leases_note_change(client->leases, body->parent);
-    }
-    if (rc == 0 && S_ISDIR(body->mode)) {
-        leases_note_new(client->leases, body->ino);
-    }
-    return rc;
-}
-
 int fs_create_inode(const struct fs_caller *caller,
                     Gabion__Create *body,
                     const char *name,
@@ -158,6 +113,7 @@ int fs_create_inode(const struct fs_caller *caller,
                     Gabion__Attr *ret_attr)
 {
     struct client *client = caller->client;
+    Gabion__Op op = session_op(&body->base);
     struct quota_charge charge = { 0 };
     int rc = fs_check_name(name);
 
@@ -180,7 +136,16 @@ int fs_create_inode(const struct fs_caller *caller,
     body->exclusive = true;
     rc = fs_charge_create(client, body, &charge);
     if (rc == 0) {
-        rc = create_name(client, body, name, ret_attr);
+        rc = leases_prepare(client->leases, body->parent, name);
+    }
+    if (rc == 0) {
+        rc = leases_apply(client->leases, op, ret_attr);
+    }
+    if (rc == -EREMOTE) {
+        rc = submit_name(client, &op, body->parent, name, *ret_inode, ret_attr);
+        if (rc == 0 && S_ISDIR(body->mode)) {
+            leases_note_new(client->leases, body->ino);
+        }
     }
     quota_charge_end(&charge);
     if (rc != 0) {
@@ -200,7 +165,8 @@ static int create_entry(const struct fs_caller *caller,
     int rc = fs_create_inode(caller, body, name, &inode, &attr);
 
     if (rc == 0) {
-        fs_grant_entry(caller->client, inode, &attr, 0, ret_entry);
+        fs_fill_entry(caller->client, inode, &attr, 0, ret_entry);
+        inode_lookup_add(inode);
         inode_put(inode);
     }
     return rc;
@@ -273,40 +239,14 @@ int fs_readlink(struct client *client,
     return 0;
 }
 
-static int submit_link(struct client *client,
-                       struct inode *inode,
-                       uint64_t parent,
-                       const char *name,
-                       Gabion__Attr *ret_attr)
-{
-    uint64_t ino = inode_number(inode);
-    Gabion__Link body = GABION__LINK__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    int rc = leases_expose(client->leases, ino, parent);
-
-    if (rc == 0) {
-        rc = fs_commit_deferred_attr(inode);
-    }
-    body.ino = ino;
-    body.parent = parent;
-    body.name = wire_text(name);
-    op.body_case = GABION__OP__BODY_LINK;
-    op.link = &body;
-    if (rc == 0) {
-        rc = submit_name(client, &op, parent, name, ino, ret_attr);
-    }
-    if (rc == 0) {
-        leases_note_change(client->leases, parent);
-    }
-    return rc;
-}
-
 int fs_link(struct client *client,
             uint64_t ino,
             uint64_t parent,
             const char *name,
             struct fs_entry *ret_entry)
 {
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = session_op(&body.base);
     Gabion__Attr attr;
     struct inode *inode;
     int rc = fs_check_name(name);
@@ -323,16 +263,26 @@ int fs_link(struct client *client,
     if (rc != 0) {
         return rc;
     }
+    body.ino = ino;
+    body.parent = parent;
+    body.name = wire_text(name);
     rc = leases_prepare(client->leases, parent, name);
     if (rc == 0) {
         (void)leases_acquire_inode(client->leases, ino);
-        rc = leases_link(client->leases, ino, parent, name, &attr);
+        rc = leases_apply(client->leases, op, &attr);
     }
     if (rc == -EREMOTE) {
-        rc = submit_link(client, inode, parent, name, &attr);
+        rc = leases_expose(client->leases, ino, parent);
+        if (rc == 0) {
+            rc = fs_commit_deferred_attr(inode);
+        }
+        if (rc == 0) {
+            rc = submit_name(client, &op, parent, name, inode, &attr);
+        }
     }
     if (rc == 0) {
-        fs_grant_entry(client, inode, &attr, 0, ret_entry);
+        fs_fill_entry(client, inode, &attr, 0, ret_entry);
+        inode_lookup_add(inode);
     }
     inode_put(inode);
     return rc;
@@ -341,12 +291,13 @@ int fs_link(struct client *client,
 /* ---------------------------------------------------------------- removing */
 
 /* Remove under leases, taking them first if that is likely to pay off.
- * Errors: those of leases_remove() */
+ * Errors: those of leases_apply() */
 static int remove_locally(struct client *client,
-                          uint64_t parent,
-                          const char *name,
-                          bool is_directory)
+                          Gabion__Op op,
+                          const char *name)
 {
+    uint64_t parent = op.unlink->parent;
+    bool is_directory = op.unlink->directory;
     struct leases *leases = client->leases;
     uint64_t ino;
     int rc;
@@ -358,13 +309,13 @@ static int remove_locally(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    leases_prepare_inode(leases, fs_cached_ino(client, parent, name), parent,
-                         parent);
-    rc = leases_remove(leases, parent, name, is_directory);
+    leases_prepare_inode(leases, name_cache_hint(client->names, parent, name),
+                         parent, parent);
+    rc = leases_apply(leases, op, NULL);
     if (rc == -EREMOTE && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&
         leases_acquire_early(leases, ino)) {
-        rc = leases_remove(leases, parent, name, is_directory);
+        rc = leases_apply(leases, op, NULL);
     }
     return rc;
 }
@@ -393,7 +344,7 @@ static int remove_name(struct client *client,
                        bool is_directory)
 {
     Gabion__Unlink body = GABION__UNLINK__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct fs_submission submission = {
         .op = &op,
         .effects[0] = { .parent = parent, .name = name, .is_victim = true }
@@ -401,26 +352,24 @@ static int remove_name(struct client *client,
     struct fs_effect *removal = &submission.effects[0];
     int rc = fs_check_name(name);
 
+    body.parent = parent;
+    body.name = wire_text(name);
+    body.directory = is_directory;
     if (rc == 0) {
-        rc = remove_locally(client, parent, name, is_directory);
+        rc = remove_locally(client, op, name);
     }
     if (rc != -EREMOTE) {
         return rc;
     }
-    rc = is_directory
-             ? leases_flush(client->leases)
-             : leases_flush_to_destroy(client->leases,
-                                       fs_cached_ino(client, parent, name));
+    rc = is_directory ? leases_flush(client->leases)
+                      : leases_flush_to_destroy(
+                            client->leases,
+                            name_cache_hint(client->names, parent, name));
     if (rc != 0) {
         return rc;
     }
-    removal->ino = fs_cached_ino(client, parent, name);
-    body.parent = parent;
-    body.name = wire_text(name);
-    body.directory = is_directory;
+    removal->ino = name_cache_hint(client->names, parent, name);
     op.held_open = true; /* the front end may have a reference */
-    op.body_case = GABION__OP__BODY_UNLINK;
-    op.unlink = &body;
     rc = fs_submit(client, &submission);
     if (rc == 0) {
         fs_note_name(client, parent, name, NULL, &removal->directory, true);

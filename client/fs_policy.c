@@ -31,10 +31,10 @@ int fs_submit_policy(struct client *client,
     body.policy = policy;
     op.manages_retention = client->config.manages_retention;
     rc = fs_submit_change(client, inode, &op, &attr);
-    file = rc == 0 ? inode_file_pin(inode) : NULL;
+    file = rc == 0 ? inode_find_file(inode) : NULL;
     if (file != NULL) {
         file_set_policy(file, policy);
-        inode_file_unpin(inode);
+        file_put(file);
     }
     return rc;
 }
@@ -114,11 +114,8 @@ int fs_get_policy_xattr(const struct fs_caller *caller,
     if (strcmp(name, REFUSAL_XATTR) == 0) {
         return policies_take_error(client->policies, caller->pid, ret_text);
     }
-    rc = inode_get(client->inodes, ino, &inode);
-    if (rc == 0) {
-        rc = fs_attr_get(client, inode, &attr);
-        inode_put(inode);
-    }
+    rc = fs_get_inode(client, ino, &inode, &attr);
+    inode_put(inode);
     if (rc == 0) {
         policies_name(client->policies, attr.policy, ret_text->text);
     }

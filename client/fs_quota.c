@@ -41,7 +41,7 @@ int fs_charge_create(struct client *client,
 static uint64_t place_of(struct fs_file *handle, const struct stat *stat)
 {
     uint64_t ino = inode_number(handle->inode);
-    uint64_t directory = inode_found_in(handle->client->inodes, ino);
+    uint64_t directory = inode_info_of(handle->client->inodes, ino).found_in;
     int64_t now_ms = clock_mono_ms();
     int64_t first_ms = 0;
     bool is_recent = __atomic_compare_exchange_n(
@@ -148,8 +148,8 @@ int fs_check_link_quota(struct client *client, uint64_t ino, uint64_t parent)
 {
     struct quota_charge charge = { 0 };
     struct stat stat;
-    int rc = find_gained(client, inode_found_in(client->inodes, ino), parent,
-                         &charge);
+    int rc = find_gained(client, inode_info_of(client->inodes, ino).found_in,
+                         parent, &charge);
 
     if (rc != 0 || charge.set.n == 0) {
         return rc;

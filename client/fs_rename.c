@@ -34,11 +34,23 @@ struct rename {
     uint64_t target;      /* cached inode of the new name; 0: none or unknown */
 };
 
+static Gabion__Rename encode(const struct rename *rename)
+{
+    Gabion__Rename body = GABION__RENAME__INIT;
+
+    body.parent = rename->parent;
+    body.name = wire_text(rename->name);
+    body.new_parent = rename->new_parent;
+    body.new_name = wire_text(rename->new_name);
+    return body;
+}
+
 static void resolve_cached(struct client *client, struct rename *rename)
 {
-    rename->source = fs_cached_ino(client, rename->parent, rename->name);
+    rename->source =
+        name_cache_hint(client->names, rename->parent, rename->name);
     rename->target =
-        fs_cached_ino(client, rename->new_parent, rename->new_name);
+        name_cache_hint(client->names, rename->new_parent, rename->new_name);
 }
 
 /* Attributes from the result; NULL if it has none, as for a directory that
@@ -96,8 +108,8 @@ static int submit_rename(struct client *client,
                          const struct rename *rename,
                          uint32_t flags)
 {
-    Gabion__Rename body = GABION__RENAME__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Rename body = encode(rename);
+    Gabion__Op op = session_op(&body.base);
     struct fs_submission submission = {
         .op = &op,
         .effects = { { .parent = rename->parent,
@@ -110,10 +122,6 @@ static int submit_rename(struct client *client,
     };
     int rc;
 
-    body.parent = rename->parent;
-    body.name = wire_text(rename->name);
-    body.new_parent = rename->new_parent;
-    body.new_name = wire_text(rename->new_name);
     body.flags = flags;
     rc = flush_before(client, rename, flags);
     if (rc != 0) {
@@ -126,8 +134,6 @@ static int submit_rename(struct client *client,
                         rename->parent);
     }
     op.held_open = true; /* the front end may have a reference */
-    op.body_case = GABION__OP__BODY_RENAME;
-    op.rename = &body;
     rc = fs_submit(client, &submission);
     if (rc == 0) {
         cache_result(client, rename, flags, &submission);
@@ -173,18 +179,12 @@ static int find_source(struct client *client,
                        bool *ret_regular)
 {
     Gabion__Attr attr;
-    struct inode *inode;
-    uint32_t mode = 0;
-    int rc;
+    uint32_t mode = inode_info_of(client->inodes, rename->source).mode;
 
-    if (rename->source != 0) {
-        inode = inode_find(client->inodes, rename->source);
-        mode = inode != NULL ? inode_mode(inode) : 0;
-        inode_put(inode);
-    }
     if (mode == 0) {
-        rc = meta_client_lookup(client->meta, rename->parent, rename->name,
-                                &attr);
+        int rc = meta_client_lookup(client->meta, rename->parent, rename->name,
+                                    &attr);
+
         if (rc != 0) {
             return rc;
         }
@@ -248,25 +248,22 @@ static bool is_in_one_shard(const struct client *client,
 }
 
 /* A rename across shards cannot check the data version, so its file's commit is
- * never deferred. Errors: as leases_replace() and file_prepare_replace() */
-static int replace_locally(struct client *client, struct rename *rename)
+ * never deferred. Errors: as leases_apply() and file_prepare_replace() */
+static int prepare_replace(struct client *client,
+                           struct rename *rename,
+                           Gabion__Rename *body)
 {
-    struct leases_replacement replacement = { .parent = rename->parent,
-                                              .name = rename->name,
-                                              .new_parent = rename->new_parent,
-                                              .new_name = rename->new_name,
-                                              .ino = rename->source };
     bool is_regular = false;
-    int rc = leases_can_replace(client->leases, &replacement)
+    int rc = leases_can_rename(client->leases, body)
                  ? find_source(client, rename, &is_regular)
                  : -EREMOTE;
 
     if (rc == 0 && is_regular) {
-        rc = sync_source(
-            client, replacement.ino,
-            is_in_one_shard(client, rename) ? &replacement.data_version : NULL);
+        rc = sync_source(client, body->ino,
+                         is_in_one_shard(client, rename) ? &body->data_version
+                                                         : NULL);
     }
-    return rc != 0 ? rc : leases_replace(client->leases, &replacement);
+    return rc;
 }
 
 /* Rename under leases, taking them first if that is likely to pay off.
@@ -276,6 +273,7 @@ static int rename_locally(struct client *client,
                           unsigned flags)
 {
     struct leases *leases = client->leases;
+    Gabion__Rename body = encode(rename);
     int rc = leases_prepare(leases, rename->parent, rename->name);
 
     if (rc == 0) {
@@ -291,10 +289,11 @@ static int rename_locally(struct client *client,
                          rename->new_parent);
     inode_move_name(client->inodes, rename->source, rename->parent,
                     rename->new_parent);
-    return flags == 0 && rename->target != 0
-               ? replace_locally(client, rename)
-               : leases_rename(leases, rename->parent, rename->name,
-                               rename->new_parent, rename->new_name);
+    if (flags == 0 && rename->target != 0) {
+        body.ino = rename->source;
+        rc = prepare_replace(client, rename, &body);
+    }
+    return rc != 0 ? rc : leases_apply(leases, session_op(&body.base), NULL);
 }
 
 static int rename_at_shard(struct client *client,
@@ -316,18 +315,6 @@ static int rename_at_shard(struct client *client,
         leases_note_change(client->leases, rename->new_parent);
     }
     return rc;
-}
-
-static void note_new_names(struct client *client,
-                           const struct rename *rename,
-                           unsigned flags)
-{
-    inode_name_move(client->inodes, rename->source, rename->new_parent,
-                    rename->new_name);
-    if (flags == RENAME_EXCHANGE) {
-        inode_name_move(client->inodes, rename->target, rename->parent,
-                        rename->name);
-    }
 }
 
 static int rename_within_quotas(struct client *client,
@@ -380,7 +367,12 @@ static int move_name(struct client *client,
     rename_guard_note_removal(client->renames, rename->new_parent,
                               rename->new_name);
     if (rc == 0) {
-        note_new_names(client, rename, flags);
+        inode_name_move(client->inodes, rename->source, rename->new_parent,
+                        rename->new_name);
+    }
+    if (rc == 0 && flags == RENAME_EXCHANGE) {
+        inode_name_move(client->inodes, rename->target, rename->parent,
+                        rename->name);
     }
     return rc;
 }

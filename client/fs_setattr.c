@@ -40,7 +40,7 @@ static int truncate_file(const struct fs_caller *caller,
     }
     if (rc == 0) {
         rc = fs_truncate_data(caller->client, inode, file, set->size);
-        if (rc == 0 && set->file == NULL && inode_is_owned(inode)) {
+        if (rc == 0 && set->file == NULL && inode_info(inode).is_owned) {
             rc = file_close(file); /* no close(2) follows */
         }
         inode_close(inode);
@@ -105,7 +105,7 @@ static bool buffer_change(struct inode *inode,
                            (body->mode & (S_ISUID | S_ISGID)) != 0;
     bool sets_zero = (body->valid & FS_SET_MTIME) != 0 && body->mtime_ns == 0;
     struct file *file =
-        sets_privileges || sets_zero ? NULL : inode_file_pin(inode);
+        sets_privileges || sets_zero ? NULL : inode_find_file(inode);
     bool is_buffered = false;
 
     if (file != NULL) {
@@ -115,39 +115,34 @@ static bool buffer_change(struct inode *inode,
         if (is_owned) {
             inode_end_owned(inode);
         }
-        inode_file_unpin(inode);
+        file_put(file);
     }
     return is_buffered;
 }
 
-static int unbuffer(struct client *client,
-                    struct inode *inode,
-                    struct file *file)
+int fs_unbuffer_attr(struct client *client, struct inode *inode)
 {
+    struct file *file = inode_find_file(inode);
     Gabion__SetAttr body;
     struct file_set set;
-    Gabion__Attr attr;
     int rc = 0;
 
+    if (file == NULL) {
+        return 0;
+    }
     file_deferred_attr(file, &set);
     body = file_meta_encode_set(inode_number(inode), &set);
     if (body.valid != 0) {
-        rc = leases_set_attr(client->leases, &body, set.ctime_ns, &attr);
-    }
-    return rc != 0 || file_stop_deferring_attr(file)
-               ? rc
-               : file_flush_keep_errors(file);
-}
+        Gabion__Op op = session_op(&body.base);
+        Gabion__Attr attr;
 
-int fs_unbuffer_attr(struct client *client, struct inode *inode)
-{
-    struct file *file = inode_file_pin(inode);
-    int rc = 0;
-
-    if (file != NULL) {
-        rc = unbuffer(client, inode, file);
-        inode_file_unpin(inode);
+        op.now_ns = set.ctime_ns;
+        rc = leases_apply(client->leases, op, &attr);
     }
+    if (rc == 0 && !file_stop_deferring_attr(file)) {
+        rc = file_flush_keep_errors(file);
+    }
+    file_put(file);
     return rc;
 }
 
@@ -159,7 +154,7 @@ static int order_mtime(struct inode *inode,
                        int64_t now_ns)
 {
     struct file *file =
-        (body->valid & FS_SET_MTIME) != 0 ? inode_file_pin(inode) : NULL;
+        (body->valid & FS_SET_MTIME) != 0 ? inode_find_file(inode) : NULL;
     int rc = 0;
 
     if (file == NULL) {
@@ -170,17 +165,17 @@ static int order_mtime(struct inode *inode,
     } else if (file_defer_mtime(file, body->mtime_ns, now_ns)) {
         body->valid &= ~FS_SET_MTIME;
     }
-    inode_file_unpin(inode);
+    file_put(file);
     return rc;
 }
 
 /* Errors: -EREMOTE the inode is not owned */
 static int defer_change(struct client *client,
                         struct inode *inode,
-                        const Gabion__Op *op,
+                        Gabion__Op op,
                         Gabion__Attr *ret_attr)
 {
-    Gabion__SetAttr body = *op->set_attr;
+    Gabion__SetAttr body = *op.set_attr;
     int rc;
 
     if (!fs_acquire_attr(client, inode) || !inode_begin_owned(inode)) {
@@ -188,10 +183,11 @@ static int defer_change(struct client *client,
     }
     rc = fs_unbuffer_attr(client, inode);
     if (rc == 0) {
-        rc = order_mtime(inode, &body, op->now_ns);
+        rc = order_mtime(inode, &body, op.now_ns);
     }
     if (rc == 0 && body.valid != 0) {
-        rc = leases_set_attr(client->leases, &body, op->now_ns, ret_attr);
+        op.set_attr = &body;
+        rc = leases_apply(client->leases, op, ret_attr);
     }
     inode_end_owned(inode);
     return rc == 0 && body.valid == 0 ? fs_attr_get(client, inode, ret_attr)
@@ -204,7 +200,7 @@ static int submit_change(struct client *client,
                          Gabion__Attr *ret_attr)
 {
     bool sets_mtime = (op->set_attr->valid & FS_SET_MTIME) != 0;
-    struct file *file = sets_mtime ? inode_file_pin(inode) : NULL;
+    struct file *file = sets_mtime ? inode_find_file(inode) : NULL;
     int rc;
 
     /* Before the op, so that a concurrent flush does not change the mtime. */
@@ -212,9 +208,7 @@ static int submit_change(struct client *client,
         file_mtime_was_set(file);
     }
     rc = fs_submit_change(client, inode, op, ret_attr);
-    if (file != NULL) {
-        inode_file_unpin(inode);
-    }
+    file_put(file);
     return rc;
 }
 
@@ -225,7 +219,7 @@ static int set_metadata(const struct fs_caller *caller,
                         Gabion__Attr *ret_attr)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct client *client = caller->client;
     int rc = drop_privileges_for_chown(caller, inode, set->valid);
 
@@ -233,14 +227,12 @@ static int set_metadata(const struct fs_caller *caller,
         return rc;
     }
     op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
     if (buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }
-    rc = defer_change(client, inode, &op, ret_attr);
+    rc = defer_change(client, inode, op, ret_attr);
     return rc == -EREMOTE ? submit_change(client, inode, &op, ret_attr) : rc;
 }
 
@@ -252,23 +244,6 @@ int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)
     return set_metadata(caller, inode, &set, &attr);
 }
 
-static int set_all(const struct fs_caller *caller,
-                   struct inode *inode,
-                   const struct fs_setattr *set,
-                   Gabion__Attr *ret_attr)
-{
-    if ((set->valid & FS_SET_SIZE) != 0) {
-        int rc = truncate_file(caller, inode, set);
-
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    return (set->valid & (OP_BITS | NOW_BITS)) != 0
-               ? set_metadata(caller, inode, set, ret_attr)
-               : fs_attr_get(caller->client, inode, ret_attr);
-}
-
 int fs_setattr(const struct fs_caller *caller,
                uint64_t ino,
                const struct fs_setattr *set,
@@ -278,7 +253,7 @@ int fs_setattr(const struct fs_caller *caller,
     Gabion__Attr attr;
     struct inode *inode;
     struct quota_charge charge = { 0 };
-    struct file *file;
+    struct file *file = NULL;
     int rc = inode_get(client->inodes, ino, &inode);
 
     if (rc != 0) {
@@ -288,14 +263,19 @@ int fs_setattr(const struct fs_caller *caller,
     if (rc == 0) {
         rc = fs_change_begin(client, ino, set->file, &file);
     }
-    if (rc == 0) {
-        rc = fs_stale_if_missing(set_all(caller, inode, set, &attr));
-        fs_change_end(file);
+    if (rc == 0 && (set->valid & FS_SET_SIZE) != 0) {
+        rc = truncate_file(caller, inode, set);
     }
+    if (rc == 0) {
+        rc = (set->valid & (OP_BITS | NOW_BITS)) != 0
+                 ? set_metadata(caller, inode, set, &attr)
+                 : fs_attr_get(client, inode, &attr);
+    }
+    fs_change_end(file);
     quota_charge_end(&charge);
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ret_attr);
     }
     inode_put(inode);
-    return rc;
+    return fs_stale_if_missing(rc);
 }

@@ -20,7 +20,7 @@ bool fs_wal_is_presence(const struct fs_file *handle,
     return !lock->whole && lock->type != FILE_LOCK_NONE &&
            lock->first == WAL_PRESENCE_BYTE &&
            lock->last == WAL_PRESENCE_BYTE &&
-           inode_name_is_wal_index(handle->inode);
+           inode_info(handle->inode).is_wal_index;
 }
 
 int fs_wal_check_holder(const struct fs_file *handle,
@@ -81,7 +81,7 @@ int fs_wal_check_lock(const struct fs_file *handle,
     return lock->type != FILE_LOCK_NONE &&
                    lock->first >= WAL_TRANSACTION_BYTE &&
                    lock->last < WAL_PRESENCE_BYTE &&
-                   inode_name_is_wal_index(handle->inode)
+                   inode_info(handle->inode).is_wal_index
                ? fs_check_locks(handle)
                : 0;
 }

@@ -65,21 +65,6 @@ struct batch {
 
 /* The shard does not know the deferred changes of an inode yet, so an inode
  * that has some is left out. */
-static void add_sibling(struct client *client,
-                        struct batch *batch,
-                        uint64_t ino)
-{
-    struct inode *inode = inode_find(client->inodes, ino);
-
-    if (inode != NULL && inode_lacks_xattrs(inode) &&
-        !session_has_deferred(client->session, ino)) {
-        batch->inos[batch->n] = ino;
-        batch->inodes[batch->n++] = inode;
-    } else {
-        inode_put(inode);
-    }
-}
-
 static void add_siblings(struct client *client, struct batch *batch)
 {
     uint64_t ino = batch->inos[0];
@@ -88,8 +73,14 @@ static void add_siblings(struct client *client, struct batch *batch)
                                SIBLINGS_MAX, siblings);
 
     for (size_t i = 0; i < n && batch->n < XATTRS_ALSO_MAX; i++) {
-        if (siblings[i] != ino) {
-            add_sibling(client, batch, siblings[i]);
+        struct inode *inode = inode_find(client->inodes, siblings[i]);
+
+        if (siblings[i] != ino && inode != NULL && inode_lacks_xattrs(inode) &&
+            !session_has_deferred(client->session, siblings[i])) {
+            batch->inos[batch->n] = siblings[i];
+            batch->inodes[batch->n++] = inode;
+        } else {
+            inode_put(inode);
         }
     }
 }
@@ -109,12 +100,14 @@ static int fetch(struct client *client, struct batch *batch)
         return rc;
     }
     /* In case its values are too large for `also`. */
-    inode_cache_xattr_names(batch->inodes[0], batch->stamp, reply->name,
-                            reply->n_name);
+    inode_cache_xattrs(batch->inodes[0], batch->stamp, reply->name, NULL,
+                       reply->n_name);
     for (size_t i = 0; i < batch->n && next < reply->n_also; i++) {
         if (reply->also[next]->ino == batch->inos[i]) {
-            inode_cache_xattrs(batch->inodes[i], batch->stamp,
-                               reply->also[next++]);
+            const Gabion__InodeXattrs *all = reply->also[next++];
+
+            inode_cache_xattrs(batch->inodes[i], batch->stamp, all->name,
+                               all->value, all->n_name);
         }
     }
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
@@ -161,28 +154,6 @@ static int drop_sgid_for_acl(const struct fs_caller *caller,
     return fs_clear_mode(caller->client, inode, S_ISGID);
 }
 
-static void ignore_name(void *context, const char *name)
-{
-    (void)context;
-    (void)name;
-}
-
-/* Cache the names of the inode's extended attributes, unless they are. */
-static int load_names(struct client *client, struct inode *inode)
-{
-    Gabion__GetXattrReply *reply;
-    int rc = prefetch_xattrs(client, inode);
-
-    if (rc != 0 || inode_list_xattrs(inode, ignore_name, NULL)) {
-        return rc;
-    }
-    rc = inode_fetch_xattr(inode, client->meta, NULL, &reply);
-    if (rc == 0) {
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
 /* cp(1) sets modes with ACLs that are equivalent to a mode. On an inode without
  * an ACL that is a chmod(2), which can be buffered. */
 static bool is_chmod(struct inode *inode, const Gabion__SetXattr *body)
@@ -190,7 +161,7 @@ static bool is_chmod(struct inode *inode, const Gabion__SetXattr *body)
     uint8_t value[INODE_XATTR_VALUE_MAX];
     size_t size;
 
-    return !S_ISLNK(inode_mode(inode)) &&
+    return !S_ISLNK(inode_info(inode).mode) &&
            acl_check(body->value.data, body->value.len) == 0 &&
            acl_is_minimal(body->value.data, body->value.len) &&
            inode_xattr(inode, ACL_XATTR_ACCESS, value, &size) == -ENODATA;
@@ -211,7 +182,7 @@ static int chmod_by_acl(const struct fs_caller *caller,
 
 /* File capabilities are not deferred: a write must be sure to find them.
  * Errors: -EREMOTE the shard must make the change; those of fs_chmod() and
- * leases_change_xattr() */
+ * leases_apply() */
 static int change_locally(const struct fs_caller *caller,
                           struct inode *inode,
                           const char *name,
@@ -225,14 +196,17 @@ static int change_locally(const struct fs_caller *caller,
         !fs_acquire_attr(client, inode)) {
         return -EREMOTE;
     }
-    rc = load_names(client, inode);
+    rc = prefetch_xattrs(client, inode);
+    if (rc == 0 && !inode_list_xattrs(inode, NULL, NULL)) {
+        rc = inode_fetch_xattr(inode, client->meta, NULL, NULL);
+    }
     if (rc == 0 && is_set && is_access_acl(name)) {
         if (is_chmod(inode, op->set_xattr)) {
             return chmod_by_acl(caller, inode, &op->set_xattr->value);
         }
         rc = fs_unbuffer_attr(client, inode);
     }
-    return rc != 0 ? rc : leases_change_xattr(client->leases, inode, name, op);
+    return rc != 0 ? rc : leases_apply(client->leases, *op, NULL);
 }
 
 /* Apply `op`, which sets or removes the attribute `name`. */
@@ -268,7 +242,7 @@ static int set_xattr(const struct fs_caller *caller,
                      int flags)
 {
     Gabion__SetXattr body = GABION__SET_XATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     int rc = check_xattr_name(name);
 
     if (rc != 0) {
@@ -290,8 +264,6 @@ static int set_xattr(const struct fs_caller *caller,
     body.name = wire_text(name);
     body.value = wire_bytes(value, size);
     body.flags = (uint32_t)flags;
-    op.body_case = GABION__OP__BODY_SET_XATTR;
-    op.set_xattr = &body;
     return change(caller, ino, name, &op);
 }
 
@@ -315,43 +287,31 @@ int fs_setxattr(const struct fs_caller *caller,
     return rc;
 }
 
-static int remove_xattr(const struct fs_caller *caller,
-                        uint64_t ino,
-                        const char *name)
-{
-    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    int rc = check_xattr_name(name);
-
-    /* rsync -X of ordinary files into a bucket must not remove its settings. */
-    if (rc != 0 || is_annotation(name)) {
-        return rc;
-    }
-    body.ino = ino;
-    body.name = wire_text(name);
-    op.body_case = GABION__OP__BODY_REMOVE_XATTR;
-    op.remove_xattr = &body;
-    rc = change(caller, ino, name, &op);
-    /* Removing an ACL that does not exist is not an error. */
-    return rc == -ENODATA && is_acl(name) ? 0 : rc;
-}
-
 int fs_removexattr(const struct fs_caller *caller,
                    uint64_t ino,
                    const char *name)
 {
     static const char reset[] = "default";
+    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct file *file;
     int rc = fs_change_begin(caller->client, ino, NULL, &file);
 
     if (rc != 0) {
         return rc;
     }
-    rc = fs_is_policy_xattr(name)
-             ? fs_set_policy_xattr(caller, ino, name, reset, strlen(reset))
-             : remove_xattr(caller, ino, name);
+    body.ino = ino;
+    body.name = wire_text(name);
+    /* rsync -X of ordinary files into a bucket must not remove its settings. */
+    if (fs_is_policy_xattr(name)) {
+        rc = fs_set_policy_xattr(caller, ino, name, reset, strlen(reset));
+    } else if (!is_annotation(name)) {
+        rc = check_xattr_name(name);
+        rc = rc != 0 ? rc : change(caller, ino, name, &op);
+    }
     fs_change_end(file);
-    return rc;
+    /* Removing an ACL that does not exist is not an error. */
+    return rc == -ENODATA && is_acl(name) ? 0 : rc;
 }
 
 /* --------------------------------------------------------------- get, list */
@@ -435,24 +395,6 @@ int fs_find_xattr(struct client *client, struct inode *inode, const char *name)
     return get_value(client, inode, name, &output);
 }
 
-static int get_xattr(struct client *client,
-                     uint64_t ino,
-                     const char *name,
-                     struct output *output)
-{
-    struct inode *inode;
-    int rc = check_xattr_name(name);
-
-    if (rc == 0) {
-        rc = inode_get(client->inodes, ino, &inode);
-    }
-    if (rc == 0) {
-        rc = get_value(client, inode, name, output);
-        inode_put(inode);
-    }
-    return rc;
-}
-
 int fs_getxattr(const struct fs_caller *caller,
                 uint64_t ino,
                 const char *name,
@@ -475,7 +417,14 @@ int fs_getxattr(const struct fs_caller *caller,
         output_add(&output, portable.data, portable.len);
         free(portable.data);
     } else {
-        rc = get_xattr(caller->client, ino, name, &output);
+        struct inode *inode;
+
+        rc = check_xattr_name(name);
+        rc = rc != 0 ? rc : inode_get(caller->client->inodes, ino, &inode);
+        if (rc == 0) {
+            rc = get_value(caller->client, inode, name, &output);
+            inode_put(inode);
+        }
     }
     return rc != 0 ? rc : output_finish(&output, ret_length);
 }
@@ -502,40 +451,6 @@ static void add_name(void *context, const char *name)
     }
 }
 
-static int list_names(const struct fs_caller *caller,
-                      struct inode *inode,
-                      struct output *output)
-{
-    struct listing listing = { caller, output };
-    Gabion__GetXattrReply *reply;
-    Gabion__Attr attr;
-    int rc = fs_attr_get(caller->client, inode, &attr);
-
-    if (rc == 0 && fs_shows_annotation(caller, &attr)) {
-        output_add(output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
-    }
-    if (rc == 0 && attr.has_xattrs) {
-        rc = prefetch_xattrs(caller->client, inode);
-    }
-    if (rc != 0 || !attr.has_xattrs ||
-        inode_list_xattrs(inode, add_name, &listing)) {
-        return rc;
-    }
-    rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    for (size_t i = 0; i < reply->n_name; i++) {
-        char name[NAME_LENGTH_MAX + 1] = "";
-
-        memcpy(name, reply->name[i].data,
-               MIN(reply->name[i].len, NAME_LENGTH_MAX));
-        add_name(&listing, name);
-    }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    return 0;
-}
-
 int fs_listxattr(const struct fs_caller *caller,
                  uint64_t ino,
                  void *list,
@@ -543,12 +458,29 @@ int fs_listxattr(const struct fs_caller *caller,
                  size_t *ret_length)
 {
     struct output output = { .data = list, .size = size };
+    struct listing listing = { caller, &output };
+    Gabion__GetXattrReply *reply = NULL;
     struct inode *inode;
-    int rc = inode_get(caller->client->inodes, ino, &inode);
+    Gabion__Attr attr;
+    int rc = fs_get_inode(caller->client, ino, &inode, &attr);
 
-    if (rc == 0) {
-        rc = list_names(caller, inode, &output);
-        inode_put(inode);
+    if (rc == 0 && fs_shows_annotation(caller, &attr)) {
+        output_add(&output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
     }
+    if (rc == 0 && attr.has_xattrs) {
+        rc = prefetch_xattrs(caller->client, inode);
+        if (rc == 0 && !inode_list_xattrs(inode, add_name, &listing)) {
+            rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
+        }
+    }
+    for (size_t i = 0; reply != NULL && i < reply->n_name; i++) {
+        char name[NAME_LENGTH_MAX + 1] = "";
+
+        memcpy(name, reply->name[i].data,
+               MIN(reply->name[i].len, NAME_LENGTH_MAX));
+        add_name(&listing, name);
+    }
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    inode_put(inode);
     return rc != 0 ? rc : output_finish(&output, ret_length);
 }

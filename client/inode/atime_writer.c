@@ -57,7 +57,7 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
     uint64_t inos[OP_READS_MAX];
     int64_t times[OP_READS_MAX];
     Gabion__NoteReads body = GABION__NOTE_READS__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct session_result result;
     int rc;
 
@@ -69,8 +69,6 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
     body.ino = inos;
     body.n_atime_ns = n;
     body.atime_ns = times;
-    op.body_case = GABION__OP__BODY_NOTE_READS;
-    op.note_reads = &body;
     rc = session_submit(session, inode_number(read[0]), &op, &result);
     session_result_clear(&result);
     if (rc != 0) {
@@ -134,7 +132,7 @@ bool atime_writer_record(struct atime_writer *times, struct inode *inode)
     bool is_kept;
 
     if (times == NULL ||
-        (times->config.no_directories && S_ISDIR(inode_mode(inode))) ||
+        (times->config.no_directories && S_ISDIR(inode_info(inode).mode)) ||
         !inode_touch_atime(inode, clock_real_ns(), times->config.is_strict,
                            &is_kept)) {
         return false;

@@ -18,7 +18,7 @@ bool dir_slot_is_near_root(const struct dir_slot_tree *tree, uint64_t ino)
     unsigned depth = tree->top_depth;
 
     while (ino != tree->top && ino != 0 && depth <= max) {
-        ino = inode_parent(tree->inodes, ino);
+        ino = inode_info_of(tree->inodes, ino).parent;
         depth++;
     }
     return ino == tree->top && depth <= max;

@@ -353,7 +353,7 @@ static int defer_commit(const struct file_meta_rpc *meta,
     inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, &change);
     change.has_extents = write->n_extents > 0;
     if (change.inode != NULL && !write->basis.is_late &&
-        inode_is_owned(change.inode) && inode_attr(change.inode, &attr) &&
+        inode_info(change.inode).is_owned && inode_attr(change.inode, &attr) &&
         attr.data_version == write->basis.data_version && attr.allocated == 0) {
         rc = queue_commit(meta, op, what->op_position);
     }

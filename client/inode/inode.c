@@ -86,7 +86,7 @@ void inode_table_free(struct inode_table *table)
     HASH_TABLE_FOR_EACH (link, &table->inodes) {
         struct inode *inode = HASH_ENTRY(link, struct inode, link);
 
-        inode_put_file(inode->file);
+        file_put(inode->file);
         inode_free_xattrs(inode);
         free(inode);
     }
@@ -166,8 +166,8 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
         leave_trace_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
-    inode_put_file(file);
-    inode_put_file(last);
+    file_put(file);
+    file_put(last);
     if (is_free) {
         inode_free_xattrs(inode);
         free(inode);
@@ -190,28 +190,46 @@ uint64_t inode_number(const struct inode *inode)
     return inode->ino;
 }
 
-uint32_t inode_generation(const struct inode *inode)
+static struct inode_info describe_locked(const struct inode *inode)
 {
-    return inode->generation;
+    return (struct inode_info){
+        .parent = inode->attr.parent,
+        .data_version = inode->attr.data_version,
+        .attr_version = inode->attr.attr_version,
+        .mode = inode->attr.mode,
+        .n_links = inode->attr.nlink,
+        .has_xattrs = inode->attr.has_xattrs,
+        .is_owned = inode_is_owned_locked(inode),
+        .has_file_lease = inode->own_state == OWN_BY_FILE_LEASE &&
+                          inode->own_epoch == inode->table->own_epoch,
+        .is_referenced = inode_is_referenced_locked(inode),
+        .was_opened = inode->pages.was_opened,
+        .may_open_orphan = inode->link_state != LINK_RELEASED,
+        .is_wal_index = inode->name.is_wal_index,
+        .n_open = inode->n_open,
+        .generation = inode->generation,
+        .found_in = inode->found_in,
+        .name_hash = inode->name.hash,
+        .append_end = inode->pages.append_end,
+        .read_ns = inode->read_ns,
+    };
 }
 
-void inode_set_found_in(struct inode *inode, uint64_t directory)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    inode->found_in = directory;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
-uint64_t inode_found_in(struct inode_table *table, uint64_t ino)
+struct inode_info inode_info_of(struct inode_table *table, uint64_t ino)
 {
     const struct inode *inode;
-    uint64_t directory;
+    struct inode_info info;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    directory = inode != NULL ? inode->found_in : 0;
+    info = inode != NULL ? describe_locked(inode) : (struct inode_info){ 0 };
     (void)pthread_mutex_unlock(&table->lock);
-    return directory;
+    return info;
+}
+
+struct inode_info inode_info(struct inode *inode)
+{
+    return inode_info_of(inode->table, inode->ino);
 }
 
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
@@ -294,50 +312,6 @@ void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
-uint32_t inode_mode(struct inode *inode)
-{
-    uint32_t mode;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    mode = inode->attr_state != ATTR_UNKNOWN ? inode->attr.mode : 0;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return mode;
-}
-
-uint32_t inode_n_links(struct inode *inode)
-{
-    uint32_t n_links;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    n_links = inode->attr.nlink;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return n_links;
-}
-
-uint64_t inode_parent(struct inode_table *table, uint64_t ino)
-{
-    const struct inode *inode;
-    uint64_t parent;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    parent = inode != NULL && inode->attr_state != ATTR_UNKNOWN
-                 ? inode->attr.parent
-                 : 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return parent;
-}
-
-bool inode_has_xattrs(struct inode *inode)
-{
-    bool has_xattrs;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    has_xattrs = inode->attr_state != ATTR_UNKNOWN && inode->attr.has_xattrs;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return has_xattrs;
-}
-
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
 {
     if (!inode_is_owned_locked(inode) &&
@@ -392,7 +366,7 @@ void inode_table_cache_attr(struct inode_table *table,
 {
     struct inode *inode = attr != NULL ? inode_find(table, attr->ino) : NULL;
 
-    if (inode != NULL && !inode_is_owned(inode)) {
+    if (inode != NULL && !inode_info(inode).is_owned) {
         (void)inode_cache_attr(inode, request_stamp, attr);
     }
     inode_put(inode);
@@ -415,34 +389,36 @@ bool inode_is_untouched(struct inode_table *table,
     return is_untouched;
 }
 
-static void change_begin_locked(struct inode_table *table,
-                                uint64_t ino,
-                                struct inode_change *ret_change)
+/* The caller has set the kind of the change. */
+static void begin_change(struct inode_table *table,
+                         uint64_t ino,
+                         uint64_t last,
+                         struct inode_change *change)
 {
-    struct inode *inode = inode_find_locked(table, ino);
+    struct inode *inode;
 
-    if (inode == NULL) {
-        inode = add_locked(table, ino);
+    if (inode_get(table, ino, &inode) != 0) {
+        return;
     }
-    *ret_change = (struct inode_change){ .inode = inode };
-    if (inode != NULL) {
-        ret_change->previous = inode->n_changing == 0 && inode->n_deferred == 0
-                                   ? MAX(inode->touched, inode->arrived)
-                                   : UINT64_MAX;
-        inode->refs++;
-        inode->n_changing++;
-        inode->touched = ++table->clock;
-        ret_change->began = inode->touched;
-    }
+    (void)pthread_mutex_lock(&table->lock);
+    change->inode = inode;
+    change->previous = inode->n_changing == 0 && inode->n_deferred == 0
+                           ? MAX(inode->touched, inode->arrived)
+                           : UINT64_MAX;
+    change->is_overtaken = inode->last_deferred > last;
+    change->began = inode->touched = ++table->clock;
+    inode->n_changing++;
+    inode->n_committing += change->is_commit;
+    inode->n_removing += change->is_removal;
+    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_change_begin(struct inode_table *table,
                         uint64_t ino,
                         struct inode_change *ret_change)
 {
-    (void)pthread_mutex_lock(&table->lock);
-    change_begin_locked(table, ino, ret_change);
-    (void)pthread_mutex_unlock(&table->lock);
+    *ret_change = (struct inode_change){ 0 };
+    begin_change(table, ino, UINT64_MAX, ret_change);
 }
 
 void inode_change_begin_before(struct inode_table *table,
@@ -450,27 +426,16 @@ void inode_change_begin_before(struct inode_table *table,
                                uint64_t last,
                                struct inode_change *ret_change)
 {
-    (void)pthread_mutex_lock(&table->lock);
-    change_begin_locked(table, ino, ret_change);
-    if (ret_change->inode != NULL) {
-        ret_change->is_commit = true;
-        ret_change->is_overtaken = ret_change->inode->last_deferred > last;
-        ret_change->inode->n_committing++;
-    }
-    (void)pthread_mutex_unlock(&table->lock);
+    *ret_change = (struct inode_change){ .is_commit = true };
+    begin_change(table, ino, last, ret_change);
 }
 
 void inode_removal_begin(struct inode_table *table,
                          uint64_t ino,
                          struct inode_change *ret_change)
 {
-    (void)pthread_mutex_lock(&table->lock);
-    change_begin_locked(table, ino, ret_change);
-    if (ret_change->inode != NULL) {
-        ret_change->is_removal = true;
-        ret_change->inode->n_removing++;
-    }
-    (void)pthread_mutex_unlock(&table->lock);
+    *ret_change = (struct inode_change){ .is_removal = true };
+    begin_change(table, ino, UINT64_MAX, ret_change);
 }
 
 void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)

@@ -65,10 +65,35 @@ void inode_put(struct inode *inode);
 
 uint64_t inode_number(const struct inode *inode);
 
-/* 0, but raised when a directory comes back from the trash while the kernel
- * still has it. After rmdir(2) the kernel would keep its own inode empty
- * (S_DEAD). */
-uint32_t inode_generation(const struct inode *inode);
+/* What this mount knows about an inode at one moment. */
+struct inode_info {
+    /* From the last known attributes, however old; 0 if there are none. */
+    uint64_t parent; /* of a directory */
+    uint64_t data_version;
+    uint64_t attr_version;
+    uint32_t mode;
+    uint32_t n_links;
+    bool has_xattrs;
+
+    bool is_owned;        /* see inode_own() */
+    bool has_file_lease;  /* see inode_own_leased() */
+    bool is_referenced;   /* it is open, or the kernel has not forgotten it */
+    bool was_opened;      /* so the kernel may have pages of it */
+    bool may_open_orphan; /* inode_orphaned() has not released it */
+    bool is_wal_index;    /* it is named NAME-shm: see client/fs_wal.c */
+    uint32_t n_open;      /* handles */
+    /* Raised when a directory comes back from the trash while the kernel still
+     * has it. After rmdir(2) the kernel would keep its inode empty (S_DEAD). */
+    uint32_t generation;
+    uint64_t found_in;   /* the directory of the last inode_name_set() */
+    uint64_t name_hash;  /* of that name */
+    uint64_t append_end; /* see inode_pages_appended() */
+    int64_t read_ns; /* see inode_touch_atime(); void after a later change */
+};
+
+/* All is zero for an inode that is not in the table. */
+struct inode_info inode_info(struct inode *inode);
+struct inode_info inode_info_of(struct inode_table *table, uint64_t ino);
 
 /* Increment the kernel's lookup count; decrement it by `n` on FORGET. */
 void inode_lookup_add(struct inode *inode);
@@ -78,10 +103,6 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
  * inode_lookup_add() call the prune callback for the least recent. The default
  * is no limit. */
 void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes);
-
-/* The directory in which the inode was last looked up or named; 0: none. */
-void inode_set_found_in(struct inode *inode, uint64_t directory);
-uint64_t inode_found_in(struct inode_table *table, uint64_t ino);
 
 /* ------------------------------------------------------------- attributes */
 
@@ -96,23 +117,6 @@ bool inode_needs_attr(struct inode_table *table, uint64_t ino);
 /* Replace `*attr`, which came from a shard, with the cached attributes if those
  * have a later data version. */
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr);
-
-/* The last known type and permissions, however old; 0 if unknown. */
-uint32_t inode_mode(struct inode *inode);
-uint32_t inode_n_links(struct inode *inode);
-
-/* The versions in the last attributes of the inode, even if those are stale; 0
- * if there are none. */
-void inode_seen_versions(
-    struct inode_table *table,
-    uint64_t ino,
-    Gabion__SeenVersions *ret_seen); /* last known; 0 if unknown */
-
-/* The directory's last known parent; 0 if unknown. */
-uint64_t inode_parent(struct inode_table *table, uint64_t ino);
-
-/* Whether the inode had extended attributes, as last known. */
-bool inode_has_xattrs(struct inode *inode);
 
 /* Cache the reply to the request of `request_stamp`, unless a change by this
  * mount or the reply to a later request has intervened. In that case the reply
@@ -172,9 +176,6 @@ void inode_change_begin_before(struct inode_table *table,
                                uint64_t ino,
                                uint64_t last,
                                struct inode_change *ret_change);
-
-/* Whether the kernel may have pages of the file. */
-bool inode_has_pages(struct inode *inode);
 
 /* ----------------------------------------------------------- shared leases */
 
@@ -277,12 +278,10 @@ void inode_recall_all(struct inode_table *table, uint32_t shard);
 void inode_own(struct inode *inode, const Gabion__Attr *attr);
 bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
-bool inode_is_owned(struct inode *inode);
 
 /* As inode_own(), for an inode with a file lease. Other mounts may know it, but
  * it stays owned whatever names it has. */
 void inode_own_leased(struct inode *inode, const Gabion__Attr *attr);
-bool inode_has_file_lease(struct inode_table *table, uint64_t ino);
 
 /* Begin a local change of the inode's data, if it is owned. Returns whether it
  * is; the caller must then call inode_end_owned(). */
@@ -309,12 +308,28 @@ bool inode_may_cache_listing(struct inode *inode, bool *ret_valid);
 void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms);
 bool inode_table_ownership_is_valid(struct inode_table *table);
 
-/* If the inode is owned and its attributes are fresh, call `change` on them
- * with the table locked. Returns whether it was called. */
-bool inode_edit_owned(struct inode_table *table,
-                      uint64_t ino,
-                      void (*change)(Gabion__Attr *attr, const void *context),
-                      const void *context);
+/* SetAttr.valid */
+#define INODE_SET_MODE  1u
+#define INODE_SET_UID   2u
+#define INODE_SET_GID   4u
+#define INODE_SET_ATIME 16u
+#define INODE_SET_MTIME 32u
+
+/* The effect of a deferred op on the attributes of one inode. */
+struct inode_edit {
+    int64_t ctime_ns;
+    Gabion__SetAttr set; /* only the mode, owner and times */
+    int n_links;         /* added */
+    int n_names;         /* added to a directory */
+};
+
+void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr);
+
+/* Apply the edit to the cached attributes of an owned inode. If it is not owned
+ * or they are not fresh, its cached state is invalidated instead. */
+void inode_edit(struct inode_table *table,
+                uint64_t ino,
+                const struct inode_edit *edit);
 
 /* Call before deferring a change of these inodes. No shard reply about them is
  * cached until the change has reached its shard and inode_deferred_done() is
@@ -349,10 +364,6 @@ bool inode_touch_atime(struct inode *inode,
                        bool *ret_unsaved);
 int64_t inode_take_atime(struct inode *inode);
 
-/* The time of the latest read that updated the access time; 0: never. The
- * caller must ignore it if the inode has changed since. */
-int64_t inode_atime(struct inode *inode);
-
 /* ------------------------------------------------------------------ xattrs */
 
 /* Maximum size of an extended attribute value that is cached with the inode. */
@@ -377,27 +388,23 @@ void inode_cache_xattr(struct inode *inode,
 /* Whether the cached attributes show xattrs whose names are not cached. */
 bool inode_lacks_xattrs(struct inode *inode);
 
-/* As inode_cache_xattr(), for the list of all names. */
-void inode_cache_xattr_names(struct inode *inode,
-                             inode_stamp request_stamp,
-                             const ProtobufCBinaryData *names,
-                             size_t n);
-
-/* As inode_cache_xattr(), for all xattrs of the inode, from a checked reply. */
+/* As inode_cache_xattr(), for all xattrs of the inode. `values` may be NULL. */
 void inode_cache_xattrs(struct inode *inode,
                         inode_stamp request_stamp,
-                        const Gabion__InodeXattrs *all);
+                        const ProtobufCBinaryData *names,
+                        const ProtobufCBinaryData *values,
+                        size_t n);
 
 /* meta_client_get_xattr() for the inode, which also caches the outcome. If
- * `name` is NULL, it lists the names. */
+ * `name` is NULL, it lists the names. `ret_reply` may be NULL. */
 struct meta_client;
-MUST_CHECK int inode_fetch_xattr(struct inode *inode,
-                                 struct meta_client *meta,
-                                 const char *name,
-                                 Gabion__GetXattrReply **ret_reply);
+int inode_fetch_xattr(struct inode *inode,
+                      struct meta_client *meta,
+                      const char *name,
+                      Gabion__GetXattrReply **ret_reply);
 
-/* If all names are cached, call `visit` for each with the table locked. Returns
- * whether they are. */
+/* If all names are cached, call `visit`, unless NULL, for each with the table
+ * locked. Returns whether they are. */
 bool inode_list_xattrs(struct inode *inode,
                        void (*visit)(void *context, const char *name),
                        void *context);
@@ -419,14 +426,8 @@ MUST_CHECK int inode_open(struct inode *inode,
                           struct file **ret_file);
 void inode_close(struct inode *inode);
 
-/* The number of open handles of the inode. */
-uint32_t inode_n_open(struct inode *inode);
-bool inode_is_open(struct inode_table *table, uint64_t ino);
-
-/* Return the inode's file, pinned until inode_file_unpin(), or NULL if it has
- * none. */
-struct file *inode_file_pin(struct inode *inode);
-void inode_file_unpin(struct inode *inode);
+/* Return the inode's file for file_put(), or NULL if the store has none. */
+struct file *inode_find_file(struct inode *inode);
 
 /* ----------------------------------------------------------------- orphans */
 
@@ -441,16 +442,10 @@ void inode_table_set_prune(struct inode_table *table,
                            inode_prune *prune,
                            void *context);
 
-/* Whether the inode is open here, or the kernel has not forgotten it. */
-bool inode_is_referenced(struct inode_table *table, uint64_t ino);
-
 /* The shard reports that the inode has no name. Returns whether this mount
  * still needs it; call again until it does not. The inode is then *released*:
  * the shard may free it, and its cached attributes are dropped. */
 bool inode_orphaned(struct inode_table *table, uint64_t ino);
-
-/* Whether an inode without a name may be opened: it has not been released. */
-bool inode_may_open_orphan(struct inode *inode);
 
 /* The owned file has lost its last name. Returns whether its data may still be
  * read. Unless other mounts may know the file, file_store_discard() is then

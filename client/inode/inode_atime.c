@@ -49,13 +49,3 @@ int64_t inode_take_atime(struct inode *inode)
     (void)pthread_mutex_unlock(&inode->table->lock);
     return read_ns;
 }
-
-int64_t inode_atime(struct inode *inode)
-{
-    int64_t read_ns;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    read_ns = inode->read_ns;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return read_ns;
-}

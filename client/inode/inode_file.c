@@ -6,15 +6,6 @@
 
 /* -------------------------------------------------------------- idle files */
 
-static void idle_add_locked(struct inode *inode)
-{
-    struct inode_table *table = inode->table;
-
-    TAILQ_INSERT_TAIL(&table->idle, inode, idle_link);
-    table->n_idle++;
-    state_move(&inode_file_machine, &inode->file_state, INODE_FILE_IDLE);
-}
-
 static void idle_remove_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
@@ -39,25 +30,20 @@ struct file *inode_take_file_locked(struct inode *inode)
     return file;
 }
 
-void inode_put_file(struct file *file)
-{
-    if (file != NULL) {
-        file_put(file);
-    }
-}
-
 struct file *inode_retire_file_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
-    if (inode->file == NULL || inode->n_open > 0 || inode->n_pins > 0) {
+    if (inode->file == NULL || inode->n_open > 0) {
         return NULL;
     }
     if (inode->attr_state != ATTR_UNKNOWN && inode->attr.nlink == 0) {
         return inode_take_file_locked(inode);
     }
     if (inode->file_state != INODE_FILE_IDLE) {
-        idle_add_locked(inode);
+        TAILQ_INSERT_TAIL(&table->idle, inode, idle_link);
+        table->n_idle++;
+        state_move(&inode_file_machine, &inode->file_state, INODE_FILE_IDLE);
     }
     return table->n_idle > table->idle_max
                ? inode_take_file_locked(TAILQ_FIRST(&table->idle))
@@ -99,7 +85,7 @@ int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
     }
     *ret_file = inode->file;
     (void)pthread_mutex_unlock(&table->lock);
-    inode_put_file(surplus);
+    file_put(surplus);
     return 0;
 }
 
@@ -111,73 +97,10 @@ void inode_close(struct inode *inode)
     inode_release_and_unlock(inode, inode_retire_file_locked(inode));
 }
 
-bool inode_is_open(struct inode_table *table, uint64_t ino)
+/* The store keeps a dirty file even after the inode has dropped it. */
+struct file *inode_find_file(struct inode *inode)
 {
-    const struct inode *inode;
-    bool is_open;
+    struct file_store *store = inode->table->store;
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    is_open = inode != NULL && inode->n_open > 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_open;
-}
-
-uint32_t inode_n_open(struct inode *inode)
-{
-    uint32_t n_open;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    n_open = inode->n_open;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return n_open;
-}
-
-/* The store keeps a file with dirty data even after the inode has dropped it.
- */
-static void find_file(struct inode *inode)
-{
-    struct inode_table *table = inode->table;
-    struct file *file =
-        table->store != NULL ? file_find(table->store, inode->ino) : NULL;
-
-    if (file == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&table->lock);
-    if (inode->file == NULL) {
-        state_move(&inode_file_machine, &inode->file_state, INODE_FILE_USED);
-        inode->file = file;
-        file = NULL;
-    }
-    (void)pthread_mutex_unlock(&table->lock);
-    inode_put_file(file);
-}
-
-struct file *inode_file_pin(struct inode *inode)
-{
-    struct file *file;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    file = inode->file;
-    if (file == NULL) {
-        (void)pthread_mutex_unlock(&inode->table->lock);
-        find_file(inode);
-        (void)pthread_mutex_lock(&inode->table->lock);
-        file = inode->file;
-    }
-    if (file != NULL) {
-        inode->n_pins++;
-        idle_remove_locked(inode);
-    }
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return file;
-}
-
-void inode_file_unpin(struct inode *inode)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    assert(inode->n_pins > 0);
-    inode->n_pins--;
-    inode_release_and_unlock(inode, inode_retire_file_locked(inode));
+    return store != NULL ? file_find(store, inode->ino) : NULL;
 }

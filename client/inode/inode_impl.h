@@ -26,19 +26,19 @@ struct pages_worker;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
-    struct inode *next_watched;   /* if is_watched */
-    struct inode *next_queued;    /* if is_queued */
-    struct pages_waiter *waiters; /* owned: for the next invalidation */
-    uint64_t version;             /* of the data, if is_cached */
-    uint64_t marked_from;         /* an offset, if is_marked */
-    uint64_t cached_end;          /* no page is cached from this offset on */
-    uint64_t kernel_size;         /* file size last given to the kernel */
-    uint64_t resized_version;     /* of the attributes that changed that size */
-    uint64_t append_end;          /* see inode_pages_appended() */
-    int64_t retry_ms;             /* no revalidation before; clock_mono_ms() */
-    uint32_t n_read_write;        /* handles opened with O_RDWR */
-    uint32_t n_reading;           /* see inode_pages_begin_read() */
-    uint32_t n_scans_stale;       /* scans that have found stale pages */
+    SLIST_ENTRY(inode) watched_link; /* if is_watched */
+    SLIST_ENTRY(inode) queued_link;  /* if is_queued */
+    struct pages_waiter *waiters;    /* owned: for the next invalidation */
+    uint64_t version;                /* of the data, if is_cached */
+    uint64_t marked_from;            /* an offset, if is_marked */
+    uint64_t cached_end;             /* no page is cached from this offset on */
+    uint64_t kernel_size;            /* file size last given to the kernel */
+    uint64_t resized_version; /* of the attributes that changed that size */
+    uint64_t append_end;      /* see inode_pages_appended() */
+    int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */
+    uint32_t n_read_write;    /* handles opened with O_RDWR */
+    uint32_t n_reading;       /* see inode_pages_begin_read() */
+    uint32_t n_scans_stale;   /* scans that have found stale pages */
     bool was_opened;
     bool is_cached; /* the kernel may have pages */
     bool is_marked; /* some pages are stale, whatever the version */
@@ -88,11 +88,10 @@ struct inode {
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
     uint64_t lookups;                 /* the kernel's lookup count */
-    uint64_t found_in;                /* see inode_found_in() */
+    uint64_t found_in;                /* see struct inode_info */
     uint32_t refs;                    /* inode_get() minus inode_put() */
-    _Atomic uint32_t generation;      /* see inode_generation() */
+    uint32_t generation;              /* see struct inode_info */
     uint32_t n_open;                  /* handles */
-    uint32_t n_pins;                  /* of file */
     uint32_t n_changing;              /* local changes in progress */
     uint32_t n_removing;              /* of those, removals of a name */
     uint32_t n_committing;            /* of those, commits of data */
@@ -205,7 +204,7 @@ void inode_name_use_locked(struct inode *inode,
 /* inode_orphan.c ------------------------------------------------------------
  */
 
-/* See inode_is_referenced(). NULL is allowed. */
+/* See struct inode_info. NULL is allowed. */
 bool inode_is_referenced_locked(const struct inode *inode);
 
 /* Whether this mount has removed the last name, and has not released the inode.
@@ -260,6 +259,3 @@ struct file *inode_take_file_locked(struct inode *inode);
 /* Keep the now unused file for the next open, evicting the file that has been
  * idle longest. Returns the file that the caller must put. */
 struct file *inode_retire_file_locked(struct inode *inode);
-
-/* Drop a file reference. The table's lock must not be held. NULL is allowed. */
-void inode_put_file(struct file *file);

@@ -133,7 +133,7 @@ bool inode_is_unchanged_after(struct inode_table *table,
     return is_unchanged;
 }
 
-/* ------------------------------------------------------ telling the kernel */
+/* ------------------------------------------------------ the kernel's cache */
 
 void inode_table_set_kernel(struct inode_table *table,
                             inode_invalidate *invalidate,
@@ -227,7 +227,9 @@ static bool was_exported_locked(const struct inode *inode, int64_t within_ms)
            clock_mono_ms() - inode->attr_exported_ms < within_ms;
 }
 
-static bool was_told(struct inode_table *table, uint64_t ino, int64_t within_ms)
+static bool was_exported(struct inode_table *table,
+                         uint64_t ino,
+                         int64_t within_ms)
 {
     bool was;
 
@@ -256,11 +258,11 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
     struct inode *inode;
     int rc;
 
-    if (!was_told(table, ino, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
+    if (!was_exported(table, ino, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
         return;
     }
     while ((rc = invalidate(table, ino)) == -ENOENT &&
-           was_told(table, ino, KERNEL_LATE_MS)) {
+           was_exported(table, ino, KERNEL_LATE_MS)) {
         sleep_until(clock_mono_ms() + 1);
     }
     /* A needless second invalidation would void a GETATTR in progress. */

@@ -9,9 +9,9 @@
 
 #include "client/inode/inode_impl.h"
 
-/* Forgetting a file drops its cached pages, so files with more are spared.
+/* Forgetting a file drops its cached pages, so files with more are kept.
  * Their inodes are small beside those pages. */
-#define PAGES_SIZE_SPARED (UINT64_C(256) << 10)
+#define PRUNED_SIZE_MAX (UINT64_C(256) << 10)
 
 /* Inodes are pruned in large batches, because the kernel discards the
  * attributes of new inodes in every reply that was pending during an eviction
@@ -72,8 +72,7 @@ static size_t take_surplus_locked(struct inode_table *table,
         struct inode *oldest = TAILQ_FIRST(&table->recent);
 
         unlist_locked(oldest);
-        if (!oldest->pages.is_cached ||
-            oldest->attr.size <= PAGES_SIZE_SPARED) {
+        if (!oldest->pages.is_cached || oldest->attr.size <= PRUNED_SIZE_MAX) {
             ret_inos[n++] = oldest->ino;
         }
     }

@@ -61,23 +61,6 @@ void inode_name_move(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-uint64_t inode_name_get(struct inode_table *table, uint64_t ino)
-{
-    const struct inode *inode;
-    uint64_t hash;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    hash = inode != NULL ? inode->name.hash : 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return hash;
-}
-
-bool inode_name_is(struct inode *inode, uint64_t hash)
-{
-    return inode_name_get(inode->table, inode->ino) == hash;
-}
-
 void inode_name_use_locked(struct inode *inode,
                            uint64_t parent,
                            inode_stamp stamp,
@@ -168,16 +151,6 @@ void inode_name_unwatch_walks(struct inode_table *table,
 }
 
 /* ------------------------------------------------------------------ SQLite */
-
-bool inode_name_is_wal_index(struct inode *inode)
-{
-    bool is_index;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_index = inode->name.is_wal_index;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_index;
-}
 
 bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,

@@ -17,12 +17,6 @@ void inode_name_move(struct inode_table *table,
                      uint64_t parent,
                      const char *name);
 
-/* Whether the recorded name has this hash. */
-bool inode_name_is(struct inode *inode, uint64_t hash);
-
-/* The hash of the recorded name; 0 if there is none. */
-uint64_t inode_name_get(struct inode_table *table, uint64_t ino);
-
 /* Record that a call may be using the inode's name in `parent`, which was
  * resolved after `stamp`. inode_export_name() does this for a cached name. */
 void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp);
@@ -43,11 +37,7 @@ void inode_name_unwatch_walks(struct inode_table *table,
                               uint64_t directory,
                               int64_t until_ms);
 
-/* Whether the inode is named NAME-shm, as the index of a SQLite write-ahead log
- * is (client/fs_wal.c). */
-bool inode_name_is_wal_index(struct inode *inode);
-
-/* Whether `index` is such an index, and `log` is NAME-wal beside it. */
+/* Whether `index` is named NAME-shm, and `log` is NAME-wal beside it. */
 bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,
                           uint64_t index);

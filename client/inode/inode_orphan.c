@@ -29,16 +29,6 @@ bool inode_is_unlinked_here_locked(const struct inode *inode)
            inode->link_state == LINK_DISCARDABLE;
 }
 
-bool inode_is_referenced(struct inode_table *table, uint64_t ino)
-{
-    bool is_referenced;
-
-    (void)pthread_mutex_lock(&table->lock);
-    is_referenced = inode_is_referenced_locked(inode_find_locked(table, ino));
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_referenced;
-}
-
 /* When the table grows meanwhile, no inode moves to an earlier bucket. */
 void inode_table_list(struct inode_table *table, struct coarse_set *set)
 {
@@ -87,7 +77,7 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
 
 bool inode_orphaned(struct inode_table *table, uint64_t ino)
 {
-    bool is_pruned = inode_is_referenced(table, ino) &&
+    bool is_pruned = inode_info_of(table, ino).is_referenced &&
                      inode_prune_from_kernel(table, &ino, 1);
     struct inode *inode;
     bool is_held;
@@ -104,16 +94,6 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_held;
-}
-
-bool inode_may_open_orphan(struct inode *inode)
-{
-    bool may_open;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    may_open = inode->link_state != LINK_RELEASED;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return may_open;
 }
 
 bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)

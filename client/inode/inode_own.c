@@ -2,6 +2,7 @@
  * table's epoch disowns them all at once. */
 #include <assert.h>
 #include <errno.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "proto/ino.h"
@@ -48,19 +49,6 @@ void inode_own(struct inode *inode, const Gabion__Attr *attr)
 void inode_own_leased(struct inode *inode, const Gabion__Attr *attr)
 {
     own(inode, attr, OWN_BY_FILE_LEASE);
-}
-
-bool inode_has_file_lease(struct inode_table *table, uint64_t ino)
-{
-    const struct inode *inode;
-    bool has;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    has = inode != NULL && inode->own_state == OWN_BY_FILE_LEASE &&
-          inode->own_epoch == table->own_epoch;
-    (void)pthread_mutex_unlock(&table->lock);
-    return has;
 }
 
 bool inode_begin_owned(struct inode *inode)
@@ -180,21 +168,35 @@ bool inode_table_ownership_is_valid(struct inode_table *table)
     return is_trusted;
 }
 
-bool inode_is_owned(struct inode *inode)
+void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr)
 {
-    bool is_own;
+    const Gabion__SetAttr *set = &edit->set;
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_own = inode_is_owned_locked(inode);
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_own;
+    if ((set->valid & INODE_SET_MODE) != 0) {
+        attr->mode = (attr->mode & S_IFMT) | (set->mode & 07777u);
+    }
+    if ((set->valid & INODE_SET_UID) != 0) {
+        attr->uid = set->uid;
+    }
+    if ((set->valid & INODE_SET_GID) != 0) {
+        attr->gid = set->gid;
+    }
+    if ((set->valid & INODE_SET_ATIME) != 0) {
+        attr->atime_ns = set->atime_ns;
+    }
+    if ((set->valid & INODE_SET_MTIME) != 0) {
+        attr->mtime_ns = set->mtime_ns;
+    }
+    attr->ctime_ns = edit->ctime_ns;
+    attr->nlink += (uint32_t)edit->n_links;
+    attr->size += (uint64_t)(int64_t)edit->n_names;
 }
 
-bool inode_edit_owned(struct inode_table *table,
-                      uint64_t ino,
-                      void (*change)(Gabion__Attr *attr, const void *context),
-                      const void *context)
+void inode_edit(struct inode_table *table,
+                uint64_t ino,
+                const struct inode_edit *edit)
 {
+    struct inode_change change;
     struct inode *inode;
     bool is_known;
 
@@ -204,10 +206,13 @@ bool inode_edit_owned(struct inode_table *table,
                inode_is_fresh_locked(inode);
     if (is_known) {
         inode->touched = ++table->clock;
-        change(&inode->attr, context);
+        inode_edit_apply(edit, &inode->attr);
     }
     (void)pthread_mutex_unlock(&table->lock);
-    return is_known;
+    if (!is_known) {
+        inode_change_begin(table, ino, &change);
+        inode_change_end(&change, NULL);
+    }
 }
 
 bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
@@ -223,23 +228,6 @@ bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
 }
 
 /* ---------------------------------------------------------------- deferred */
-
-void inode_seen_versions(struct inode_table *table,
-                         uint64_t ino,
-                         Gabion__SeenVersions *ret_seen)
-{
-    const struct inode *inode;
-
-    gabion__seen_versions__init(ret_seen);
-    ret_seen->ino = ino;
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    if (inode != NULL) {
-        ret_seen->data_version = inode->attr.data_version;
-        ret_seen->attr_version = inode->attr.attr_version;
-    }
-    (void)pthread_mutex_unlock(&table->lock);
-}
 
 int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
 {

@@ -29,9 +29,9 @@ struct pages_waiter {
 
 /* Revalidations at one shard, so that an unreachable shard delays no other. */
 struct pages_queue {
-    struct inode_table *table; /* borrowed */
-    struct inode *first;       /* counted; linked by pages.next_queued */
-    struct worker worker;      /* started on first use */
+    struct inode_table *table;  /* borrowed */
+    SLIST_HEAD(, inode) inodes; /* counted */
+    struct worker worker;       /* started on first use */
     bool has_thread;
 };
 
@@ -39,8 +39,8 @@ struct pages_queue {
 struct pages_worker {
     struct inode_pages_hooks hooks;
     struct worker scanner;
-    pthread_cond_t changed; /* n_invalidating has decreased */
-    struct inode *watched;  /* counted; linked by pages.next_watched */
+    pthread_cond_t changed;      /* n_invalidating has decreased */
+    SLIST_HEAD(, inode) watched; /* counted */
     unsigned n_invalidating;
     bool is_stopped;
     struct pages_queue queues[SHARDS_MAX];
@@ -97,33 +97,12 @@ static void watch_locked(struct inode *inode)
     if (worker == NULL || inode->pages.is_watched || !inode->pages.is_cached) {
         return;
     }
-    if (worker->watched == NULL) {
+    if (SLIST_EMPTY(&worker->watched)) {
         worker_wake(&worker->scanner);
     }
     inode->refs++;
     inode->pages.is_watched = true;
-    inode->pages.next_watched = worker->watched;
-    worker->watched = inode;
-}
-
-static void cache_locked(struct inode *inode, uint64_t data_version)
-{
-    if (!inode->pages.is_cached) {
-        inode->pages.is_cached = true;
-        inode->pages.version = MIN(data_version, inode->attr.data_version);
-    }
-    inode->pages.cached_end = UINT64_MAX;
-    watch_locked(inode);
-}
-
-bool inode_has_pages(struct inode *inode)
-{
-    bool was_opened;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    was_opened = inode->pages.was_opened;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return was_opened;
+    SLIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
 }
 
 void inode_pages_open(struct inode *inode, bool is_read_write)
@@ -145,7 +124,12 @@ void inode_pages_close(struct inode *inode, bool is_read_write)
 void inode_pages_fill(struct inode *inode, uint64_t data_version)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
-    cache_locked(inode, data_version);
+    if (!inode->pages.is_cached) {
+        inode->pages.is_cached = true;
+        inode->pages.version = MIN(data_version, inode->attr.data_version);
+    }
+    inode->pages.cached_end = UINT64_MAX;
+    watch_locked(inode);
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
@@ -160,13 +144,6 @@ void inode_pages_end_read(struct inode *inode)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->pages.n_reading--;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
-void inode_pages_written(struct inode *inode)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    cache_locked(inode, inode->attr.data_version);
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
@@ -244,16 +221,6 @@ void inode_pages_appended(struct inode *inode, uint64_t end)
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
-uint64_t inode_pages_append_end(struct inode *inode)
-{
-    uint64_t end;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    end = inode->pages.append_end;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return end;
-}
-
 /* ------------------------------------------------------------ invalidation */
 
 /* Drop a reference. The lock is released meanwhile. */
@@ -322,26 +289,17 @@ static void *run_invalidations(void *argument)
     return NULL;
 }
 
-/* An invalidation may block on the kernel for as long as another mount does, so
- * each gets its own thread instead of one from a pool. */
-static bool spawn_invalidation(struct inode *inode)
-{
-    pthread_t thread;
-
-    if (pthread_create(&thread, NULL, run_invalidations, inode) != 0) {
-        return false;
-    }
-    (void)pthread_detach(thread);
-    return true;
-}
-
-/* Returns whether a thread serves the inode's waiters. */
+/* Returns whether a thread serves the inode's waiters. An invalidation may
+ * block on the kernel for as long as another mount does, so each gets its own
+ * thread. */
 static bool start_invalidation_locked(struct inode *inode)
 {
     struct pages_worker *worker = running_locked(inode->table);
+    pthread_t thread;
 
     if (worker != NULL && !inode->pages.has_thread &&
-        spawn_invalidation(inode)) {
+        pthread_create(&thread, NULL, run_invalidations, inode) == 0) {
+        (void)pthread_detach(thread);
         inode->refs++;
         inode->pages.has_thread = true;
         worker->n_invalidating++;
@@ -398,10 +356,10 @@ static int64_t drain_queue(void *context)
     struct inode_table *table = queue->table;
 
     (void)pthread_mutex_lock(&table->lock);
-    while (queue->first != NULL) {
-        struct inode *inode = queue->first;
+    while (!SLIST_EMPTY(&queue->inodes)) {
+        struct inode *inode = SLIST_FIRST(&queue->inodes);
 
-        queue->first = inode->pages.next_queued;
+        SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
         if (running_locked(table) != NULL && inode->n_open > 0) {
             revalidate_locked(inode);
         }
@@ -425,8 +383,7 @@ static void start_revalidation_locked(struct inode *inode)
     if (queue->has_thread) {
         inode->refs++;
         inode->pages.is_queued = true;
-        inode->pages.next_queued = queue->first;
-        queue->first = inode;
+        SLIST_INSERT_HEAD(&queue->inodes, inode, pages.queued_link);
         worker_wake(&queue->worker);
     }
 }
@@ -473,12 +430,12 @@ static int64_t scan(void *context)
     struct inode *next;
 
     (void)pthread_mutex_lock(&table->lock);
-    next = table->pages_worker->watched;
-    table->pages_worker->watched = NULL;
+    next = SLIST_FIRST(&table->pages_worker->watched);
+    SLIST_INIT(&table->pages_worker->watched);
     while (next != NULL) {
         struct inode *inode = next;
 
-        next = inode->pages.next_watched;
+        next = SLIST_NEXT(inode, pages.watched_link);
         inode->pages.is_watched = false;
         if (inode->n_open > 0) {
             watch_locked(inode);

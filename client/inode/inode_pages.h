@@ -53,11 +53,9 @@ void inode_pages_close(struct inode *inode, bool is_read_write);
 void inode_pages_begin_read(struct inode *inode);
 void inode_pages_end_read(struct inode *inode);
 
-/* The kernel is about to cache data of `data_version`, or of a later one. */
+/* The kernel is about to cache data of `data_version`, or of a later one.
+ * UINT64_MAX: data that a program has written. */
 void inode_pages_fill(struct inode *inode, uint64_t data_version);
-
-/* The kernel caches data that a program has written. */
-void inode_pages_written(struct inode *inode);
 
 /* The shard has reported `data_version`. Returns whether the pages are valid.
  */
@@ -78,10 +76,9 @@ bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr);
 void inode_pages_emptied(struct inode *inode);
 
 /* The kernel has sent an append that it takes to end at `end`, which need not
- * be where the file ends. The getter returns the latest such offset, or the
- * size to which the kernel has seen the file shrink since. */
+ * be where the file ends. inode_info.append_end is the latest such offset, or
+ * the size to which the kernel has seen the file shrink since. */
 void inode_pages_appended(struct inode *inode, uint64_t end);
-uint64_t inode_pages_append_end(struct inode *inode);
 
 /* Call `done` once the pages that are stale now have been invalidated: at once
  * with `argument` if there are none, otherwise from another thread with a copy

@@ -58,6 +58,5 @@ void inode_check_locked(const struct inode *inode)
     assert(inode->own_state != OWN_NONE || inode->n_owned_uses == 0);
     assert(inode->own_state != OWN_DRAINING || inode->n_owned_uses > 0);
     assert((inode->file_state == INODE_FILE_NONE) == (inode->file == NULL));
-    assert(inode->file_state == INODE_FILE_USED || inode->n_pins == 0);
     assert((inode->kernel_state == KERNEL_FORGOTTEN) == (inode->lookups == 0));
 }

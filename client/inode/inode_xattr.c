@@ -178,7 +178,8 @@ bool inode_list_xattrs(struct inode *inode,
     (void)pthread_mutex_lock(&inode->table->lock);
     is_known = inode_is_fresh_locked(inode) &&
                (!inode->attr.has_xattrs || inode->has_all_xattrs);
-    entry = is_known && inode->attr.has_xattrs ? inode->xattrs : NULL;
+    entry = visit != NULL && is_known && inode->attr.has_xattrs ? inode->xattrs
+                                                                : NULL;
     for (; entry != NULL; entry = entry->next) {
         visit(context, name_of(entry));
     }
@@ -220,20 +221,6 @@ void inode_cache_xattr(struct inode *inode,
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
-/* Returns false when out of memory, or if the name is invalid. */
-static bool put_name_locked(struct inode *inode,
-                            const ProtobufCBinaryData *name)
-{
-    char text[NAME_LENGTH_MAX + 1] = "";
-
-    if (name->len == 0 || name->len > NAME_LENGTH_MAX) {
-        return false;
-    }
-    memcpy(text, name->data, name->len);
-    return find_locked(inode, text) != NULL ||
-           put_locked(inode, text, ENTRY_NAME, NULL, 0);
-}
-
 static void remove_absent_locked(struct inode *inode)
 {
     struct inode_xattr_entry **link = &inode->xattrs;
@@ -250,24 +237,6 @@ static void remove_absent_locked(struct inode *inode)
     }
 }
 
-void inode_cache_xattr_names(struct inode *inode,
-                             inode_stamp request_stamp,
-                             const ProtobufCBinaryData *names,
-                             size_t n)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    if (may_cache_locked(inode, request_stamp)) {
-        bool is_complete = true;
-
-        remove_absent_locked(inode);
-        for (size_t i = 0; i < n && is_complete; i++) {
-            is_complete = put_name_locked(inode, &names[i]);
-        }
-        inode->has_all_xattrs = is_complete;
-    }
-    (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
 bool inode_lacks_xattrs(struct inode *inode)
 {
     bool lacks;
@@ -281,19 +250,29 @@ bool inode_lacks_xattrs(struct inode *inode)
 
 void inode_cache_xattrs(struct inode *inode,
                         inode_stamp request_stamp,
-                        const Gabion__InodeXattrs *all)
+                        const ProtobufCBinaryData *names,
+                        const ProtobufCBinaryData *values,
+                        size_t n)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     if (may_cache_locked(inode, request_stamp)) {
         bool is_complete = true;
 
-        inode_free_xattrs(inode);
-        for (size_t i = 0; i < all->n_name && is_complete; i++) {
+        (values != NULL ? inode_free_xattrs : remove_absent_locked)(inode);
+        for (size_t i = 0; i < n && is_complete; i++) {
             char name[NAME_LENGTH_MAX + 1] = "";
 
-            memcpy(name, all->name[i].data, all->name[i].len);
-            is_complete = put_locked(inode, name, ENTRY_VALUE,
-                                     all->value[i].data, all->value[i].len);
+            if (names[i].len == 0 || names[i].len > NAME_LENGTH_MAX) {
+                is_complete = false;
+                break;
+            }
+            memcpy(name, names[i].data, names[i].len);
+            if (values != NULL) {
+                is_complete = put_locked(inode, name, ENTRY_VALUE,
+                                         values[i].data, values[i].len);
+            } else if (find_locked(inode, name) == NULL) {
+                is_complete = put_locked(inode, name, ENTRY_NAME, NULL, 0);
+            }
         }
         inode->has_all_xattrs = is_complete;
     }
@@ -307,24 +286,29 @@ int inode_fetch_xattr(struct inode *inode,
 {
     inode_stamp stamp = inode_table_now(inode->table);
     Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply = NULL;
     int rc;
 
     query.ino = inode->ino;
     if (name != NULL) {
         query.name = wire_text(name);
     }
-    rc = meta_client_get_xattr(meta, &query, ret_reply);
+    rc = meta_client_get_xattr(meta, &query, &reply);
     if (rc == 0 && name == NULL) {
-        inode_cache_xattr_names(inode, stamp, (*ret_reply)->name,
-                                (*ret_reply)->n_name);
+        inode_cache_xattrs(inode, stamp, reply->name, NULL, reply->n_name);
     } else if (rc == 0) {
-        const ProtobufCBinaryData *value = &(*ret_reply)->value;
+        const ProtobufCBinaryData *value = &reply->value;
 
         inode_cache_xattr(inode, stamp, name,
                           value->len > 0 ? value->data : (const uint8_t *)"",
                           value->len);
     } else if (rc == -ENODATA && name != NULL) {
         inode_cache_xattr(inode, stamp, name, NULL, 0);
+    }
+    if (ret_reply != NULL) {
+        *ret_reply = reply;
+    } else {
+        gabion__get_xattr_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }

@@ -188,13 +188,11 @@ static size_t drop_opened(const struct layout_cache *ahead,
     size_t n_left = 0;
 
     for (size_t i = 0; i < n; i++) {
-        struct inode *inode = inode_find(ahead->config.inodes, inos[i]);
+        struct inode_info info = inode_info_of(ahead->config.inodes, inos[i]);
 
-        if (inode == NULL || !inode_has_pages(inode) ||
-            inode_has_file_lease(ahead->config.inodes, inos[i])) {
+        if (!info.was_opened || info.has_file_lease) {
             inos[n_left++] = inos[i];
         }
-        inode_put(inode);
     }
     return n_left;
 }
@@ -323,7 +321,7 @@ static int64_t prefetch(void *context)
     }
     (void)pthread_mutex_unlock(&ahead->lock);
     if (request.ino == 0 ||
-        inode_has_file_lease(ahead->config.inodes, request.ino)) {
+        inode_info_of(ahead->config.inodes, request.ino).has_file_lease) {
         return WORKER_NO_TIMER; /* the request would flush the file's changes */
     }
     request.limit = 1;

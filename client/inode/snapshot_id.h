@@ -9,16 +9,16 @@
 _Static_assert(MAP_CLIENTS_MAX < INO_REALM_RESERVED,
                "a realm has the number of a client");
 
-/* There are 2^INO_SPARE_BITS values of st_ino for those realms. */
-#define INO_SPARE_BITS 50u
+/* There are 2^SNAPSHOT_INO_BITS values of st_ino for those realms. */
+#define SNAPSHOT_INO_BITS 50u
 
 static inline bool fs_is_snapshot(uint64_t ino)
 {
     return ino_realm(ino) >= INO_REALM_RESERVED;
 }
 
-/* The spare value of st_ino with this index: see ino_to_st_ino(). */
-static inline uint64_t ino_spare_st_ino(uint64_t index)
+/* The reserved value of st_ino with this index: see ino_to_st_ino(). */
+static inline uint64_t ino_reserved_st_ino(uint64_t index)
 {
     const unsigned n_realms = OBJECT_REALMS_MAX - INO_REALM_RESERVED;
     const unsigned n_sequences = 1u << 30;

@@ -68,7 +68,7 @@ static size_t choose(struct leases *leases,
                             CANDIDATES_MAX, near);
     }
     for (size_t i = 0; i < n_near && n < max; i++) {
-        if (!lease_is_owned(leases, near[i]) &&
+        if (!inode_info_of(leases->config.inodes, near[i]).is_owned &&
             !session_has_deferred(leases->config.session, near[i]) &&
             !lease_is_contended(leases, near[i])) {
             ret_leases[n] =
@@ -83,7 +83,7 @@ size_t lease_ahead_choose(struct leases *leases,
                           const struct lease_wish *wish,
                           struct lease *ret_leases[LEASE_REQUEST_MAX - 1])
 {
-    uint64_t parent = inode_found_in(leases->config.inodes, wish->ino);
+    uint64_t parent = inode_info_of(leases->config.inodes, wish->ino).found_in;
     size_t per_credit = wish->kind == LEASE_FILE && leases_has(leases, parent)
                             ? PER_CREDIT_LEASED
                             : 1;

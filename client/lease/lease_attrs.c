@@ -6,70 +6,27 @@
 #include <sys/xattr.h>
 
 #include "common/acl.h"
-#include "common/clock.h"
 
 #include "client/lease/leases_internal.h"
-
-#define VALID_MODE  1u
-#define VALID_UID   2u
-#define VALID_GID   4u
-#define VALID_SIZE  8u
-#define VALID_ATIME 16u
-#define VALID_MTIME 32u
 
 /* An inode with this many xattrs is left to the shard, which has the limit. */
 #define XATTRS_MANY 128u
 
 /* --------------------------------------------------------------- attributes */
 
-static void set_attr(Gabion__Attr *attr, const void *context)
+int lease_set_attr(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
 {
-    const Gabion__Op *op = context;
-    const Gabion__SetAttr *body = op->set_attr;
+    const struct inode_edit edit = { .ctime_ns = op.now_ns,
+                                     .set = *op.set_attr };
+    int rc = lease_own_attr(leases, edit.set.ino, ret_attr);
 
-    if ((body->valid & VALID_MODE) != 0) {
-        attr->mode = (attr->mode & S_IFMT) | (body->mode & 07777u);
-    }
-    if ((body->valid & VALID_UID) != 0) {
-        attr->uid = body->uid;
-    }
-    if ((body->valid & VALID_GID) != 0) {
-        attr->gid = body->gid;
-    }
-    if ((body->valid & VALID_ATIME) != 0) {
-        attr->atime_ns = body->atime_ns;
-    }
-    if ((body->valid & VALID_MTIME) != 0) {
-        attr->mtime_ns = body->mtime_ns;
-    }
-    attr->ctime_ns = op->now_ns;
-}
-
-int leases_set_attr(struct leases *leases,
-                    const Gabion__SetAttr *body,
-                    int64_t now_ns,
-                    Gabion__Attr *ret_attr)
-{
-    Gabion__SetAttr copy = *body;
-    Gabion__Op op = GABION__OP__INIT;
-    int rc = -EREMOTE;
-
-    op.now_ns = now_ns;
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &copy;
-    if (!leases_are_valid(leases) || (body->valid & VALID_SIZE) != 0) {
-        return rc;
-    }
-    (void)pthread_mutex_lock(&leases->change_lock);
-    rc = lease_own_attr(leases, body->ino, ret_attr);
     if (rc == 0) {
-        rc = lease_defer(leases, &op, &body->ino, 1);
+        rc = lease_defer(leases, &op, &edit.set.ino, 1);
     }
     if (rc == 0) {
-        set_attr(ret_attr, &op);
-        lease_edit(leases, body->ino, set_attr, &op);
+        inode_edit_apply(&edit, ret_attr);
+        inode_edit(leases->config.inodes, edit.set.ino, &edit);
     }
-    (void)pthread_mutex_unlock(&leases->change_lock);
     return rc;
 }
 
@@ -83,7 +40,6 @@ struct xattr_change {
     const uint8_t *value; /* borrowed: afterwards; NULL: it does not exist */
     size_t size;
     uint32_t mode; /* of the inode afterwards */
-    int64_t now_ns;
 };
 
 static void count_name(void *context, const char *name)
@@ -139,73 +95,42 @@ static int plan_set(struct xattr_change *change, const Gabion__SetXattr *body)
     return body->flags == XATTR_REPLACE ? -ENODATA : 0;
 }
 
-/* The flags have been checked here, and would make a replay fail. */
-static int defer_xattr(const struct leases *leases,
-                       uint64_t ino,
-                       const Gabion__Op *op,
-                       int64_t now_ns)
+int lease_change_xattr(struct leases *leases, Gabion__Op op)
 {
-    Gabion__Op copy = *op;
+    bool is_set = op.body_case == GABION__OP__BODY_SET_XATTR;
+    uint64_t ino = is_set ? op.set_xattr->ino : op.remove_xattr->ino;
+    struct xattr_change change = {
+        .name =
+            (char *)(is_set ? op.set_xattr->name : op.remove_xattr->name).data
+    };
+    struct inode *inode = inode_find(leases->config.inodes, ino);
     Gabion__SetXattr body;
-
-    if (op->body_case == GABION__OP__BODY_SET_XATTR) {
-        body = *op->set_xattr;
-        body.flags = 0;
-        copy.set_xattr = &body;
-    }
-    copy.now_ns = now_ns;
-    return lease_defer(leases, &copy, &ino, 1);
-}
-
-static void set_mode_and_ctime(Gabion__Attr *attr, const void *context)
-{
-    const struct xattr_change *change = context;
-
-    attr->mode = change->mode;
-    attr->ctime_ns = change->now_ns;
-}
-
-static int change_xattr_locked(const struct leases *leases,
-                               struct inode *inode,
-                               const char *name,
-                               const Gabion__Op *op)
-{
-    struct xattr_change change = { .name = name, .now_ns = clock_real_ns() };
-    uint64_t ino = inode_number(inode);
     Gabion__Attr attr;
-    int rc = lease_own_attr(leases, ino, &attr);
-
-    if (rc != 0 || !inode_list_xattrs(inode, count_name, &change)) {
-        return -EREMOTE;
-    }
-    change.mode = attr.mode;
-    if (op->body_case == GABION__OP__BODY_SET_XATTR) {
-        rc = plan_set(&change, op->set_xattr);
-    } else if (!change.exists) {
-        rc = -ENODATA;
-    }
-    if (rc == 0) {
-        rc = defer_xattr(leases, ino, op, change.now_ns);
-    }
-    if (rc == 0) {
-        inode_edit_xattr(inode, name, change.value,
-                         change.value != NULL ? change.size : 0);
-        lease_edit(leases, ino, set_mode_and_ctime, &change);
-    }
-    return rc;
-}
-
-int leases_change_xattr(struct leases *leases,
-                        struct inode *inode,
-                        const char *name,
-                        const Gabion__Op *op)
-{
     int rc = -EREMOTE;
 
-    if (leases_are_valid(leases)) {
-        (void)pthread_mutex_lock(&leases->change_lock);
-        rc = change_xattr_locked(leases, inode, name, op);
-        (void)pthread_mutex_unlock(&leases->change_lock);
+    if (inode != NULL && lease_own_attr(leases, ino, &attr) == 0 &&
+        inode_list_xattrs(inode, count_name, &change)) {
+        change.mode = attr.mode;
+        rc = is_set || change.exists ? 0 : -ENODATA;
     }
+    if (rc == 0 && is_set) {
+        rc = plan_set(&change, op.set_xattr);
+        body = *op.set_xattr;
+        body.flags = 0; /* they have been checked, and would fail a replay */
+        op.set_xattr = &body;
+    }
+    if (rc == 0) {
+        rc = lease_defer(leases, &op, &ino, 1);
+    }
+    if (rc == 0) {
+        const struct inode_edit edit = { .ctime_ns = op.now_ns,
+                                         .set = { .valid = INODE_SET_MODE,
+                                                  .mode = change.mode } };
+
+        inode_edit_xattr(inode, change.name, change.value,
+                         change.value != NULL ? change.size : 0);
+        inode_edit(leases->config.inodes, ino, &edit);
+    }
+    inode_put(inode);
     return rc;
 }

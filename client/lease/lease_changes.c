@@ -1,10 +1,11 @@
-/* Linking, removing and renaming in leased directories. */
+/* Applying ops locally; linking, removing and renaming in leased directories.
+ */
+#include <assert.h>
 #include <errno.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/wire.h"
 
 #include "client/lease/leases_internal.h"
 
@@ -12,21 +13,15 @@
 
 /* ----------------------------------------------------------------- linking */
 
-static void add_link(Gabion__Attr *attr, const void *context)
-{
-    attr->nlink++;
-    attr->ctime_ns = *(const int64_t *)context;
-}
-
 static int link_locked(struct leases *leases,
-                       uint64_t ino,
-                       uint64_t parent,
-                       const char *name,
+                       Gabion__Op op,
                        Gabion__Attr *ret_attr)
 {
+    const struct inode_edit edit = { .ctime_ns = op.now_ns, .n_links = 1 };
+    const char *name = (char *)op.link->name.data;
+    uint64_t parent = op.link->parent;
+    uint64_t ino = op.link->ino;
     struct name_target what = { .ino = ino };
-    Gabion__Link body = GABION__LINK__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     int rc = lease_find_locked(leases, parent, name, &what);
 
     if (rc != -ENOENT) {
@@ -38,12 +33,6 @@ static int link_locked(struct leases *leases,
         return -EREMOTE;
     }
     what.type = ret_attr->mode & S_IFMT;
-    body.ino = ino;
-    body.parent = parent;
-    body.name = wire_text(name);
-    op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_LINK;
-    op.link = &body;
     rc = name_cache_put(leases->config.names, parent, name, what);
     if (rc == 0) {
         rc = lease_defer(leases, &op, (const uint64_t[]){ parent, ino }, 2);
@@ -52,26 +41,10 @@ static int link_locked(struct leases *leases,
         (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
         return rc;
     }
-    add_link(ret_attr, &op.now_ns);
-    lease_edit(leases, ino, add_link, &op.now_ns);
+    inode_edit_apply(&edit, ret_attr);
+    inode_edit(leases->config.inodes, ino, &edit);
     lease_count_entry(leases, parent, what.type, 1, op.now_ns);
     return 0;
-}
-
-int leases_link(struct leases *leases,
-                uint64_t ino,
-                uint64_t parent,
-                const char *name,
-                Gabion__Attr *ret_attr)
-{
-    int rc = -EREMOTE;
-
-    if (leases_are_valid(leases)) {
-        (void)pthread_mutex_lock(&leases->change_lock);
-        rc = link_locked(leases, ino, parent, name, ret_attr);
-        (void)pthread_mutex_unlock(&leases->change_lock);
-    }
-    return rc;
 }
 
 /* ---------------------------------------------------------------- removing */
@@ -79,15 +52,12 @@ int leases_link(struct leases *leases,
 /* Whether other mounts may be able to access the inode by another name. */
 static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 {
-    struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is_seen =
-        inode == NULL || (!inode_is_owned(inode) && inode_n_links(inode) != 1);
+    struct inode_info info = inode_info_of(leases->config.inodes, ino);
 
-    inode_put(inode);
-    return is_seen;
+    return !info.is_owned && info.n_links != 1;
 }
 
-/* Errors: as leases_remove() */
+/* Errors: -ENOTDIR, -EISDIR, -ENOTEMPTY, -EREMOTE */
 static int check_victim(const struct leases *leases,
                         uint64_t parent,
                         const struct name_target *victim,
@@ -121,31 +91,26 @@ static void end_victim(struct inode_change *victim, int64_t now_ns)
 }
 
 static int remove_locked(struct leases *leases,
-                         uint64_t parent,
-                         const char *name,
-                         bool is_directory,
+                         Gabion__Op op,
                          uint64_t *ret_file)
 {
-    Gabion__Unlink body = GABION__UNLINK__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Unlink body = *op.unlink;
+    const char *name = (char *)body.name.data;
+    uint64_t parent = body.parent;
     struct inode_change change;
     struct name_target victim;
     int rc = lease_find_locked(leases, parent, name, &victim);
 
     if (rc == 0) {
-        rc = check_victim(leases, parent, &victim, is_directory);
+        rc = check_victim(leases, parent, &victim, body.directory);
     }
     if (rc != 0) {
         return rc;
     }
     inode_removal_begin(leases->config.inodes, victim.ino, &change);
-    body.parent = parent;
-    body.name = wire_text(name);
-    body.directory = is_directory;
     body.ino = victim.ino;
-    op.held_open = inode_is_referenced(leases->config.inodes, victim.ino);
-    op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_UNLINK;
+    op.held_open =
+        inode_info_of(leases->config.inodes, victim.ino).is_referenced;
     op.unlink = &body;
     rc = lease_defer(leases, &op, (const uint64_t[]){ parent, victim.ino }, 2);
     if (rc != 0) {
@@ -154,7 +119,7 @@ static int remove_locked(struct leases *leases,
     }
     end_victim(&change, op.now_ns);
     (void)name_cache_put(leases->config.names, parent, name, NAME_REMOVED);
-    if (is_directory) {
+    if (body.directory) {
         name_cache_release(leases->config.names, victim.ino, NULL, NULL);
         lease_table_remove(leases->table, victim.ino);
     }
@@ -163,36 +128,7 @@ static int remove_locked(struct leases *leases,
     return 0;
 }
 
-int leases_remove(struct leases *leases,
-                  uint64_t parent,
-                  const char *name,
-                  bool is_directory)
-{
-    uint64_t file = 0; /* the victim, if it is a regular file */
-    Gabion__Attr attr;
-    int rc;
-
-    if (!leases_are_valid(leases)) {
-        return -EREMOTE;
-    }
-    (void)pthread_mutex_lock(&leases->change_lock);
-    rc = remove_locked(leases, parent, name, is_directory, &file);
-    (void)pthread_mutex_unlock(&leases->change_lock);
-    if (file != 0 && !session_has_trash(leases->config.session) &&
-        !inode_has_file_lease(leases->config.inodes, file) &&
-        lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
-        !inode_discard_on_forget(leases->config.inodes, file)) {
-        file_store_discard(leases->config.files, file);
-    }
-    return rc;
-}
-
 /* ---------------------------------------------------------------- renaming */
-
-static void set_ctime(Gabion__Attr *attr, const void *context)
-{
-    attr->ctime_ns = *(const int64_t *)context;
-}
 
 /* What the two names of a rename refer to. */
 struct rename_ends {
@@ -205,7 +141,7 @@ struct rename_ends {
 /* Whether the rename changes nothing that other mounts can see. Only a shard
  * can rule out that a directory becomes its own descendant. */
 static bool may_move(const struct leases *leases,
-                     const struct leases_replacement *rename,
+                     const Gabion__Rename *rename,
                      const struct name_target *moved)
 {
     return S_ISDIR(moved->type)
@@ -217,7 +153,7 @@ static bool may_move(const struct leases *leases,
 /* Only a shard that holds all the inodes can check the data version. Across
  * shards, the file and its data must therefore be committed. */
 static bool may_replace(const struct leases *leases,
-                        const struct leases_replacement *rename,
+                        const Gabion__Rename *rename,
                         const struct rename_ends *ends)
 {
     uint32_t shard = meta_client_shard(leases->config.meta, rename->parent);
@@ -237,20 +173,20 @@ static bool may_replace(const struct leases *leases,
 /* Resolve the names. An existing name is replaced only if `rename->ino` is set.
  * Errors: -ENOENT, -EREMOTE */
 static int find_ends_locked(const struct leases *leases,
-                            const struct leases_replacement *rename,
+                            const Gabion__Rename *rename,
                             struct rename_ends *ret_ends)
 {
     struct rename_ends ends = { .inos = { rename->parent, rename->new_parent },
                                 .n_inos = 2 };
-    int rc =
-        lease_find_locked(leases, rename->parent, rename->name, &ends.moved);
+    int rc = lease_find_locked(leases, rename->parent,
+                               (char *)rename->name.data, &ends.moved);
 
     if (rc != 0) {
         return rc;
     }
     ends.inos[ends.n_inos++] = ends.moved.ino;
-    rc = lease_find_locked(leases, rename->new_parent, rename->new_name,
-                           &ends.victim);
+    rc = lease_find_locked(leases, rename->new_parent,
+                           (char *)rename->new_name.data, &ends.victim);
     if (rc == 0) {
         ends.inos[ends.n_inos++] = ends.victim.ino;
     }
@@ -263,40 +199,14 @@ static int find_ends_locked(const struct leases *leases,
     return 0;
 }
 
-static int defer_rename(const struct leases *leases,
-                        const struct leases_replacement *rename,
-                        const struct rename_ends *ends,
-                        int64_t now_ns)
-{
-    Gabion__Rename body = GABION__RENAME__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    body.parent = rename->parent;
-    body.name = wire_text(rename->name);
-    body.new_parent = rename->new_parent;
-    body.new_name = wire_text(rename->new_name);
-    body.ino = ends->moved.ino;
-    if (ends->victim.ino != 0) {
-        body.replaces = ends->victim.ino;
-        body.data_version = rename->data_version;
-        op.held_open =
-            inode_is_referenced(leases->config.inodes, ends->victim.ino);
-    } else {
-        body.flags = FLAG_NOREPLACE;
-    }
-    op.now_ns = now_ns;
-    op.body_case = GABION__OP__BODY_RENAME;
-    op.rename = &body;
-    return lease_defer(leases, &op, ends->inos, ends->n_inos);
-}
-
 /* The victim keeps its pending data, because it survives if the shard rejects
  * the rename. */
-static int rename_locked(struct leases *leases,
-                         const struct leases_replacement *rename)
+static int rename_locked(struct leases *leases, Gabion__Op op)
 {
+    const Gabion__Rename *rename = op.rename;
+    Gabion__Rename body = *rename;
     struct inode_change victim = { .inode = NULL };
-    int64_t now_ns = clock_real_ns();
+    int64_t now_ns = op.now_ns;
     struct rename_ends ends;
     int rc = find_ends_locked(leases, rename, &ends);
 
@@ -305,65 +215,88 @@ static int rename_locked(struct leases *leases,
     }
     if (ends.victim.ino != 0) {
         inode_removal_begin(leases->config.inodes, ends.victim.ino, &victim);
+        op.held_open =
+            inode_info_of(leases->config.inodes, ends.victim.ino).is_referenced;
+    } else {
+        body.flags = FLAG_NOREPLACE;
+        body.data_version = 0;
     }
+    body.ino = ends.moved.ino;
+    body.replaces = ends.victim.ino;
+    op.rename = &body;
     rc = name_cache_put(leases->config.names, rename->new_parent,
-                        rename->new_name, ends.moved);
+                        (char *)rename->new_name.data, ends.moved);
     if (rc == 0) {
-        rc = defer_rename(leases, rename, &ends, now_ns);
+        rc = lease_defer(leases, &op, ends.inos, ends.n_inos);
     }
     if (rc != 0) {
         inode_change_end(&victim, NULL);
         (void)name_cache_put(leases->config.names, rename->new_parent,
-                             rename->new_name, ends.victim);
+                             (char *)rename->new_name.data, ends.victim);
         return rc;
     }
     end_victim(&victim, now_ns);
-    (void)name_cache_put(leases->config.names, rename->parent, rename->name,
-                         NAME_REMOVED);
+    (void)name_cache_put(leases->config.names, rename->parent,
+                         (char *)rename->name.data, NAME_REMOVED);
     lease_count_entry(leases, rename->parent, ends.moved.type, -1, now_ns);
     lease_count_entry(leases, rename->new_parent, ends.moved.type,
                       ends.victim.ino == 0, now_ns);
-    lease_edit(leases, ends.moved.ino, set_ctime, &now_ns);
+    inode_edit(leases->config.inodes, ends.moved.ino,
+               &(struct inode_edit){ .ctime_ns = now_ns });
     return 0;
 }
 
-int leases_replace(struct leases *leases,
-                   const struct leases_replacement *replacement)
-{
-    int rc = -EREMOTE;
-
-    if (leases_are_valid(leases)) {
-        (void)pthread_mutex_lock(&leases->change_lock);
-        rc = rename_locked(leases, replacement);
-        (void)pthread_mutex_unlock(&leases->change_lock);
-    }
-    return rc;
-}
-
-bool leases_can_replace(struct leases *leases,
-                        const struct leases_replacement *replacement)
+bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename)
 {
     struct rename_ends ends;
     bool can = leases_are_valid(leases);
 
     if (can) {
         (void)pthread_mutex_lock(&leases->change_lock);
-        can = find_ends_locked(leases, replacement, &ends) == 0;
+        can = find_ends_locked(leases, rename, &ends) == 0;
         (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return can;
 }
 
-int leases_rename(struct leases *leases,
-                  uint64_t parent,
-                  const char *name,
-                  uint64_t new_parent,
-                  const char *new_name)
+int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
 {
-    const struct leases_replacement rename = { .parent = parent,
-                                               .name = name,
-                                               .new_parent = new_parent,
-                                               .new_name = new_name };
+    uint64_t file = 0; /* a regular file that has lost a name */
+    Gabion__Attr attr;
+    int rc;
 
-    return leases_replace(leases, &rename);
+    if (!leases_are_valid(leases)) {
+        return -EREMOTE;
+    }
+    if (op.body_case == GABION__OP__BODY_CREATE) {
+        if (!lease_is_same_shard(leases, op.create->parent, op.create->ino)) {
+            return -EREMOTE;
+        }
+        lease_load_default_acl(leases, op.create->parent);
+    }
+    (void)pthread_mutex_lock(&leases->change_lock);
+    op.now_ns = op.now_ns != 0 ? op.now_ns : clock_real_ns();
+    if (op.body_case == GABION__OP__BODY_CREATE) {
+        rc = lease_create(leases, op, ret_attr);
+    } else if (op.body_case == GABION__OP__BODY_LINK) {
+        rc = link_locked(leases, op, ret_attr);
+    } else if (op.body_case == GABION__OP__BODY_UNLINK) {
+        rc = remove_locked(leases, op, &file);
+    } else if (op.body_case == GABION__OP__BODY_RENAME) {
+        rc = rename_locked(leases, op);
+    } else if (op.body_case == GABION__OP__BODY_SET_ATTR) {
+        rc = lease_set_attr(leases, op, ret_attr);
+    } else {
+        assert(op.body_case == GABION__OP__BODY_SET_XATTR ||
+               op.body_case == GABION__OP__BODY_REMOVE_XATTR);
+        rc = lease_change_xattr(leases, op);
+    }
+    (void)pthread_mutex_unlock(&leases->change_lock);
+    if (file != 0 && !session_has_trash(leases->config.session) &&
+        !inode_info_of(leases->config.inodes, file).has_file_lease &&
+        lease_own_attr(leases, file, &attr) == 0 && attr.nlink == 0 &&
+        !inode_discard_on_forget(leases->config.inodes, file)) {
+        file_store_discard(leases->config.files, file);
+    }
+    return rc;
 }

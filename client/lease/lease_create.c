@@ -4,9 +4,7 @@
 #include <sys/stat.h>
 
 #include "common/acl.h"
-#include "common/clock.h"
 #include "proto/initial_attr.h"
-#include "proto/wire.h"
 
 #include "client/lease/leases_internal.h"
 
@@ -69,33 +67,14 @@ static int own_inode(const struct leases *leases,
     return 0;
 }
 
-static int defer_create(const struct leases *leases,
-                        const Gabion__Create *body,
-                        const char *name,
-                        int64_t now_ns)
+int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
 {
-    Gabion__Create create = *body;
-    Gabion__Op op = GABION__OP__INIT;
-
-    create.name = wire_text(name);
-    create.lease = S_ISDIR(body->mode);
-    op.now_ns = now_ns;
-    op.body_case = GABION__OP__BODY_CREATE;
-    op.create = &create;
-    return lease_defer(leases, &op,
-                       (const uint64_t[]){ body->parent, body->ino }, 2);
-}
-
-static int create_locked(struct leases *leases,
-                         const Gabion__Create *body,
-                         const char *name,
-                         Gabion__Attr *ret_attr)
-{
+    const Gabion__Create *body = op.create;
+    const char *name = (char *)body->name.data;
     const struct name_target what = { body->ino, body->mode & S_IFMT };
     struct name_target old;
     struct default_acl acl;
     Gabion__Attr parent;
-    int64_t now_ns = clock_real_ns();
     int rc = lease_find_locked(leases, body->parent, name, &old);
 
     if (rc != -ENOENT) {
@@ -108,7 +87,7 @@ static int create_locked(struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    initial_attr(body, &parent, now_ns, ret_attr);
+    initial_attr(body, &parent, op.now_ns, ret_attr);
     rc = name_cache_put(leases->config.names, body->parent, name, what);
     if (rc == 0 && S_ISDIR(body->mode)) {
         rc = name_cache_lease(leases->config.names, body->ino, 0, 0);
@@ -117,7 +96,12 @@ static int create_locked(struct leases *leases,
         rc = own_inode(leases, body, &acl, ret_attr);
     }
     if (rc == 0) {
-        rc = defer_create(leases, body, name, now_ns);
+        Gabion__Create create = *body;
+
+        create.lease = S_ISDIR(body->mode);
+        op.create = &create;
+        rc = lease_defer(leases, &op, (uint64_t[]){ body->parent, body->ino },
+                         2);
     }
     if (rc != 0) {
         name_cache_release(leases->config.names, body->ino, NULL, NULL);
@@ -130,45 +114,23 @@ static int create_locked(struct leases *leases,
         lease_table_add(leases->table, body->ino,
                         meta_client_shard(leases->config.meta, body->ino));
     }
-    lease_count_entry(leases, body->parent, body->mode, 1, now_ns);
+    lease_count_entry(leases, body->parent, body->mode, 1, op.now_ns);
     return 0;
 }
 
 /* Cache the default ACL of an owned directory. After a failure the shard
  * creates the inode. */
-static void load_default_acl(const struct leases *leases, uint64_t directory)
+void lease_load_default_acl(const struct leases *leases, uint64_t directory)
 {
     struct inode *inode = inode_find(leases->config.inodes, directory);
     struct default_acl acl;
-    int rc;
 
-    if (inode != NULL && inode_has_xattrs(inode) && inode_is_owned(inode) &&
+    if (inode != NULL && inode_info(inode).has_xattrs &&
+        inode_info(inode).is_owned &&
         inode_xattr(inode, ACL_XATTR_DEFAULT, acl.value, &acl.size) ==
             -EAGAIN) {
-        Gabion__GetXattrReply *reply;
-
-        rc = inode_fetch_xattr(inode, leases->config.meta, ACL_XATTR_DEFAULT,
-                               &reply);
-        if (rc == 0) {
-            gabion__get_xattr_reply__free_unpacked(reply, NULL);
-        }
+        (void)inode_fetch_xattr(inode, leases->config.meta, ACL_XATTR_DEFAULT,
+                                NULL);
     }
     inode_put(inode);
-}
-
-int leases_create(struct leases *leases,
-                  const Gabion__Create *body,
-                  const char *name,
-                  Gabion__Attr *ret_attr)
-{
-    int rc = -EREMOTE;
-
-    if (leases_are_valid(leases) &&
-        lease_is_same_shard(leases, body->parent, body->ino)) {
-        load_default_acl(leases, body->parent);
-        (void)pthread_mutex_lock(&leases->change_lock);
-        rc = create_locked(leases, body, name, ret_attr);
-        (void)pthread_mutex_unlock(&leases->change_lock);
-    }
-    return rc;
 }

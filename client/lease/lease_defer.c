@@ -69,7 +69,7 @@ static int add_name(const struct leases *leases,
     }
     *ret_type = attr.mode & S_IFMT;
     return lease_is_same_shard(leases, ino, directory) ||
-                   inode_has_file_lease(inodes, ino) ||
+                   inode_info_of(inodes, ino).has_file_lease ||
                    inode_try_disown(inodes, ino)
                ? 0
                : -EREMOTE;
@@ -166,7 +166,13 @@ int lease_defer(const struct leases *leases,
     copy.seen = list;
     copy.n_seen = list_subjects(op, inos, subjects);
     for (size_t i = 0; i < copy.n_seen; i++) {
-        inode_seen_versions(leases->config.inodes, subjects[i], &seen[i]);
+        struct inode_info info =
+            inode_info_of(leases->config.inodes, subjects[i]);
+
+        gabion__seen_versions__init(&seen[i]);
+        seen[i].ino = subjects[i];
+        seen[i].data_version = info.data_version;
+        seen[i].attr_version = info.attr_version;
         list[i] = &seen[i];
     }
     return enqueue(leases, &copy, inos, n_inos);
@@ -177,41 +183,11 @@ int lease_own_attr(const struct leases *leases,
                    Gabion__Attr *ret_attr)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is_known =
-        inode != NULL && inode_is_owned(inode) && inode_attr(inode, ret_attr);
+    bool is_known = inode != NULL && inode_info(inode).is_owned &&
+                    inode_attr(inode, ret_attr);
 
     inode_put(inode);
     return is_known ? 0 : -EREMOTE;
-}
-
-/* The effect of adding or removing a name on its directory. */
-struct entry_change {
-    int64_t now_ns;
-    int change; /* 1 or -1 */
-    bool is_directory;
-};
-
-static void count_entry(Gabion__Attr *attr, const void *context)
-{
-    const struct entry_change *change = context;
-
-    attr->size += (uint64_t)(int64_t)change->change;
-    attr->nlink += change->is_directory ? (uint32_t)change->change : 0;
-    attr->mtime_ns = change->now_ns;
-    attr->ctime_ns = change->now_ns;
-}
-
-void lease_edit(const struct leases *leases,
-                uint64_t ino,
-                void (*how)(Gabion__Attr *attr, const void *context),
-                const void *context)
-{
-    struct inode_change change;
-
-    if (!inode_edit_owned(leases->config.inodes, ino, how, context)) {
-        inode_change_begin(leases->config.inodes, ino, &change);
-        inode_change_end(&change, NULL);
-    }
 }
 
 void lease_count_entry(const struct leases *leases,
@@ -220,8 +196,13 @@ void lease_count_entry(const struct leases *leases,
                        int change,
                        int64_t now_ns)
 {
-    const struct entry_change entry = { now_ns, change, S_ISDIR(type) };
+    const struct inode_edit edit = {
+        .ctime_ns = now_ns,
+        .set = { .valid = INODE_SET_MTIME, .mtime_ns = now_ns },
+        .n_links = S_ISDIR(type) ? change : 0,
+        .n_names = change,
+    };
 
-    lease_edit(leases, directory, count_entry, &entry);
+    inode_edit(leases->config.inodes, directory, &edit);
     (void)lease_table_use(leases->table, directory, true);
 }

@@ -82,15 +82,11 @@ void leases_prepare_inode(struct leases *leases,
                           uint64_t parent,
                           uint64_t new_parent)
 {
-    struct inode *inode =
-        leases != NULL ? inode_find(leases->config.inodes, ino) : NULL;
-    bool needs_lease = inode != NULL && !S_ISDIR(inode_mode(inode)) &&
-                       (inode_n_links(inode) > 1 ||
-                        !lease_is_same_shard(leases, ino, parent) ||
-                        !lease_is_same_shard(leases, ino, new_parent));
+    struct inode_info info = inode_info_of(leases->config.inodes, ino);
 
-    inode_put(inode);
-    if (needs_lease) {
+    if (!S_ISDIR(info.mode) && info.mode != 0 &&
+        (info.n_links > 1 || !lease_is_same_shard(leases, ino, parent) ||
+         !lease_is_same_shard(leases, ino, new_parent))) {
         (void)leases_acquire_inode(leases, ino);
     }
 }

@@ -229,7 +229,7 @@ void leases_note_change(struct leases *leases, uint64_t directory)
 
 static bool expects_run(struct leases *leases, uint64_t directory)
 {
-    bool is_open = inode_is_open(leases->config.inodes, directory);
+    bool is_open = inode_info_of(leases->config.inodes, directory).n_open > 0;
 
     return (is_open || is_in_walk(leases)) && directory != leases->config.root;
 }
@@ -259,16 +259,6 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 
 /* -------------------------------------------------------------------- files */
 
-/* Whether the inode is known, and of a type that has file leases. */
-static bool is_file(const struct leases *leases, uint64_t ino)
-{
-    struct inode *inode = inode_find(leases->config.inodes, ino);
-    uint32_t mode = inode != NULL ? inode_mode(inode) : 0;
-
-    inode_put(inode);
-    return mode != 0 && !S_ISDIR(mode);
-}
-
 bool leases_cover_files(struct leases *leases, uint64_t ino)
 {
     return leases != NULL &&
@@ -280,6 +270,7 @@ bool leases_cover_files(struct leases *leases, uint64_t ino)
 bool leases_acquire_inode(struct leases *leases, uint64_t ino)
 {
     const struct lease_wish wish = { .ino = ino, .kind = LEASE_FILE };
+    struct inode_info info;
     uint64_t run_length;
 
     if (!leases_are_valid(leases)) {
@@ -289,9 +280,10 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino)
     if (run_length == 1) {
         (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_RESET);
     }
-    if (!lease_is_owned(leases, ino) &&
+    info = inode_info_of(leases->config.inodes, ino);
+    if (!info.is_owned &&
         (run_length < RUN_FILES || !leases_cover_files(leases, ino) ||
-         !is_file(leases, ino) ||
+         info.mode == 0 || S_ISDIR(info.mode) ||
          !take(leases, &wish, get_contention(leases, ino, true)))) {
         return false;
     }

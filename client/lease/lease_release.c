@@ -22,15 +22,13 @@ static int give(struct leases *leases,
                 Gabion__LeaseKinds kinds)
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op op = session_op(&body.base);
     struct session_result result;
     int rc;
 
     body.ino = inos;
     body.n_ino = n;
     body.kinds = kinds;
-    op.body_case = GABION__OP__BODY_GIVE_LEASES;
-    op.give_leases = &body;
     rc = session_submit(leases->config.session, inos[0], &op, &result);
     session_result_clear(&result);
     return rc;
@@ -116,8 +114,9 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     for (size_t i = 0; i < batch->n; i++) {
         uint64_t ino = batch->leases[i]->ino;
 
-        assert(!leases_has(leases, ino) &&
-               !inode_has_file_lease(leases->config.inodes, ino)); /* L5 */
+        assert(
+            !leases_has(leases, ino) &&
+            !inode_info_of(leases->config.inodes, ino).has_file_lease); /* L5 */
         inode_await_names(leases->config.inodes, ino);
         batch->leases[i]->kind = LEASE_UNUSED;
     }

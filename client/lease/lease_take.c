@@ -102,10 +102,8 @@ static void fill_request(struct leases *leases,
         gabion__take_lease__init(&request->bodies[i]);
         request->bodies[i].ino = request->leases[i]->ino;
         request->bodies[i].is_file_lease = wish->kind == LEASE_FILE;
-        gabion__op__init(&request->ops[i]);
-        request->ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        request->ops[i] = session_op(&request->bodies[i].base);
         request->ops[i].slots_version = slots_version + 1;
-        request->ops[i].take_lease = &request->bodies[i];
     }
 }
 
@@ -185,7 +183,8 @@ static int request_lease(struct leases *leases,
  * directory, the rest of its local state is dropped too. */
 static bool is_ready(struct leases *leases, const struct lease_wish *wish)
 {
-    bool is = wish->kind != LEASE_NOTHING && lease_is_owned(leases, wish->ino);
+    bool is = wish->kind != LEASE_NOTHING &&
+              inode_info_of(leases->config.inodes, wish->ino).is_owned;
 
     if (wish->kind == LEASE_DIRECTORY) {
         (void)pthread_mutex_lock(&leases->change_lock);

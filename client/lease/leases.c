@@ -206,7 +206,7 @@ static void disown_child(void *context, uint64_t ino)
     const struct leases *leases = context;
 
     if (!name_cache_is_leased(leases->config.names, ino) &&
-        !inode_has_file_lease(leases->config.inodes, ino)) {
+        !inode_info_of(leases->config.inodes, ino).has_file_lease) {
         disown(leases, ino);
     }
 }
@@ -227,15 +227,6 @@ void leases_await_disowned(const struct leases *leases, uint32_t shard)
                                  clock_mono_ms() + STALL_POLL_MS) &&
            !file_store_is_stalled(leases->config.files, since_ms)) {
     }
-}
-
-bool lease_is_owned(const struct leases *leases, uint64_t ino)
-{
-    struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is = inode != NULL && inode_is_owned(inode);
-
-    inode_put(inode);
-    return is;
 }
 
 bool leases_are_valid(const struct leases *leases)
@@ -269,11 +260,6 @@ void leases_note_lookup(struct leases *leases, uint64_t directory)
     }
 }
 
-size_t leases_count(struct leases *leases)
-{
-    return leases != NULL ? name_cache_n_leased(leases->config.names) : 0;
-}
-
 bool leases_has(struct leases *leases, uint64_t directory)
 {
     bool has;
@@ -295,29 +281,6 @@ bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
            meta_client_shard(leases->config.meta, b);
 }
 
-/* A name exposes the inode to other mounts, unless its directory is leased and
- * in the inode's shard: a recall flushes only the directory's shard. */
-static void note_name_locked(struct leases *leases,
-                             uint64_t parent,
-                             const char *name,
-                             uint64_t ino,
-                             uint32_t type)
-{
-    const struct name_target what = { .ino = ino, .type = type & S_IFMT };
-    bool is_leased = name_cache_is_leased(leases->config.names, parent);
-
-    if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
-        disown_child(leases, ino);
-    }
-    if (!is_leased) {
-        return;
-    }
-    if (name_cache_put(leases->config.names, parent, name, what) != 0) {
-        leases_forget_locked(leases, parent);
-    }
-    lease_trim_schedule(leases);
-}
-
 void leases_note_removed(struct leases *leases, uint64_t directory)
 {
     if (leases != NULL) {
@@ -328,17 +291,32 @@ void leases_note_removed(struct leases *leases, uint64_t directory)
     }
 }
 
+/* A name exposes the inode to other mounts, unless its directory is leased and
+ * in the inode's shard: a recall flushes only the directory's shard. */
 void leases_note_name(struct leases *leases,
                       uint64_t parent,
                       const char *name,
                       uint64_t ino,
                       uint32_t type)
 {
-    if (leases != NULL) {
-        (void)pthread_mutex_lock(&leases->change_lock);
-        note_name_locked(leases, parent, name, ino, type);
-        (void)pthread_mutex_unlock(&leases->change_lock);
+    const struct name_target what = { .ino = ino, .type = type & S_IFMT };
+    bool is_leased;
+
+    if (leases == NULL) {
+        return;
     }
+    (void)pthread_mutex_lock(&leases->change_lock);
+    is_leased = name_cache_is_leased(leases->config.names, parent);
+    if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
+        disown_child(leases, ino);
+    }
+    if (is_leased) {
+        if (name_cache_put(leases->config.names, parent, name, what) != 0) {
+            leases_forget_locked(leases, parent);
+        }
+        lease_trim_schedule(leases);
+    }
+    (void)pthread_mutex_unlock(&leases->change_lock);
 }
 
 void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
@@ -354,7 +332,7 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
     if (leases == NULL || leases_has(leases, ino) ||
-        inode_has_file_lease(leases->config.inodes, ino) ||
+        inode_info_of(leases->config.inodes, ino).has_file_lease ||
         (leases_has(leases, directory) &&
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
@@ -364,13 +342,15 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     return file_store_commit_closed(leases->config.files, ino);
 }
 
-/* The inode, besides directory_of(), whose local state depends on the op. */
-static uint64_t subject_of(const Gabion__Op *op)
+/* The inodes whose local state depends on the op. Sets `*directory` if any. */
+static uint64_t subject_of(const Gabion__Op *op, uint64_t *directory)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
+        *directory = op->create->parent;
         return op->create->ino;
     case GABION__OP__BODY_LINK:
+        *directory = op->link->parent;
         return op->link->ino;
     case GABION__OP__BODY_SET_ATTR:
         return op->set_attr->ino;
@@ -379,27 +359,13 @@ static uint64_t subject_of(const Gabion__Op *op)
     case GABION__OP__BODY_REMOVE_XATTR:
         return op->remove_xattr->ino;
     case GABION__OP__BODY_UNLINK:
+        *directory = op->unlink->parent;
         return op->unlink->ino;
     case GABION__OP__BODY_RENAME:
+        *directory = op->rename->parent;
         return op->rename->new_parent;
     case GABION__OP__BODY_COMMIT_WRITES:
         return op->commit_writes->file[0]->ino;
-    default:
-        return 0;
-    }
-}
-
-static uint64_t directory_of(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return op->create->parent;
-    case GABION__OP__BODY_LINK:
-        return op->link->parent;
-    case GABION__OP__BODY_UNLINK:
-        return op->unlink->parent;
-    case GABION__OP__BODY_RENAME:
-        return op->rename->parent;
     default:
         return 0;
     }
@@ -417,8 +383,8 @@ static const char *describe_refusal(int rc)
 /* Later requests for the op's inodes go to the shard. */
 void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
 {
-    uint64_t directory = directory_of(op);
-    uint64_t subject = subject_of(op);
+    uint64_t directory = 0;
+    uint64_t subject = subject_of(op, &directory);
     uint64_t dropped;
 
     if (log_limit_allow(&leases->refusals, REFUSALS_MS, &dropped)) {

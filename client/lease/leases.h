@@ -141,20 +141,6 @@ bool leases_cover_files(struct leases *leases, uint64_t ino);
  * is owned, so that the change may be deferred. */
 bool leases_acquire_inode(struct leases *leases, uint64_t ino);
 
-/* chmod(2), chown(2) or utimensat(2) of an owned inode. Errors: -EREMOTE */
-MUST_CHECK int leases_set_attr(struct leases *leases,
-                               const Gabion__SetAttr *body,
-                               int64_t now_ns,
-                               Gabion__Attr *ret_attr);
-
-/* Apply a SetXattr or RemoveXattr op for `name`, a valid one, to an owned
- * inode. Errors: -EEXIST, -ENODATA, -ENOMEM; -EREMOTE also if the names of its
- * attributes are not cached */
-MUST_CHECK int leases_change_xattr(struct leases *leases,
-                                   struct inode *inode,
-                                   const char *name,
-                                   const Gabion__Op *op);
-
 /* ------------------------------------------------------------------- names */
 
 /* Look up a name in a leased directory, without an RPC.
@@ -174,67 +160,33 @@ MUST_CHECK int leases_prepare(struct leases *leases,
                               uint64_t parent,
                               const char *name);
 
-/* Call before the inode loses a name in a leased directory, or moves to
- * `new_parent` (otherwise equal to `parent`). Calls leases_acquire_inode() if
- * the change can be deferred only for an owned inode. `ino` may be 0. */
+/* Call after leases_prepare() has succeeded, before the inode loses the name or
+ * moves to `new_parent` (otherwise equal to `parent`). Calls
+ * leases_acquire_inode() if the change can be deferred only for an owned inode.
+ * `ino` may be 0. */
 void leases_prepare_inode(struct leases *leases,
                           uint64_t ino,
                           uint64_t parent,
                           uint64_t new_parent);
 
-/* The number of directories currently leased. */
-size_t leases_count(struct leases *leases);
-
 /* Whether the directory is leased. If so, a new subdirectory is best created in
  * the same shard. */
 bool leases_has(struct leases *leases, uint64_t directory);
 
-/* Create the inode and name specified by `body`. The new inode's number must be
- * in its parent's shard. Errors: -EEXIST, -EREMOTE, -ENOMEM */
-MUST_CHECK int leases_create(struct leases *leases,
-                             const Gabion__Create *body,
-                             const char *name,
-                             Gabion__Attr *ret_attr);
+/* Apply the op locally and defer it. Its names must be valid and come from
+ * wire_text(). A Create, Link or SetAttr returns the inode's attributes; for an
+ * Unlink, Rename, SetXattr or RemoveXattr, `ret_attr` is unused.
+ *
+ * A SetAttr changes only the mode, owner and times. A Rename replaces a name
+ * only if its `ino` is set, and its `data_version` is then that of
+ * file_prepare_replace(), or 0.
+ * Errors: -EREMOTE, -ENOMEM; those of the system call */
+MUST_CHECK int leases_apply(struct leases *leases,
+                            Gabion__Op op,
+                            Gabion__Attr *ret_attr);
 
-/* unlink(2), rmdir(2). Errors: -ENOENT, -ENOTDIR, -EISDIR, -ENOTEMPTY, -EREMOTE
- */
-MUST_CHECK int leases_remove(struct leases *leases,
-                             uint64_t parent,
-                             const char *name,
-                             bool is_directory);
-
-/* link(2), of an inode that may be open. Errors: -EEXIST, -EREMOTE, -ENOMEM */
-MUST_CHECK int leases_link(struct leases *leases,
-                           uint64_t ino,
-                           uint64_t parent,
-                           const char *name,
-                           Gabion__Attr *ret_attr);
-
-/* rename(2) to a name that does not exist. Errors: -ENOENT, -EREMOTE,
- * -ENOMEM */
-MUST_CHECK int leases_rename(struct leases *leases,
-                             uint64_t parent,
-                             const char *name,
-                             uint64_t new_parent,
-                             const char *new_name);
-
-/* A rename(2) over an existing name. Neither inode is a directory. */
-struct leases_replacement {
-    uint64_t parent;
-    const char *name; /* borrowed */
-    uint64_t new_parent;
-    const char *new_name;  /* borrowed */
-    uint64_t ino;          /* that `name` refers to */
-    uint64_t data_version; /* from file_prepare_replace(); 0: it has no data */
-};
-
-/* Whether leases_replace() would succeed now. Ignores `data_version`. */
-bool leases_can_replace(struct leases *leases,
-                        const struct leases_replacement *replacement);
-
-/* Errors: -EREMOTE, -ENOMEM */
-MUST_CHECK int leases_replace(struct leases *leases,
-                              const struct leases_replacement *replacement);
+/* Whether leases_apply() would succeed now. Ignores `data_version`. */
+bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename);
 
 /* Record a change made by a shard: the name now refers to `ino`, or does not
  * exist if `ino` is 0. */

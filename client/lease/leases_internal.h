@@ -74,9 +74,6 @@ struct leases {
 /* leases.c ------------------------------------------------------------------
  */
 
-/* inode_is_owned(), by number. */
-bool lease_is_owned(const struct leases *leases, uint64_t ino);
-
 /* Whether two inodes are stored in the same shard. */
 bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b);
 
@@ -126,13 +123,6 @@ MUST_CHECK int lease_own_attr(const struct leases *leases,
                               uint64_t ino,
                               Gabion__Attr *ret_attr);
 
-/* Apply a local change to the inode. If it is no longer owned, its cached state
- * is invalidated instead. */
-void lease_edit(const struct leases *leases,
-                uint64_t ino,
-                void (*how)(Gabion__Attr *attr, const void *context),
-                const void *context);
-
 /* Update the directory's attributes for an added (`change` 1) or removed (-1)
  * name of an inode of that `type`. */
 void lease_count_entry(const struct leases *leases,
@@ -140,6 +130,15 @@ void lease_count_entry(const struct leases *leases,
                        uint32_t type,
                        int change,
                        int64_t now_ns);
+
+/* The parts of leases_apply(), in lease_create.c and lease_attrs.c. The first
+ * may send an RPC, and is called without change_lock. */
+void lease_load_default_acl(const struct leases *leases, uint64_t directory);
+int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr);
+int lease_set_attr(struct leases *leases,
+                   Gabion__Op op,
+                   Gabion__Attr *ret_attr);
+int lease_change_xattr(struct leases *leases, Gabion__Op op);
 
 /* lease_names.c --------------------------------------------------------------
  */

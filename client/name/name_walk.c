@@ -108,7 +108,7 @@ static void descend(struct search *search, struct name_target top)
 static const struct name_entry *find_start(const struct name_cache *cache,
                                            uint64_t ino)
 {
-    uint64_t hash = inode_name_get(cache->config.inodes, ino);
+    uint64_t hash = inode_info_of(cache->config.inodes, ino).name_hash;
     const struct name_dir *dir = name_dir_find(cache, ino);
 
     hash = hash == 0 && dir != NULL ? dir->name_hash : hash;
@@ -127,7 +127,7 @@ static bool is_in_use(const struct name_cache *cache,
     dir->usage.last_child = child;
     dir->usage.child_until_ms = clock_mono_ms() + BUDGET_MS;
     return dir->cover == NAME_LEASED || is_next ||
-           inode_is_open(cache->config.inodes, dir->ino);
+           inode_info_of(cache->config.inodes, dir->ino).n_open > 0;
 }
 
 /* Visit the siblings of the inode, and for a tree those of its ancestors. The

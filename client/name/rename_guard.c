@@ -289,7 +289,7 @@ static enum rename_guard_verdict decide(
     uint64_t hash)
 {
     int64_t since_ms = lookup->began_ms - (history->was_refused ? 0 : STALL_MS);
-    bool is_known_name = inode_name_is(lookup->inode, hash);
+    bool is_known_name = inode_info(lookup->inode).name_hash == hash;
     bool was_cached =
         !is_known_name && inode_name_take_outdated(lookup->inode, since_ms);
 

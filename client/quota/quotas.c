@@ -88,8 +88,9 @@ static int fetch_parent(struct quotas *quotas,
     if (rc != 0) {
         return rc;
     }
-    *ret_parent = reply->n_ino > 0 ? reply->ino[0]
-                                   : inode_found_in(quotas->config.inodes, ino);
+    *ret_parent = reply->n_ino > 0
+                      ? reply->ino[0]
+                      : inode_info_of(quotas->config.inodes, ino).found_in;
     (void)pthread_mutex_lock(&quotas->lock);
     *slot_of(quotas, ino) = (struct known_parent){ ino, *ret_parent, read_ms };
     for (size_t i = 1; i < reply->n_ino; i++) {

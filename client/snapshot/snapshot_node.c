@@ -43,7 +43,7 @@ static int make_tables(struct client *client)
     (void)pthread_mutex_init(&all->lock, NULL);
     /* A file handle of an earlier mount must not match an id of this one. */
     all->last_id = ino_in_realm(hash_u64(session_number(client->session)) >>
-                                    (64 - INO_SPARE_BITS),
+                                    (64 - SNAPSHOT_INO_BITS),
                                 INO_REALM_RESERVED);
     client->snapshots = all;
     client->file_meta.get_snapshot_layout = snapshot_file_layout;
@@ -97,7 +97,7 @@ void fs_snapshots_free(struct fs_snapshots *all)
 
 /* ------------------------------------------------------------------ st_ino */
 
-/* A snapshot and an inode number do not fit into the spare numbers, so a tag
+/* A snapshot and an inode number do not fit into the reserved numbers, so a tag
  * replaces all but the low bits. It is the first free one from a hash on, and
  * thus nearly always the same on all mounts. */
 ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
@@ -112,7 +112,7 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
     }
     (void)pthread_mutex_lock(&all->lock);
     do {
-        number = (number + 1) % (1u << (INO_SPARE_BITS - RANGE_BITS));
+        number = (number + 1) % (1u << (SNAPSHOT_INO_BITS - RANGE_BITS));
         tag = HASH_ENTRY(hash_table_find(&all->tags, hash_u64(number)),
                          struct tag, link);
     } while (tag != NULL && (tag->snapshot != snapshot || tag->range != range));
@@ -121,8 +121,8 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
         hash_table_insert(&all->tags, &tag->link, hash_u64(number));
     }
     (void)pthread_mutex_unlock(&all->lock);
-    return tag != NULL ? ino_spare_st_ino(number << RANGE_BITS |
-                                          ino % (1u << RANGE_BITS))
+    return tag != NULL ? ino_reserved_st_ino(number << RANGE_BITS |
+                                             ino % (1u << RANGE_BITS))
                        : 0;
 }
 

@@ -115,7 +115,7 @@ static int open_once(struct client *client,
 static bool must_reopen(const struct fs_reader *reader, struct fs_span expected)
 {
     return reader->inode != NULL &&
-           (!inode_may_open_orphan(reader->inode) ||
+           (!inode_info(reader->inode).may_open_orphan ||
             (reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
              reader->cursor.layout.end - expected.offset < expected.length));
 }

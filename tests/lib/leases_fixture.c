@@ -6,6 +6,7 @@
 #include <check.h>
 
 #include "common/feature.h"
+#include "proto/wire.h"
 
 struct meta_fake fake;
 static struct cluster_map *map;
@@ -232,7 +233,8 @@ int create(uint64_t parent, const char *name, uint64_t ino)
     body.parent = parent;
     body.ino = ino;
     body.mode = S_IFREG | 0644;
-    return leases_create(leases, &body, name, &attr);
+    body.name = wire_text(name);
+    return leases_apply(leases, session_op(&body.base), &attr);
 }
 
 int find(uint64_t parent, const char *name)
@@ -245,7 +247,7 @@ int find(uint64_t parent, const char *name)
 bool is_own(uint64_t ino)
 {
     struct inode *inode = inode_find(inodes, ino);
-    bool is_own = inode != NULL && inode_is_owned(inode);
+    bool is_own = inode != NULL && inode_info(inode).is_owned;
 
     inode_put(inode);
     return is_own;

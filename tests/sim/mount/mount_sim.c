@@ -536,8 +536,8 @@ static int remove_once(struct mount_sim *mount,
         return rc;
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
-    victim = fs_cached_ino(mount->context.client,
-                           ops_ino(mount->context.client, parent), name);
+    victim = name_cache_hint(mount->context.client->names,
+                             ops_ino(mount->context.client, parent), name);
     (is_directory ? ops_table.rmdir : ops_table.unlink)(&req, parent, name);
     rc = mount_sim_end(&req);
     (void)pthread_mutex_unlock(lock_of(mount, parent));

@@ -411,8 +411,8 @@ static void lease(size_t mount, const char *path)
     for (mode_t mode = 0600; mode < 0604; mode++) {
         OK(mount_sim_chmod(mounts[mount], path, mode));
     }
-    ck_assert(
-        inode_has_file_lease(callers[mount].client->inodes, find(mount, path)));
+    ck_assert(inode_info_of(callers[mount].client->inodes, find(mount, path))
+                  .has_file_lease);
 }
 
 static void expect_text(size_t mount, const char *path, const char *text)

@@ -149,7 +149,7 @@ static void change_often(const struct fs_caller *caller, uint64_t ino)
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
         OK(fs_setattr(caller, ino, &set, &entry.attr));
     } while (caller->client->leases != NULL &&
-             !inode_has_file_lease(caller->client->inodes, ino));
+             !inode_info_of(caller->client->inodes, ino).has_file_lease);
 }
 
 /* A new cluster reaches feature level 2 after a moment. */

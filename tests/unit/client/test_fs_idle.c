@@ -160,7 +160,7 @@ START_TEST(an_idle_client_sends_only_heartbeats_and_stays_consistent)
     expect_file(&b, "kept", "kept");
     file = open_file(&b, find(&b, "held"), O_RDONLY);
     await_idle(&b);
-    ck_assert_uint_eq(leases_count(b.client->leases), 0);
+    ck_assert_uint_eq(name_cache_n_leased(b.client->names), 0);
     await_fewer_heartbeats(&b);
 
     unknown = make_file("unknown", "unknown");

@@ -95,11 +95,11 @@ START_TEST(answer_is_kept_when_nothing_happened)
     uint64_t version;
 
     ck_assert(!is_fresh(&version));
-    ck_assert_uint_eq(inode_mode(inode), 0);
+    ck_assert_uint_eq(inode_info(inode).mode, 0);
     ck_assert(inode_cache_attr(inode, request_stamp, &attr));
     ck_assert(is_fresh(&version));
     ck_assert_uint_eq(version, 3);
-    ck_assert_uint_eq(inode_mode(inode), S_IFREG | 0644);
+    ck_assert_uint_eq(inode_info(inode).mode, S_IFREG | 0644);
     inode_put(inode);
 }
 END_TEST
@@ -342,7 +342,7 @@ START_TEST(xattrs_are_kept_with_fresh_attributes)
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -ENODATA);
     attr.has_xattrs = true;
     ck_assert(inode_cache_attr(inode, now, &attr));
-    ck_assert(inode_has_xattrs(inode));
+    ck_assert(inode_info(inode).has_xattrs);
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
     inode_cache_xattr(inode, now, "user.a", NULL, 0);
     ck_assert_msg(inode_xattr(inode, "user.a", value, &size) == -EAGAIN,
@@ -412,7 +412,7 @@ START_TEST(opens_are_counted)
     ck_assert(!inode_orphaned(table, 7));
     ck_assert_int_eq(inode_open(inode, false, &file), 0);
     ck_assert_int_eq(inode_open(inode, false, &file), 0);
-    ck_assert_uint_eq(inode_n_open(inode), 2);
+    ck_assert_uint_eq(inode_info(inode).n_open, 2);
     ck_assert(inode_orphaned(table, 7));
     inode_close(inode);
     inode_put(inode);

@@ -66,7 +66,7 @@ static bool may_open(uint64_t ino)
     bool may;
 
     ck_assert_int_eq(inode_get(table, ino, &inode), 0);
-    may = inode_may_open_orphan(inode);
+    may = inode_info(inode).may_open_orphan;
     inode_put(inode);
     return may;
 }

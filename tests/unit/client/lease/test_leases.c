@@ -10,8 +10,32 @@
 
 #include "common/clock.h"
 #include "proto/ino.h"
+#include "proto/wire.h"
 #include "tests/lib/leases_fixture.h"
 #include "tests/run_suite.h"
+
+static int move(uint64_t parent,
+                const char *name,
+                uint64_t new_parent,
+                const char *new_name)
+{
+    Gabion__Rename body = GABION__RENAME__INIT;
+
+    body.parent = parent;
+    body.name = wire_text(name);
+    body.new_parent = new_parent;
+    body.new_name = wire_text(new_name);
+    return leases_apply(leases, session_op(&body.base), NULL);
+}
+
+static int remove_file(uint64_t parent, const char *name)
+{
+    Gabion__Unlink body = GABION__UNLINK__INIT;
+
+    body.parent = parent;
+    body.name = wire_text(name);
+    return leases_apply(leases, session_op(&body.base), NULL);
+}
 
 START_TEST(a_directory_that_is_worked_in_is_leased)
 {
@@ -264,7 +288,7 @@ START_TEST(a_refused_rename_leaves_both_directories_to_their_shards)
     work_in(OTHER);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
     ck_assert_int_eq(leases_flush(leases), 0);
-    ck_assert_int_eq(leases_rename(leases, DIR, "a", OTHER, "b"), 0);
+    ck_assert_int_eq(move(DIR, "a", OTHER, "b"), 0);
     refuse_all(ENOENT);
     ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_int_eq(find(DIR, "a"), -EREMOTE);
@@ -281,7 +305,7 @@ START_TEST(a_file_that_was_not_removed_is_asked_for)
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
     ck_assert_int_eq(leases_flush(leases), 0);
-    ck_assert_int_eq(leases_remove(leases, DIR, "a", false), 0);
+    ck_assert_int_eq(remove_file(DIR, "a"), 0);
     refuse_all(EPERM);
     ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert(!is_own(900));
@@ -297,12 +321,12 @@ START_TEST(a_directory_that_others_may_have_is_renamed_by_its_shard)
     fake.leased_size = 2;
     know(DIR);
     work_in(DIR);
-    ck_assert_int_eq(leases_rename(leases, DIR, "sub", DIR, "new"), -EREMOTE);
-    ck_assert_msg(leases_rename(leases, DIR, "old", DIR, "new") == -EREMOTE,
+    ck_assert_int_eq(move(DIR, "sub", DIR, "new"), -EREMOTE);
+    ck_assert_msg(move(DIR, "old", DIR, "new") == -EREMOTE,
                   "it may have other names");
     ck_assert_int_eq(inode_get(inodes, attr.ino, &old), 0);
     ck_assert(inode_cache_attr(old, inode_table_now(inodes), &attr));
-    ck_assert_int_eq(leases_rename(leases, DIR, "old", DIR, "new"), 0);
+    ck_assert_int_eq(move(DIR, "old", DIR, "new"), 0);
     inode_put(old);
 }
 END_TEST
