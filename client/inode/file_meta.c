@@ -95,18 +95,23 @@ static int add_extent(struct key_ring *keys,
     return rc;
 }
 
+/* An extent may continue in the next chunk of its object. */
 void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout)
 {
-    const Gabion__Extent *first =
-        layout->n_extent > 0 ? layout->extent[0] : NULL;
+    size_t n = layout->attr->size <= READ_CHUNK_MAX ? layout->n_extent : 0;
 
-    if (first != NULL && first->object != 0 &&
-        layout->attr->size <= READ_CHUNK_MAX) {
-        struct object_info object =
-            decode_object(layout->object[first->object - 1]);
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__Extent *extent = layout->extent[i];
 
-        object.may_be_deleted = true;
-        file_store_guess(files, &object, first->object_offset);
+        if (extent->object != 0) {
+            struct object_info object =
+                decode_object(layout->object[extent->object - 1]);
+
+            object.may_be_deleted = true;
+            file_store_guess(files, &object, extent->object_offset);
+            file_store_guess(files, &object,
+                             extent->object_offset + extent->length - 1);
+        }
     }
 }
 

@@ -92,6 +92,17 @@ count "find -ls, small directories" 35 find "$mnt/x" -ls
 remount
 count "tar, small directories" 90 tar -C "$mnt" -c x
 
+# The mount stays ahead of a reader, which itself would need three requests for these files.
+has_prefetched() {
+    scrape | awk '$1 == "GetLayout" {n = $2} END {exit n < 5}'
+}
+mkdir "$mnt/flat"
+echo data | tee "$mnt"/flat/{1..400} >/dev/null
+remount
+ls -l "$mnt/flat" >"$work/out"
+cat "$mnt"/flat/{1..160} >"$work/out"
+wait_until 30 has_prefetched || fail "no layouts are fetched in the background"
+
 # What is changed goes to the shards in few messages, each of them a commit.
 remount
 questions=Submit count "cp -a" $((total / 4)) cp -a "$mnt/tree" "$mnt/tree2"
