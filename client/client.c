@@ -240,6 +240,18 @@ static void mark_session(struct client *client)
     }
 }
 
+/* layout_cache_config.near */
+static size_t list_near(void *names,
+                        uint64_t ino,
+                        bool is_tree,
+                        size_t max,
+                        uint64_t *ret_inos)
+{
+    return name_cache_near(names, ino,
+                           is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA, max,
+                           ret_inos);
+}
+
 static int open_files(struct client *client)
 {
     struct file_store_config config = {
@@ -266,6 +278,7 @@ static int open_files(struct client *client)
             .names = client->names,
             .meta = client->meta,
             .size_max = (size_t)client->config.cache_size / LAYOUTS_PART,
+            .near = list_near,
             .expected = file_meta_prefetch,
             .context = client->files,
         };

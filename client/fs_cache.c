@@ -16,19 +16,13 @@ void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
     }
 }
 
-void fs_cache_invalidate_data(const struct client *client,
-                              uint64_t ino,
-                              uint64_t offset)
+void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
 {
+    const struct client *client = context;
+
     if (client->cache.invalidate_data != NULL) {
         client->cache.invalidate_data(client->cache.context, ino, offset);
     }
-}
-
-/* inode_pages_hooks.invalidate */
-static void invalidate(void *context, uint64_t ino, uint64_t offset)
-{
-    fs_cache_invalidate_data(context, ino, offset);
 }
 
 /* inode_pages_hooks.revalidate */
@@ -45,14 +39,14 @@ static int revalidate(void *context, struct inode *inode)
 
 int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
 {
-    const struct inode_pages_hooks pages = { .invalidate = invalidate,
+    const struct inode_pages_hooks pages = { .invalidate =
+                                                 fs_cache_invalidate_data,
                                              .revalidate = revalidate,
                                              .context = client };
 
     client->cache = *hooks;
-    inode_table_set_kernel(client->inodes, hooks->invalidate_attr,
+    inode_table_set_kernel(client->inodes, hooks->invalidate_attr, hooks->prune,
                            hooks->context);
-    inode_table_set_prune(client->inodes, hooks->prune, hooks->context);
     inode_table_limit_lookups(
         client->inodes, (size_t)(client->config.cache_size / CACHE_PER_INODE));
     return inode_pages_start(client->inodes, &pages);
@@ -66,8 +60,7 @@ void fs_cache_stop(struct client *client)
 void fs_cache_detach(struct client *client)
 {
     fs_cache_stop(client);
-    inode_table_set_kernel(client->inodes, NULL, NULL);
-    inode_table_set_prune(client->inodes, NULL, NULL);
+    inode_table_set_kernel(client->inodes, NULL, NULL, NULL);
     client->cache = (struct fs_cache_hooks){ .context = NULL };
 }
 

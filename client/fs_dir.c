@@ -206,21 +206,6 @@ static bool add_dirent(struct listing *listing, const struct fs_dirent *dirent)
     return is_added;
 }
 
-static bool add_dots(struct listing *listing,
-                     const char *name,
-                     uint64_t ino,
-                     uint64_t offset)
-{
-    const struct fs_dirent dirent = {
-        .name = name,
-        .st_ino = fs_st_ino(listing->dir->client, ino),
-        .mode = S_IFDIR,
-        .offset = offset,
-    };
-
-    return add_dirent(listing, &dirent);
-}
-
 /* Add the entry with its attributes, which counts as a lookup. They are omitted
  * for a front end with a cache in which it may not keep the name. */
 static bool add_with_attr(struct listing *listing,
@@ -287,15 +272,21 @@ static int list_locked(struct listing *listing, uint64_t offset)
     struct fs_dir *dir = listing->dir;
     uint64_t after = offset > OFFSET_DOTDOT ? offset - OFFSET_DOTDOT : 0;
 
-    if (offset < OFFSET_DOT) {
-        if (!add_dots(listing, ".", inode_number(dir->inode), OFFSET_DOT)) {
-            return 0;
-        }
+    if (offset == 0) {
         drop_page(dir); /* a new listing must show the current names */
     }
-    if (offset < OFFSET_DOTDOT &&
-        !add_dots(listing, "..", dir->parent, OFFSET_DOTDOT)) {
-        return 0;
+    while (offset++ < OFFSET_DOTDOT) {
+        uint64_t ino =
+            offset == OFFSET_DOT ? inode_number(dir->inode) : dir->parent;
+        const struct fs_dirent dots = { .name =
+                                            offset == OFFSET_DOT ? "." : "..",
+                                        .st_ino = fs_st_ino(dir->client, ino),
+                                        .mode = S_IFDIR,
+                                        .offset = offset };
+
+        if (!add_dirent(listing, &dots)) {
+            return 0;
+        }
     }
     do {
         const Gabion__DirEntry *entry;

@@ -392,10 +392,9 @@ MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
 /* Invalidate the attributes in the front end's cache, if it has one. */
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
 
-/* Invalidate its pages from `offset` on, or its listing of a directory. */
-void fs_cache_invalidate_data(const struct client *client,
-                              uint64_t ino,
-                              uint64_t offset);
+/* Invalidate its pages from `offset` on, or its listing of a directory.
+ * `context` is the client. */
+void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset);
 
 /* ------------------------------------------------ snapshot/snapshot_node.c */
 

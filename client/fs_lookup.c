@@ -196,27 +196,6 @@ static bool has_name(void *client,
     return lookup.attr.ino == ino;
 }
 
-/* `rc` is the result of the lookup. */
-static enum rename_guard_verdict check_rename(const struct lookup *lookup,
-                                              int rc,
-                                              uint32_t thread,
-                                              int64_t began_ms)
-{
-    const struct rename_guard_lookup checked = {
-        .thread = thread,
-        .parent = lookup->query.parent,
-        .name = lookup->query.name,
-        .began_ms = began_ms,
-        .stamp = lookup->query.stamp,
-        .inode = rc == 0 ? lookup->inode : NULL,
-        .attr = &lookup->attr,
-        .has_name = has_name,
-        .context = lookup->client,
-    };
-
-    return rename_guard_check(lookup->client->renames, &checked);
-}
-
 int fs_cache_lookup(struct client *client,
                     uint32_t thread,
                     uint64_t parent,
@@ -224,7 +203,12 @@ int fs_cache_lookup(struct client *client,
                     struct fs_entry *ret_entry,
                     bool *ret_is_alias)
 {
-    int64_t began_ms = clock_mono_ms();
+    struct rename_guard_lookup checked = { .thread = thread,
+                                           .parent = parent,
+                                           .name = name,
+                                           .began_ms = clock_mono_ms(),
+                                           .has_name = has_name,
+                                           .context = client };
     enum rename_guard_verdict verdict;
     struct lookup lookup;
     int rc;
@@ -234,7 +218,10 @@ int fs_cache_lookup(struct client *client,
         return fs_lookup(client, parent, name, ret_entry);
     }
     rc = look_up(client, parent, name, &lookup);
-    verdict = check_rename(&lookup, rc, thread, began_ms);
+    checked.stamp = lookup.query.stamp;
+    checked.inode = rc == 0 ? lookup.inode : NULL;
+    checked.attr = &lookup.attr;
+    verdict = rename_guard_check(client->renames, &checked);
     if (rc != 0) {
         ret_entry->cache_ms = client->config.negative_ms;
         return rc;

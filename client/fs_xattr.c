@@ -338,21 +338,6 @@ static int output_finish(const struct output *output, size_t *ret_length)
     return output->size == 0 || output->length <= output->size ? 0 : -ERANGE;
 }
 
-static int fetch_value(struct client *client,
-                       struct inode *inode,
-                       const char *name,
-                       struct output *output)
-{
-    Gabion__GetXattrReply *reply;
-    int rc = inode_fetch_xattr(inode, client->meta, name, &reply);
-
-    if (rc == 0) {
-        output_add(output, reply->value.data, reply->value.len);
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
 static int get_value(struct client *client,
                      struct inode *inode,
                      const char *name,
@@ -377,7 +362,13 @@ static int get_value(struct client *client,
     if (rc == 0) {
         output_add(output, value, length);
     } else if (rc == -EAGAIN) {
-        rc = fetch_value(client, inode, name, output);
+        Gabion__GetXattrReply *reply;
+
+        rc = inode_fetch_xattr(inode, client->meta, name, &reply);
+        if (rc == 0) {
+            output_add(output, reply->value.data, reply->value.len);
+            gabion__get_xattr_reply__free_unpacked(reply, NULL);
+        }
     }
     /* A local chmod(2) does not update the cached or stored ACL. */
     if (rc == 0 && is_access_acl(name) && output->length <= output->size &&

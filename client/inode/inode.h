@@ -76,7 +76,7 @@ struct inode_info {
     bool has_xattrs;
 
     bool is_owned;        /* see inode_own() */
-    bool has_file_lease;  /* see inode_own_leased() */
+    bool has_file_lease;  /* likewise */
     bool is_referenced;   /* it is open, or the kernel has not forgotten it */
     bool was_opened;      /* so the kernel may have pages of it */
     bool may_open_orphan; /* inode_orphaned() has not released it */
@@ -224,10 +224,15 @@ bool inode_is_unchanged_after(struct inode_table *table,
  * inode */
 typedef int inode_invalidate(void *context, uint64_t ino);
 
-/* Set the invalidation callback. Pass NULL when the kernel connection ends; no
- * callback is running on return. */
+/* Callback that requests the kernel to forget the inodes that are unused,
+ * without waiting for any kernel request. Errors: any, if it cannot */
+typedef int inode_prune(void *context, const uint64_t *inos, size_t n);
+
+/* Set the callbacks. Pass NULL when the kernel connection ends; no callback is
+ * running on return. */
 void inode_table_set_kernel(struct inode_table *table,
                             inode_invalidate *invalidate,
+                            inode_prune *prune,
                             void *context);
 
 /* Call before passing `*attr` to the kernel. Replaces it with the cached
@@ -274,14 +279,13 @@ void inode_recall_all(struct inode_table *table, uint32_t shard);
 
 /* Mark the inode as *owned*: no other mount knows it or may change it. Its
  * cached state, starting with `attr`, stays valid until inode_disown(), which
- * returns whether the inode was owned. */
-void inode_own(struct inode *inode, const Gabion__Attr *attr);
+ * returns whether the inode was owned. With a file lease, other mounts may know
+ * it, but it stays owned whatever names it has. */
+void inode_own(struct inode *inode,
+               const Gabion__Attr *attr,
+               bool has_file_lease);
 bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
-
-/* As inode_own(), for an inode with a file lease. Other mounts may know it, but
- * it stays owned whatever names it has. */
-void inode_own_leased(struct inode *inode, const Gabion__Attr *attr);
 
 /* Begin a local change of the inode's data, if it is owned. Returns whether it
  * is; the caller must then call inode_end_owned(). */
@@ -430,17 +434,6 @@ void inode_close(struct inode *inode);
 struct file *inode_find_file(struct inode *inode);
 
 /* ----------------------------------------------------------------- orphans */
-
-/* Callback that requests the kernel to forget the inodes that are unused,
- * without waiting for any kernel request. Errors: any, if the kernel does not
- * support pruning */
-typedef int inode_prune(void *context, const uint64_t *inos, size_t n);
-
-/* Set the prune callback. Pass NULL when the kernel connection ends; no
- * callback is running on return. */
-void inode_table_set_prune(struct inode_table *table,
-                           inode_prune *prune,
-                           void *context);
 
 /* The shard reports that the inode has no name. Returns whether this mount
  * still needs it; call again until it does not. The inode is then *released*:

@@ -131,13 +131,13 @@ struct inode {
 };
 
 struct inode_table {
-    pthread_mutex_t kernel_lock;  /* guards the next two; never with `lock` */
+    /* Each is held while its callback runs, and never with `lock`. Changing the
+     * next three members takes both, in this order. */
+    pthread_mutex_t kernel_lock;
+    pthread_mutex_t prune_lock;
     inode_invalidate *invalidate; /* NULL: there is no kernel */
-    void *kernel;                 /* borrowed, for invalidate */
-
-    pthread_mutex_t prune_lock; /* guards the next two; never with `lock` */
-    inode_prune *prune;         /* NULL: there is no kernel */
-    void *prune_context;        /* borrowed */
+    inode_prune *prune;           /* likewise */
+    void *kernel;                 /* borrowed, for both */
 
     pthread_mutex_t lock;
     uint8_t shards[METADATA_SLOTS]; /* by slot */

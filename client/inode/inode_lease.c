@@ -137,11 +137,15 @@ bool inode_is_unchanged_after(struct inode_table *table,
 
 void inode_table_set_kernel(struct inode_table *table,
                             inode_invalidate *invalidate,
+                            inode_prune *prune,
                             void *context)
 {
     (void)pthread_mutex_lock(&table->kernel_lock);
+    (void)pthread_mutex_lock(&table->prune_lock);
     table->invalidate = invalidate;
+    table->prune = prune;
     table->kernel = context;
+    (void)pthread_mutex_unlock(&table->prune_lock);
     (void)pthread_mutex_unlock(&table->kernel_lock);
 }
 

@@ -20,16 +20,6 @@
 #define BATCH_MAX   4096u
 #define BATCH_SHARE 64u
 
-void inode_table_set_prune(struct inode_table *table,
-                           inode_prune *prune,
-                           void *context)
-{
-    (void)pthread_mutex_lock(&table->prune_lock);
-    table->prune = prune;
-    table->prune_context = context;
-    (void)pthread_mutex_unlock(&table->prune_lock);
-}
-
 bool inode_prune_from_kernel(struct inode_table *table,
                              const uint64_t *inos,
                              size_t n)
@@ -37,8 +27,8 @@ bool inode_prune_from_kernel(struct inode_table *table,
     bool is_pruned;
 
     (void)pthread_mutex_lock(&table->prune_lock);
-    is_pruned = table->prune != NULL &&
-                table->prune(table->prune_context, inos, n) == 0;
+    is_pruned =
+        table->prune != NULL && table->prune(table->kernel, inos, n) == 0;
     (void)pthread_mutex_unlock(&table->prune_lock);
     return is_pruned;
 }

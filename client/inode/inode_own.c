@@ -27,28 +27,21 @@ static void end_draining_locked(struct inode *inode)
     }
 }
 
-static void own(struct inode *inode, const Gabion__Attr *attr, state_id how)
+void inode_own(struct inode *inode,
+               const Gabion__Attr *attr,
+               bool has_file_lease)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
     inode->owned = inode->touched;
     end_draining_locked(inode); /* the new lease covers those changes */
-    state_move(&inode_own_machine, &inode->own_state, how);
+    state_move(&inode_own_machine, &inode->own_state,
+               has_file_lease ? OWN_BY_FILE_LEASE : OWN_BY_DIRECTORY);
     inode_drop_xattrs_locked(inode);
     inode_set_attr_locked(inode, attr);
     inode->attr.is_shared = false;
     (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
-void inode_own(struct inode *inode, const Gabion__Attr *attr)
-{
-    own(inode, attr, OWN_BY_DIRECTORY);
-}
-
-void inode_own_leased(struct inode *inode, const Gabion__Attr *attr)
-{
-    own(inode, attr, OWN_BY_FILE_LEASE);
 }
 
 bool inode_begin_owned(struct inode *inode)

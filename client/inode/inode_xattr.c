@@ -133,37 +133,27 @@ void inode_drop_xattrs_locked(struct inode *inode)
 
 /* ------------------------------------------------------------------ queries */
 
-static int get_locked(struct inode *inode,
-                      const char *name,
-                      uint8_t *value,
-                      size_t *ret_size)
-{
-    const struct inode_xattr_entry *entry = find_locked(inode, name);
-
-    if (!inode_is_fresh_locked(inode)) {
-        return -EAGAIN;
-    }
-    if (!inode->attr.has_xattrs || (entry != NULL ? entry->state == ENTRY_ABSENT
-                                                  : inode->has_all_xattrs)) {
-        return -ENODATA;
-    }
-    if (entry == NULL || entry->state == ENTRY_NAME) {
-        return -EAGAIN;
-    }
-    memcpy(value, entry->bytes, entry->size);
-    *ret_size = entry->size;
-    return 0;
-}
-
 int inode_xattr(struct inode *inode,
                 const char *name,
                 uint8_t *value,
                 size_t *ret_size)
 {
-    int rc;
+    const struct inode_xattr_entry *entry;
+    int rc = -EAGAIN;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    rc = get_locked(inode, name, value, ret_size);
+    entry = find_locked(inode, name);
+    if (inode_is_fresh_locked(inode)) {
+        if (!inode->attr.has_xattrs ||
+            (entry != NULL ? entry->state == ENTRY_ABSENT
+                           : inode->has_all_xattrs)) {
+            rc = -ENODATA;
+        } else if (entry != NULL && entry->state == ENTRY_VALUE) {
+            memcpy(value, entry->bytes, entry->size);
+            *ret_size = entry->size;
+            rc = 0;
+        }
+    }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return rc;
 }

@@ -211,9 +211,8 @@ static size_t choose(struct layout_cache *ahead,
     (void)pthread_mutex_lock(&ahead->lock);
     is_tree = ahead->credit > LAYOUTS_ALSO_MAX;
     (void)pthread_mutex_unlock(&ahead->lock);
-    n = name_cache_near(ahead->config.names, ino,
-                        is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA,
-                        is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
+    n = ahead->config.near(ahead->config.names, ino, is_tree,
+                           is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
     n = drop_opened(ahead, near, n);
     (void)pthread_mutex_lock(&ahead->lock);
     ahead->credit =

@@ -54,7 +54,7 @@ static int own_inode(const struct leases *leases,
     } else if (!S_ISLNK(body->mode)) {
         attr->mode &= ~(body->umask & 0777u);
     }
-    inode_own(inode, attr);
+    inode_own(inode, attr, false);
     if (inherits && !acl_is_minimal(access, acl->size)) {
         inode_edit_xattr(inode, ACL_XATTR_ACCESS, access, acl->size);
         attr->has_xattrs = true;

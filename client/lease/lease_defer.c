@@ -5,6 +5,7 @@
  * That keeps two threads from creating the same name, and excludes changes in a
  * directory whose lease is being released. The locks of the inode table and the
  * session are taken inside it. */
+#include <assert.h>
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -129,28 +130,6 @@ static int enqueue(const struct leases *leases,
     return 0;
 }
 
-/* List the inodes that Op.seen must cover. Returns their number. */
-static size_t list_subjects(const Gabion__Op *op,
-                            const uint64_t *inos,
-                            uint64_t ret_inos[OP_SEEN_MAX])
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-    case GABION__OP__BODY_LINK:
-        return 0;
-    case GABION__OP__BODY_UNLINK:
-        ret_inos[0] = op->unlink->ino;
-        return 1;
-    case GABION__OP__BODY_RENAME:
-        ret_inos[0] = op->rename->ino;
-        ret_inos[1] = op->rename->replaces;
-        return op->rename->replaces != 0 ? 2 : 1;
-    default:
-        ret_inos[0] = inos[0];
-        return 1;
-    }
-}
-
 /* Every op states the versions that the mount has seen, in case it outlives its
  * lease (W3). */
 int lease_defer(const struct leases *leases,
@@ -160,11 +139,18 @@ int lease_defer(const struct leases *leases,
 {
     Gabion__SeenVersions seen[OP_SEEN_MAX];
     Gabion__SeenVersions *list[OP_SEEN_MAX];
-    uint64_t subjects[OP_SEEN_MAX];
+    /* An op lists its directories first, and Op.seen covers the other inodes.
+     */
+    size_t first = op->body_case == GABION__OP__BODY_RENAME ? 2 : n_inos - 1;
+    const uint64_t *subjects = inos + first;
     Gabion__Op copy = *op;
 
     copy.seen = list;
-    copy.n_seen = list_subjects(op, inos, subjects);
+    if (op->body_case != GABION__OP__BODY_CREATE &&
+        op->body_case != GABION__OP__BODY_LINK) {
+        copy.n_seen = n_inos - first;
+    }
+    assert(copy.n_seen <= OP_SEEN_MAX);
     for (size_t i = 0; i < copy.n_seen; i++) {
         struct inode_info info =
             inode_info_of(leases->config.inodes, subjects[i]);

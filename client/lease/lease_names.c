@@ -46,7 +46,7 @@ int lease_names_load(struct leases *leases, const struct lease_grant *grant)
                                 granted)
              : -EAGAIN;
     if (rc == 0) {
-        inode_own(inode, &grant->attr);
+        inode_own(inode, &grant->attr, false);
     } else {
         name_cache_release(leases->config.names, ino, NULL, NULL);
     }

@@ -138,9 +138,8 @@ void lease_note_turn(struct leases *leases, const struct lease *lease)
         set_contended(leases, LOCKS_OF(lease->ino), 0);
         set_contended(leases, lease->ino, 0);
     } else if (lease->kind != LEASE_NOTHING) {
-        set_contended(
-            leases, lease->ino,
-            lease_table_count_changes(lease) < USEFUL_CHANGES ? SKIPS_MIN : 0);
+        set_contended(leases, lease->ino,
+                      lease->n_changes < USEFUL_CHANGES ? SKIPS_MIN : 0);
     }
 }
 

@@ -131,9 +131,8 @@ static int release(struct leases *leases, const struct lease_batch *batch)
 
         inode_put(lease->inode);
         free(lease->grant);
-        *lease = (struct lease){ .ino = lease->ino,
-                                 .kind = lease->kind,
-                                 .has_locks = lease->has_locks };
+        lease->inode = NULL;
+        lease->grant = NULL;
         lease_settle(leases, lease);
     }
     return rc;

@@ -68,7 +68,6 @@ struct entry {
     int64_t granted_ms; /* 0: not yet */
     int64_t used_ms;
     int64_t pause_ms;
-    uint64_t n_changes;
 };
 
 struct lease_table {
@@ -302,7 +301,7 @@ bool lease_table_use(struct lease_table *table, uint64_t ino, bool is_change)
     if (entry != NULL && state_is_in(entry->state, SETTLED)) {
         touch_locked(table, entry);
         append(entry, entry->list);
-        is_first = is_change && entry->n_changes++ == 0 &&
+        is_first = is_change && entry->lease.n_changes++ == 0 &&
                    entry->lease.kind == LEASE_FILE;
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -445,13 +444,6 @@ bool lease_table_collect_idle(struct lease_table *table,
     has_more = !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
     (void)pthread_mutex_unlock(&table->lock);
     return has_more;
-}
-
-uint64_t lease_table_count_changes(const struct lease *lease)
-{
-    const struct entry *entry = (const struct entry *)lease;
-
-    return entry->n_changes;
 }
 
 size_t lease_table_count(struct lease_table *table, uint32_t shard)

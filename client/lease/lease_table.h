@@ -40,6 +40,7 @@ struct lease {
     uint64_t ino;
     enum lease_kind kind;
     bool has_locks;
+    uint64_t n_changes;  /* counted by lease_table_use() */
     struct inode *inode; /* counted, so that a file stays owned; or NULL */
     struct lease_grant *grant; /* owned: of a directory leased ahead; or NULL */
 };
@@ -109,9 +110,6 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
 bool lease_table_collect_idle(struct lease_table *table,
                               bool needs_room,
                               struct lease_batch *ret_batch);
-
-/* The number of changes made under a lease that the caller is returning. */
-uint64_t lease_table_count_changes(const struct lease *lease);
 
 /* The number of leases from the shard, in any state. */
 size_t lease_table_count(struct lease_table *table, uint32_t shard);

@@ -53,7 +53,7 @@ static int own_file(struct leases *leases,
     (void)pthread_mutex_lock(&leases->change_lock);
     rc = lease_grant_is_valid(leases, grant) ? 0 : -EAGAIN;
     if (rc == 0) {
-        inode_own_leased(lease->inode, &grant->attr);
+        inode_own(lease->inode, &grant->attr, true);
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
     return rc;

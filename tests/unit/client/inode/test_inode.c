@@ -282,7 +282,7 @@ START_TEST(the_kernel_forgets_attributes_with_their_lease)
     for (unsigned how = 0; how < 3; how++) {
         unsigned n = 0;
 
-        inode_table_set_kernel(table, count_invalidation, &n);
+        inode_table_set_kernel(table, count_invalidation, NULL, &n);
         ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
         ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
         if (how == 0) {
@@ -290,7 +290,7 @@ START_TEST(the_kernel_forgets_attributes_with_their_lease)
         } else if (how == 1) {
             inode_recall_all(table, 0);
         } else {
-            inode_own(inode, &attr);
+            inode_own(inode, &attr, false);
             ck_assert(inode_disown(table, 7));
         }
         ck_assert_uint_gt(n, 0);
