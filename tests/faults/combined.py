@@ -26,6 +26,7 @@ from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
 N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
+EARLIER_RELEASES = ("0.2", "0.1")  # in the order of --earlier-mount
 # Earlier mounts lose refused or late changes, have no relays or agreed time, and those of 92a8e1c
 # keep slots from moving.
 BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
@@ -238,7 +239,8 @@ class CombinedTest:
         options += ",dir_placement=spread" if build == self._options.build else ""
         options += ",log_level=debug" if self._options.debug else ""
         mount = Mount(work / MOUNTS[index], build, f"{self._admin.seeds}:/", options, host.prefix)
-        return Client(host, mount, self._options.seed)
+        release = "current" if build == self._options.build else EARLIER_RELEASES[index - 1]
+        return Client(host, mount, self._options.seed, release)
 
 
 def _outcome(op: history.Op) -> str:

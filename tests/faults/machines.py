@@ -30,9 +30,10 @@ class Client:
 
     _program_numbers = itertools.count(1)
 
-    def __init__(self, host: Host, mount: Mount, seed: int) -> None:
+    def __init__(self, host: Host, mount: Mount, seed: int, release: str) -> None:
         self.host = host
         self.mount = mount
+        self._release = release
         self.name = mount.name
         self._seed = seed
         self._round = ""
@@ -68,7 +69,8 @@ class Client:
         history = self._histories / f"{self.name}-{workload}-{number}.jsonl"
         program = await spawn(
             sys.executable, "-BS", "-m", "faults.workload", workload, self.mount.path / self._round,
-            self.name, str(number), str(self._seed), history, log=self._histories / "programs.log")
+            self.name, str(number), str(self._seed), history, self._release,
+            log=self._histories / "programs.log")
 
         async def problem() -> str | None:
             return None if history.exists() else f"the {workload} program has not started"

@@ -1,6 +1,6 @@
 """A program that runs one workload on one mount and logs each operation, until SIGTERM.
 
-    python3 -m faults.workload WORKLOAD DIRECTORY MOUNT NUMBER SEED LOG
+    python3 -m faults.workload WORKLOAD DIRECTORY MOUNT NUMBER SEED LOG RELEASE
 
 NUMBER is unique among all programs of a test.
 """
@@ -48,8 +48,11 @@ def _punch(fd: int, op: Op) -> None:
 class Program:
     """Each public method performs one random step of the workload of that name."""
 
-    def __init__(self, directory: Path, recorder: Recorder, random: Random) -> None:
+    def __init__(self, directory: Path, recorder: Recorder, random: Random,
+                 append_limits: tuple[int, ...]) -> None:
+        self._append_limits = append_limits
         self._directory = directory
+
         self._recorder = recorder
         self._mount = recorder.mount
         self._random = random
@@ -91,7 +94,7 @@ class Program:
             self._read(file, keep_open=self._random.random() < 0.5)
             return
         op = self._recorder.new("append", file)
-        op.length = self._random.randint(1, self._random.choice((4, 100, 400)))
+        op.length = self._random.randint(1, self._random.choice(self._append_limits))
         with self._recorder.logged(op):
             with opened(self._directory / file, os.O_WRONLY | os.O_APPEND | os.O_CREAT) as fd:
                 write_content(fd, op)
@@ -173,19 +176,27 @@ class Program:
                     os.close(fd)
 
 
-def main(workload: str, directory: str, mount: str, number: str, seed: str, log: str) -> None:
+def main(workload: str, directory: str, mount: str, number: str, seed: str, log: str,
+         release: str) -> None:
+
     stop_requests = []
     signal.signal(signal.SIGTERM, lambda *_: stop_requests.append(True))
     signal.signal(signal.SIGUSR1, lambda *_: None)
+        append_limits: tuple[int, ...] = (4, 100, 400)
+    if release == "0.1":
+        # Its mounts split an append at the end of a page, and a signal interrupts their close.
+        append_limits = (1,)
+        signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGUSR1))
     random = Random(f"{seed} {number}")
+
     # The log's existence shows that the signal handlers are installed.
     recorder = Recorder(mount, int(number), Path(log))
     if workload in SYNCING_WORKLOADS:
-        step = getattr(Program(Path(directory), recorder, random), workload)
+        step = getattr(Program(Path(directory), recorder, random, append_limits), workload)
     else:
         local = Path(log).with_name(LOCAL_DIRECTORY)
         step = getattr(Tools(Path(directory), local, recorder, random), workload)
-    while not stop_requests:
+    while not stop_requests and signal.SIGTERM not in signal.sigpending():
         step()
         time.sleep(random.uniform(0, 0.12))
 
