@@ -52,7 +52,6 @@ class Program:
                  append_limits: tuple[int, ...]) -> None:
         self._append_limits = append_limits
         self._directory = directory
-
         self._recorder = recorder
         self._mount = recorder.mount
         self._random = random
@@ -178,17 +177,15 @@ class Program:
 
 def main(workload: str, directory: str, mount: str, number: str, seed: str, log: str,
          release: str) -> None:
-
     stop_requests = []
     signal.signal(signal.SIGTERM, lambda *_: stop_requests.append(True))
     signal.signal(signal.SIGUSR1, lambda *_: None)
-        append_limits: tuple[int, ...] = (4, 100, 400)
+    append_limits: tuple[int, ...] = (4, 100, 400)
     if release == "0.1":
         # Its mounts split an append at the end of a page, and a signal interrupts their close.
         append_limits = (1,)
         signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGUSR1))
     random = Random(f"{seed} {number}")
-
     # The log's existence shows that the signal handlers are installed.
     recorder = Recorder(mount, int(number), Path(log))
     if workload in SYNCING_WORKLOADS:
