@@ -7,6 +7,7 @@ NUMBER is unique among all programs of a test.
 import contextlib
 import ctypes
 import fcntl
+import mmap
 import os
 import signal
 import sys
@@ -34,8 +35,11 @@ GENERATION_SECONDS = 8
 
 def _read_runs(fd: int, file: str) -> list[content.Run]:
     data = b""
-    while chunk := os.pread(fd, 1 << 20, len(data)):
-        data += chunk
+    # The kernel splits a direct read at a page boundary of the buffer, and another mount may
+    # change the file between the parts. An aligned buffer keeps each unit in one part.
+    with mmap.mmap(-1, 1 << 20) as buffer:
+        while size := os.preadv(fd, [buffer], len(data)):
+            data += buffer[:size]
     return content.decode(data, content.unit_size(file))
 
 
