@@ -17,6 +17,8 @@ python_files() {
     } | sort -u
 }
 
+scripts/setup lint
+
 echo "lint: includes"
 scripts/check-includes.sh
 scripts/check-clocks.sh
