@@ -378,7 +378,7 @@ struct summary {
     uint64_t largest;  /* inodes of the largest shard afterwards */
     unsigned largest_slot;
     bool is_change;        /* of the map */
-    bool admits_legacy;    /* release 92a8e1c can use the cluster afterwards */
+    bool admits_legacy;    /* release 0.1 can use the cluster afterwards */
     struct errmsg refusal; /* why it cannot */
 };
 

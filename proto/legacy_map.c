@@ -31,7 +31,7 @@ static int check_count(size_t n_shards, struct errmsg *msg)
 {
     if (n_shards > LEGACY_MAP_SHARDS_MAX) {
         errmsg_set(msg,
-                   "release 92a8e1c supports at most %u shards, not %zu; "
+                   "release 0.1 supports at most %u shards, not %zu; "
                    "upgrade the client",
                    LEGACY_MAP_SHARDS_MAX, n_shards);
         return -EPROTONOSUPPORT;
@@ -49,7 +49,7 @@ int legacy_map_check_slots(const uint8_t shards[METADATA_SLOTS],
         return rc;
     }
     if (!legacy_map_has_ranges(shards, n_shards)) {
-        errmsg_set(msg, "release 92a8e1c needs one range of slots in each "
+        errmsg_set(msg, "release 0.1 needs one range of slots in each "
                         "shard; run 'gabion shards rebalance', or upgrade the "
                         "client");
         return -EPROTONOSUPPORT;
@@ -66,7 +66,7 @@ int legacy_map_check(const Gabion__ClusterMap *map, struct errmsg *msg)
     }
     if (table->move != NULL ||
         memcmp(table->shard.data, table->target.data, METADATA_SLOTS) != 0) {
-        errmsg_set(msg, "metadata slots are moving, which release 92a8e1c "
+        errmsg_set(msg, "metadata slots are moving, which release 0.1 "
                         "cannot follow; try again after 'gabion shards wait', "
                         "or upgrade the client");
         return -EPROTONOSUPPORT;

@@ -137,7 +137,7 @@ static char *unquote(char *value)
     return NULL;
 }
 
-/* Release 92a8e1c took quotes and '#' for part of a value, and may have created
+/* Release 0.1 took quotes and '#' for part of a value, and may have created
  * a data directory of that name. Such a value stays a path if it names a
  * directory, or a file such as "key #2.pem". Returns a copy of it, or NULL. */
 static char *find_literal_path(const char *value)

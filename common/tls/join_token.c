@@ -4,7 +4,7 @@
  *   1 version  2 node  8 made_ms  1 n_nodes - 1  3 valid_s  32 fingerprint
  *   16 MAC  3 checksum
  *
- * Release 92a8e1c reads the count as part of valid_s, and so refuses a token
+ * Release 0.1 reads the count as part of valid_s, and so refuses a token
  * for several nodes.
  */
 #include "common/tls/join_token.h"

@@ -341,7 +341,7 @@ static int clean_up(struct change *change,
     if (rc == 0 && newest != NULL && latest != NULL &&
         newest->object.info.ino == latest->info.ino &&
         newest->object.version != latest->version) {
-        /* Release f6ad5198 has linked a mount's file without a record. */
+        /* Release 0.2 has linked a mount's file without a record. */
         rc = record_version(change, latest);
         return rc != 0 ? rc : FS_CONDITION_FAILED;
     }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A cluster that release 92a8e1c has written is upgraded, doubles its shards
+# A cluster that release 0.1 has written is upgraded, doubles its shards
 # (16 to 32 in the long form) and has its small files packed, under a verified load
 # while nodes are killed. No call fails and nothing is lost. A mount of that
 # release holds up the growth, and works again afterwards. A snapshot from before
@@ -53,7 +53,7 @@ is_packed() {
 # Until the feature level has risen, the command is refused for that reason.
 growth_names_old_mount() {
     ! gabion shards grow $((2 * N_SHARDS)) >"$work/said" 2>&1 || fail "the shards grow beside an old mount"
-    grep -q "runs release 92a8e1c" "$work/said"
+    grep -q "runs release 0.1" "$work/said"
 }
 
 start_growth() {

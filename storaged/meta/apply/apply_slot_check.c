@@ -100,7 +100,7 @@ static int check_create(struct apply *apply, const Gabion__Create *op)
     return parent.lease == apply->op->session ? 0 : refusal;
 }
 
-/* Release 92a8e1c sends no version, so a mount that was cut off while slots
+/* Release 0.1 sends no version, so a mount that was cut off while slots
  * moved looks like one with the current map. Without exclusive leases it defers
  * no op, and a misrouted one fails before the program sees it succeed. */
 static int check_take_lease(const struct apply *apply)
@@ -111,7 +111,7 @@ static int check_take_lease(const struct apply *apply)
     return may_be_outdated || check_new_lease(apply) != 0 ? -EBUSY : 0;
 }
 
-/* A mount of release 92a8e1c may have fetched the map just before slots began
+/* A mount of release 0.1 may have fetched the map just before slots began
  * to move. Only such a mount requests a session with shares and no nonce. */
 static int check_open_session(struct apply *apply,
                               const Gabion__OpenSession *op)

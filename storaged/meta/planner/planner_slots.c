@@ -33,7 +33,7 @@ static int check_mount(const Gabion__MountInfo *mount, struct errmsg *msg)
         return -EAGAIN;
     }
     errmsg_set(msg,
-               "the mount on %s runs release 92a8e1c, which cannot follow "
+               "the mount on %s runs release 0.1, which cannot follow "
                "slots to other shards: unmount it until they have moved, or "
                "upgrade it ('gabion mounts' lists all mounts)",
                mount->host);
@@ -100,7 +100,7 @@ static int edit_finish(struct planner *planner,
     return slot_change_finish_move(map, move->number);
 }
 
-/* A mount of release 92a8e1c may have opened its session just before the map
+/* A mount of release 0.1 may have opened its session just before the map
  * got the target, so the mounts are checked again. Shard 0 opens no such
  * session from then on (apply_slot_check.c), so a move that directly follows
  * another needs no check. */
