@@ -22,6 +22,7 @@ common_sources = files(
 )
 subdir('config')
 subdir('terminal')
+subdir('text')
 subdir('thread')
 subdir('tls')
 subdir('crypto')

@@ -11,31 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/text/utf8.h"
+
 #define BYTE_MARK   "\\u0000dc"
 #define NUMBER_MARK "\"\\u0000#"
-
-/* The length of the UTF-8 character (RFC 3629) at `text`; 0 if it is invalid.
- */
-static size_t character_length(const unsigned char *text)
-{
-    size_t length = text[0] < 0x80                      ? 1
-                    : text[0] >= 0xc2 && text[0] < 0xe0 ? 2
-                    : text[0] >= 0xe0 && text[0] < 0xf0 ? 3
-                    : text[0] >= 0xf0 && text[0] < 0xf5 ? 4
-                                                        : 0;
-    bool is_invalid; /* overlong, a surrogate, or out of range */
-
-    for (size_t i = 1; i < length; i++) {
-        if ((text[i] & 0xc0) != 0x80) {
-            return 0;
-        }
-    }
-    is_invalid = (text[0] == 0xe0 && text[1] < 0xa0) ||
-                 (text[0] == 0xed && text[1] >= 0xa0) ||
-                 (text[0] == 0xf0 && text[1] < 0x90) ||
-                 (text[0] == 0xf4 && text[1] >= 0x90);
-    return is_invalid ? 0 : length;
-}
 
 json_t *json_text(const char *text)
 {
@@ -48,7 +27,7 @@ json_t *json_text(const char *text)
         return NULL;
     }
     while (*c != '\0') {
-        size_t length = character_length(c);
+        size_t length = utf8_char_size((const char *)c);
 
         if (length == 0) {
             size += (size_t)sprintf(marked + size, "%cdc%02x", '\0', *c++);
