@@ -55,15 +55,15 @@ static int remove_largest(struct hosts *hosts)
     return most;
 }
 
-/* How many hosts may fail in the worst order if at most `n_spare` of the pieces
- * at hand may be lost. Empties the list of pieces. */
-static int count_losable(struct hosts *hosts, int n_spare)
+/* How many hosts may fail in the worst order if at most `n_redundant` of the
+ * pieces at hand may be lost. Empties the list of pieces. */
+static int count_losable(struct hosts *hosts, int n_redundant)
 {
     int n = 0;
 
     while (hosts->n_holders > 0) {
-        n_spare -= remove_largest(hosts);
-        if (n_spare < 0) {
+        n_redundant -= remove_largest(hosts);
+        if (n_redundant < 0) {
             break;
         }
         n++;
@@ -96,7 +96,7 @@ static int losable_by_policy(struct hosts *hosts,
     int n = INT_MAX;
 
     for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
-        int n_spare;
+        int n_redundant;
 
         for (uint32_t i = 0; i < k + m && i < width; i++) {
             size_t index = node_index(map, list[i]);
@@ -106,9 +106,9 @@ static int losable_by_policy(struct hosts *hosts,
                 add_holder(hosts, index);
             }
         }
-        n_spare = (int)hosts->n_holders - (int)k;
-        *margin = min(*margin, n_spare);
-        n = min(n, count_losable(hosts, n_spare));
+        n_redundant = (int)hosts->n_holders - (int)k;
+        *margin = min(*margin, n_redundant);
+        n = min(n, count_losable(hosts, n_redundant));
     }
     return n;
 }
@@ -151,11 +151,11 @@ static int losable_by_blocks(struct hosts *hosts)
 static int losable_by_shard(struct hosts *hosts,
                             const struct shard_status *shard)
 {
-    int n_spare = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
+    int n_redundant = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
 
     /* Replicas that the map no longer lists may still be voters. */
     if (shard->leader != NULL && shard->leader->n_members > shard->n_replicas) {
-        return losable_by_nodes(hosts, n_spare);
+        return losable_by_nodes(hosts, n_redundant);
     }
     for (size_t i = 0; i < shard->n_replicas; i++) {
         if (shard->replicas[i].up) {
@@ -163,7 +163,7 @@ static int losable_by_shard(struct hosts *hosts,
                        node_index(hosts->status->map, shard->replicas[i].node));
         }
     }
-    return count_losable(hosts, n_spare);
+    return count_losable(hosts, n_redundant);
 }
 
 static size_t count_hosts(struct hosts *hosts)

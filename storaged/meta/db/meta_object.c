@@ -101,7 +101,8 @@ static bool is_borrowed(const struct meta_db *db, const struct object_id *id)
 }
 
 /* Whether blocks may be missing or misplaced. */
-static bool is_astray(const struct meta_db *db, const Gabion__ObjectInfo *info)
+static bool may_need_repair(const struct meta_db *db,
+                            const Gabion__ObjectInfo *info)
 {
     return info->layout == 0 || info->layout != db->counters.layout ||
            info->missing != 0;
@@ -126,7 +127,7 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
     db->counters.n_objects++;
     recent_objects_add(&db->recent, &change->id);
     rc = meta_sql_run(statement);
-    if (rc == 0 && is_astray(db, info)) {
+    if (rc == 0 && may_need_repair(db, info)) {
         rc = meta_object_mark(db, &change->id,
                               (uint32_t)__builtin_popcount(info->missing),
                               false);

@@ -235,7 +235,7 @@ static bool list_objects(struct garbage *garbage)
     return any;
 }
 
-static void tell_nodes(struct garbage *garbage)
+static void send_deletions(struct garbage *garbage)
 {
     size_t n_nodes = garbage->config.map->n_nodes;
 
@@ -549,7 +549,7 @@ static int pass(struct garbage *garbage)
             break;
         }
         if (list_objects(garbage)) {
-            tell_nodes(garbage);
+            send_deletions(garbage);
         }
         rc = settle_portion(garbage);
     } while (rc == 0 && !worker_is_stopping(&garbage->worker));

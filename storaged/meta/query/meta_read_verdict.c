@@ -6,9 +6,9 @@
 #include "storaged/meta/query/meta_read_repair.h"
 
 /* An object without a row. */
-static int judge_unknown(struct meta_reader *reader,
-                         const struct object_id *id,
-                         uint32_t *ret_verdict)
+static int classify_unknown(struct meta_reader *reader,
+                            const struct object_id *id,
+                            uint32_t *ret_verdict)
 {
     int rc = meta_reader_integer(
         reader, READ_REFUSED,
@@ -19,10 +19,10 @@ static int judge_unknown(struct meta_reader *reader,
 }
 
 /* `is_sure`: unmarked objects are at home. */
-static int judge(struct meta_reader *reader,
-                 const struct object_id *id,
-                 bool is_sure,
-                 uint32_t *ret_verdict)
+static int classify(struct meta_reader *reader,
+                    const struct object_id *id,
+                    bool is_sure,
+                    uint32_t *ret_verdict)
 {
     sqlite3_stmt *row = meta_reader_statement(
         reader, READ_HELD,
@@ -30,7 +30,7 @@ static int judge(struct meta_reader *reader,
     int rc = meta_sql_row(row);
 
     if (rc == -ENOENT) {
-        return judge_unknown(reader, id, ret_verdict);
+        return classify_unknown(reader, id, ret_verdict);
     }
     if (rc == 0) {
         bool is_live = sqlite3_column_int64(row, 0) != 0;
@@ -59,8 +59,8 @@ int meta_read_verdicts(struct meta_reader *reader,
     }
     rc = meta_read_target_layout(reader, ret_layout, &pass);
     for (size_t i = 0; i < n && rc == 0; i++) {
-        rc = judge(reader, &ids[i], *ret_layout != 0 && pass == 0,
-                   &ret_verdicts[i]);
+        rc = classify(reader, &ids[i], *ret_layout != 0 && pass == 0,
+                      &ret_verdicts[i]);
     }
     end_rc = meta_sql_run(reader->sql.statements[READ_END]);
     return rc != 0 ? rc : end_rc;

@@ -125,7 +125,8 @@ static int begin(struct meta_pause *pause, const Gabion__PauseRequest *request)
 }
 
 /* The reply's error code, once the leadership is confirmed. */
-static int judge(struct meta_pause *pause, const Gabion__PauseRequest *request)
+static int decide_reply(struct meta_pause *pause,
+                        const Gabion__PauseRequest *request)
 {
     if (request->ms == 0 && request->flush_ms > 0) {
         return 0;
@@ -181,7 +182,7 @@ static int reply_as_leader(struct question *question)
     int rc = 0;
 
     gabion__pause_reply__init(&reply);
-    reply.error = judge(pause, request);
+    reply.error = decide_reply(pause, request);
     reply.leader = shard_leader_node(pause->shard);
     reply.applied = shard_applied(pause->shard);
     reply.late_session = question->late;

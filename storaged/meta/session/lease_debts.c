@@ -21,12 +21,12 @@ struct debt {
 };
 
 /* A session that has debts. */
-struct debtor {
+struct wait_queue {
     struct hash_link link;
-    LIST_ENTRY(debtor) in_all;
+    LIST_ENTRY(wait_queue) in_all;
     STAILQ_HEAD(, debt) debts; /* owned */
     uint64_t last_ticket;
-    struct debtor *heir; /* borrowed: see first_unresolved() */
+    struct wait_queue *parent; /* borrowed: see first_unresolved() */
 };
 
 /* A change of an inode, kept while its session may be in debt for it. */
@@ -44,12 +44,12 @@ void lease_debts_init(struct lease_debts *debts,
     STAILQ_INIT(&debts->changes);
 }
 
-static struct debtor *find_debtor(const struct lease_debts *debts,
-                                  uint64_t session)
+static struct wait_queue *find_queue(const struct lease_debts *debts,
+                                     uint64_t session)
 {
     return HASH_ENTRY(
-        hash_table_find(&debts->debtors_by_session, hash_u64(session)),
-        struct debtor, link);
+        hash_table_find(&debts->queues_by_session, hash_u64(session)),
+        struct wait_queue, link);
 }
 
 /* ------------------------------------------------------------------- adding */
@@ -81,27 +81,27 @@ static struct debt *find_similar(const struct lease_debts *debts,
 }
 
 /* NULL when out of memory. */
-static struct debtor *get_debtor(struct lease_debts *debts, uint64_t session)
+static struct wait_queue *get_queue(struct lease_debts *debts, uint64_t session)
 {
-    struct debtor *debtor = find_debtor(debts, session);
+    struct wait_queue *queue = find_queue(debts, session);
 
-    if (debtor != NULL) {
-        return debtor;
+    if (queue != NULL) {
+        return queue;
     }
-    debtor = calloc(1, sizeof *debtor);
-    if (debtor != NULL) {
-        STAILQ_INIT(&debtor->debts);
-        hash_table_insert(&debts->debtors_by_session, &debtor->link,
+    queue = calloc(1, sizeof *queue);
+    if (queue != NULL) {
+        STAILQ_INIT(&queue->debts);
+        hash_table_insert(&debts->queues_by_session, &queue->link,
                           hash_u64(session));
-        LIST_INSERT_HEAD(&debts->debtors, debtor, in_all);
+        LIST_INSERT_HEAD(&debts->queues, queue, in_all);
     }
-    return debtor;
+    return queue;
 }
 
 static void append(struct lease_debts *debts, const struct debt *debt)
 {
-    struct debtor *debtor = get_debtor(debts, debt->session);
-    struct debt *added = debtor != NULL ? malloc(sizeof *added) : NULL;
+    struct wait_queue *queue = get_queue(debts, debt->session);
+    struct debt *added = queue != NULL ? malloc(sizeof *added) : NULL;
 
     if (added == NULL) {
         run_out_of_memory(debts);
@@ -111,8 +111,8 @@ static void append(struct lease_debts *debts, const struct debt *debt)
     added->ticket = debts->ticket++;
     added->commit_seq = debts->commit_seq;
     hash_table_insert(&debts->by_sessions, &added->link, hash_sessions(added));
-    STAILQ_INSERT_TAIL(&debtor->debts, added, by_ticket);
-    debtor->last_ticket = added->ticket;
+    STAILQ_INSERT_TAIL(&queue->debts, added, by_ticket);
+    queue->last_ticket = added->ticket;
 }
 
 /* Only a debt of the current commit is extended; otherwise a waiting reply
@@ -140,18 +140,18 @@ void lease_debts_add(struct lease_debts *debts,
     }
 }
 
-/* Whether the debtor, which may be NULL, has a debt of that commit or an
+/* Whether the queue, which may be NULL, has a debt of that commit or an
  * earlier one. The debt may have been resolved. */
-static bool has_debt_up_to(const struct debtor *debtor, uint64_t commit_seq)
+static bool has_debt_up_to(const struct wait_queue *queue, uint64_t commit_seq)
 {
-    return debtor != NULL && !STAILQ_EMPTY(&debtor->debts) &&
-           STAILQ_FIRST(&debtor->debts)->commit_seq <= commit_seq;
+    return queue != NULL && !STAILQ_EMPTY(&queue->debts) &&
+           STAILQ_FIRST(&queue->debts)->commit_seq <= commit_seq;
 }
 
 /* Whether the `older` inherited debt waits for all that `debt` would. */
 static bool covers(const struct debt *older,
                    const struct debt *debt,
-                   const struct debtor *other)
+                   const struct wait_queue *other)
 {
     return older != NULL && older->number >= debt->number &&
            (older->commit_seq > debt->number ||
@@ -166,14 +166,14 @@ void lease_debts_observe(struct lease_debts *debts,
         HASH_ENTRY(hash_table_find(&debts->changes_by_ino, hash_u64(ino)),
                    struct change, link);
     struct debt debt = { .session = session, .is_inherited = true };
-    const struct debtor *other;
+    const struct wait_queue *other;
 
     if (session == 0 || change == NULL || change->session == session) {
         return;
     }
     debt.other = change->session;
     debt.number = change->commit_seq;
-    other = find_debtor(debts, change->session);
+    other = find_queue(debts, change->session);
     if (has_debt_up_to(other, change->commit_seq) &&
         !covers(find_similar(debts, &debt), &debt, other)) {
         append(debts, &debt);
@@ -199,20 +199,20 @@ void lease_debts_change(struct lease_debts *debts,
 
 /* ---------------------------------------------------------------- resolving */
 
-static void free_first_debt(struct lease_debts *debts, struct debtor *debtor)
+static void free_first_debt(struct lease_debts *debts, struct wait_queue *queue)
 {
-    struct debt *debt = STAILQ_FIRST(&debtor->debts);
+    struct debt *debt = STAILQ_FIRST(&queue->debts);
 
-    STAILQ_REMOVE_HEAD(&debtor->debts, by_ticket);
+    STAILQ_REMOVE_HEAD(&queue->debts, by_ticket);
     hash_table_remove(&debts->by_sessions, &debt->link);
     free(debt);
 }
 
-/* The debtor whose first debt the inherited one waits for, or NULL. */
-static struct debtor *find_awaited(const struct lease_debts *debts,
-                                   const struct debt *inherited)
+/* The queue whose first debt the inherited one waits for, or NULL. */
+static struct wait_queue *find_awaited(const struct lease_debts *debts,
+                                       const struct debt *inherited)
 {
-    struct debtor *other = find_debtor(debts, inherited->other);
+    struct wait_queue *other = find_queue(debts, inherited->other);
 
     return has_debt_up_to(other, inherited->number) &&
                    STAILQ_FIRST(&other->debts)->ticket < inherited->ticket
@@ -230,51 +230,51 @@ static bool is_resolved(const struct lease_debts *debts,
 }
 
 /* Free the resolved debts at the front of the queue, and return the next one or
- * NULL. Inherited debts lead to other queues, and `heir` leads back. */
+ * NULL. Inherited debts lead to other queues, and `parent` leads back. */
 static const struct debt *first_unresolved(struct lease_debts *debts,
-                                           struct debtor *debtor)
+                                           struct wait_queue *queue)
 {
-    struct debtor *at = debtor;
+    struct wait_queue *at = queue;
     const struct debt *debt;
 
     while ((debt = STAILQ_FIRST(&at->debts)) != NULL) {
-        struct debtor *awaited =
+        struct wait_queue *awaited =
             debt->is_inherited ? find_awaited(debts, debt) : NULL;
 
         if (awaited != NULL) {
-            awaited->heir = at;
+            awaited->parent = at;
             at = awaited;
         } else if (debt->is_inherited || is_resolved(debts, debt)) {
             free_first_debt(debts, at);
-            at = at != debtor ? at->heir : at;
+            at = at != queue ? at->parent : at;
         } else {
             break;
         }
     }
-    return STAILQ_FIRST(&debtor->debts);
+    return STAILQ_FIRST(&queue->debts);
 }
 
 bool lease_debts_is_waiting(struct lease_debts *debts,
                             uint64_t session,
                             uint64_t ticket)
 {
-    struct debtor *debtor = find_debtor(debts, session);
+    struct wait_queue *queue = find_queue(debts, session);
     const struct debt *debt =
-        debtor != NULL ? first_unresolved(debts, debtor) : NULL;
+        queue != NULL ? first_unresolved(debts, queue) : NULL;
 
     return (debt != NULL && debt->ticket < ticket) ||
            (debts->unknown_ms != 0 &&
             debts->config.mono_ms() < debts->unknown_ms);
 }
 
-static void free_debtor(struct lease_debts *debts, struct debtor *debtor)
+static void free_queue(struct lease_debts *debts, struct wait_queue *queue)
 {
-    while (!STAILQ_EMPTY(&debtor->debts)) {
-        free_first_debt(debts, debtor);
+    while (!STAILQ_EMPTY(&queue->debts)) {
+        free_first_debt(debts, queue);
     }
-    hash_table_remove(&debts->debtors_by_session, &debtor->link);
-    LIST_REMOVE(debtor, in_all);
-    free(debtor);
+    hash_table_remove(&debts->queues_by_session, &queue->link);
+    LIST_REMOVE(queue, in_all);
+    free(queue);
 }
 
 static void forget_changes(struct lease_debts *debts)
@@ -282,7 +282,7 @@ static void forget_changes(struct lease_debts *debts)
     struct change *oldest;
 
     while ((oldest = STAILQ_FIRST(&debts->changes)) != NULL &&
-           !has_debt_up_to(find_debtor(debts, oldest->session),
+           !has_debt_up_to(find_queue(debts, oldest->session),
                            oldest->commit_seq)) {
         STAILQ_REMOVE_HEAD(&debts->changes, by_age);
         hash_table_remove(&debts->changes_by_ino, &oldest->link);
@@ -292,15 +292,15 @@ static void forget_changes(struct lease_debts *debts)
 
 void lease_debts_commit(struct lease_debts *debts)
 {
-    struct debtor *next = LIST_FIRST(&debts->debtors);
+    struct wait_queue *next = LIST_FIRST(&debts->queues);
 
     debts->commit_seq++;
     while (next != NULL) {
-        struct debtor *debtor = next;
+        struct wait_queue *queue = next;
 
-        next = LIST_NEXT(debtor, in_all);
-        if (first_unresolved(debts, debtor) == NULL) {
-            free_debtor(debts, debtor);
+        next = LIST_NEXT(queue, in_all);
+        if (first_unresolved(debts, queue) == NULL) {
+            free_queue(debts, queue);
         }
     }
     forget_changes(debts);
@@ -308,11 +308,11 @@ void lease_debts_commit(struct lease_debts *debts)
 
 void lease_debts_clear(struct lease_debts *debts)
 {
-    HASH_TABLE_FOR_EACH (link, &debts->debtors_by_session) {
-        free_debtor(debts, HASH_ENTRY(link, struct debtor, link));
+    HASH_TABLE_FOR_EACH (link, &debts->queues_by_session) {
+        free_queue(debts, HASH_ENTRY(link, struct wait_queue, link));
     }
     forget_changes(debts);
-    hash_table_close(&debts->debtors_by_session);
+    hash_table_close(&debts->queues_by_session);
     hash_table_close(&debts->by_sessions);
     hash_table_close(&debts->changes_by_ino);
 }

@@ -30,11 +30,11 @@ struct lease_debts {
     uint64_t commit_seq; /* grows with each commit */
     uint64_t ticket;     /* of the next debt */
     struct lease_debts_config config;
-    struct hash_table debtors_by_session; /* borrowed: struct debtor */
-    LIST_HEAD(, debtor) debtors;          /* owned */
-    struct hash_table by_sessions;        /* borrowed: struct debt */
-    struct hash_table changes_by_ino;     /* borrowed: struct change */
-    STAILQ_HEAD(, change) changes;        /* owned, the oldest first */
+    struct hash_table queues_by_session; /* borrowed: struct wait_queue */
+    LIST_HEAD(, wait_queue) queues;      /* owned */
+    struct hash_table by_sessions;       /* borrowed: struct debt */
+    struct hash_table changes_by_ino;    /* borrowed: struct change */
+    STAILQ_HEAD(, change) changes;       /* owned, the oldest first */
     int64_t unknown_ms; /* until then, unrecorded debts may exist (ENOMEM) */
 };
 

@@ -17,7 +17,7 @@
 /* A leader numbers its recalls from its Raft term, shifted left by this. */
 #define NUMBER_SHIFT 36
 
-/* The debtor whose debts delay the replies to all sessions. */
+/* The queue whose debts delay the replies to all sessions. */
 #define ALL_SESSIONS 0u
 
 /* A session and its recalls, which are numbered consecutively. */

@@ -383,7 +383,7 @@ static bool take_role(struct shard *shard, struct shard_role *ret_role)
     return any;
 }
 
-static void tell_roles(struct shard *shard)
+static void report_roles(struct shard *shard)
 {
     struct shard_role role;
 
@@ -424,7 +424,7 @@ void shard_apply(struct pool_task *task)
     struct meta_db *db = shard_hold(shard);
 
     shard->applying_since_ms = clock_mono_ms();
-    tell_roles(shard);
+    report_roles(shard);
     if (db != NULL) {
         meta_db_observe(db, &shard->config.observer);
         while (!atomic_load(&shard->is_suspended) && apply_portion(shard, db)) {
