@@ -21,6 +21,78 @@ static const char *const health_names[] = { [HEALTH_GOOD] = "healthy",
                                             [HEALTH_DEGRADED] = "degraded",
                                             [HEALTH_AT_RISK] = "at risk" };
 
+/* ------------------------------------------------------------ a new cluster */
+
+/* Whether the cluster has yet to start for the first time. */
+static bool is_forming(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (status->map->nodes[i].incarnation != 0) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        if (status->shards[i].n_up > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t host_length(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+
+    return colon != NULL ? (size_t)(colon - address) : strlen(address);
+}
+
+/* Whether the node at `index` is the first of its host that does not reply. */
+static bool is_first_absent(const struct cluster_status *status, size_t index)
+{
+    const char *address = status->nodes[index].address;
+
+    for (size_t i = 0; i < index; i++) {
+        if (!status->nodes[i].up && strncmp(status->nodes[i].address, address,
+                                            host_length(address) + 1) == 0) {
+            return false;
+        }
+    }
+    return !status->nodes[index].up;
+}
+
+static void describe_forming(const struct cluster_status *status,
+                             struct errmsg *ret_text)
+{
+    struct errmsg hosts = { "" };
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const char *address = status->nodes[i].address;
+        const struct errmsg before = hosts;
+
+        if (is_first_absent(status, i)) {
+            errmsg_set(&hosts, "%s%s%.*s", before.text,
+                       before.text[0] != '\0' ? ", " : "",
+                       (int)host_length(address), address);
+        }
+    }
+    errmsg_set(ret_text, "the new cluster is waiting for %s",
+               hosts.text[0] != '\0' ? hosts.text
+                                     : "its nodes to reach each other");
+}
+
+static void print_forming(const struct cluster_status *status, FILE *file)
+{
+    struct errmsg text;
+
+    describe_forming(status, &text);
+    (void)fprintf(file,
+                  "not started: %s\n"
+                  "It starts once all nodes are up. On each host that has not "
+                  "joined, run the join\n"
+                  "command that 'gabion cluster create' has printed.\n",
+                  text.text);
+}
+
 /* ------------------------------------------------------------------ summary */
 
 const char *status_health_name(enum status_health health)
@@ -103,6 +175,10 @@ void status_describe_health(const struct cluster_status *status,
     }
     if (status->health == HEALTH_GOOD) {
         errmsg_set(ret_text, "all data and metadata have full redundancy");
+        return;
+    }
+    if (is_forming(status)) {
+        describe_forming(status, ret_text);
         return;
     }
     errmsg_set(ret_text, "%s",
@@ -270,6 +346,11 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
     const struct space_status space = status_space_get(status);
     size_t n_listed = 0;
 
+    if (is_forming(status)) {
+        print_forming(status, file);
+        print_nodes(status, file);
+        return;
+    }
     print_health(status, file);
     status_space_print(&space, file);
     status_space_warn(&space, print_warning, file);

@@ -346,6 +346,22 @@ START_TEST(status_starts_with_the_health_and_hides_healthy_shards)
 }
 END_TEST
 
+START_TEST(a_new_cluster_names_the_hosts_that_it_waits_for)
+{
+    for (size_t i = 0; i < N_NODES; i++) {
+        map->nodes[i].incarnation = 0;
+        fakes[i].no_shard = true;
+    }
+    check_summary("not started: the new cluster is waiting for its nodes to "
+                  "reach each other",
+                  false);
+    stop_fake(&fakes[3]);
+    stop_fake(&fakes[4]);
+    check_summary("not started: the new cluster is waiting for 127.0.0.1",
+                  false);
+}
+END_TEST
+
 /* By the number of nodes that have restarted. */
 static const char *const verdicts[] = {
     "blocks: none missing or misplaced\nredundancy: 2 more nodes may fail",
@@ -756,6 +772,7 @@ int main(void)
                    status_starts_with_the_health_and_hides_healthy_shards);
     tcase_add_test(tcase, an_election_is_no_alarm_unless_it_lasts);
     tcase_add_test(tcase, a_dead_node_is_told_and_the_others_answer);
+    tcase_add_test(tcase, a_new_cluster_names_the_hosts_that_it_waits_for);
     tcase_add_test(tcase, a_mass_deletion_alarm_is_reported);
     tcase_add_loop_test(tcase, health_is_what_may_still_be_lost, 0,
                         (int)(sizeof troubles / sizeof *troubles));
