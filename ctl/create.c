@@ -250,7 +250,8 @@ static int print_joins(const char *authority,
         }
         (void)fprintf(setup->file, "\n%s\n", plan->hosts[i].address);
         join_print_command(token, plan->hosts[0].address, n,
-                           n > 1 || setup->disks->n > 0, setup->file);
+                           n > 1 || setup->disks->n > 0, setup->disks->metadata,
+                           setup->file);
         node += n;
     }
     return 0;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -43,11 +44,15 @@ void join_print_command(const char *token,
                         const char *address,
                         uint32_t n_nodes,
                         bool has_data,
+                        const char *metadata,
                         FILE *file)
 {
     (void)fprintf(file, "    gabion node join %s %s", token, address);
     for (uint32_t i = 1; i <= n_nodes && has_data; i++) {
         (void)fprintf(file, "%sDIR%" PRIu32, i == 1 ? " --data " : ",", i);
+    }
+    if (metadata != NULL) {
+        (void)fprintf(file, " --metadata %s", metadata);
     }
     (void)fputc('\n', file);
 }
@@ -265,6 +270,28 @@ static bool has_identity(const char *dir, const struct attempt *attempt)
            access(path, F_OK) == 0;
 }
 
+/* Whether the attempt's node was set up here after the token was created. An
+ * older identity is one that the token was meant to renew. */
+static bool has_joined(const char *dir, const struct attempt *attempt)
+{
+    uint32_t node = attempt->token.node + attempt->offset;
+    char path[NODE_FILES_PATH_SIZE];
+    struct node_files_list list = { 0 };
+    struct errmsg ignored;
+    struct stat identity;
+    bool has_conf = false;
+
+    if (node_files_list(dir, &list, &ignored) == 0) {
+        for (size_t i = 0; i < list.n; i++) {
+            has_conf |= list.confs[i].id == node;
+        }
+    }
+    node_files_list_clear(&list);
+    return has_conf && node_files_identity(dir, node, path, NULL) == 0 &&
+           stat(path, &identity) == 0 &&
+           identity.st_mtime + 1 >= (time_t)(attempt->token.made_ms / 1000);
+}
+
 static int join_node(struct attempt *attempt,
                      char *const *hosts,
                      size_t n_hosts,
@@ -288,6 +315,10 @@ static int join_node(struct attempt *attempt,
     } else if (rc == -EEXIST && attempt->offset + 1 < attempt->token.n_nodes &&
                has_identity(setup->dir, attempt)) {
         rc = 0; /* an earlier run has failed at a later node */
+    } else if (rc == -EEXIST && has_joined(setup->dir, attempt)) {
+        errmsg_set(msg,
+                   "the join token has been used, and this machine has already "
+                   "joined: 'gabion status' shows whether its nodes are up");
     }
     key_request_free(attempt->key);
     return rc;

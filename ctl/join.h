@@ -25,11 +25,13 @@ MUST_CHECK int join_make_token(const char *authority,
                                struct errmsg *msg);
 
 /* Print the command with which a machine that has `n_nodes` disks uses a token,
- * as an indented line. `address` is that of the node with the authority. */
+ * as an indented line. `address` is that of the node with the authority.
+ * `metadata` is the value for --metadata, or NULL. */
 void join_print_command(const char *token,
                         const char *address,
                         uint32_t n_nodes,
                         bool has_data,
+                        const char *metadata,
                         FILE *file);
 
 /* Exchange `token` for the identities of its nodes at whichever of `hosts`

@@ -156,7 +156,9 @@ static void print_next_steps(const struct invocation *invocation,
                   invocation->arguments->address);
     issuer = issuer != NULL ? issuer : &invocation->map->nodes[0];
     join_print_command(token != NULL ? token : "TOKEN", issuer->address, n,
-                       true, file);
+                       true, NULL, file);
+    (void)fputs("\nAdd --metadata DIR to keep the metadata on a faster disk.",
+                file);
     (void)fputs("\nOnce a node is up, data moves to it, and it takes over any "
                 "missing metadata\nreplicas.\n",
                 file);

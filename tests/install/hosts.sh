@@ -161,6 +161,7 @@ new_host $client
 manual 1 hosts "Create the cluster" 1
 grep -qx 'survives: the loss of any 2 disks, or any 1 host' "$work/said" &&
     grep -qE '^capacity: about (7.9.|8.00) GiB ' "$work/said" || fail "cluster create says: $(cat "$work/said")"
+grep -q 'gabion node join .* --metadata /srv/ssd$' "$work/said" || fail "the join command lacks --metadata"
 mapfile -t tokens < <(printed_tokens)
 manual 2 hosts "Create the cluster" 3 "${tokens[0]}"
 manual 3 hosts "Create the cluster" 3 "${tokens[1]}"

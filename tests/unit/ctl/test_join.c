@@ -157,7 +157,8 @@ START_TEST(a_token_gives_an_identity_once)
     ck_assert_uint_eq(identity_role(found)->id, 2);
     identity_unref(found);
     ck_assert_int_eq(access(identity_file("etc/storaged-2.conf"), R_OK), 0);
-    be_refused(token, -EEXIST, "has been used");
+    be_refused(token, -EEXIST,
+               "has been used, and this machine has already joined");
 
     /* Whatever happens to the node. */
     end_node();
