@@ -248,10 +248,21 @@ static int check_mounts(const struct daemon_options *options,
                : rc;
 }
 
+/* A new filesystem belongs to root. The unit gives it to the node's user, but
+ * only when systemd starts the service. */
+static bool needs_service_restart(const char *data)
+{
+    return getenv("NOTIFY_SOCKET") != NULL && /* NOLINT: nothing sets it */
+           data_dir_is_empty(data);
+}
+
 /* After a restart: stay down until the delay is over and the disk is mounted,
- * is accessible and works. Returns false if a signal ends the daemon first. */
-static bool wait_for_disk(const struct process *process,
-                          const struct daemon_options *options)
+ * is accessible and works.
+ *
+ * Errors: -EINTR a signal ends the daemon; -EACCES see needs_service_restart()
+ */
+static int wait_for_disk(const struct process *process,
+                         const struct daemon_options *options)
 {
     struct errmsg logged = { "" };
 
@@ -270,8 +281,9 @@ static bool wait_for_disk(const struct process *process,
         if (rc == 0) {
             rc = data_watch_probe(options->data, &msg);
         }
-        if (rc == 0) {
-            return true;
+        if (rc == 0 ||
+            (rc == -EACCES && needs_service_restart(options->data))) {
+            return rc;
         }
         if (strcmp(msg.text, logged.text) != 0) {
             log_error("%s error=\"%s\"",
@@ -281,7 +293,7 @@ static bool wait_for_disk(const struct process *process,
             logged = msg;
         }
     }
-    return false;
+    return -EINTR;
 }
 
 static void record_mount(const struct daemon_options *options)
@@ -365,10 +377,13 @@ static int run_node(const struct process *process,
     struct node *node = NULL;
     struct errmsg msg = { "" };
     bool is_restart = process->restart.delay_ms > 0;
-    int rc;
+    int rc = is_restart ? wait_for_disk(process, options) : 0;
 
-    if (is_restart && !wait_for_disk(process, options)) {
-        return EXIT_STOPPED;
+    if (rc != 0) {
+        return rc == -EINTR
+                   ? EXIT_STOPPED
+                   : fail(EXIT_NODE,
+                          "the service must restart to take over the new disk");
     }
     if (check_mounts(options, &msg) != 0) {
         return fail(EXIT_NODE, msg.text);

@@ -23,6 +23,12 @@ static void print_path(const char *path, FILE *file)
                   "\n[Unit]\nRequiresMountsFor=%s\n"
                   "[Service]\nReadWritePaths=%s\n",
                   path, path);
+    (void)fprintf(file,
+                  "# Give a new, empty disk to the node's user.\n"
+                  "ExecStartPre=-+/bin/sh -c 'mountpoint -q \"$$0\" && "
+                  "! ls -A \"$$0\" | grep -qvxF lost+found && "
+                  "chown -h --from=root gabion: \"$$0\"' %s\n",
+                  path);
     /* The unit's sandbox hides these directories altogether. */
     if (host_disks_is_within(path, "/home") ||
         host_disks_is_within(path, "/root")) {

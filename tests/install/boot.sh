@@ -137,4 +137,11 @@ systemctl stop gabion-storaged@2
 gabion disk replace 2 /home/disk3
 test -e /home/disk3/superblock
 systemctl is-enabled gabion-storaged@2' >"$work/said" 2>&1 || fail "the units of other disks"
+
+echo "a new disk that belongs to root"
+inside sh -euc 'systemctl stop gabion-storaged@2
+mount -t tmpfs -o mode=0755 new /home/disk3
+mkdir -m 0700 /home/disk3/lost+found
+systemctl start gabion-storaged@2
+test -e /home/disk3/superblock' >"$work/said" 2>&1 || fail "the node does not take over a new disk"
 power_off 60
