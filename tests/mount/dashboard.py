@@ -74,6 +74,7 @@ def check_usage(page):
     write_file("large/file", 64 << 10)
     page.wait_for("#largest", r"/large 64(\.0)? KiB 1")
     page.wait_for("#kept", "snapshots keep 0 B")
+    page.wait_for("#users", r"Access \S+ / read and write")
 
 
 def check_user_text(page):

@@ -308,6 +308,14 @@ function showMounts({ mounts, mounts_error: error }) {
       sorted.map(mountRow)));
 }
 
+function showUsers({ s3_users: users }) {
+  show("users", !users?.length ? empty(users ? "None." : "Not known.") : element("table", "",
+    element("tr", "", ["Name", "Directory", "Access"].map((name) => element("th", "", name))),
+    [...users].sort((a, b) => a.name.localeCompare(b.name)).map((user) => element("tr", "",
+      [user.name, user.path, user.mode === "ro" ? "read-only" : "read and write"]
+        .map((text) => element("td", "", text))))));
+}
+
 function showEvents({ events }) {
   show("events", events.length === 0 ? empty("None yet.")
     : [...events].reverse().map((event) => element("li", event.severity,
@@ -320,7 +328,7 @@ function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
   for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showUsage, showMounts,
-    showEvents]) {
+    showUsers, showEvents]) {
     part(state);
   }
 }
