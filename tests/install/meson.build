@@ -1,4 +1,4 @@
-test('packages', files('packages.sh'), suite: 'packages', timeout: 1200)
+test('packages', files('packages.sh'), suite: 'packages', timeout: 2400)
 test('boot', files('boot.sh'), args: [meson.project_build_root()], suite: 'packages', timeout: 600)
 foreach release : ['bookworm', 'trixie']
   test('readme_' + release, files('readme.sh'), args: ['--debian', release], suite: 'packages', timeout: 1800)

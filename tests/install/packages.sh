@@ -1,6 +1,7 @@
 #!/bin/bash
 # The packages on a bare Debian 12 that boots: the commands of docs/install.md install them
-# and lead to a cluster of six nodes and a mount, and both survive a shutdown.
+# and lead to a cluster of six nodes and a mount, and both survive a shutdown. Then a
+# cluster that runs from the packages of 0.2 is upgraded.
 #
 #   packages.sh [DIR]    DIR has packages that scripts/package has already built
 #
@@ -35,6 +36,12 @@ else
 fi
 lintian --fail-on error,warning "$work"/packages/*.changes >"$work/said" 2>&1 || fail "lintian complains"
 
+echo "building 0.2"
+git clone --quiet --no-checkout "$top" "$work/source-0.2"
+git -C "$work/source-0.2" checkout --quiet f6ad5198
+DEB_BUILD_OPTIONS=noopt "$work/source-0.2/scripts/package" "$work/0.2" >"$work/said" 2>&1 ||
+    fail "the packages of 0.2 do not build"
+
 echo "a bare Debian"
 # The packages' dependencies are downloaded now, because the container has no network.
 commands "echo 'deb " >"$work/backports"
@@ -43,12 +50,16 @@ mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=clea
     --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
     --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/gabion-*.deb"' \
+    --customize-hook='mkdir "$1/srv/0.2"' \
+    --customize-hook="copy-in $(echo "$work"/0.2/gabion-{common,client,server}_*.deb) /srv/0.2" \
+    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/0.2/*.deb"' \
     bookworm "$root" >"$work/said" 2>&1 || {
     grep -qE "Could not (resolve|connect)|Temporary failure" "$work/said" || fail "cannot make a Debian"
     echo "SKIP: Debian's packages cannot be reached"
     exit 77
 }
 for id in 1 2 3 4 5 6; do echo "127.0.0.$id host$id"; done >>"$root/etc/hosts"
+cp -a "$root" "$work/bare"
 
 echo "the commands of docs/install.md"
 boot
@@ -131,4 +142,27 @@ inside sh -euc 'apt-get install -qq /srv/gabion-server_*.deb
     echo gabion-server gabion-server/delete-data boolean true | debconf-set-selections' >"$work/said" 2>&1 || fail "installing again"
 purge gabion-server
 [ -z "$(ls -A "$root/var/lib/gabion/1")" ] && [ ! -e "$root/var/lib/gabion/2" ] || fail "data is left"
+power_off 120
+
+echo "an upgrade from 0.2"
+mv "$root" "$work/purged"
+mv "$work/bare" "$root"
+boot
+inside sh -euc 'apt-get install -qq /srv/0.2/*.deb
+    gabion cluster create /etc/gabion host1
+    systemctl enable --now gabion-storaged@1
+    mkdir -p /mnt/gabion
+    timeout 60 sh -c "until mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem; do sleep 0.5; done"
+    cp -r /srv/0.2 /mnt/gabion/before
+    sync /mnt/gabion/before/*' >"$work/said" 2>&1 || fail "a cluster of 0.2"
+inside sh -euc 'apt-get install -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb
+    cp -r /srv/0.2 /mnt/gabion/after
+    umount /mnt/gabion' >"$work/said" 2>&1 || fail "upgrading under a mount of 0.2"
+# A snapshot shows that the node runs the new program and has raised its feature level.
+inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
+    mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem
+    diff -r /srv/0.2 /mnt/gabion/before
+    diff -r /srv/0.2 /mnt/gabion/after
+    gabion fsck
+    umount /mnt/gabion' >"$work/said" 2>&1 || fail "the upgraded cluster"
 power_off 120
