@@ -9,7 +9,9 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "common/clock.h"
 #include "common/object/policy.h"
+#include "common/thread/backoff.h"
 #include "ctl/util/json.h"
 #include "proto/history_escape.h"
 
@@ -19,6 +21,16 @@
 /* Where a bucket has its noncurrent versions. */
 #define S3_RESERVED "/.gabion-s3"
 #define S3_HISTORY  "/versions"
+
+/* The shards of a new cluster reach its feature level within this time. */
+#define LEVEL_WAIT_MS  5000
+#define LEVEL_PAUSE_MS 200
+
+/* Whether `error` comes from a Gabion mount, not from another filesystem. */
+static bool lacks_level(const char *path, int error)
+{
+    return error == EOPNOTSUPP && getxattr(path, NAME, NULL, 0) > 0;
+}
 
 /* Describe a failure with the mount's own reason, or else with the errno. */
 static void explain(const char *path, int error, struct errmsg *msg)
@@ -30,6 +42,11 @@ static void explain(const char *path, int error, struct errmsg *msg)
     if (length > 0) {
         reason.text[length] = '\0';
         errmsg_set(msg, "%s", reason.text);
+    } else if (lacks_level(path, error)) {
+        errmsg_set(msg,
+                   "%s: the cluster has not reached the feature level for this "
+                   "policy: upgrade and start all nodes, then try again",
+                   path);
     } else if (error == EOPNOTSUPP || error == ENODATA) {
         errmsg_set(msg, "%s is not on a gabion mount", path);
     } else {
@@ -64,11 +81,16 @@ int path_policy_show(const char *path,
 
 static int set_one(const char *path, const char *policy, struct errmsg *msg)
 {
-    if (setxattr(path, NAME, policy, strlen(policy), 0) != 0) {
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + LEVEL_WAIT_MS, LEVEL_PAUSE_MS);
+
+    while (setxattr(path, NAME, policy, strlen(policy), 0) != 0) {
         int error = errno;
 
         explain(path, error, msg);
-        return -error;
+        if (!lacks_level(path, error) || backoff_wait(&backoff) != 0) {
+            return -error;
+        }
     }
     return 0;
 }
