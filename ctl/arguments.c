@@ -239,6 +239,21 @@ static const struct syntax *parse_command(int argc,
     return syntax;
 }
 
+/* For df(1) and du(1), -h means readable sizes, which are the default here. */
+static bool wants_help(int argc, char *const *argv)
+{
+    if (strcmp(argv[1], "df") != 0 && strcmp(argv[1], "du") != 0) {
+        return strcmp(argv[1], "help") == 0 ||
+               command_line_has_help(argc, argv);
+    }
+    for (int i = 2; i < argc; i++) {
+        if (strcmp(argv[i], "--help") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Parse "help [COMMAND]" or "[COMMAND] --help". */
 static int parse_help(int argc,
                       char *const *argv,
@@ -286,8 +301,8 @@ static bool is_in(enum command command, uint64_t set)
     return (set >> command & 1) != 0;
 }
 
-/* The keys only connect this table to take_option(). -R is the only short
- * option. */
+/* The keys only connect this table to take_option(). See also
+ * short_options(). */
 static const struct {
     const char *name;
     int key;
@@ -312,6 +327,7 @@ static const struct {
     { "metadata", 'E', true, SET_UP_HOST | IN(DISK_ADD) },
     { "no-start", 'S', false, SET_UP_HOST | ON_DISKS },
     { "dry-run", 'y', false, MOVE_SLOTS },
+    { "yes", 'Y', false, IN(CONFIG_SET) | IN(BACKUP) },
     { "no-wait", 'W', false, MOVE_SLOTS | IN(SHARDS_CANCEL) },
     { "weight", 'w', true, IN(NODE_ADD) },
     { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
@@ -334,6 +350,11 @@ static const struct {
 };
 
 #define N_OPTIONS (sizeof options / sizeof *options)
+
+static const char *short_options(enum command command)
+{
+    return command == COMMAND_POLICY ? "R" : command == COMMAND_DF ? "h" : "";
+}
 
 /* Take an option whose value needs no parsing, or that has none. */
 static void take_plain(struct arguments *arguments, int key, const char *value)
@@ -368,6 +389,7 @@ static void take_plain(struct arguments *arguments, int key, const char *value)
     arguments->release |= key == 'r';
     arguments->no_start |= key == 'S';
     arguments->dry_run |= key == 'y';
+    arguments->yes |= key == 'Y';
     arguments->no_wait |= key == 'W';
     arguments->recursive |= key == 'R';
 }
@@ -565,8 +587,8 @@ static int parse_words(const struct syntax *syntax,
                                  NULL, options[i].key };
         }
     }
-    command_line_init(&line, argc, argv,
-                      syntax->command == COMMAND_POLICY ? "R" : "", allowed);
+    command_line_init(&line, argc, argv, short_options(syntax->command),
+                      allowed);
     while ((key = command_line_next(&line, msg)) > 0) {
         int rc;
 
@@ -677,7 +699,7 @@ int arguments_parse(int argc,
         errmsg_set(msg, "missing command: see gabion --help");
         return -EINVAL;
     }
-    if (strcmp(argv[1], "help") == 0 || command_line_has_help(argc, argv)) {
+    if (wants_help(argc, argv)) {
         return parse_help(argc, argv, ret_arguments, msg);
     }
     ret_arguments->tree.group = tree_group_find(argv[1]);

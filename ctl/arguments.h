@@ -127,6 +127,7 @@ struct arguments {
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain, node maintenance: end it */
     bool release;              /* backup: free the data kept for backups */
+    bool yes;                  /* config set, backup: do not ask */
     bool no_start;             /* cluster create, node join, disk */
     bool dry_run;              /* shards: only print the plan */
     bool no_wait;              /* shards: do not wait for the moves */

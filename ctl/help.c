@@ -197,7 +197,7 @@ static const char shards_page[] =
 
 static const char config_page[] =
     "gabion config get [NAME...] --cluster HOST [--json]\n"
-    "gabion config set NAME VALUE --cluster HOST [--json]\n"
+    "gabion config set NAME VALUE --cluster HOST [--json] [--yes]\n"
     "\n"
     "Show or change the settings of the running cluster. A change reaches all nodes\n"
     "and mounts within seconds, and survives restarts. cluster.conf gives only the\n"
@@ -217,7 +217,12 @@ static const char config_page[] =
     "\n"
     "A time is written as 90s, 10min, 2h or 14d, or as never.\n"
     "\n"
-    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "A policy without redundancy, or a dead_after below 2min, gets a warning and, on\n"
+    "a terminal, a question.\n"
+    "\n"
+    "Options:\n"
+    "  --yes            do not ask\n"
+    CLUSTER_OPTIONS JSON_OPTION
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
@@ -517,7 +522,7 @@ static const char s3_page[] =
     "  gabion client limit web --ops 500 --bytes 20M\n";
 
 static const char backup_page[] =
-    "gabion backup DIR --cluster HOST [--keep TIME]\n"
+    "gabion backup DIR --cluster HOST [--keep TIME] [--yes]\n"
     "gabion backup --release --cluster HOST\n"
     "\n"
     "Write a consistent copy of all metadata to the new directory DIR: names,\n"
@@ -538,6 +543,7 @@ static const char backup_page[] =
     "\n"
     "Options:\n"
     "  --keep TIME      the longest to keep the data, up to 365d (default: 7d)\n"
+    "  --yes            do not ask on a terminal if DIR is on a Gabion mount\n"
     "  --release        take no backup, and free the data kept for all backups. After\n"
     "                   a restore of one, even unchanged files may be unreadable.\n"
     CLUSTER_OPTIONS

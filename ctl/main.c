@@ -33,8 +33,10 @@
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/top.h"
+#include "ctl/tree/local_path.h"
 #include "ctl/tree/transfer_exec.h"
 #include "ctl/util/cluster_time.h"
+#include "ctl/util/consent.h"
 #include "ctl/util/newest_map.h"
 #include "proto/cluster_client.h"
 #include "proto/hold_client.h"
@@ -602,7 +604,7 @@ static int exec_storaged(enum command command, int argc, char **argv)
 }
 
 /* Pass the directory, the identity, --keep and the seeds to gabion-storaged. */
-static int run_backup(const struct arguments *arguments)
+static int exec_backup(const struct arguments *arguments)
 {
     size_t first_seed = arguments->duration_s != 0 ? 5 : 4;
     size_t n = first_seed + arguments->n_seeds;
@@ -629,6 +631,22 @@ static int run_backup(const struct arguments *arguments)
     free(dir);
     free(words);
     return status;
+}
+
+static int run_backup(const struct arguments *arguments)
+{
+    struct local_path local;
+    struct errmsg msg = { "" };
+    int rc = 0;
+
+    if (local_path_translate(arguments->path, &local, &msg) == 0 &&
+        local.hosts[0] != '\0') {
+        rc = consent_ask(
+            "the directory is on a Gabion mount. A backup that is stored in "
+            "its own cluster is lost with that cluster: keep it elsewhere",
+            arguments->yes, &msg);
+    }
+    return rc == 0 ? exec_backup(arguments) : finish(rc, &msg);
 }
 
 static int show_help(enum command help_topic, const struct tree_group *group)

@@ -3,11 +3,16 @@
 #include <errno.h>
 #include <string.h>
 
+#include "common/object/policy.h"
+#include "ctl/util/consent.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/cluster_settings.h"
 
 #define LINE_SIZE 256u
+
+/* A host may need this long to reboot. */
+#define REBOOT_S 120u
 
 /* Times are seconds and rates are bytes per second, which `set` accepts too. */
 static void put_json(json_t **object, Gabion__Setting setting, uint64_t value)
@@ -107,6 +112,34 @@ static int parse_line(char *line,
     return rc;
 }
 
+/* Warn if the value endangers data. Errors: those of consent_ask() */
+static int confirm(const Gabion__SetSetting *change,
+                   bool yes,
+                   struct errmsg *msg)
+{
+    const struct config_text value =
+        cluster_setting_print(change->setting, change->value);
+    struct errmsg warning;
+
+    if (change->setting == GABION__SETTING__SETTING_POLICY &&
+        policy_m((uint32_t)change->value) == 0) {
+        errmsg_set(&warning,
+                   "%s has no redundancy: new data is lost for good when a "
+                   "single disk fails",
+                   value.text);
+    } else if (change->setting == GABION__SETTING__SETTING_DEAD_AFTER &&
+               change->value > 0 && change->value < REBOOT_S) {
+        errmsg_set(
+            &warning,
+            "a node that is down for %s, as in a reboot, will be declared "
+            "dead, and all its data will be rebuilt on the other nodes",
+            value.text);
+    } else {
+        return 0;
+    }
+    return consent_ask(warning.text, yes, msg);
+}
+
 int settings_set(const struct invocation *invocation, struct errmsg *msg)
 {
     Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
@@ -118,6 +151,9 @@ int settings_set(const struct invocation *invocation, struct errmsg *msg)
     request.setting = &change;
     if (rc == 0) {
         rc = parse_line(line, &change, msg);
+    }
+    if (rc == 0) {
+        rc = confirm(&change, invocation->arguments->yes, msg);
     }
     if (rc == 0) {
         rc = map_change_administer(invocation->rpc, invocation->map, &request,

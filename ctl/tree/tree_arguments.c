@@ -57,6 +57,9 @@ static int take(struct tree_call *call,
 {
     size_t n = count(call->operands);
 
+    if (key == 'h') { /* du -h: sizes are always readable */
+        return 0;
+    }
     if (key == 'i') {
         call->identity = value;
     } else if (key == 'j') {
@@ -92,7 +95,7 @@ int tree_arguments_parse(int argc,
     }
     n_words = call->command->word[0] != '\0';
     list_options(call->command, &list);
-    command_line_init(&line, argc - n_words, argv + n_words, "", list.options);
+    command_line_init(&line, argc - n_words, argv + n_words, "h", list.options);
     while ((key = command_line_next(&line, msg)) > 0) {
         int rc = key == 'c'
                      ? config_parse_addresses(line.value, seeds, n_seeds, msg)

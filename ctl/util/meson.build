@@ -1,5 +1,6 @@
 ctl_sources += files(
   'cluster_time.c',
+  'consent.c',
   'json.c',
   'map_change.c',
   'newest_map.c',

@@ -50,8 +50,21 @@ has_blocks() {
     [ "$(n_blocks)" -eq "$1" ]
 }
 
+# expect_warning TEXT ARGUMENT...: gabion warns, and succeeds
+expect_warning() {
+    gabion "${@:2}" >/dev/null 2>"$work/said" && grep -q "warning: .*$1" "$work/said" ||
+        fail "'${*:2}' says: $(cat "$work/said")"
+}
+
+# answer TEXT ARGUMENT...: gabion on a terminal, where TEXT is typed
+answer() {
+    script -qec "$build/ctl/gabion ${*:2} --cluster 127.0.0.1:$((port + 1))" /dev/null <<<"$1" >"$work/said"
+}
+
 up_and_mount --tls --set rewrite_after=1s
 be_admin
+mkdir "$mnt/early"
+"$build/ctl/gabion" policy "$mnt/early" default,zstd || fail "a new cluster refuses compression"
 wait_until 60 has_settings || fail "no settings: $(gabion config set dead_after never 2>&1)"
 wait_healthy "at first"
 
@@ -80,6 +93,18 @@ wait_until 60 has_policy "$mnt" copies:2 || fail "the mount keeps the old policy
 [ "$(blocks_of new)" -eq 2 ] || fail "copies:2 does not store two blocks"
 "$build/ctl/gabion" policy "$mnt/old" copies:2
 wait_until 120 has_blocks 4 || fail "the old file is not converted: $(n_blocks) blocks"
+
+echo "dangerous commands warn, and ask on a terminal"
+expect_warning "declared dead" config set dead_after 100
+gabion config set dead_after never >/dev/null
+expect_warning "no redundancy" config set policy copies:1
+answer y config set policy copies:1 || fail "yes is refused: $(cat "$work/said")"
+answer n config set policy copies:1 --yes || fail "--yes is ignored: $(cat "$work/said")"
+gabion config set policy copies:2 >/dev/null
+! answer n config set policy copies:1 && is_setting policy copies:2 || fail "no is ignored"
+! answer n backup "$mnt/backup" && grep -q "its own cluster" "$work/said" || fail "backup says: $(cat "$work/said")"
+
+wait_until 60 has_policy "$mnt" copies:2 || fail "the mount keeps copies:1"
 
 echo "an edit of cluster.conf gets a warning until it takes effect"
 has_no_warning || fail "a command has caused a warning: $(gabion status)"
