@@ -5,6 +5,7 @@ ctl_sources += files(
   'history.c',
   'login.c',
   'repair_progress.c',
+  's3_view.c',
   'sample.c',
   'view.c',
   'web_server.c',

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "ctl/dashboard/s3_view.h"
 #include "ctl/status/mount_list.h"
 #include "ctl/status/node_list.h"
 #include "proto/block.pb-c.h"
@@ -271,6 +272,7 @@ static int fill(struct sampler *sampler,
     follow_repair(sample, before);
     query_space(sampler, sample);
     sample->use = space_use_query(sampler->rpc, &sample->status);
+    sample->buckets = s3_view_query_buckets(sampler->rpc, &sample->status);
     query_mounts(sampler, sample, before);
     return query_scrub(sampler->rpc, sample);
 }
@@ -302,6 +304,7 @@ void sample_free(struct sample *sample)
     if (sample != NULL) {
         status_clear(&sample->status);
         space_use_close(&sample->use);
+        json_decref(sample->buckets);
         json_decref(sample->mounts);
         free(sample->nodes);
         free(sample);

@@ -46,7 +46,8 @@ struct sample {
     struct space_use use;
     struct scrub_progress scrub;
     struct repair_progress repair;
-    json_t *mounts; /* counted: as in `gabion mounts --json`, or NULL */
+    json_t *buckets; /* counted: s3_view_query_buckets() */
+    json_t *mounts;  /* counted: as in `gabion mounts --json`, or NULL */
     /* Why `mounts` is NULL or from an earlier sample; "" if it is current. */
     struct errmsg mounts_failure;
 };

@@ -5,8 +5,8 @@
 
 #include "common/clock.h"
 #include "common/object/policy.h"
-#include "ctl/client.h"
 #include "ctl/dashboard/advice.h"
+#include "ctl/dashboard/s3_view.h"
 #include "ctl/status/activity.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/node_list.h"
@@ -134,20 +134,6 @@ static json_t *scrub_json(const struct sample *sample)
     return object;
 }
 
-/* Access keys are left out, because the page may need no login. */
-static json_t *s3_users_json(const struct cluster_map *map)
-{
-    json_t *users = json_array();
-
-    for (size_t i = 0; i < map->n_clients; i++) {
-        if (!map->clients[i].is_removed &&
-            map->clients[i].s3.access_key[0] != '\0') {
-            json_append(&users, client_json(&map->clients[i]));
-        }
-    }
-    return users;
-}
-
 /* The members that every view has. Takes over the reference to `advice`. */
 static json_t *begin_view(const char *health,
                           const char *reasons,
@@ -193,7 +179,9 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "space", space_json(now, history));
     json_put(&view, "repair", repair_json(now));
     json_put(&view, "scrub", scrub_json(now));
-    json_put(&view, "s3_users", s3_users_json(status->map));
+    json_put(&view, "s3_users", s3_view_users(status->map));
+    json_put(&view, "buckets",
+             now->buckets != NULL ? json_incref(now->buckets) : json_null());
     json_put(&view, "mounts",
              now->mounts != NULL ? json_incref(now->mounts) : json_null());
     json_put(&view, "mounts_error", json_text(now->mounts_failure.text));

@@ -74,6 +74,9 @@ def check_usage(page):
     write_file("large/file", 64 << 10)
     page.wait_for("#largest", r"/large 64(\.0)? KiB 1")
     page.wait_for("#kept", "snapshots keep 0 B")
+    os.makedirs(os.path.join(MOUNT_POINT, "buckets/photos"))
+    write_file("buckets/photos/file", 32 << 10)
+    page.wait_for("#buckets", r"photos 32(\.0)? KiB 1")
     page.wait_for("#users", r"Access \S+ / read and write")
 
 

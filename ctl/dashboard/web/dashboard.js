@@ -308,6 +308,13 @@ function showMounts({ mounts, mounts_error: error }) {
       sorted.map(mountRow)));
 }
 
+function showBuckets({ buckets }) {
+  show("buckets", !buckets?.length ? empty(buckets ? "None." : "Not known.") : element("table", "",
+    element("tr", "", element("th", "", "Name"), ["Size", "Files"].map((name) => element("th", "number", name))),
+    buckets.map(({ path, bytes, files }) => element("tr", "", element("td", "", path),
+      [size(bytes), files.toLocaleString("en")].map((text) => element("td", "number", text))))));
+}
+
 function showUsers({ s3_users: users }) {
   show("users", !users?.length ? empty(users ? "None." : "Not known.") : element("table", "",
     element("tr", "", ["Name", "Directory", "Access"].map((name) => element("th", "", name))),
@@ -328,7 +335,7 @@ function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
   for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showUsage, showMounts,
-    showUsers, showEvents]) {
+    showBuckets, showUsers, showEvents]) {
     part(state);
   }
 }
