@@ -87,6 +87,25 @@ static int read_span(struct backup_packs *packs,
     return rc;
 }
 
+/* Replace a piece that only snapshots have by the inline `extent`. */
+static int replace_old(struct meta_db *db,
+                       const struct meta_piece *piece,
+                       const struct meta_extent *extent)
+{
+    const struct history_range place = { .ino = piece->ino,
+                                         .offset = piece->offset,
+                                         .length = piece->length,
+                                         .object = extent->object,
+                                         .object_offset =
+                                             extent->object_offset };
+    int rc =
+        history_inline_extent(&db->history, &place, piece->died, extent->data);
+
+    return rc != 0 ? rc
+                   : meta_object_tally_add(&db->tally, &piece->object.id,
+                                           -(int64_t)piece->length);
+}
+
 /* Replace the piece by an inline extent with the plain `bytes`, which are
  * encrypted with the key of the piece's object if it has one. */
 static int store_piece(struct backup_packs *packs,
@@ -108,7 +127,12 @@ static int store_piece(struct backup_packs *packs,
         extent.object_offset = place.position;
         extent.data = encrypted;
     }
-    return rc != 0 ? rc : meta_extent_replace(packs->db, piece->ino, &extent);
+    if (rc != 0) {
+        return rc;
+    }
+    return piece->died != 0
+               ? replace_old(packs->db, piece, &extent)
+               : meta_extent_replace(packs->db, piece->ino, &extent);
 }
 
 /* Copy `n` pieces that end at or before `end`. Recurses one level deep. */

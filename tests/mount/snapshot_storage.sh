@@ -73,6 +73,12 @@ cluster down
 "$build/ctl/gabion" extract --to "$work/out" --snapshot /tree@one --keys "$work/data.key" \
     "$work"/cluster/node*/data >"$work/said" 2>&1 || fail "not extracted: $(cat "$work/said")"
 [ "$(fingerprint "$work/out")" = "${expected[one]}" ] || fail "the extracted snapshot differs"
+# Without blocks the large files are lost, so extract fails.
+"$build/ctl/gabion" extract --to "$work/small" --snapshot /tree@one --keys "$work/data.key" \
+    "$work/backup" >"$work/said" 2>&1 || true
+for file in "$work"/out/*/small-*; do
+    cmp "$file" "$work/small/${file#"$work/out/"}" || fail "the backup lacks a small file of a snapshot"
+done
 ! "$build/ctl/gabion" extract --to "$work/none" --snapshot /tree@two "$work/backup" >"$work/said" 2>&1 ||
     fail "a deleted snapshot is extracted"
 grep -qx 'snapshot /tree@four' "$work/said" || fail "extract does not list the snapshots"

@@ -212,3 +212,29 @@ int history_move_extent(struct history *history,
                      (int64_t)object->serial, (int64_t)object_offset },
         6);
 }
+
+int history_inline_extent(struct history *history,
+                          const struct history_range *place,
+                          uint64_t died,
+                          const uint8_t *data)
+{
+    sqlite3_stmt *update;
+    int rc = meta_sql_query(
+        history->sql,
+        "UPDATE old_extent SET session = 0, serial = ?5, object_offset = ?6,"
+        " data = ?7 WHERE ino = ?1 AND offset = ?2 AND died = ?3"
+        " AND length = ?4",
+        (int64_t[]){ (int64_t)place->ino, (int64_t)place->offset, (int64_t)died,
+                     (int64_t)place->length, (int64_t)place->object.serial,
+                     (int64_t)place->object_offset },
+        6, &update);
+
+    assert(place->object.session == 0);
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind_bytes(update, 7, data, place->length);
+    rc = meta_sql_run(update);
+    return rc == 0 && sqlite3_changes(history->sql->handle) != 1 ? -EBADMSG
+                                                                 : rc;
+}

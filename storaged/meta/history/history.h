@@ -101,3 +101,10 @@ MUST_CHECK int history_move_extent(struct history *history,
                                    uint64_t died,
                                    const struct object_id *object,
                                    uint64_t object_offset);
+
+/* Store the bytes of a whole old extent in its row. The caller adjusts the live
+ * bytes of its former object. Errors: -EBADMSG there is no such extent */
+MUST_CHECK int history_inline_extent(struct history *history,
+                                     const struct history_range *place,
+                                     uint64_t died,
+                                     const uint8_t *data);

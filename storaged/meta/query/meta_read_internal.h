@@ -80,7 +80,6 @@ enum reader_statement {
     READ_INLINE_OF_FILE,
     READ_INLINE_UPGRADE,
     READ_NEXT_LIVE,
-    READ_SMALL_ON_OBJECT,
     READ_WHOLE_STATEMENTS,
     /* Prepared by meta_reader_prepare_holds(). */
     READ_HOLDS = READ_WHOLE_STATEMENTS,

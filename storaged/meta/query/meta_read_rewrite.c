@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 int meta_read_sparse(struct meta_reader *reader,
@@ -120,6 +121,29 @@ int meta_read_next_live(struct meta_reader *reader,
     return rc;
 }
 
+/* clang-format off */
+#define SMALL_PIECES(table, died, condition) \
+    "SELECT e.ino, e.offset, e.length, e.object_offset, o.session, o.serial," \
+    " o.size, o.k, o.m, o.unit, o.missing, o.live, " died \
+    " FROM object o CROSS JOIN " table " e INDEXED BY " table "_object" \
+    " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0" \
+    " WHERE o.session = ?1 AND o.serial = ?2 AND e.length <= ?7" \
+    " AND (e.ino, e.offset) >= (?3, ?4)" \
+    " AND (e.ino, e.offset, " died ") > (?3, ?4, ?5) AND (" condition ")"
+#define IS_SMALL \
+    "(SELECT allocated FROM inode i WHERE i.ino = e.ino) <= ?7"
+#define WAS_SMALL(condition) \
+    "EXISTS (SELECT 1 FROM old_inode i WHERE i.ino = e.ino" \
+    " AND i.allocated <= ?7 AND i.died > e.born" condition ")"
+
+static const char small_pieces[] =
+    SMALL_PIECES("extent", "0", IS_SMALL) " ORDER BY 1, 2 LIMIT ?6";
+static const char small_pieces_with_history[] =
+    SMALL_PIECES("extent", "0", IS_SMALL " OR " WAS_SMALL("")) " UNION ALL "
+    SMALL_PIECES("old_extent", "e.died", WAS_SMALL(" AND i.born < e.died"))
+    " ORDER BY 1, 2, 13 LIMIT ?6";
+/* clang-format on */
+
 int meta_read_small_pieces(struct meta_reader *reader,
                            const struct meta_piece *after,
                            size_t limit,
@@ -128,12 +152,19 @@ int meta_read_small_pieces(struct meta_reader *reader,
 {
     const struct object_id *id = &after->object.id;
     const int64_t values[] = { (int64_t)id->session, (int64_t)id->serial,
-                               (int64_t)after->ino, (int64_t)after->offset,
-                               (int64_t)limit };
+                               (int64_t)after->ino,  (int64_t)after->offset,
+                               (int64_t)after->died, (int64_t)limit,
+                               META_INLINE_MAX };
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_reader_prepare_holds(reader);
 
-    return read_pieces(
-        meta_reader_statement(reader, READ_SMALL_ON_OBJECT, values, 5), limit,
-        ret_pieces, ret_n);
+    *ret_n = 0;
+    if (rc == 0 || rc == -EOPNOTSUPP) {
+        rc = meta_sql_query(&reader->sql,
+                            rc == 0 ? small_pieces_with_history : small_pieces,
+                            values, 7, &rows);
+    }
+    return rc != 0 ? rc : read_pieces(rows, limit, ret_pieces, ret_n);
 }
 
 int meta_read_rewrite_item(struct meta_reader *reader,

@@ -60,8 +60,9 @@ MUST_CHECK int meta_read_next_live(struct meta_reader *reader,
                                    struct object_id *ret_id);
 
 /* List the pieces in the object `after->object.id` of files with at most
- * META_INLINE_MAX bytes of data, by inode and offset, beginning after those of
- * `after`. Call it only after meta_read_next_live() has succeeded. */
+ * META_INLINE_MAX bytes of data, now or in a snapshot. The order is by inode,
+ * offset and `died`, beginning after those of `after`. Call it only after
+ * meta_read_next_live() has succeeded. */
 MUST_CHECK int meta_read_small_pieces(struct meta_reader *reader,
                                       const struct meta_piece *after,
                                       size_t limit,

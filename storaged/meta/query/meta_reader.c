@@ -196,16 +196,6 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_NEXT_LIVE] =
         "SELECT session, serial FROM object WHERE (session, serial) > (?1, ?2)"
         " AND live > 0 ORDER BY session, serial LIMIT 1",
-    [READ_SMALL_ON_OBJECT] =
-        "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"
-        " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live"
-        " FROM object o CROSS JOIN extent e INDEXED BY extent_object"
-        " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0"
-        " CROSS JOIN inode i ON i.ino = e.ino"
-        " WHERE o.session = ?1 AND o.serial = ?2"
-        " AND (e.ino, e.offset) > (?3, ?4)"
-        " AND i.allocated <= 16384" /* META_INLINE_MAX */
-        " ORDER BY e.ino, e.offset LIMIT ?5",
     [READ_TRASH_TOTAL] = "SELECT n, size FROM trash_total",
     [READ_RETENTION] = META_RETENTION_QUERY,
     [READ_RETENTION_END] = "SELECT until_ms, ino FROM retention"
