@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "ctl/util/shard_call.h"
 #include "proto/ino.h"
 #include "proto/snapshot/cluster_pause.h"
@@ -17,6 +18,7 @@
 #define ROOT_INO     UINT64_C(1)
 #define PAGE_ENTRIES 4096u
 #define CALL_MS      10000
+#define POLL_MS      50
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -47,6 +49,23 @@ int trash_view_fail(const struct trash_view *view, int rc)
 
 /* ------------------------------------------------------------------ shards */
 
+/* A shard migrates a moment after the map has reached the feature level, or
+ * after the shard has been added. */
+static int call_shard(const struct trash_view *view,
+                      const struct call_spec *spec,
+                      ProtobufCMessage **ret_reply)
+{
+    struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, POLL_MS);
+    int rc;
+
+    do {
+        view->msg->text[0] = '\0';
+        rc = shard_call(view->call->rpc, view->call->map, spec, ret_reply,
+                        view->msg);
+    } while (rc == -EOPNOTSUPP && backoff_wait(&backoff) == 0);
+    return rc;
+}
+
 static int change_shard(const struct trash_view *view,
                         uint32_t shard,
                         Gabion__ChangeTrash *change)
@@ -60,7 +79,7 @@ static int change_shard(const struct trash_view *view,
     request.cluster = view->call->map->id;
     request.shard = shard;
     request.change = change;
-    rc = shard_call(view->call->rpc, view->call->map, &spec, &reply, view->msg);
+    rc = call_shard(view, &spec, &reply);
     if (rc == 0) {
         protobuf_c_message_free_unpacked(reply, NULL);
     }
@@ -161,7 +180,7 @@ int trash_view_read(const struct trash_view *view,
 
         rc = ARRAY_GROW(&pages->pages, pages->n);
         if (rc == 0) {
-            rc = shard_call(view->call->rpc, map, &spec, &reply, view->msg);
+            rc = call_shard(view, &spec, &reply);
         }
         if (rc == 0) {
             Gabion__ReadTrashReply *page = (Gabion__ReadTrashReply *)reply;
