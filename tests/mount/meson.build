@@ -18,7 +18,7 @@ mount_tests = {
   'trouble': 20, 'tree': 15, 'fsck': 15, 'crash': 15, 'refusals': 15, 'lost_blocks': 15,
   'restore_twice': 15, 'basic': 15, 'posix': 15, 'late_servers': 15, 'idle': 15, 'model': 10,
   'extract': 10, 'wiped': 10, 'cold': 10, 'page_cache': 10, 'pages': 10, 'identities': 10,
-  'lock_turns': 20, 'stored_backup': 25, 'trash': 30,
+  'lock_turns': 20, 'stored_backup': 25, 'trash': 30, 'trash_full': 20,
   'wire': 10, 'bounds': 10, 'space': 10, 'samba': 10, 'monitoring': 10, 'dashboard_http': 10,
   'placement': 10, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5,
   'large_file': 10, 'large_directory': 10, 'unmount': 5, 'hostname': 5, 'handles': 5,

@@ -35,6 +35,24 @@ class Restore(s3test.TestCase):
                                   VersionId=entry["VersionId"])
         self.s3.delete_bucket(Bucket=self.bucket)
 
+    def test_objects_come_back_from_the_trash(self):
+        s3test.gabion("trash", "set", self.directory, "--keep", "1d")
+        self.addCleanup(s3test.gabion, "trash", "set", self.directory, "--off")
+        bodies = {"a/b/small": b"1", "large": os.urandom(300000)}
+        etags = {}
+        for key, body in bodies.items():
+            self.put(key, b"replaced")
+            etags[key] = self.put(key, body, Metadata={"note": key})["ETag"]
+            self.s3.delete_object(Bucket=self.bucket, Key=key)
+        s3test.gabion("trash", "restore", self.directory)
+        for key, body in bodies.items():
+            got = self.s3.get_object(Bucket=self.bucket, Key=key)
+            self.assertEqual((got["Body"].read(), got["ETag"], got["Metadata"]),
+                             (body, etags[key], {"note": key}))
+        s3test.gabion("trash", "restore", self.directory / "large")
+        self.assertEqual([path.read_bytes() for path in self.directory.glob("large.restored-*")],
+                         [b"replaced"])
+
     def test_a_bucket_comes_back_from_a_snapshot(self):
         sample_bucket.fill(self)
         self.put("encrypted", b"1", ServerSideEncryption="AES256")

@@ -1,0 +1,73 @@
+#!/bin/bash
+# The trash keeps what a confined client removes. On a full cluster with a snapshot,
+# files can be removed, and emptying the trash and deleting the snapshot make room.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+N_NODES=3 N_SHARDS=2
+[ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
+
+set_trash() {
+    gabion trash set / --keep 1d 2>"$work/said" && return
+    grep -q "needs feature level" "$work/said" || fail "$(cat "$work/said")"
+    return 1
+}
+
+can_write() {
+    dd if=/dev/urandom of="$1" bs=1M count=8 conv=fsync status=none 2>/dev/null
+}
+
+cluster init --tls
+for id in $(node_ids); do
+    mkdir "$work/small$id"
+    mount -t tmpfs -o size=64m gabion-test "$work/small$id"
+    mv "$work/cluster/node$id/data" "$work/small$id"
+    ln -s "$work/small$id/data" "$work/cluster/node$id/data"
+    echo "reserve = 8M" >>"$work/cluster/node$id/storaged.conf"
+done
+cluster up >/dev/null
+be_admin
+# The command must work as soon as the level rises, while shards still migrate.
+wait_until 60 set_trash || fail "$(cat "$work/said")"
+cluster mount "$mnt" >/dev/null
+
+echo "a hard link to a file that is being written"
+mkdir "$mnt/busy"
+exec 8>"$mnt/busy/file"
+ln "$mnt/busy/file" "$mnt/link"
+rm "$mnt/link"
+echo one >&8
+gabion trash restore "$mnt/link"
+echo two >&8
+exec 8>&-
+rm "$mnt/busy/file"
+[ "$(xargs <"$mnt/link")" = "one two" ] || fail "the restored link has lost data"
+
+echo "a confined client"
+add_client pc --path /pc >/dev/null
+mkdir "$work/pc"
+mount_as pc /pc "$work/pc"
+mkdir "$work/pc/dir"
+echo kept >"$work/pc/dir/file"
+rm -r "$work/pc/dir"
+gabion trash restore /pc/dir
+[ "$(cat "$work/pc/dir/file")" = kept ] || fail "the client's file is not restored"
+fusermount3 -u "$work/pc"
+
+echo "a full cluster"
+mkdir "$mnt/tree"
+seq 200 | split -l 1 - "$mnt/tree/"
+gabion snapshot create / before
+n=0
+while can_write "$mnt/filler$((++n))"; do
+    [ $n -lt 50 ] || fail "the cluster does not fill up"
+done
+rm -r "$mnt/tree" "$mnt"/filler*
+[ "$(cat "$mnt"/.snapshots/before/tree/*)" = "$(seq 200)" ] || fail "the snapshot has changed"
+for name in $(seq -f filler%g $((n - 1))); do
+    gabion trash empty "/$name" | grep -q "deleted 1 " || fail "$name was not in the trash"
+done
+gabion snapshot delete /@before
+wait_until 120 can_write "$mnt/after" || fail "no space returns: $(gabion df)"
+gabion trash restore /tree
+[ "$(cat "$mnt"/tree/*)" = "$(seq 200)" ] || fail "the tree is not restored"
+check_metadata
