@@ -42,19 +42,13 @@ static int close_receiver(struct receiver *receiver, int rc)
     return rc == -EINVAL ? -EIO : rc;
 }
 
-/* Unlike a lock, the read waits for the transaction that creates a directory.
- * The mutex of a killed receiver on another machine ends with its session. */
+/* The mutex of a killed receiver on another machine ends with its session. */
 static int lock_directory(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
-    Gabion__Attr unused;
-    int rc = meta_client_get_attr(config->client->meta, config->root, &unused);
+    int rc = fs_whole_lock(config->client, config->root, MUTEX_SLOT,
+                           &receiver->mutex);
 
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_whole_lock(config->client, config->root, MUTEX_SLOT,
-                       &receiver->mutex);
     if (rc == -ETIMEDOUT) {
         errmsg_set(receiver->msg, "another receiver is at work in %s",
                    config->path);

@@ -181,6 +181,10 @@ static int grant(struct apply *apply, const Gabion__LockFile *op)
     struct meta_inode inode;
     int rc = meta_inode_get(apply->db, op->ino, &inode);
 
+    if (rc == -ENOENT &&
+        has_queues(apply)) { /* a transaction may be creating it */
+        rc = apply_get_unlocked(apply, op->ino, &inode);
+    }
     if (rc == 0 && !meta_inode_is_directory(&inode)) {
         rc = apply_check_lease(apply, &inode);
     }

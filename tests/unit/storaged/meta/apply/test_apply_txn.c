@@ -10,6 +10,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/validate.h"
 #include "storaged/meta/check/meta_check.h"
@@ -164,6 +165,15 @@ static int create(uint64_t parent, const char *name)
     uint64_t ino;
 
     return meta_fixture_create(&f, parent, name, S_IFREG | 0644, &ino);
+}
+
+static int lock_file(uint64_t ino)
+{
+    Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
+
+    lock.ino = ino;
+    lock.type = 1;
+    return meta_fixture_run(&f, GABION__OP__BODY_LOCK_FILE, &lock)->error;
 }
 
 static void expect_sound(void)
@@ -546,6 +556,7 @@ START_TEST(a_directory_inherits_across_shards)
     uint8_t copy[sizeof acl];
     Gabion__SetAttr set = GABION__SET_ATTR__INIT;
 
+    meta_fixture_migrate(&f, FEATURE_LEVEL_MAX);
     set.ino = parent;
     set.valid = 64;
     set.policy = policy_pack(1, 2);
@@ -573,7 +584,10 @@ START_TEST(a_directory_inherits_across_shards)
     step.inode = &inode;
     ck_assert_int_eq(prepare_one(1, step), 0);
     ck_assert_int_eq(get_attr(step.ino), EINPROGRESS);
+    ck_assert_int_eq(lock_file(step.ino), EINPROGRESS);
     finish(1, true, 0);
+    ck_assert_int_eq(lock_file(step.ino), 0);
+
     ck_assert_uint_eq(meta_fixture_attr(&f, step.ino).mode, S_IFDIR | 0750);
     ck_assert(meta_fixture_attr(&f, step.ino).has_xattrs);
     ck_assert_uint_eq(meta_fixture_attr(&f, step.ino).policy, set.policy);
