@@ -109,17 +109,6 @@ static int open_once(struct client *client,
     return 0;
 }
 
-/* Whether the query must be repeated. The file may have lost its name between
- * the reply and the hold, and a heartbeat may have released it. Or it has more
- * extents than usual, and may have changed by the time of a second page. */
-static bool must_reopen(const struct fs_reader *reader, struct fs_span expected)
-{
-    return reader->inode != NULL &&
-           (!inode_info(reader->inode).may_open_orphan ||
-            (reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
-             reader->cursor.layout.end - expected.offset < expected.length));
-}
-
 static int open_reader(struct client *client,
                        uint64_t ino,
                        const char *name,
@@ -142,11 +131,18 @@ static int open_reader(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    if (!must_reopen(reader, expected)) {
+    /* The query is repeated if the file has more extents than usual, since it
+     * may change before a second page. Or it may have lost its name between the
+     * reply and the hold, and a heartbeat may have released it. */
+    if (reader->inode != NULL &&
+        reader->cursor.layout.n_extents < LAYOUT_PAGE_SHORT &&
+        reader->cursor.layout.end - expected.offset < expected.length) {
+        query.n_extents = LAYOUT_PAGE_SHORT;
+    } else if (reader->inode == NULL ||
+               inode_info(reader->inode).may_open_orphan) {
         *ret_reader = reader;
         return 0;
     }
-    query.n_extents = LAYOUT_PAGE_SHORT;
     rc = open_once(client, &query, ret_reader);
     fs_reader_close(reader);
     return rc;

@@ -321,7 +321,8 @@ START_TEST(a_reader_of_a_range_opens_with_its_extents_only)
     for (size_t i = 300; i < 300 + n_wanted; i++) {
         ck_assert(has_pattern(reader, 5 * i, 5, 1, 7 * i));
     }
-    ck_assert_uint_le(n_extents_fetched(two) - n_before, 3 * n_wanted);
+    /* A heartbeat at the wrong moment makes it repeat the first page. */
+    ck_assert_uint_le(n_extents_fetched(two) - n_before, 3 * n_wanted + 4);
     fs_reader_close(reader);
 }
 END_TEST
