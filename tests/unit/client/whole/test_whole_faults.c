@@ -251,6 +251,7 @@ START_TEST(other_changes_succeed_despite_the_fault)
     OK(fs_whole_link(one, &source, name, unchanged(&target)));
     expect_fault_has_happened();
 
+    replace_file(); /* a shard without any session would free the draft */
     plan(GABION__OP__BODY_CREATE_DRAFT, _i, NULL);
     OK(fs_draft_new(one, dir, &draft));
     OK(whole_draft_stage(draft));
