@@ -5,7 +5,7 @@
 # without delay. Needs root.
 #
 #   network.sh BUILD-FOLDER [ROUNDS]
-#   ROWS='stream find tar git rsync rm'   what to measure
+#   ROWS='stream find tar git git-again rsync rm'   what to measure
 #   TREE=REPOSITORY   its shallow clone is the tree; by default this one
 #   MIB=512           size of the file
 #   DELAYS='0 1 10'   round-trip times in milliseconds; the first is the base of the ratios
@@ -18,7 +18,7 @@ ip link set lo up
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 mib=${MIB:-512}
-rows=${ROWS:-stream find tar git rsync rm}
+rows=${ROWS:-stream find tar git git-again rsync rm}
 metrics_port=9000
 
 # shellcheck source=tests/bench/far_host.sh
@@ -67,20 +67,20 @@ measure_stream() {
     cluster umount "$mnt"
 }
 
-# Copy the tree into the cluster, without the link, and update git's index.
+# Copy the tree into the cluster, without the link. The first `git status` of a copy reads all files
+# and rewrites the index. Later ones only compare attributes.
 put_tree() {
     [ -d "$work/tree" ] || git clone -q --depth 1 "file://${TREE:-$top}" "$work/tree"
     cluster mount "$mnt" dir_placement=auto >/dev/null
     rm -rf "$mnt/tree"
     cp -a "$work/tree" "$mnt/tree"
-    git -C "$mnt/tree" status >/dev/null
     cluster umount "$mnt"
 }
 
 # measure_tree MILLISECONDS ROW
 measure_tree() {
     local begin seconds
-    [ -n "${has_tree:-}" ] || put_tree
+    [ -n "${has_tree:-}" ] && [ "$2" != git ] || put_tree
     has_tree=1
     mount_remote
     rpcs >"$work/before"
@@ -88,7 +88,7 @@ measure_tree() {
     case $2 in
     find) find "$mnt/tree" -ls ;;
     tar) tar -C "$mnt" -c tree | wc -c ;;
-    git) git -C "$mnt/tree" status ;;
+    git | git-again) git -C "$mnt/tree" status ;;
     rsync) has_tree= && rsync -aI "$work/tree/" "$mnt/tree/" ;;
     rm) has_tree= && rm -rf "$mnt/tree" ;;
     *) fail "unknown row: $2" ;;
@@ -126,7 +126,7 @@ for line in open(sys.argv[1]):
 for (row, unit), rounds in rows.items():
     medians = {delay: statistics.median(figures) for delay, figures in rounds.items()}
     base = next(iter(medians.values()))
-    print(f"{row:>5}:", ", ".join(f"{delay} ms {value:g} {unit} ({value / base:.2f})" for delay, value in medians.items()))
+    print(f"{row:>9}:", ", ".join(f"{delay} ms {value:g} {unit} ({value / base:.2f})" for delay, value in medians.items()))
 END
 }
 
