@@ -144,4 +144,6 @@ mount -t tmpfs -o mode=0755 new /home/disk3
 mkdir -m 0700 /home/disk3/lost+found
 systemctl start gabion-storaged@2
 test -e /home/disk3/superblock' >"$work/said" 2>&1 || fail "the node does not take over a new disk"
+inside sh -euc 'chown root: /home/disk3; chmod 755 /home/disk3; rm -rf /home/disk3/*'
+wait_inside test -e /home/disk3/superblock || fail "a running node does not take over a new disk"
 power_off 60
