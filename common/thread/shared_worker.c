@@ -1,28 +1,28 @@
 /* The threads on which all shared workers of a process run.
  *
- * A thread is *busy* while it runs a step, *spare* while it waits to be called,
- * and otherwise *watching* for a step that is due. The last watcher calls a
- * spare thread, or starts a new one, before it becomes busy. A step that blocks
+ * A thread is *busy* while it runs a step, *idle* while it waits to be called,
+ * and otherwise *watching* for a step that is due. The last watcher calls an
+ * idle thread, or starts a new one, before it becomes busy. A step that blocks
  * therefore delays no other worker. One watcher is enough, so further ones
- * become spare, or exit if there are enough spare threads. */
+ * become idle, or exit if there are enough idle threads. */
 #include <errno.h>
 
 #include "common/clock.h"
 #include "common/thread/worker_impl.h"
 
-#define SPARE_MAX 3u
+#define IDLE_MAX 3u
 
 static struct {
     pthread_mutex_t lock;   /* guards the fields below and all shared workers */
     pthread_cond_t changed; /* for watchers: a step is due earlier */
-    pthread_cond_t called;  /* for spare threads */
+    pthread_cond_t called;  /* for idle threads */
     pthread_cond_t ended;   /* a step of a stopping worker, or a thread */
     TAILQ_HEAD(, worker) workers; /* borrowed */
     int64_t watched_until_ms;     /* when the watcher wakes by itself */
     unsigned n_threads;
     unsigned n_watching; /* including those that are being started or called */
-    unsigned n_spare;
-    unsigned n_calls; /* that no spare thread has answered yet */
+    unsigned n_idle;
+    unsigned n_calls; /* that no idle thread has answered yet */
     bool has_exited;  /* `exited` must be joined */
     pthread_t exited;
 } shared = { .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -40,8 +40,8 @@ static int ensure_watcher_locked(void)
     if (shared.n_watching > 0) {
         return 0;
     }
-    if (shared.n_spare > 0) {
-        shared.n_spare--;
+    if (shared.n_idle > 0) {
+        shared.n_idle--;
         shared.n_calls++;
         (void)pthread_cond_signal(&shared.called);
     } else if (pthread_create(&thread, NULL, run_thread, NULL) == 0) {
@@ -92,19 +92,19 @@ static void run_step_locked(struct worker *worker)
     }
 }
 
-/* Wait as a spare thread until called. Returns false if the thread must exit
+/* Wait as an idle thread until called. Returns false if the thread must exit
  * instead. */
 static bool wait_for_call_locked(void)
 {
-    if (shared.n_spare >= SPARE_MAX) {
+    if (shared.n_idle >= IDLE_MAX) {
         return false;
     }
-    shared.n_spare++;
+    shared.n_idle++;
     while (shared.n_calls == 0 && !TAILQ_EMPTY(&shared.workers)) {
         (void)pthread_cond_wait(&shared.called, &shared.lock);
     }
     if (shared.n_calls == 0) {
-        shared.n_spare--;
+        shared.n_idle--;
         return false;
     }
     shared.n_calls--;

@@ -91,7 +91,7 @@ static void add_policies(const struct cluster_status *status,
 }
 
 /* Replicas that the shard may lose and still have a majority. */
-static int count_spare_replicas(const struct shard_status *shard)
+static int count_losable_replicas(const struct shard_status *shard)
 {
     return (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
 }
@@ -211,7 +211,7 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.n_rewrite += leader->n_rewrite;
             repair.rewrite_bytes_per_s += leader->rewrite_bytes_per_s;
         }
-        repair.n_losable = MIN(repair.n_losable, count_spare_replicas(shard));
+        repair.n_losable = MIN(repair.n_losable, count_losable_replicas(shard));
     }
     repair.n_losable = MIN(repair.n_losable, repair.margin);
     discount_unverified(status, &repair);

@@ -40,7 +40,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct connection connections[CONNECTION_LIMIT_TOTAL];
 static size_t n_connections;
 static int64_t next_sweep_ms;
-static int spare_fd = -1; /* owned: closed to make room at EMFILE */
+static int reserved_fd = -1; /* owned: closed to make room at EMFILE */
 
 /* ----------------------------------------------------------------- counting */
 
@@ -160,15 +160,15 @@ static void refuse(int fd, const struct caller *caller, const char *why)
     }
 }
 
-static void keep_spare_locked(void)
+static void reserve_fd_locked(void)
 {
-    if (spare_fd < 0) {
-        spare_fd = eventfd(0, EFD_CLOEXEC);
+    if (reserved_fd < 0) {
+        reserved_fd = eventfd(0, EFD_CLOEXEC);
     }
 }
 
-/* When the process is out of descriptors, the spare one is used to accept and
- * close connections. Otherwise the queue would fill up and never wake an
+/* When the process is out of descriptors, the reserved one is used to accept
+ * and close connections. Otherwise the queue would fill up and never wake an
  * edge-triggered poller again. Errors: -ECONNABORTED a connection was refused;
  * those of accept4(2) */
 static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
@@ -178,9 +178,9 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
 
     if (fd >= 0) {
         why = admit_locked(fd, &ret_caller->address);
-    } else if (fd == -EMFILE && spare_fd >= 0) {
-        (void)close(spare_fd);
-        spare_fd = -1;
+    } else if (fd == -EMFILE && reserved_fd >= 0) {
+        (void)close(reserved_fd);
+        reserved_fd = -1;
         fd = raw_accept(listener, flags, ret_caller);
         why = "out of file descriptors";
     }
@@ -188,7 +188,7 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
         refuse(fd, ret_caller, why);
         fd = -ECONNABORTED;
     }
-    keep_spare_locked();
+    reserve_fd_locked();
     return fd;
 }
 

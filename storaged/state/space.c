@@ -26,18 +26,18 @@ int space_measure(struct space *space, struct space_usage *ret_figures)
     ret_figures->total = (uint64_t)fs.f_blocks * fs.f_frsize;
     ret_figures->available =
         free_bytes > space->reserve ? free_bytes - space->reserve : 0;
-    ret_figures->spare = free_bytes > kept ? free_bytes - kept : 0;
+    ret_figures->headroom = free_bytes > kept ? free_bytes - kept : 0;
     return 0;
 }
 
 static int refresh_locked(struct space *space,
                           int64_t now_ms,
-                          uint64_t *ret_spare)
+                          uint64_t *ret_headroom)
 {
     struct space_usage figures = { 0 };
     int rc = space_measure(space, &figures);
 
-    *ret_spare = figures.spare;
+    *ret_headroom = figures.headroom;
     if (rc == 0) {
         space->budget = figures.available;
         space->refreshed_ms = now_ms;
@@ -47,12 +47,12 @@ static int refresh_locked(struct space *space,
 
 int space_init(struct space *space, int fd, uint64_t reserve)
 {
-    uint64_t spare;
+    uint64_t headroom;
 
     space->fd = fd;
     space->reserve = reserve;
     (void)pthread_mutex_init(&space->lock, NULL);
-    return refresh_locked(space, clock_mono_ms(), &spare);
+    return refresh_locked(space, clock_mono_ms(), &headroom);
 }
 
 void space_close(struct space *space)
@@ -63,16 +63,16 @@ void space_close(struct space *space)
 int space_take(struct space *space, uint64_t size, bool makes_room)
 {
     int64_t now_ms = clock_mono_ms();
-    uint64_t spare = 0;
+    uint64_t headroom = 0;
     int rc = 0;
 
     (void)pthread_mutex_lock(&space->lock);
     if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS) {
-        rc = refresh_locked(space, now_ms, &spare);
+        rc = refresh_locked(space, now_ms, &headroom);
     }
     if (rc == 0 && space->budget >= size) {
         space->budget -= size;
-    } else if (rc == 0 && (!makes_room || spare < size)) {
+    } else if (rc == 0 && (!makes_room || headroom < size)) {
         rc = -ENOSPC;
     }
     (void)pthread_mutex_unlock(&space->lock);

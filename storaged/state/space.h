@@ -19,7 +19,7 @@ struct space {
 struct space_usage {
     uint64_t total;     /* bytes of the filesystem */
     uint64_t available; /* bytes that puts may still take */
-    uint64_t spare;     /* bytes still available to writes that free space */
+    uint64_t headroom;  /* bytes still available to writes that free space */
 };
 
 /* `fd` must stay open. Call space_close() even after a failure.
