@@ -156,10 +156,15 @@ int fs_open(const struct fs_caller *caller,
     struct fs_file *handle = NULL;
     struct inode *inode = NULL;
     struct file *changed = NULL;
-    int rc = (flags & O_TRUNC) != 0
-                 ? fs_change_begin(caller->client, ino, NULL, &changed)
-                 : 0;
+    int rc = 0;
 
+    if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY &&
+        meta_client_is_mirrored(caller->client->meta, ino)) {
+        return -EROFS;
+    }
+    if ((flags & O_TRUNC) != 0) {
+        rc = fs_change_begin(caller->client, ino, NULL, &changed);
+    }
     if (rc == 0) {
         rc = inode_get(caller->client->inodes, ino, &inode);
     }

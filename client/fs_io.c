@@ -116,6 +116,10 @@ int fs_write_io(const struct fs_caller *caller,
             : fs_charge_write(handle, io->is_append ? UINT64_MAX : io->offset,
                               io->size, UINT64_MAX, &charge);
 
+    if (rc == 0 && meta_client_is_mirrored(handle->client->meta,
+                                           inode_number(handle->inode))) {
+        rc = -EROFS;
+    }
     if (rc == 0) {
         rc = write_charged(caller, handle, io, data);
     } else if (io->is_append) {

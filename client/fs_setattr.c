@@ -259,7 +259,9 @@ int fs_setattr(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    rc = fs_charge_chown(client, ino, set, &charge);
+    rc = meta_client_is_mirrored(client->meta, ino)
+             ? -EROFS
+             : fs_charge_chown(client, ino, set, &charge);
     if (rc == 0) {
         rc = fs_change_begin(client, ino, set->file, &file);
     }

@@ -52,6 +52,7 @@ static const char overview[] =
     "  send       write a snapshot, or its changes, as a stream or a backup\n"
     "  receive    restore such a stream or backup, into any cluster or locally\n"
     "  verify     list or check the backups that send has stored\n"
+    "  mirror     follow a directory of another cluster; fail over and back\n"
     "\n"
     "Maintenance:\n"
     "  fsck       check metadata and data, and list damaged files\n"

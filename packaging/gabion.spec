@@ -84,6 +84,12 @@ getent passwd gabion-s3 >/dev/null ||
 %postun s3
 %systemd_postun_with_restart gabion-s3.service
 
+%preun common
+%systemd_preun gabion-mirror.service
+
+%postun common
+%systemd_postun_with_restart gabion-mirror.service
+
 %files common
 %license LICENSE
 %dir %{_sysconfdir}/gabion
@@ -95,6 +101,7 @@ getent passwd gabion-s3 >/dev/null ||
 %{_docdir}/gabion/examples/gabion-dashboard.service
 %{_bindir}/gabion
 %{_bindir}/gabion-transfer
+%{_unitdir}/gabion-mirror.service
 %{_datadir}/bash-completion/completions/gabion
 %dir %{_datadir}/gabion
 %dir %{_datadir}/gabion/monitoring

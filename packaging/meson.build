@@ -5,7 +5,7 @@ if systemd_dir == ''
   systemd_dir = get_option('prefix') / 'lib/systemd/system'
 endif
 paths = configuration_data({'bindir': get_option('prefix') / get_option('bindir')})
-foreach unit : ['gabion-storaged@.service', 'gabion-s3.service']
+foreach unit : ['gabion-storaged@.service', 'gabion-s3.service', 'gabion-mirror.service']
   configure_file(input: 'systemd' / unit, output: unit,
     configuration: paths, install: true, install_dir: systemd_dir)
 endforeach

@@ -58,6 +58,17 @@ static int compare_clients(const void *a, const void *b)
     return (x->id > y->id) - (x->id < y->id);
 }
 
+static void decode_mirrored(const Gabion__ClusterMap *message,
+                            struct cluster_map *map)
+{
+    for (size_t i = 0; i < message->n_mirrored; i++) {
+        if (message->mirrored[i] <= MAP_CLIENTS_MAX) {
+            map->is_mirrored[message->mirrored[i]] = true;
+            map->has_mirrored = true;
+        }
+    }
+}
+
 /* Errors: -ENOMEM */
 static int decode_confines(const Gabion__Confines *from,
                            struct cluster_map *map,
@@ -212,6 +223,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     for (size_t i = 0; i < message->n_evicted; i++) {
         map->evicted[map->n_evicted++] = message->evicted[i];
     }
+    decode_mirrored(message, map);
     map->policy.k = message->policy->k;
     map->policy.m = message->policy->m;
     map->policy.unit = message->policy->unit;
@@ -488,6 +500,24 @@ static int encode_evicted(const struct cluster_map *map,
     return message->evicted != NULL ? 0 : -ENOMEM;
 }
 
+static int encode_mirrored(const struct cluster_map *map,
+                           Gabion__ClusterMap *message)
+{
+    if (!map->has_mirrored) {
+        return 0;
+    }
+    message->mirrored = calloc(MAP_CLIENTS_MAX, sizeof *message->mirrored);
+    if (message->mirrored == NULL) {
+        return -ENOMEM;
+    }
+    for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
+        if (map->is_mirrored[realm]) {
+            message->mirrored[message->n_mirrored++] = realm;
+        }
+    }
+    return 0;
+}
+
 static int encode_placement(const struct cluster_map *map,
                             Gabion__ClusterMap *message)
 {
@@ -522,6 +552,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
         encode_keys(map, message) != 0 || encode_evicted(map, message) != 0 ||
+        encode_mirrored(map, message) != 0 ||
         encode_placement(map, message) != 0) {
         gabion__cluster_map__free_unpacked(message, NULL);
         return NULL;
@@ -601,6 +632,17 @@ bool cluster_map_is_within(const struct cluster_map *map,
         realm = map->realm_parent[realm];
     }
     return realm == top;
+}
+
+bool cluster_map_is_mirrored(const struct cluster_map *map, uint32_t realm)
+{
+    while (map->has_mirrored && realm > 0 && realm <= MAP_CLIENTS_MAX) {
+        if (map->is_mirrored[realm]) {
+            return true;
+        }
+        realm = map->realm_parent[realm];
+    }
+    return false;
 }
 
 uint32_t cluster_map_count_assigned(const Gabion__ClusterMap *message)

@@ -123,8 +123,10 @@ struct cluster_map {
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
     size_t n_clients;
-    bool has_confined; /* some client is confined */
-    bool has_limited;  /* some client has rate limits */
+    bool has_mirrored;
+    bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* by realm */
+    bool has_confined;                     /* some client is confined */
+    bool has_limited;                      /* some client has rate limits */
     /* the enclosing realm, indexed by realm */
     uint16_t realm_parent[MAP_CLIENTS_MAX + 1];
     struct cluster_shard *shards; /* owned; shards[i].id == i */
@@ -232,3 +234,6 @@ bool cluster_map_is_within(const struct cluster_map *map,
 /* The node with this id, or NULL. Borrowed from the map. */
 const struct cluster_node *cluster_map_node(const struct cluster_map *map,
                                             uint32_t id);
+
+/* Whether only a mirror may change the realm, or one that encloses it. */
+bool cluster_map_is_mirrored(const struct cluster_map *map, uint32_t realm);

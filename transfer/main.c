@@ -15,6 +15,7 @@
 #include "client/cluster/map_watch.h"
 #include "transfer/archive_command.h"
 #include "transfer/command.h"
+#include "transfer/mirror_command.h"
 #include "transfer/stream_command.h"
 
 #define MAP_TIMEOUT_MS 4000
@@ -65,6 +66,10 @@ static command_fn *find_command(const struct arguments *arguments)
         { "send", "", command_send },
         { "receive", "", command_receive },
         { "verify", "", command_verify },
+        { "mirror", "add", command_mirror_add },
+        { "mirror", "run", command_mirror_run },
+        { "mirror", "promote", command_mirror_promote },
+        { "mirror", "remove", command_mirror_remove },
     };
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {

@@ -3,6 +3,7 @@ transfer_sources = files(
   'command.c',
   'diff_command.c',
   'extract_command.c',
+  'mirror_command.c',
   'receive_command.c',
   'report.c',
   'restore_command.c',
@@ -17,6 +18,7 @@ subdir('receive')
 subdir('store')
 subdir('archive')
 subdir('extract')
+subdir('mirror')
 
 transfer_lib = static_library('transfer', transfer_sources, dependencies: [client, ctl, curl, expat])
 transfer = declare_dependency(link_with: transfer_lib, dependencies: [client, ctl])

@@ -34,6 +34,9 @@ bool lease_can_defer(const struct leases *leases,
 {
     bool can = true;
 
+    if (n_inos > 0 && meta_client_is_mirrored(leases->config.meta, inos[0])) {
+        return false; /* the lease is older than the mirror */
+    }
     if (lease_is_in_one_shard(leases, inos, n_inos)) {
         return true;
     }

@@ -25,6 +25,28 @@
 #define SLOTS_MS      200
 #define SLOTS_POLL_MS 10
 
+static void note_mirrored(struct meta_client *client,
+                          const struct cluster_map *map)
+{
+    for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
+        __atomic_store_n(&client->is_mirrored[realm],
+                         cluster_map_is_mirrored(map, realm), __ATOMIC_RELAXED);
+    }
+}
+
+void meta_client_act_as_mirror(struct meta_client *client)
+{
+    __atomic_store_n(&client->is_mirror, true, __ATOMIC_RELAXED);
+}
+
+bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino)
+{
+    return ino_realm(ino) <= MAP_CLIENTS_MAX &&
+           __atomic_load_n(&client->is_mirrored[ino_realm(ino)],
+                           __ATOMIC_RELAXED) &&
+           !__atomic_load_n(&client->is_mirror, __ATOMIC_RELAXED);
+}
+
 int meta_client_new(const struct meta_client_config *config,
                     struct meta_client **ret_client)
 {
@@ -35,6 +57,7 @@ int meta_client_new(const struct meta_client_config *config,
         return -ENOMEM;
     }
     client->cluster = config->map->id;
+    note_mirrored(client, config->map);
     client->caller.rpc = config->rpc;
     client->caller.timeout_ms = config->timeout_ms;
     client->caller.hard = config->hard;
@@ -59,6 +82,7 @@ void meta_client_free(struct meta_client *client)
 int meta_client_set_map(struct meta_client *client,
                         const struct cluster_map *map)
 {
+    note_mirrored(client, map);
     return shard_routes_set_map(client->caller.routes, map);
 }
 
@@ -707,6 +731,8 @@ int meta_client_submit(struct meta_client *client,
     request.op = submission->ops;
     request.n_op = submission->n_ops;
     request.wants_grant = submission->wants_grant;
+    request.is_of_mirror =
+        __atomic_load_n(&client->is_mirror, __ATOMIC_RELAXED);
     rc = run_call(client, &call, ret_reply);
     submission->attempts = call.attempts;
     return rc;

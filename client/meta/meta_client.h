@@ -48,6 +48,13 @@ void meta_client_free(struct meta_client *client);
 MUST_CHECK int meta_client_set_map(struct meta_client *client,
                                    const struct cluster_map *map);
 
+/* Submit all ops as those of a mirror (SubmitRequest.is_of_mirror). */
+void meta_client_act_as_mirror(struct meta_client *client);
+
+/* Whether the shards refuse this client's changes of the inode, because it
+ * belongs to a mirror. */
+bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino);
+
 /* Set a callback that runs before each read of an inode from its shard. It
  * returns the reading session in `*ret_session`; if it fails, the read fails
  * with its error. `ino` is 0 if the read need not see deferred ops. No call may

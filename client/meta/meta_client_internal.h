@@ -8,5 +8,7 @@ struct meta_client {
     struct meta_caller caller;
     uint64_t cluster; /* its id */
     meta_attach attach;
-    void *context; /* borrowed, for attach */
+    void *context;                         /* borrowed, for attach */
+    bool is_mirror;                        /* atomic */
+    bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* atomic; by realm */
 };

@@ -182,6 +182,7 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "s3_users", s3_view_users(status->map));
     json_put(&view, "buckets",
              now->buckets != NULL ? json_incref(now->buckets) : json_null());
+    mirror_figures_put(status_mirrors(status), &view);
     json_put(&view, "mounts",
              now->mounts != NULL ? json_incref(now->mounts) : json_null());
     json_put(&view, "mounts_error", json_text(now->mounts_failure.text));

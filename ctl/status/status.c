@@ -133,6 +133,9 @@ static void take_replica(struct replica_status *replica,
     replica->n_objects = reply->n_objects;
     replica->n_garbage = reply->n_garbage;
     replica->n_missed_schedules = reply->n_missed_schedules;
+    replica->mirrors =
+        (struct mirror_figures){ reply->n_mirrors, reply->n_late_mirrors,
+                                 reply->mirror_age_ms };
     replica->kept_size = reply->kept_size;
     replica->snapshot_size = reply->snapshot_size;
     replica->trash_size = reply->trash_size;
@@ -566,4 +569,11 @@ const struct replica_status *status_newest_replica(
         }
     }
     return best;
+}
+
+struct mirror_figures status_mirrors(const struct cluster_status *status)
+{
+    return status->n_shards > 0 && status->shards[0].leader != NULL
+               ? status->shards[0].leader->mirrors
+               : (struct mirror_figures){ 0 };
 }

@@ -10,6 +10,7 @@
 #include "common/object/ec.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
+#include "ctl/util/mirror_figures.h"
 #include "proto/block.pb-c.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
@@ -81,6 +82,7 @@ struct replica_status {
     uint64_t repair_bytes_per_s, repair_objects_per_hour;
     uint64_t n_lost, n_passes;
     uint64_t n_missed_schedules;
+    struct mirror_figures mirrors;
     uint64_t kept_size, kept_ms;
     uint64_t snapshot_size, trash_size;
     uint64_t n_rewrite, rewrite_bytes_per_s;
@@ -244,3 +246,6 @@ void status_fetch_schedules(struct cluster_status *status,
 /* The most advanced replica that has replied, if any has. */
 const struct replica_status *status_newest_replica(
     const struct shard_status *shard);
+
+/* As the leader of shard 0 reports them; zeros if there is none. */
+struct mirror_figures status_mirrors(const struct cluster_status *status);

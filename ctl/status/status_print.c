@@ -354,6 +354,7 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
     print_health(status, file);
     status_space_print(&space, file);
     status_space_warn(&space, print_warning, file);
+    mirror_figures_print(status_mirrors(status), file);
     status_find_warnings(status, print_warning, file);
     print_summary(status, file);
     print_nodes(status, file);
@@ -483,6 +484,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "zones", json_uint(tolerance.n_zones));
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     status_links_put(status, &object);
+    mirror_figures_put(status_mirrors(status), &object);
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
     json_put(&object, "slots_to_move",

@@ -131,6 +131,22 @@ static void check_schedules(const struct cluster_status *status,
     }
 }
 
+static void check_mirrors(const struct cluster_status *status,
+                          status_warning_cb *report,
+                          void *context)
+{
+    uint64_t n_late = status_mirrors(status).n_late;
+    struct errmsg warning;
+
+    if (n_late > 0) {
+        errmsg_set(&warning,
+                   "the recovery point of %" PRIu64
+                   " mirror%s is too old: see gabion mirror status",
+                   n_late, n_late == 1 ? "" : "s");
+        report(warning.text, context);
+    }
+}
+
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
@@ -141,6 +157,7 @@ void status_find_warnings(const struct cluster_status *status,
     }
     check_capacity(status, report, context);
     check_schedules(status, report, context);
+    check_mirrors(status, report, context);
     slot_balance_warn(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);

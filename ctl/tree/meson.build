@@ -1,6 +1,7 @@
 ctl_sources += files(
   'du.c',
   'local_path.c',
+  'mirror.c',
   'quota.c',
   'realm.c',
   'send.c',

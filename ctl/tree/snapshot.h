@@ -56,3 +56,9 @@ json_t *snapshot_json(const Gabion__Snapshot *snapshot,
 void snapshot_print_name(const Gabion__Snapshot *snapshot,
                          const char *path,
                          FILE *file);
+
+/* Read the options of a schedule, without checking their combination.
+ * Errors: -EINVAL, described in `msg` */
+MUST_CHECK int snapshot_parse_schedule(const struct tree_call *call,
+                                       Gabion__SnapshotSchedule *ret_schedule,
+                                       struct errmsg *msg);

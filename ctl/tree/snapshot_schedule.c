@@ -100,6 +100,9 @@ static int show(const struct tree_call *call,
         char current[PATH_MAX];
         const char *path;
 
+        if (schedule->mirror != NULL) {
+            continue;
+        }
         if (rc != -EHOSTUNREACH) {
             rc = tree_path_of(call->rpc, call->map, schedule->directory,
                               schedule->path, current, NULL);
@@ -174,9 +177,9 @@ static int end(const struct tree_call *call,
     return rc;
 }
 
-static int parse(const struct tree_call *call,
-                 Gabion__SnapshotSchedule *ret_schedule,
-                 struct errmsg *msg)
+int snapshot_parse_schedule(const struct tree_call *call,
+                            Gabion__SnapshotSchedule *ret_schedule,
+                            struct errmsg *msg)
 {
     gabion__snapshot_schedule__init(ret_schedule);
     for (size_t i = 0; i < N_COUNTS; i++) {
@@ -200,7 +203,7 @@ static int parse(const struct tree_call *call,
                                 &ret_schedule->lock_s, msg) != 0) {
         return -EINVAL;
     }
-    return snapshot_schedule_check(ret_schedule, msg);
+    return 0;
 }
 
 static int set(const struct tree_call *call,
@@ -208,8 +211,11 @@ static int set(const struct tree_call *call,
                struct errmsg *msg)
 {
     Gabion__SnapshotSchedule schedule;
-    int rc = parse(call, &schedule, msg);
+    int rc = snapshot_parse_schedule(call, &schedule, msg);
 
+    if (rc == 0) {
+        rc = snapshot_schedule_check(&schedule, msg);
+    }
     if (rc == 0) {
         rc = tree_path_resolve(call->rpc, call->map, call->operands[0],
                                ret_directory, msg);

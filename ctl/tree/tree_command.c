@@ -4,6 +4,7 @@
 
 #include "common/suggestion.h"
 #include "ctl/tree/du.h"
+#include "ctl/tree/mirror.h"
 #include "ctl/tree/quota.h"
 #include "ctl/tree/send.h"
 #include "ctl/tree/snapshot.h"
@@ -12,8 +13,8 @@
 #include "ctl/tree/volume.h"
 
 const struct tree_group *const tree_groups[] = {
-    &snapshot_group, &trash_group,   &volume_group, &du_group, &quota_group,
-    &send_group,     &receive_group, &verify_group, NULL,
+    &snapshot_group, &trash_group,   &volume_group, &du_group,     &quota_group,
+    &send_group,     &receive_group, &verify_group, &mirror_group, NULL,
 };
 
 const struct tree_group *tree_group_find(const char *name)

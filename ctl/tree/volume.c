@@ -62,9 +62,9 @@ static int change_client(const struct tree_call *call,
     return rc;
 }
 
-static int create_realm(const struct tree_call *call,
-                        struct tree_path *path,
-                        struct errmsg *msg)
+int volume_create(const struct tree_call *call,
+                  struct tree_path *path,
+                  struct errmsg *msg)
 {
     static const struct realm_owner root = { .mode = 0755 };
     struct realm_place place = { .parent = path->directory,
@@ -93,6 +93,7 @@ static int create_realm(const struct tree_call *call,
         realm_create(call->rpc, call->map, confines.number, &root, &place, msg);
     if (rc == 0) {
         confines.root = place.ino;
+        path->ino = place.ino;
         rc = change_client(call, &request, msg);
     }
     request.id = 0;
@@ -118,7 +119,7 @@ static int run_create(const struct tree_call *call, struct errmsg *msg)
         return -EEXIST;
     }
     if (rc == 0) {
-        rc = create_realm(call, &path, msg);
+        rc = volume_create(call, &path, msg);
     }
     if (rc == 0 && call->json) {
         json_print(json_pack("{s:o}", "path", json_text(path.path)),

@@ -3,6 +3,7 @@ ctl_sources += files(
   'consent.c',
   'json.c',
   'map_change.c',
+  'mirror_figures.c',
   'newest_map.c',
   'node_name.c',
   'node_set.c',

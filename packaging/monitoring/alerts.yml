@@ -195,6 +195,13 @@ groups:
         annotations:
           summary: A schedule has missed its latest snapshot
           description: See "gabion status" for the directory and the cause.
+      - alert: GabionMirrorLate
+        expr: max by (cluster) (gabion_mirrors_late) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The recovery point of a mirror is too old
+          description: See "gabion mirror status" for the directory and the cause.
       - alert: GabionSpaceKept
         expr: >-
           sum by (cluster) (gabion_shard_snapshot_bytes + gabion_shard_trash_bytes)

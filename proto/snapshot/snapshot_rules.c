@@ -236,7 +236,8 @@ int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
         schedule->lock_s > SNAPSHOT_LOCK_S_MAX) {
         errmsg_set(msg, "the time of --every or --lock is too long");
     } else if (n_periods == 0 &&
-               (schedule->every_s == 0 || schedule->last == 0)) {
+               ((schedule->every_s == 0 && schedule->mirror == NULL) ||
+                schedule->last == 0)) {
         errmsg_set(msg, "a schedule needs --every with --last, or --hourly, "
                         "--daily, --weekly or --monthly");
     } else if (n_periods +
@@ -254,6 +255,9 @@ int snapshot_schedule_check(const Gabion__SnapshotSchedule *schedule,
 
 int64_t snapshot_schedule_deadline(const Gabion__SnapshotSchedule *schedule)
 {
+    if (schedule->mirror != NULL) {
+        return MIRROR_DEADLINE;
+    }
     return schedule->failure[0] != '\0' ? 0 : schedule->due_ms + GRACE_MS;
 }
 
@@ -276,4 +280,34 @@ void snapshot_schedule_keep(const Gabion__SnapshotSchedule *schedule,
             }
         }
     }
+}
+
+/* ------------------------------------------------------------------ mirrors */
+
+bool snapshot_has_hold(const Gabion__Snapshot *snapshot, const char *prefix)
+{
+    for (size_t i = 0; i < snapshot->n_hold; i++) {
+        if (strncmp(snapshot->hold[i], prefix, strlen(prefix)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int64_t snapshot_mirror_age_ms(const Gabion__SnapshotSchedule *schedule,
+                               int64_t now_ms)
+{
+    const Gabion__MirrorReport *report = schedule->mirror->report;
+    int64_t since_ms = report != NULL && report->snapshot_ms > 0
+                           ? report->snapshot_ms
+                           : schedule->due_ms;
+
+    return MAX(now_ms - since_ms, 0);
+}
+
+bool snapshot_mirror_is_late(const Gabion__SnapshotSchedule *schedule,
+                             int64_t now_ms)
+{
+    return snapshot_mirror_age_ms(schedule, now_ms) >
+           (int64_t)schedule->mirror->max_age_s * 1000;
 }

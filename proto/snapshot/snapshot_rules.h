@@ -69,3 +69,20 @@ void snapshot_schedule_keep(const Gabion__SnapshotSchedule *schedule,
                             const int64_t *times_ms,
                             size_t n,
                             bool *ret_keeps);
+
+/* ------------------------------------------------------------------ mirrors */
+
+#define MIRROR_HOLD_PREFIX "mirror-"
+#define MIRROR_HELD_MAX    16u /* snapshots of a directory with such holds */
+
+/* snapshot_schedule_deadline() of a mirror, which is never missed. */
+#define MIRROR_DEADLINE INT64_MAX
+
+/* Whether the name of one of the snapshot's holds begins with `prefix`. */
+bool snapshot_has_hold(const Gabion__Snapshot *snapshot, const char *prefix);
+
+/* The age of a mirror's recovery point or, if it has none, of the mirror. */
+int64_t snapshot_mirror_age_ms(const Gabion__SnapshotSchedule *schedule,
+                               int64_t now_ms);
+bool snapshot_mirror_is_late(const Gabion__SnapshotSchedule *schedule,
+                             int64_t now_ms);

@@ -17,6 +17,7 @@ enum level {
     LEVEL_NODES,   /* nodes only; the default for unlisted methods */
     LEVEL_ADMINS,  /* administrators: does not change the cluster */
     LEVEL_CHANGES, /* administrators: changes it, and is logged */
+    LEVEL_MIRRORS, /* administrators, and the clients of can_mirror() */
     LEVEL_MOUNTS,  /* for clients and administrators */
 };
 
@@ -60,9 +61,9 @@ static const struct rule {
     { "/gabion.Block/CheckObjects", LEVEL_ADMINS },
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
     { "/gabion.Block/Scrub", LEVEL_ADMINS },
-    { "/gabion.Meta/Changes", LEVEL_ADMINS },
-    { "/gabion.Meta/ChangedRanges", LEVEL_ADMINS },
-    { "/gabion.Meta/Locate", LEVEL_ADMINS },
+    { "/gabion.Meta/Changes", LEVEL_MIRRORS },
+    { "/gabion.Meta/ChangedRanges", LEVEL_MIRRORS },
+    { "/gabion.Meta/Locate", LEVEL_MIRRORS },
     { "/gabion.Meta/CheckShard", LEVEL_ADMINS },
     { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },
     { "/gabion.Meta/FindExtents", LEVEL_ADMINS },
@@ -80,7 +81,7 @@ static const struct rule {
     { "/gabion.Meta/Pause", LEVEL_ADMINS },
     { "/gabion.Raft/FetchDatabase", LEVEL_ADMINS },
 
-    { "/gabion.Meta/ChangeSnapshot", LEVEL_CHANGES },
+    { "/gabion.Meta/ChangeSnapshot", LEVEL_MIRRORS }, /* checks the action */
     { "/gabion.Meta/SetQuota", LEVEL_CHANGES },
     { "/gabion.Cluster/AddNode", LEVEL_CHANGES },
     { "/gabion.Cluster/Administer", LEVEL_CHANGES },
@@ -106,6 +107,15 @@ static bool is_removed(const struct cluster_map *map, const struct role *node)
            cluster_map_node(map, (uint32_t)node->id) == NULL;
 }
 
+/* The changes between snapshots are not filtered by directory. `client` may be
+ * NULL. */
+static bool can_mirror(const struct cluster_client_entry *client)
+{
+    return client != NULL && client->confines.is_read_only &&
+           client->confines.path[0] == '\0' &&
+           client->confines.squash == GABION__SQUASH__SQUASH_NONE;
+}
+
 /* Returns the reason for denying a client, or NULL. A client that the map does
  * not list yet is admitted, unless its id marks it as confined. */
 static const char *find_client_denial(const struct cluster_map *map,
@@ -122,7 +132,8 @@ static const char *find_client_denial(const struct cluster_map *map,
         (role->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS) {
         return "this node's cluster map does not list the client yet";
     }
-    return level == LEVEL_ADMINS || level == LEVEL_CHANGES
+    return level == LEVEL_ADMINS || level == LEVEL_CHANGES ||
+                   (level == LEVEL_MIRRORS && !can_mirror(client))
                ? "only administrators may do that"
                : NULL;
 }
@@ -287,7 +298,8 @@ void access_log_change(const struct rpc_request *request)
     char name[ROLE_TEXT_SIZE] = "anybody";
     struct rpc_caller caller;
 
-    if (find_level(method) != LEVEL_CHANGES) {
+    if (find_level(method) != LEVEL_CHANGES &&
+        find_level(method) != LEVEL_MIRRORS) {
         return;
     }
     if (rpc_request_caller(request, &caller) == 0) {

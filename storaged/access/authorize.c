@@ -213,7 +213,8 @@ static int check_publish(const struct authorizer *authorizer,
                : 0;
 }
 
-/* Squash and check what an op of find_inos() has besides its inodes. */
+/* Squash and check what an op of authorize_find_inos() has besides its inodes.
+ */
 static int check_details(const struct authorizer *authorizer,
                          const Gabion__Op *op,
                          struct errmsg *why)
@@ -301,8 +302,7 @@ static int check_other_op(const struct authorizer *authorizer,
     }
 }
 
-/* Return the inodes of an op on one or two inodes; false for any other op. */
-static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
+bool authorize_find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
 {
     switch (op->body_case) {
     case GABION__OP__BODY_LINK:
@@ -359,7 +359,7 @@ static int check_op(const struct authorizer *authorizer,
     uint64_t inos[2] = { 0, 0 };
     int rc;
 
-    if (!is_create && !is_commit && !find_inos(op, inos)) {
+    if (!is_create && !is_commit && !authorize_find_inos(op, inos)) {
         return check_other_op(authorizer, op, why);
     }
     rc = check_writer(authorizer, why);

@@ -6,5 +6,6 @@ storaged_sources += files(
   'authorize.c',
   'connection_limit.c',
   'identity_renewer.c',
+  'mirror_guard.c',
   'throttle.c',
 )

@@ -288,9 +288,42 @@ static int set_s3_user(Gabion__ClusterMap *map,
     return 0;
 }
 
+static int set_mirrored(Gabion__ClusterMap *map,
+                        const Gabion__ChangeClientRequest *request)
+{
+    uint32_t *realms;
+    size_t i = 0;
+
+    if (map->feature_level < FEATURE_LEVEL_HISTORY ||
+        request->realm >= next_number(map)) {
+        return -EINVAL;
+    }
+    while (i < map->n_mirrored && map->mirrored[i] != request->realm) {
+        i++;
+    }
+    if ((i < map->n_mirrored) == (request->is_mirrored != 0)) {
+        return -EALREADY;
+    }
+    realms = reallocarray(map->mirrored, map->n_mirrored + 1, sizeof *realms);
+    if (realms == NULL) {
+        return -ENOMEM;
+    }
+    map->mirrored = realms;
+    if (request->is_mirrored) {
+        realms[map->n_mirrored++] = request->realm;
+    } else {
+        realms[i] = realms[--map->n_mirrored];
+    }
+    map->version++;
+    return 0;
+}
+
 static int change(Gabion__ClusterMap *map,
                   const Gabion__ChangeClientRequest *request)
 {
+    if (request->realm != 0) {
+        return set_mirrored(map, request);
+    }
     if (request->s3 != NULL) {
         return set_s3_user(map, request);
     }

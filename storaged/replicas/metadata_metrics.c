@@ -150,6 +150,16 @@ static void write_catalog(FILE *page, const struct page_figures *all)
             "Schedules whose latest snapshot has failed or is overdue",
             OF_SHARD(n_missed_schedules) },
           1 },
+        { { "gabion_mirrors", "Directories that mirror another cluster",
+            OF_SHARD(n_mirrors) },
+          1 },
+        { { "gabion_mirrors_late",
+            "Mirrors whose recovery point exceeds its maximum age",
+            OF_SHARD(n_late_mirrors) },
+          1 },
+        { { "gabion_mirror_recovery_point_age_seconds",
+            "Age of the oldest recovery point", OF_SHARD(mirror_age_ms) },
+          1000 },
     };
     const struct figures *first = &all->replicas[0];
 

@@ -7,7 +7,7 @@
 #   MIB        of the large files (256)
 #   FILES      in the tree for 100 changes, and for the memory (10000)
 #   HUGE-MIB   of the file in which 4 KiB change; it consists of clones (1024)
-#   ROWS='large tree delay many huge'   what to measure; delay repeats the first two
+#   ROWS='large tree delay many huge recovery'   what to measure; delay repeats the first two
 #   TREE=/usr/include   the ordinary tree
 #   NODES=6 SHARDS=16   of each cluster
 #   on_disk=1           the nodes keep their data on the disk, not in memory
@@ -24,7 +24,7 @@ ip link set lo up
 # shellcheck source=tests/bench/far_host.sh
 . "$top/tests/bench/far_host.sh"
 mib=${2:-256} n_files=${3:-10000} huge_mib=${4:-1024}
-rows=${ROWS:-large tree delay many huge}
+rows=${ROWS:-large tree delay many huge recovery}
 N_NODES=${NODES:-6} N_SHARDS=${SHARDS:-16} MOUNT_OPTIONS=dir_placement=auto
 sender=("$build/ctl/gabion" send --cluster "127.0.0.1:$((port + 1))")
 receiver=("$build/ctl/gabion" receive --cluster "127.0.0.1:$((port + 17))")
@@ -166,6 +166,23 @@ while size < int(sys.argv[2]) << 20: size += os.copy_file_range(fd, fd, 16 << 20
     gabion snapshot create /huge a >/dev/null
     dd if=/dev/urandom of="$mnt/huge/file" bs=4k seek=$((huge_mib * 100 + 1)) count=1 conv=notrunc status=none
     stream_size "overwriting 4 KiB of $huge_mib MiB" huge a b
+}
+
+# The greatest age of a mirror's recovery point, while 1 MiB is written each second.
+measure_recovery() {
+    local age worst=0 end=$((SECONDS + 150))
+    gabion snapshot schedule /recovery --every 1m --last 3 >/dev/null
+    gabion2 mirror add "127.0.0.1:$((port + 1)):/recovery" /recovery >/dev/null
+    start_mirror $((port + 17))
+    while [ $SECONDS -lt $end ]; do
+        head -c 1M /dev/urandom >"$mnt/recovery/$SECONDS"
+        age=$(gabion2 status --json | python3 -c 'import json, sys
+print(json.load(sys.stdin)["mirrors"]["age_ms"])')
+        worst=$((age > worst ? age : worst))
+        sleep 1
+    done
+    stop_mirror
+    echo "| oldest recovery point, with a snapshot every minute | $((worst / 1000)) s | | |"
 }
 
 up_and_mount --set-node metrics=no

@@ -13,6 +13,7 @@ tests:
       - {series: 'gabion_quota_used_files{instance="b", kind="user", id="7"}', values: 80x120}
       - {series: 'gabion_quota_limit_files{instance="b", kind="user", id="7"}', values: 100x120}
       - {series: 'gabion_snapshot_schedules_missed{instance="b"}', values: 0x120}
+      - {series: 'gabion_mirrors_late{instance="b"}', values: 0x120}
       - {series: 'up{job="other", instance="z"}', values: 0x120}
       - {series: 'gabion_raft_leader{instance="a", shard="0"}', values: 1x120}
       - {series: 'gabion_raft_leader{instance="b", shard="0"}', values: 0x120}
@@ -60,6 +61,7 @@ tests:
       - {series: 'gabion_quota_used_files{instance="b", kind="user", id="7"}', values: 95x120}
       - {series: 'gabion_quota_limit_files{instance="b", kind="user", id="7"}', values: 100x120}
       - {series: 'gabion_snapshot_schedules_missed{instance="b"}', values: 1x120}
+      - {series: 'gabion_mirrors_late{instance="b"}', values: 1x120}
       - {series: 'gabion_raft_term{instance="b", shard="0"}', values: 3+1x120}
       - {series: 'gabion_shard_repair_objects{instance="b", shard="1"}', values: 500x120}
       - {series: 'gabion_shard_endangered_objects{instance="b", shard="1"}', values: 5x120}
@@ -108,6 +110,7 @@ tests:
           - {labels: '{alertname="GabionDiskNearlyFull", instance="b"}', value: 1}
           - {labels: '{alertname="GabionDiskFillingUp", instance="b"}', value: 1}
           - {labels: '{alertname="GabionSnapshotScheduleMissed"}', value: 1}
+          - {labels: '{alertname="GabionMirrorLate"}', value: 1}
           - {labels: '{alertname="GabionSpaceKept"}', value: 1}
           - {labels: '{alertname="GabionQuotaBytesNearlyUsed"}', value: 1}
           - {labels: '{alertname="GabionQuotaFilesNearlyUsed"}', value: 1}

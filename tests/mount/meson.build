@@ -23,7 +23,7 @@ mount_tests = {
   'placement': 10, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5,
   'large_file': 10, 'large_directory': 10, 'unmount': 5, 'hostname': 5, 'handles': 5,
   'snapshot_view': 10, 'snapshot_restore': 20, 'snapshot_database': 20,
-  'quotas': 35, 'send': 25, 'send_random': 30,
+  'quotas': 35, 'send': 25, 'send_random': 30, 'mirror': 35, 'mirror_faults': 15,
   'rename_claims': 20, 'sqlite_wal': 30, 'dead_mount': 15,
   'packed': 35, 'shards': 30, 'moved_files': 45,
 }

@@ -16,6 +16,7 @@ gabion2() {
 end_clusters() {
     local rc=$?
     set +e
+    [ -z "${mirror_pid:-}" ] || kill -9 "$mirror_pid"
     cluster2 pids 2>/dev/null | xargs -r kill -9
     (exit $rc)
     cleanup
@@ -36,4 +37,26 @@ must_be_equal() {
     local changes
     changes=$(rsync -aHAXcni --modify-window=-1 --delete "$1/" "$2/")
     [ -z "$changes" ] || fail "$2 differs from $1: $changes"
+}
+
+# start_mirror PORT: the service of the cluster that has a node there
+start_mirror() {
+    "$build/ctl/gabion" mirror run --cluster "127.0.0.1:$1" >&2 &
+    mirror_pid=$!
+}
+
+stop_mirror() {
+    kill "$mirror_pid"
+    wait "$mirror_pid" || fail "the mirror's service did not stop cleanly"
+    mirror_pid=
+}
+
+# mirror_shows GABION CONDITION: in Python, on the keys of the only mirror's status
+mirror_shows() {
+    "$1" mirror status --json | python3 -c 'import json, sys
+sys.exit(not eval(sys.argv[1], json.load(sys.stdin)["mirrors"][0]))' "$2"
+}
+
+await_mirror() {
+    wait_until 90 mirror_shows "$@" || fail "not $2: $("$1" mirror status)"
 }

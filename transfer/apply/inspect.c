@@ -1,10 +1,12 @@
 #include "transfer/apply/inspect.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #include "proto/wire.h"
 
-#define METHOD "/gabion.Meta/Inspect"
+#define METHOD   "/gabion.Meta/Inspect"
+#define ROOT_INO 1u
 
 /* Query the inode `first`, and those before `end` in its shard. Any result of
  * several may be left out, as all are if a slot has moved. */
@@ -58,10 +60,48 @@ static int inspect_some(struct meta_client *meta,
     return rc;
 }
 
+/* A restricted client may not inspect the cluster's root, whose annotation has
+ * secrets. No transfer copies that. */
+static int inspect_root(struct meta_client *meta,
+                        uint64_t snapshot,
+                        Gabion__InodeInfo **ret_info)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    void *message;
+    int rc;
+
+    request.ino = ROOT_INO;
+    request.snapshot = snapshot;
+    rc = meta_client_read(meta, ROOT_INO, "/gabion.Meta/GetAttr", &request.base,
+                          &gabion__attr_reply__descriptor, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = message;
+    *ret_info = reply->attr != NULL ? malloc(sizeof **ret_info) : NULL;
+    if (*ret_info != NULL) {
+        gabion__inode_info__init(*ret_info);
+        (*ret_info)->attr = reply->attr;
+        reply->attr = NULL;
+    } else {
+        rc = reply->attr != NULL ? -ENOMEM : -EPROTO;
+    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
 int inspect_all(struct meta_client *meta, struct inspection *inspection)
 {
     int rc = meta_client_is_interrupted(meta) ? -EINTR : 0;
 
+    for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
+        if (inspection->inos[i] == ROOT_INO && inspection->snapshot != 0 &&
+            inspection->names[i] == NULL && inspection->infos[i] == NULL) {
+            rc =
+                inspect_root(meta, inspection->snapshot, &inspection->infos[i]);
+        }
+    }
     for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
         if (inspection->infos[i] == NULL) {
             rc = inspect_some(meta, inspection, i, inspection->n);

@@ -11,6 +11,7 @@
 
 #include "client/fs_whole.h"
 #include "transfer/receive/receive_impl.h"
+#include "transfer/send/send.h"
 
 /* Of fs_whole_lock(): "receiver". */
 #define MUTEX_SLOT UINT64_C(0x7265636569766572)
@@ -64,6 +65,9 @@ static int take_over(struct receiver *receiver)
     uint64_t unused;
     int rc = lock_directory(receiver);
 
+    if (rc == 0 && config->admit != NULL) {
+        rc = config->admit(config, receiver->msg);
+    }
     if (rc == 0) {
         rc = file_store_sync(config->client->files, &unused);
     }
@@ -303,9 +307,15 @@ int receive_get_token(const struct receive_config *config,
 
 static int discard(struct receiver *receiver)
 {
+    const struct receive_config *config = receiver->config;
+    const Gabion__Snapshot *fallback =
+        config->find_fallback != NULL
+            ? config->find_fallback(receiver->list, config->root)
+            : NULL;
     const struct stream_token token = {
         .origin = receiver->totals->token.origin,
-        .base_origin = receiver->totals->token.base_origin,
+        .base_origin = fallback != NULL ? send_origin(fallback, config->root)
+                                        : receiver->totals->token.base_origin,
     };
     int rc;
 

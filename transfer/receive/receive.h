@@ -23,6 +23,13 @@ struct receive_config {
     bool is_forced;
     bool allows_plaintext; /* of encrypted files, if the cluster has no key */
     struct progress *progress; /* may be NULL */
+    /* Called once no other receiver is at work, before any change. Its error
+     * ends the call. May be NULL. */
+    int (*admit)(const struct receive_config *config, struct errmsg *msg);
+    /* Selects the snapshot to which receive_abort() returns, instead of the
+     * transfer's base. May be NULL, or return it. */
+    const Gabion__Snapshot *(
+        *find_fallback)(const Gabion__ListSnapshotsReply *list, uint64_t root);
 };
 
 struct receive_totals {

@@ -23,6 +23,9 @@ struct send_config {
     /* Or write only what follows this mark of an earlier sink. */
     const struct stream_mark *mark;
     struct progress *progress;
+    /* Called with the sink's context after each piece of the contents. Further
+     * reads wait for it. */
+    void (*pace)(void *context, const struct meter *meter);
 };
 
 struct send_totals {

@@ -181,6 +181,10 @@ static int run_window(struct window *window, struct thread_pool *pool)
         rc = write_job(window->sender, job);
         window->size -= job->amount.size;
         meter_add(&window->sender->meter, job->amount);
+        if (rc == 0 && window->sender->config->pace != NULL) {
+            window->sender->config->pace(window->sender->config->sink.context,
+                                         &window->sender->meter);
+        }
     }
     window->has_failed = rc != 0;
     return rc;

@@ -261,6 +261,10 @@ function showCharts({ activity, capacity, space }) {
   show("trend", describeTrend(space));
 }
 
+function showMirrors({ mirrors }) {
+  show("mirrors", mirrors && `${count(mirrors.count, "mirror")}, recovery point ${duration(mirrors.age_ms / 1000)} old`);
+}
+
 // -------------------------------------------------------- usage and quotas
 
 function quotaItem(quota) {
@@ -335,7 +339,7 @@ function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
   for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showUsage, showMounts,
-    showBuckets, showUsers, showEvents]) {
+    showMirrors, showBuckets, showUsers, showEvents]) {
     part(state);
   }
 }

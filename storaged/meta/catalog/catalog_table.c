@@ -1,8 +1,10 @@
 #include "storaged/meta/catalog/catalog_table.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/array.h"
+#include "proto/snapshot/snapshot_rules.h"
 
 static int read_version(struct meta_sql *sql, uint64_t *ret_version)
 {
@@ -113,6 +115,35 @@ int catalog_table_read(struct meta_sql *sql,
     return rc != 0 ? rc : read_version(sql, &list->version);
 }
 
+static int count_mirrors(struct meta_sql *sql,
+                         int64_t now_ms,
+                         Gabion__ShardStatsReply *stats)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(
+        sql, "SELECT value FROM catalog WHERE is_schedule = 1 AND time_ms = ?1",
+        (int64_t[]){ MIRROR_DEADLINE }, 1, &rows);
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        const uint8_t *bytes = sqlite3_column_blob(rows, 0);
+        Gabion__SnapshotSchedule *schedule = gabion__snapshot_schedule__unpack(
+            NULL, (size_t)sqlite3_column_bytes(rows, 0), bytes);
+
+        if (schedule != NULL && schedule->mirror != NULL) {
+            uint64_t age_ms =
+                (uint64_t)snapshot_mirror_age_ms(schedule, now_ms);
+
+            stats->n_schedules--;
+            stats->n_mirrors++;
+            stats->n_late_mirrors += snapshot_mirror_is_late(schedule, now_ms);
+            stats->mirror_age_ms = MAX(stats->mirror_age_ms, age_ms);
+        }
+        gabion__snapshot_schedule__free_unpacked(schedule, NULL);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int catalog_table_count(struct meta_sql *sql,
                         int64_t now_ms,
                         Gabion__ShardStatsReply *stats)
@@ -132,6 +163,9 @@ int catalog_table_count(struct meta_sql *sql,
         stats->newest_snapshot_ms = (uint64_t)sqlite3_column_int64(row, 1);
         stats->n_schedules = (uint64_t)sqlite3_column_int64(row, 2);
         stats->n_missed_schedules = (uint64_t)sqlite3_column_int64(row, 3);
+    }
+    if (rc == 0 && stats->n_schedules > 0) {
+        rc = count_mirrors(sql, now_ms, stats);
     }
     (void)sqlite3_reset(row);
     return rc;

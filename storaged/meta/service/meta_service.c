@@ -277,9 +277,9 @@ static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,        config->time, service->sessions,
-        service->admission,    config->txns, service->shared_leases,
-        service->lease_service
+        service->shard,         config->time, service->sessions,
+        service->admission,     config->txns, service->shared_leases,
+        service->lease_service, config->view
     };
 
     return meta_submit_new(&submit, &service->submit);

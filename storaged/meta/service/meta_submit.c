@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
 #include "proto/validate.h"
+#include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/jobs/retention_expiry.h"
@@ -90,8 +91,8 @@ static int check_ops(const Gabion__SubmitRequest *request,
     return 0;
 }
 
-/* Whether a client that is no administrator claims to manage retention or the
- * trash. */
+/* Whether a client that is no administrator claims to manage retention, the
+ * trash or a mirror. */
 static bool exceeds_role(const struct rpc_request *rpc,
                          const Gabion__SubmitRequest *request)
 {
@@ -100,8 +101,9 @@ static bool exceeds_role(const struct rpc_request *rpc,
     for (size_t i = 0; i < request->n_op; i++) {
         const Gabion__Op *op = request->op[i];
 
-        if (op->manages_retention || (op->body_case == GABION__OP__BODY_LINK &&
-                                      op->link->restores.len > 0)) {
+        if (request->is_of_mirror || op->manages_retention ||
+            (op->body_case == GABION__OP__BODY_LINK &&
+             op->link->restores.len > 0)) {
             return rpc_request_caller(rpc, &caller) == 0 &&
                    caller.role.kind == ROLE_CLIENT;
         }
@@ -361,6 +363,21 @@ static void complete(struct meta_submit *submit,
     }
 }
 
+/* Follows complete(). Errors: -EROFS */
+static int guard_mirrors(const struct cluster_view *view,
+                         const Gabion__SubmitRequest *request)
+{
+    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    int rc = 0;
+
+    if (map != NULL) {
+        mirror_guard_deny_leases(map, request);
+        rc = mirror_guard_check(map, request);
+        cluster_map_unref(map);
+    }
+    return rc;
+}
+
 static void begin(struct meta_submit *submit,
                   struct rpc_request *rpc,
                   const Gabion__SubmitRequest *request,
@@ -373,6 +390,11 @@ static void begin(struct meta_submit *submit,
         return;
     }
     complete(submit, request);
+    if (guard_mirrors(submit->config.view, request) != 0) {
+        meta_reply_error(rpc, &gabion__submit_reply__descriptor, EROFS, NULL);
+        free(submission);
+        return;
+    }
     submission->submit = submit;
     submission->rpc = rpc;
     submission->session = session;
@@ -408,7 +430,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
     if (exceeds_role(rpc, request)) {
         meta_reply_error(
             rpc, type, EACCES,
-            "only administrators may manage retention or the trash");
+            "only administrators may manage mirrors, retention or the trash");
         return;
     }
     if (session != 0 && sessions_touch(submit->config.sessions, session) < 0) {

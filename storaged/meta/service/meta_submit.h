@@ -19,6 +19,7 @@
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
+#include "storaged/state/cluster_view.h"
 
 struct meta_submit;
 
@@ -31,6 +32,7 @@ struct meta_submit_config {
     struct txn_runner *txns;
     struct shared_leases *shared_leases;
     struct lease_service *lease_service; /* replies are sent through it */
+    const struct cluster_view *view;     /* may be NULL */
 };
 
 /* Errors: -ENOMEM */

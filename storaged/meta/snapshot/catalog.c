@@ -220,6 +220,12 @@ static void reply_confined(const struct listing *listing,
             copies[i].name = snapshot->name;
             copies[i].directory = is_inside ? snapshot->directory : root;
             copies[i].created_ms = snapshot->created_ms;
+            if (root == META_ROOT_INO) {
+                copies[i].origin = snapshot->origin;
+                copies[i].origin_ms = snapshot->origin_ms;
+                copies[i].hold = snapshot->hold;
+                copies[i].n_hold = snapshot->n_hold;
+            }
             pointers[reply.n_snapshot++] = &copies[i];
         }
     }

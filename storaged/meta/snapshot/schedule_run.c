@@ -70,7 +70,8 @@ static const Gabion__SnapshotSchedule *find_next(const struct catalog *catalog)
     for (size_t i = 0; i < catalog->list->n_schedule; i++) {
         const Gabion__SnapshotSchedule *schedule = catalog->list->schedule[i];
 
-        if (next == NULL || attempt_ms(schedule) < attempt_ms(next)) {
+        if (schedule->mirror == NULL &&
+            (next == NULL || attempt_ms(schedule) < attempt_ms(next))) {
             next = schedule;
         }
     }

@@ -22,6 +22,17 @@ static int check_directory(uint64_t directory,
     return 0;
 }
 
+/* The directory's schedule if that is a mirror's, or NULL. */
+static const Gabion__SnapshotSchedule *find_mirror(
+    const struct catalog *catalog,
+    uint64_t directory)
+{
+    const Gabion__SnapshotSchedule *schedule =
+        catalog_find_schedule(catalog, directory);
+
+    return schedule != NULL && schedule->mirror != NULL ? schedule : NULL;
+}
+
 static int create(struct snapshotter *snapshotter,
                   const Gabion__ChangeSnapshotRequest *request,
                   struct errmsg *msg)
@@ -42,6 +53,9 @@ static int create(struct snapshotter *snapshotter,
     wanted.path = request->path;
     wanted.origin = request->origin;
     wanted.origin_ms = request->origin_ms;
+    wanted.is_scheduled =
+        request->origin != 0 &&
+        find_mirror(&snapshotter->catalog, request->directory) != NULL;
     return snapshot_take(snapshotter, &wanted, request->lock_s, msg);
 }
 
@@ -52,6 +66,20 @@ int snapshot_delete(struct snapshotter *snapshotter,
              snapshot->number, snapshot->name);
     atomic_store(&snapshotter->may_differ, true);
     return catalog_remove(&snapshotter->catalog, false, snapshot->number);
+}
+
+/* How many other snapshots of its directory mirrors hold. */
+static size_t count_mirrored(const Gabion__ListSnapshotsReply *list,
+                             const Gabion__Snapshot *snapshot)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < list->n_snapshot; i++) {
+        n += list->snapshot[i]->directory == snapshot->directory &&
+             list->snapshot[i]->id != snapshot->id &&
+             snapshot_has_hold(list->snapshot[i], MIRROR_HOLD_PREFIX);
+    }
+    return n;
 }
 
 static int set_hold(struct snapshotter *snapshotter,
@@ -79,6 +107,13 @@ static int set_hold(struct snapshotter *snapshotter,
     }
     snapshot.hold = names;
     snapshot.n_hold = n;
+    if (holds && snapshot_has_hold(&snapshot, MIRROR_HOLD_PREFIX) &&
+        count_mirrored(snapshotter->catalog.list, &snapshot) >=
+            MIRROR_HELD_MAX) {
+        errmsg_set(msg, "mirrors already hold %u snapshots of this directory",
+                   MIRROR_HELD_MAX);
+        rc = -EDQUOT;
+    }
     return rc != 0 ? rc : catalog_put(&snapshotter->catalog, &snapshot);
 }
 
@@ -114,6 +149,35 @@ static int lock(struct snapshotter *snapshotter,
     return catalog_put(&snapshotter->catalog, &snapshot);
 }
 
+static int refuse_mirror(struct errmsg *msg)
+{
+    errmsg_set(msg, "the directory is a mirror: see gabion mirror --help");
+    return -EPERM;
+}
+
+static int report_mirror(struct catalog *catalog,
+                         const Gabion__SnapshotSchedule *news)
+{
+    const Gabion__SnapshotSchedule *old;
+    Gabion__SnapshotSchedule schedule;
+    Gabion__Mirror mirror;
+
+    if (news == NULL || news->mirror == NULL) {
+        return -EINVAL;
+    }
+    old = find_mirror(catalog, news->directory);
+    if (old == NULL) {
+        return -ENOENT;
+    }
+    mirror = *old->mirror;
+    mirror.report = news->mirror->report;
+    schedule = *old;
+    schedule.mirror = &mirror;
+    schedule.failure = news->failure;
+    schedule.tried_ms = clock_real_ns() / 1000000;
+    return catalog_put_schedule(catalog, &schedule);
+}
+
 /* A new schedule takes its first snapshot at once. */
 static int set_schedule(struct catalog *catalog,
                         Gabion__SnapshotSchedule schedule,
@@ -127,6 +191,9 @@ static int set_schedule(struct catalog *catalog,
         snapshot_schedule_check(&schedule, msg) != 0) {
         return -EINVAL;
     }
+    if (old != NULL && old->mirror != NULL && schedule.mirror == NULL) {
+        return refuse_mirror(msg);
+    }
     if (old == NULL && catalog->list->n_schedule >= SNAPSHOT_SCHEDULES_MAX) {
         errmsg_set(msg, "the limit of %u schedules is reached",
                    SNAPSHOT_SCHEDULES_MAX);
@@ -136,7 +203,7 @@ static int set_schedule(struct catalog *catalog,
     schedule.due_ms = clock_real_ns() / 1000000;
     schedule.tried_ms = 0;
     schedule.failure = none;
-    if (old != NULL && old->failure[0] == '\0') {
+    if (schedule.mirror == NULL && old != NULL && old->failure[0] == '\0') {
         schedule.tried_ms = old->tried_ms;
         schedule.due_ms = MAX(schedule.due_ms,
                               snapshot_schedule_next(&schedule, old->tried_ms));
@@ -192,6 +259,12 @@ int snapshot_change(struct snapshotter *snapshotter,
                    ? set_schedule(catalog, *request->schedule, msg)
                    : -EINVAL;
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_UNSCHEDULE:
+        return find_mirror(catalog, request->directory) != NULL
+                   ? refuse_mirror(msg)
+                   : catalog_remove(catalog, true, request->directory);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR:
+        return report_mirror(catalog, request->schedule);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_END_MIRROR:
         return catalog_remove(catalog, true, request->directory);
     default:
         errmsg_set(msg, "the snapshot has been deleted");

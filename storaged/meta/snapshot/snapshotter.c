@@ -3,10 +3,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/rpc/rpc_caller.h"
+#include "proto/snapshot/snapshot_rules.h"
 #include "storaged/access/access.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -130,7 +133,10 @@ static void run_request(struct snapshotter *snapshotter,
     int rc = check_ready(snapshotter, request);
 
     if (rc == 0) {
-        access_log_change(request->rpc);
+        if (message->action !=
+            GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR) {
+            access_log_change(request->rpc);
+        }
         rc = snapshot_change(snapshotter, message, &msg);
     }
     if (rc == 0) {
@@ -147,10 +153,30 @@ static void run_request(struct snapshotter *snapshotter,
     free(request);
 }
 
+/* A client may only set and release the holds of mirrors. */
+static bool exceeds_role(struct rpc_request *rpc)
+{
+    const Gabion__ChangeSnapshotRequest *request =
+        (const Gabion__ChangeSnapshotRequest *)rpc_request_message(rpc);
+    bool is_hold = request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD ||
+                   request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
+    struct rpc_caller caller;
+
+    return rpc_request_caller(rpc, &caller) == 0 &&
+           caller.role.kind == ROLE_CLIENT &&
+           (!is_hold || strncmp(request->name, MIRROR_HOLD_PREFIX,
+                                strlen(MIRROR_HOLD_PREFIX)) != 0);
+}
+
 void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
 {
     struct snapshot_request *request = NULL;
 
+    if (exceeds_role(rpc)) {
+        meta_reply_error(rpc, REPLY_TYPE, EACCES,
+                         "only administrators may do that");
+        return;
+    }
     if (snapshotter == NULL) {
         meta_reply_error(rpc, REPLY_TYPE, EINVAL,
                          "snapshots are managed by shard 0");

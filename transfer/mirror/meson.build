@@ -1,0 +1,6 @@
+transfer_sources += files(
+  'mirror_plan.c',
+  'mirror_pull.c',
+  'mirror_service.c',
+  'site.c',
+)

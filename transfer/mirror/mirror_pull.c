@@ -1,0 +1,250 @@
+/* The stream passes through a socket pair, so the receiver checks it like any
+ * other. It has a random key, because a receiver takes a stream without one as
+ * consent to store encrypted files as plaintext. */
+#include "transfer/mirror/mirror_pull.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/param.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+
+#include "transfer/send/send.h"
+#include "transfer/stream/stream_file.h"
+
+#define WATCH_MS 200
+#define BURST_MS 1000 /* of unused bandwidth may be made up for */
+
+struct transfer {
+    const struct mirror_pull *pull; /* borrowed */
+    struct stream_file output;      /* owns its descriptor, like `input` */
+    struct stream_file input;
+    struct stream_key key;
+    struct stream_token token;
+    struct receive_config receiving;
+    struct receive_totals *totals; /* borrowed */
+    double paced_ms; /* when the bandwidth has covered `meter.done` */
+
+    pthread_mutex_t lock; /* guards the rest */
+    struct meter meter;   /* a copy of the sender's */
+    int rc;               /* the first error, which causes the others */
+    struct errmsg *msg;   /* borrowed */
+};
+
+static void note_result(struct transfer *transfer, int rc, const char *text)
+{
+    (void)pthread_mutex_lock(&transfer->lock);
+    if (rc != 0 && transfer->rc == 0) {
+        transfer->rc = rc;
+        errmsg_set(transfer->msg, "%s", text[0] != '\0' ? text : err_text(rc));
+    }
+    (void)pthread_mutex_unlock(&transfer->lock);
+}
+
+/* Returns whether the receiver's end has been shut down within the time. */
+static bool await_end(const struct transfer *transfer, int timeout_ms)
+{
+    struct pollfd hangup = { .fd = transfer->output.fd };
+
+    return poll(&hangup, 1, timeout_ms) > 0;
+}
+
+/* send_config.pace. The link carries the blocks, not the compressed stream. */
+static void pace(void *context, const struct meter *meter)
+{
+    struct transfer *transfer = context;
+    uint64_t rate = transfer->pull->schedule->mirror->bytes_per_s;
+    uint64_t size = meter->done.size - transfer->meter.done.size;
+
+    (void)pthread_mutex_lock(&transfer->lock);
+    transfer->meter = *meter;
+    (void)pthread_mutex_unlock(&transfer->lock);
+    if (rate == 0) {
+        return;
+    }
+    transfer->paced_ms =
+        MAX(transfer->paced_ms, (double)(clock_mono_ms() - BURST_MS)) +
+        1000.0 * (double)size / (double)rate;
+    for (;;) {
+        int64_t left_ms = (int64_t)transfer->paced_ms - clock_mono_ms();
+
+        if (left_ms <= 0 || await_end(transfer, (int)MIN(left_ms, WATCH_MS))) {
+            return;
+        }
+    }
+}
+
+static int write_frame(void *context,
+                       const void *data,
+                       size_t size,
+                       const struct stream_mark *mark,
+                       struct errmsg *msg)
+{
+    struct transfer *transfer = context;
+    const struct stream_sink sink = stream_file_sink(&transfer->output);
+
+    return sink.write(sink.context, data, size, mark, msg);
+}
+
+static bool can_resume(const struct transfer *transfer)
+{
+    const struct mirror_plan *plan = &transfer->pull->plan;
+    uint64_t root = transfer->pull->source->root;
+
+    return transfer->token.origin == send_origin(plan->next, root) &&
+           transfer->token.base_origin ==
+               (plan->base != NULL ? send_origin(plan->base, root) : 0);
+}
+
+/* A name that the source has used before gets a suffix. */
+static void *run_sender(void *context)
+{
+    struct transfer *transfer = context;
+    const struct mirror_pull *pull = transfer->pull;
+    Gabion__Snapshot snapshot = *pull->plan.next;
+    const struct send_config config = {
+        .client = pull->source->client,
+        .root = pull->source->root,
+        .path = pull->schedule->mirror->path,
+        .sink = { write_frame, transfer },
+        .snapshot = &snapshot,
+        .base = pull->plan.base,
+        .key = &transfer->key,
+        .resume = can_resume(transfer) ? &transfer->token : NULL,
+        .pace = pace,
+    };
+    struct errmsg msg = { "" };
+    struct send_totals unused;
+    char name[NAME_MAX + 1];
+
+    if (snapshot_list_find(pull->target->list, pull->target->root, NULL,
+                           snapshot.name) != NULL) {
+        (void)snprintf(name, sizeof name, "%.240s-%08" PRIx32, snapshot.name,
+                       (uint32_t)snapshot.id);
+        snapshot.name = name;
+    }
+    note_result(transfer, send_stream(&config, &unused, &msg), msg.text);
+    (void)shutdown(transfer->output.fd, SHUT_WR);
+    return NULL;
+}
+
+/* receive_config.admit. A promotion sets `is_ending` before it takes the
+ * receiver's mutex, so no transfer can follow it. */
+static int admit(const struct receive_config *config, struct errmsg *msg)
+{
+    const Gabion__SnapshotSchedule *schedule;
+    Gabion__ListSnapshotsReply *list;
+    int rc = snapshot_client_list(config->cluster, true, &list, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    schedule = mirror_plan_find(list, config->root);
+    if (schedule == NULL || schedule->mirror->is_ending) {
+        errmsg_set(msg, "%s is no longer a mirror", config->path);
+        rc = -ECANCELED;
+    }
+    snapshot_list_free(list);
+    return rc;
+}
+
+static void *run_receiver(void *context)
+{
+    struct transfer *transfer = context;
+    struct stream_reader *reader = NULL;
+    struct errmsg msg = { "" };
+    int rc = stream_reader_new(stream_file_source(&transfer->input),
+                               &transfer->key, &reader, &msg);
+
+    if (rc == 0) {
+        rc = receive_stream(&transfer->receiving, reader, transfer->totals,
+                            &msg);
+    }
+    note_result(transfer, rc, msg.text);
+    (void)shutdown(transfer->input.fd, SHUT_RDWR);
+    stream_reader_free(reader);
+    return NULL;
+}
+
+static void watch(struct transfer *transfer)
+{
+    while (!await_end(transfer, WATCH_MS)) {
+        struct meter_text progress = { "comparing" };
+
+        (void)pthread_mutex_lock(&transfer->lock);
+        if (transfer->meter.total.n_files > 0) {
+            progress = meter_describe(&transfer->meter, clock_mono_ms());
+        }
+        (void)pthread_mutex_unlock(&transfer->lock);
+        if (!transfer->pull->watch(transfer->pull->context, progress.text)) {
+            note_result(transfer, -ECANCELED, "the transfer was interrupted");
+            return;
+        }
+    }
+}
+
+static void run_threads(struct transfer *transfer)
+{
+    void *(*const bodies[])(void *) = { run_sender, run_receiver };
+    pthread_t threads[2];
+    size_t n = 0;
+
+    while (n < 2 &&
+           pthread_create(&threads[n], NULL, bodies[n], transfer) == 0) {
+        n++;
+    }
+    if (n == 2) {
+        watch(transfer);
+    } else {
+        note_result(transfer, -EAGAIN, "cannot start a thread");
+    }
+    (void)shutdown(transfer->input.fd, SHUT_RDWR);
+    while (n > 0) {
+        (void)pthread_join(threads[--n], NULL);
+    }
+}
+
+int mirror_pull_run(const struct mirror_pull *pull,
+                    struct receive_totals *ret_totals,
+                    struct errmsg *msg)
+{
+    struct transfer transfer = {
+        .pull = pull,
+        .receiving = { .client = pull->target->client,
+                       .cluster = &pull->target->cluster,
+                       .root = pull->target->root,
+                       .path = pull->schedule->path,
+                       .is_forced = true,
+                       .allows_plaintext =
+                           pull->schedule->mirror->allows_plaintext,
+                       .admit = admit },
+        .totals = ret_totals,
+        .paced_ms = (double)clock_mono_ms(),
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .msg = msg,
+    };
+    int fds[2] = { -1, -1 };
+    int rc = receive_get_token(&transfer.receiving, &transfer.token);
+
+    *ret_totals = (struct receive_totals){ 0 };
+    if (rc == 0 &&
+        (getrandom(&transfer.key, sizeof transfer.key, 0) < 0 ||
+         socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) != 0)) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot begin the transfer: %s", err_text(rc));
+        return rc;
+    }
+    transfer.output.fd = fds[0];
+    transfer.input.fd = fds[1];
+    run_threads(&transfer);
+    (void)close(fds[0]);
+    (void)close(fds[1]);
+    return transfer.rc;
+}

@@ -1,0 +1,159 @@
+#include "transfer/mirror/site.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/config.h"
+#include "ctl/tree/tree_path.h"
+#include "proto/cluster_client.h"
+#include "proto/snapshot/snapshot_rules.h"
+
+#include "client/client.h"
+
+#define MAP_TIMEOUT_MS 8000
+#define TIMEOUT_MS     30000
+#define CACHE_SIZE     (UINT64_C(128) << 20)
+#define WRITEBACK_MS   1000
+
+static int fetch_map(struct site *site, struct errmsg *msg)
+{
+    struct cluster_query query = {
+        .seeds = (const char *const *)site->address.seeds,
+        .n_seeds = site->address.n_seeds,
+        .deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS,
+    };
+    int rc =
+        cluster_client_new(site->address.identity, &site->cluster.rpc, msg);
+
+    if (rc == 0) {
+        rc = cluster_client_get_map(site->cluster.rpc, &query, &site->map, msg);
+    }
+    site->cluster.map = site->map;
+    return rc == 0 ? 0 : -EHOSTUNREACH;
+}
+
+int site_open(struct site *site,
+              const struct site_address *address,
+              uint64_t root,
+              struct errmsg *msg)
+{
+    *site = (struct site){ .address = *address, .root = root };
+    return fetch_map(site, msg);
+}
+
+int site_open_source(struct site *site,
+                     const Gabion__Mirror *mirror,
+                     bool (*is_interrupted)(void),
+                     struct errmsg *msg)
+{
+    struct tree_path directory = { .ino = 0 };
+    struct errmsg why = { "" };
+    int rc;
+
+    *site = (struct site){ .is_source = true };
+    site->address.identity =
+        mirror->identity[0] != '\0' ? mirror->identity : NULL;
+    site->address.is_interrupted = is_interrupted;
+    rc = config_parse_addresses(mirror->hosts, &site->address.seeds,
+                                &site->address.n_seeds, &why);
+    if (rc == 0) {
+        rc = fetch_map(site, &why);
+    }
+    if (rc == 0 && mirror->cluster != 0 && mirror->cluster != site->map->id) {
+        errmsg_set(&why, "it has been replaced by another cluster");
+        rc = -ESTALE;
+    }
+    if (rc == 0) {
+        rc = tree_path_resolve(site->cluster.rpc, site->map, mirror->path,
+                               &directory, &why);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot use the source%s: %s",
+                   rc == -EHOSTUNREACH && site->address.identity == NULL
+                       ? " (TLS needs --source-identity)"
+                       : "",
+                   why.text);
+    }
+    site->root = directory.ino;
+    return rc;
+}
+
+void site_close(struct site *site)
+{
+    site_disconnect(site);
+    snapshot_list_free(site->list);
+    cluster_map_unref(site->map);
+    rpc_client_free(site->cluster.rpc);
+    if (site->is_source) {
+        for (size_t i = 0; i < site->address.n_seeds; i++) {
+            free(site->address.seeds[i]);
+        }
+        free(site->address.seeds);
+    }
+    *site = (struct site){ 0 };
+}
+
+int site_list(struct site *site, struct errmsg *msg)
+{
+    snapshot_list_free(site->list);
+    site->list = NULL;
+    return snapshot_client_list(&site->cluster, false, &site->list, msg);
+}
+
+int site_connect(struct site *site, struct errmsg *msg)
+{
+    const struct client_config config = { .seeds = site->address.seeds,
+                                          .n_seeds = site->address.n_seeds,
+                                          .subdir = "",
+                                          .identity = site->address.identity,
+                                          .timeout_ms = TIMEOUT_MS,
+                                          .writeback_ms = WRITEBACK_MS,
+                                          .cache_size = CACHE_SIZE,
+                                          .atime = ATIME_NONE,
+                                          .read_only = site->is_source };
+    int rc;
+
+    msg->text[0] = '\0';
+    rc = fs_connect(&config, site->address.is_interrupted, &site->client, msg);
+    if (rc == 0 && !site->is_source &&
+        meta_client_is_mirrored(site->client->meta, site->root)) {
+        meta_client_act_as_mirror(site->client->meta);
+    }
+    return rc;
+}
+
+void site_disconnect(struct site *site)
+{
+    (void)fs_disconnect(site->client);
+    site->client = NULL;
+}
+
+int site_hold(const struct site *site,
+              char *hold,
+              const Gabion__Snapshot *first,
+              const Gabion__Snapshot *second,
+              struct errmsg *msg)
+{
+    size_t n = site->list->n_snapshot;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < 2 * n; i++) {
+        const Gabion__Snapshot *snapshot = site->list->snapshot[i % n];
+        bool is_wanted = snapshot == first || snapshot == second;
+        bool is_adding = i < n;
+        Gabion__ChangeSnapshotRequest request;
+
+        if (snapshot->directory != site->root || is_wanted != is_adding ||
+            is_wanted == snapshot_has_hold(snapshot, hold)) {
+            continue;
+        }
+        gabion__change_snapshot_request__init(&request);
+        request.action = is_adding ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
+                                   : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
+        request.id = snapshot->id;
+        request.name = hold;
+        rc = snapshot_client_change(&site->cluster, &request, NULL, msg);
+    }
+    return rc;
+}
