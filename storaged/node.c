@@ -387,7 +387,7 @@ static int make_identities(struct node *node, const struct node_config *config)
                : 0;
 }
 
-static int make_report(struct node *node)
+static int make_report(struct node *node, const char *data)
 {
     int rc = callers_new(&node->callers);
 
@@ -399,7 +399,10 @@ static int make_report(struct node *node)
                                          node->callers,
                                          node->maps,
                                          node->time,
-                                         node->rpc };
+                                         node->rpc,
+                                         "" };
+    (void)snprintf(node->report.data_path, sizeof node->report.data_path, "%s",
+                   data);
     block_service_on_stats(node->blocks, node_report_send, &node->report);
     return rc;
 }
@@ -581,7 +584,7 @@ static int make_parts(struct node *node,
                             &node->watch);
     }
     if (rc == 0) {
-        rc = make_report(node);
+        rc = make_report(node, config->data);
     }
     if (rc == 0) {
         rc = make_server(node, config, msg);

@@ -1,6 +1,7 @@
 #include "storaged/node_report.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
@@ -63,11 +64,12 @@ void node_report_send(void *context,
 {
     const Gabion__NodeStatsRequest *message =
         (const void *)rpc_request_message(request);
-    const struct node_report *report = context;
+    struct node_report *report = context;
     struct space_usage usage;
     struct rpc_caller caller;
     Gabion__ServedCalls served[4];
     struct link_faults faults;
+    bool has_role;
 
     if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
         reply->agreed_ns = 0;
@@ -93,7 +95,12 @@ void node_report_send(void *context,
         reply->link_fault = faults.list;
         reply->n_link_fault = faults.n;
     }
-    if (message->callers && rpc_request_caller(request, &caller) == 0) {
+    has_role = rpc_request_caller(request, &caller) == 0;
+    if (message->callers && (!has_role || caller.role.kind != ROLE_CLIENT)) {
+        reply->data_path.data = (uint8_t *)report->data_path;
+        reply->data_path.len = strlen(report->data_path);
+    }
+    if (message->callers && has_role) {
         send_with_callers(report, request, &caller.role, reply);
     } else {
         rpc_reply(request, &reply->base, NULL, 0, 0);

@@ -3,6 +3,7 @@
  * disk. */
 #pragma once
 
+#include <limits.h>
 #include <stdio.h>
 
 #include "common/rpc/rpc_server.h"
@@ -21,6 +22,7 @@ struct node_report {
     struct map_tracker *maps;
     struct agreed_time *time;
     struct rpc_client *rpc;
+    char data_path[PATH_MAX];
 };
 
 /* A block_service_stats_cb; the context is a struct node_report. */

@@ -199,6 +199,11 @@ static void describe_nodes(struct sample *sample, const struct sample *before)
             *node = *was;
         }
         rpc_address_host(status->address, node->host);
+        if (status->reply != NULL && status->reply->data_path.len > 0) {
+            (void)snprintf(node->path, sizeof node->path, "%.*s",
+                           (int)status->reply->data_path.len,
+                           (const char *)status->reply->data_path.data);
+        }
         node->state = node_state(&sample->status, i);
         if (before != NULL &&
             (was == NULL || strcmp(was->state, node->state) != 0)) {

@@ -21,6 +21,7 @@
 /* What a sample knows about a node besides its `struct node_status`. */
 struct node_sample {
     char host[RPC_TARGET_SIZE_MAX];
+    char path[256];    /* of its data, as last reported; "": not known */
     const char *state; /* static: node_state() */
     /* When the node entered this state, since the epoch; 0: before the first
      * sample. */

@@ -40,6 +40,7 @@ static json_t *node_json(const struct sample *before,
     json_put(&object, "id", json_uint(place->id));
     json_put(&object, "address", json_text(place->address));
     node_list_put_place(place, "zone", &object);
+    json_put(&object, "path", json_text(node->path));
     json_put(&object, "state", json_text(node->state));
     json_put(&object, "since", json_integer(node->since_s));
     json_put(&object, "up", json_boolean(status->up));

@@ -56,7 +56,7 @@ def load():
 def check_healthy(page):
     page.wait_for("#verdict", "Healthy All data and metadata have full redundancy")
     page.wait_for("#figures", "6 of 6 .* 2 nodes .* free .* 1 mount and 1 S3 gateway")
-    page.wait_for(".disk.good, .disk.warning", r"^(Node \d up \d+% of [\d.]+ .iB ?){6}$")
+    page.wait_for(".disk.good, .disk.warning", r"^(Node \d up \d+% of [\d.]+ .iB \S+/data ?){6}$")
     with load():
         page.wait_for("#throughput .legend", r"written [\d.]+ [KM]iB/s")
         page.wait_for("#latency .legend", r"write [\d.]+ m?s .* sync [\d.]+ m?s commit [\d.]+ m?s")
@@ -91,7 +91,7 @@ def check_degraded(page):
     cluster("stop", "6")
     page.wait_for("#verdict", "Degraded 1 node down")
     page.wait_for("#advice", "Node 6 on 127.0.0.1 is down .* systemctl start gabion-storaged@6")
-    page.wait_for(".disk.critical", "^Node 6 down")
+    page.wait_for(".disk.critical", "^Node 6 down .*/node6/data")
     page.wait_for("#events", "Node 6 went down")
     assert page.evaluate("document.title").startswith("Degraded")
     write_file("degraded", 1 << 20)

@@ -140,9 +140,11 @@ function disk(node) {
       ? [bar(used, isFull ? "warning" : "info"),
         element("div", "muted", `${percent(used)} of ${size(node.total)}`)]
       : [element("div", "reason", node.error),
-        element("div", "muted", node.since > 0 && `${node.state} since ${time(node.since)}`)]);
+        element("div", "muted", node.since > 0 && `${node.state} since ${time(node.since)}`)],
+    element("div", "path muted", node.path));
   tile.title = [
     node.address,
+    node.path,
     node.up ? `${size(node.used)} stored, ${size(node.available)} free` : node.error,
     node.read_per_s !== undefined && `${rate(node.written_per_s)} written, ${rate(node.read_per_s)} read`,
   ].filter(Boolean).join("\n");
