@@ -58,7 +58,7 @@ struct envelope {
 struct rpc_request {
     struct rpc_event event;    /* gRPC's tag; must be first */
     struct request_lane *lane; /* borrowed */
-    struct rpc_request *next;  /* in lane->spare */
+    struct rpc_request *next;  /* in lane->recycled */
     /* Borrowed: that of the lane, unless the call has been forwarded. */
     const struct rpc_method *method;
     enum request_state state;
@@ -92,10 +92,10 @@ static void run_event(struct rpc_event *event, bool is_ok);
 
 static struct rpc_request *take_request(struct request_lane *lane)
 {
-    struct rpc_request *request = lane->spare;
+    struct rpc_request *request = lane->recycled;
 
     if (request != NULL) {
-        lane->spare = request->next;
+        lane->recycled = request->next;
         return request;
     }
     request =
@@ -112,8 +112,8 @@ static void put_request(struct rpc_request *request)
 {
     struct request_lane *lane = request->lane;
 
-    request->next = lane->spare;
-    lane->spare = request;
+    request->next = lane->recycled;
+    lane->recycled = request;
 }
 
 static int arm_one(struct request_lane *lane)
@@ -173,12 +173,12 @@ int rpc_request_arm(struct request_lane *lane)
     return rc;
 }
 
-void rpc_request_free_spare(struct request_lane *lane)
+void rpc_request_free_recycled(struct request_lane *lane)
 {
     struct rpc_request *request;
 
-    while ((request = lane->spare) != NULL) {
-        lane->spare = request->next;
+    while ((request = lane->recycled) != NULL) {
+        lane->recycled = request->next;
         free(request);
     }
 }

@@ -39,8 +39,8 @@ struct request_lane {
 
     /* Zero at first. Only rpc_request.c changes these. */
     unsigned n_armed;
-    unsigned n_serving;        /* being served or replied to */
-    struct rpc_request *spare; /* owned: recycled requests */
+    unsigned n_serving;           /* being served or replied to */
+    struct rpc_request *recycled; /* owned */
 };
 
 /* Start accepting calls. Errors: -ENOMEM fewer requests were armed than
@@ -48,7 +48,7 @@ struct request_lane {
 int rpc_request_arm(struct request_lane *lane);
 
 /* Free the lane's recycled requests, after its poller has stopped. */
-void rpc_request_free_spare(struct request_lane *lane);
+void rpc_request_free_recycled(struct request_lane *lane);
 
 /* ------------------------------------------------------------- raw methods
  *

@@ -529,7 +529,7 @@ static void free_poller(struct poller *poller)
     }
     reply_queue_close(&poller->replies);
     for (size_t i = 0; i < poller->n_lanes; i++) {
-        rpc_request_free_spare(&poller->lanes[i]);
+        rpc_request_free_recycled(&poller->lanes[i]);
     }
     free(poller->lanes);
 }

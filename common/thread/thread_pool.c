@@ -207,11 +207,6 @@ void thread_pool_free(struct thread_pool *pool)
     free(pool);
 }
 
-unsigned thread_pool_size(const struct thread_pool *pool)
-{
-    return pool->n_max;
-}
-
 /* Wake an idle thread for a job, or start one. Returns false if all that may
  * run jobs are busy, or no thread can be created. */
 static bool call_thread_locked(struct thread_pool *pool)

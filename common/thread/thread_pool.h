@@ -65,9 +65,6 @@ void thread_pool_resize(struct thread_pool *pool, unsigned n_threads);
  * free the pool. All tasks must have been cancelled. NULL is allowed. */
 void thread_pool_free(struct thread_pool *pool);
 
-/* The maximum number of threads. */
-unsigned thread_pool_size(const struct thread_pool *pool);
-
 /* Append a job to the queue. */
 void thread_pool_submit(struct thread_pool *pool, struct pool_job *job);
 

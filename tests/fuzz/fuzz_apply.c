@@ -340,7 +340,7 @@ static bool run_shard(const struct fuzz_input *input)
     bool is_ok;
 
     remove_database();
-    if (meta_db_create(path, CLUSTER, &id, NOW_NS, &msg) != 0 ||
+    if (meta_db_create(path, CLUSTER, &id, NOW_NS, NULL, &msg) != 0 ||
         meta_db_open(path, CLUSTER, &id, &world.db, &msg) != 0) {
         return fuzz_fail("%s", msg.text);
     }

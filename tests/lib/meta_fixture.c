@@ -37,8 +37,9 @@ static void create_database(struct meta_fixture *f,
                    "/tmp/gabion-meta-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(f->directory));
     (void)snprintf(f->path, sizeof f->path, "%s/shard.db", f->directory);
-    ck_assert_int_eq(
-        meta_db_create(f->path, FIXTURE_CLUSTER, id, FIXTURE_NOW_NS, NULL), 0);
+    ck_assert_int_eq(meta_db_create(f->path, FIXTURE_CLUSTER, id,
+                                    FIXTURE_NOW_NS, NULL, NULL),
+                     0);
     open_database(f);
 }
 
@@ -83,9 +84,8 @@ static void remove_database(struct meta_fixture *f)
 void meta_fixture_remake(struct meta_fixture *f, const struct cluster_map *map)
 {
     remove_database(f);
-    ck_assert_int_eq(meta_db_create_first(f->path, FIXTURE_CLUSTER,
-                                          &meta_fixture_id, FIXTURE_NOW_NS, map,
-                                          NULL),
+    ck_assert_int_eq(meta_db_create(f->path, FIXTURE_CLUSTER, &meta_fixture_id,
+                                    FIXTURE_NOW_NS, map, NULL),
                      0);
     open_database(f);
     meta_fixture_open_session(f, f->session);

@@ -372,17 +372,8 @@ int meta_db_create(const char *path,
                    uint64_t cluster,
                    const struct meta_shard_id *id,
                    int64_t created_ns,
+                   const struct cluster_map *map,
                    struct errmsg *msg)
-{
-    return meta_db_create_first(path, cluster, id, created_ns, NULL, msg);
-}
-
-int meta_db_create_first(const char *path,
-                         uint64_t cluster,
-                         const struct meta_shard_id *id,
-                         int64_t created_ns,
-                         const struct cluster_map *map,
-                         struct errmsg *msg)
 {
     int rc = find_database(path, msg);
 

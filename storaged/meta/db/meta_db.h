@@ -35,23 +35,16 @@ struct meta_shard_id {
 /* Create the shard's database `path`, atomically and durably. Shard 0 starts
  * with the root directory (inode META_ROOT_INO, mode 0755, owner 0:0, times
  * `created_ns`); other shards start empty. All replicas of a shard that are
- * created with the same arguments are equal. Errors, described in `msg`:
+ * created with the same arguments are equal. Shard 0 also stores `map`, the
+ * cluster's initial map, unless that is NULL. Errors, described in `msg`:
  * -EEXIST `path` exists; -EBADMSG only its log exists; -ENOSPC, -EIO,
  * -ENOMEM */
 MUST_CHECK int meta_db_create(const char *path,
                               uint64_t cluster,
                               const struct meta_shard_id *id,
                               int64_t created_ns,
+                              const struct cluster_map *map,
                               struct errmsg *msg);
-
-/* Like meta_db_create(), but also store the cluster's initial map. `map` may be
- * NULL, and is ignored for shards other than shard 0. */
-MUST_CHECK int meta_db_create_first(const char *path,
-                                    uint64_t cluster,
-                                    const struct meta_shard_id *id,
-                                    int64_t created_ns,
-                                    const struct cluster_map *map,
-                                    struct errmsg *msg);
 
 /* Open the shard's database `path`. A database with a different cluster, shard
  * or slot range, or with a newer format, is rejected with the reason in `msg`.

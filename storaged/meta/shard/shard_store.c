@@ -22,8 +22,8 @@ int shard_store_open(struct shard *shard, struct errmsg *msg)
     int rc = meta_db_open(config->path, config->cluster, &config->id, &db, msg);
 
     if (rc == -ENOENT) {
-        rc = meta_db_create_first(config->path, config->cluster, &config->id,
-                                  config->created_ns, config->map, msg);
+        rc = meta_db_create(config->path, config->cluster, &config->id,
+                            config->created_ns, config->map, msg);
         if (rc == 0) {
             rc = meta_db_open(config->path, config->cluster, &config->id, &db,
                               msg);

@@ -685,7 +685,7 @@ void shards_sim_open(const char *folder, uint32_t n_shards)
     memset(&service, 0, sizeof service);
     service.n_shards = n_shards;
     (void)snprintf(service.path, sizeof service.path, "%s/shard.db", folder);
-    rc = meta_db_create(service.path, CLUSTER, &id, 1, &msg);
+    rc = meta_db_create(service.path, CLUSTER, &id, 1, NULL, &msg);
     if (rc == 0) {
         rc = meta_db_open(service.path, CLUSTER, &id, &service.db, &msg);
     }

@@ -237,7 +237,6 @@ static void block_threads(struct pool_job *jobs, unsigned n_threads)
 {
     thread_pool_free(pool);
     ck_assert_int_eq(thread_pool_new("test", n_threads, &pool), 0);
-    ck_assert_uint_eq(thread_pool_size(pool), n_threads);
     n_jobs_run = 0;
     (void)sem_init(&job_entered, 0, 0);
     (void)sem_init(&job_go, 0, 0);

@@ -81,7 +81,8 @@ static void setup(void)
 
         (void)snprintf(w.paths[i], sizeof w.paths[i], "%s/%u.db", w.directory,
                        i);
-        ck_assert_int_eq(meta_db_create(w.paths[i], CLUSTER, &id, 1, NULL), 0);
+        ck_assert_int_eq(
+            meta_db_create(w.paths[i], CLUSTER, &id, 1, NULL, NULL), 0);
         ck_assert_int_eq(
             meta_db_open(w.paths[i], CLUSTER, &id, &w.dbs[i], NULL), 0);
         ck_assert_int_eq(meta_reader_open(w.dbs[i], &w.readers[i]), 0);

@@ -200,7 +200,7 @@ START_TEST(metadata_older_than_the_blocks_is_not_everything)
     (void)snprintf(meta, sizeof meta, "%s/meta", data);
     (void)snprintf(database, sizeof database, "%s/shard-0.db", meta);
     ck_assert_int_eq(mkdir(meta, 0700), 0);
-    ck_assert_int_eq(meta_db_create(database, 1, &all, 1, &msg), 0);
+    ck_assert_int_eq(meta_db_create(database, 1, &all, 1, NULL, &msg), 0);
     ck_assert_ptr_nonnull(mkdtemp(to));
     result = extract_run(&options, report, NULL, &msg);
     ck_assert_int_eq(fclose(report), 0);

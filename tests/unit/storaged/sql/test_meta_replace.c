@@ -78,7 +78,8 @@ static void make_copy(void)
     (void)snprintf(path, sizeof path, "%s", f.path);
     (void)snprintf(f.path, sizeof f.path, "%s", copy);
     ck_assert_int_eq(
-        meta_db_create(copy, FIXTURE_CLUSTER, &meta_fixture_id, 1, NULL), 0);
+        meta_db_create(copy, FIXTURE_CLUSTER, &meta_fixture_id, 1, NULL, NULL),
+        0);
     open_db();
     meta_fixture_open_session(&f, 1);
     f.sequence = 1;

@@ -154,9 +154,9 @@ START_TEST(only_shard_0_keeps_the_map)
     char command[160];
 
     (void)snprintf(path, sizeof path, "%s/other.db", f.directory);
-    ck_assert_int_eq(meta_db_create_first(path, FIXTURE_CLUSTER, &id,
-                                          FIXTURE_NOW_NS, first, NULL),
-                     0);
+    ck_assert_int_eq(
+        meta_db_create(path, FIXTURE_CLUSTER, &id, FIXTURE_NOW_NS, first, NULL),
+        0);
     ck_assert_int_eq(meta_db_open(path, FIXTURE_CLUSTER, &id, &db, NULL), 0);
     ck_assert_int_eq(meta_reader_open(db, &reader), 0);
     ck_assert_int_eq(meta_read_map(reader, &map), -ENOENT);

@@ -197,18 +197,18 @@ START_TEST(creation_is_refused_where_something_is)
     struct meta_db *db = NULL;
 
     ck_assert_int_eq(meta_db_create("/tmp/gabion-no-such-directory/shard.db", 1,
-                                    &id, 0, &msg),
+                                    &id, 0, NULL, &msg),
                      -EIO);
     ck_assert_str_ne(msg.text, "");
     ck_assert_int_eq(meta_db_open("/tmp/gabion-no-such-directory/shard.db", 1,
                                   &id, &db, &msg),
                      -ENOENT);
     msg.text[0] = '\0';
-    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, &msg), -EEXIST);
+    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, NULL, &msg), -EEXIST);
     ck_assert_ptr_nonnull(strstr(msg.text, f.path));
     close_only();
     leave_only_the_log(f.path);
-    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, &msg), -EBADMSG);
+    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, NULL, &msg), -EBADMSG);
 }
 END_TEST
 
@@ -220,7 +220,7 @@ START_TEST(other_shards_begin_empty)
 
     close_only();
     ck_assert_int_eq(unlink(f.path), 0);
-    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, &msg), 0);
+    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, NULL, &msg), 0);
     ck_assert_int_eq(meta_db_open(f.path, 1, &id, &f.db, &msg), 0);
     ck_assert_int_eq(sqlite3_open(f.path, &f.sqlite), SQLITE_OK);
     ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM inode"), 0);
@@ -244,7 +244,7 @@ START_TEST(a_restore_believes_shard_0_in_what_sessions_there_were)
     ck_assert_uint_eq(next, 2);
     close_only();
     ck_assert_int_eq(unlink(f.path), 0);
-    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, &msg), 0);
+    ck_assert_int_eq(meta_db_create(f.path, 1, &id, 0, NULL, &msg), 0);
     ck_assert_int_eq(meta_db_open(f.path, 1, &id, &f.db, &msg), 0);
     ck_assert_int_eq(sqlite3_open(f.path, &f.sqlite), SQLITE_OK);
     meta_fixture_open_session(&f, OBJECT_SESSION_MAX - 1);
@@ -270,7 +270,7 @@ START_TEST(interrupted_creation_starts_over)
     (void)fclose(file);
     name[strlen(name) - 4] = '\0';
     ck_assert_int_eq(meta_db_open(name, 7, &id, &db, &msg), -ENOENT);
-    ck_assert_int_eq(meta_db_create(name, 7, &id, 1, &msg), 0);
+    ck_assert_int_eq(meta_db_create(name, 7, &id, 1, NULL, &msg), 0);
     ck_assert_int_eq(meta_db_open(name, 7, &id, &db, &msg), 0);
     ck_assert_uint_eq(meta_db_applied(db), 0);
     meta_db_close(db);

@@ -63,7 +63,7 @@ START_TEST(no_checkpoint_of_a_copied_log_runs_beside_the_writer)
 
     ck_assert_ptr_nonnull(mkdtemp(directory));
     (void)snprintf(path, sizeof path, "%s/db", directory);
-    ck_assert_int_eq(meta_db_create(path, 1, &id, 1, &msg), 0);
+    ck_assert_int_eq(meta_db_create(path, 1, &id, 1, NULL, &msg), 0);
     ck_assert_int_eq(meta_db_open(path, 1, &id, &opened, &msg), 0);
     db = opened;
     n_concurrent = 0;
