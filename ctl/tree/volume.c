@@ -132,18 +132,32 @@ static int run_create(const struct tree_call *call, struct errmsg *msg)
     return rc;
 }
 
+/* NULL if no directory was created with this number. */
+static const struct cluster_restrictions *find_realm(
+    const struct cluster_map *map,
+    uint32_t number)
+{
+    for (size_t i = 0; i < map->n_clients; i++) {
+        const struct cluster_restrictions *realm = &map->clients[i].confines;
+
+        if (realm->number == number && ino_realm(realm->root) == number) {
+            return realm;
+        }
+    }
+    return NULL;
+}
+
 static int run_list(const struct tree_call *call, struct errmsg *msg)
 {
     json_t *volumes = call->json ? json_array() : NULL;
 
-    for (size_t i = 0; i < call->map->n_clients; i++) {
+    for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
         const struct cluster_restrictions *realm =
-            &call->map->clients[i].confines;
+            find_realm(call->map, number);
         char path[PATH_MAX];
-        int rc = realm->root != 0 && ino_realm(realm->root) == realm->number
-                     ? tree_path_of(call->rpc, call->map, realm->root,
-                                    realm->path, path, msg)
-                     : -ENOENT;
+        int rc = realm != NULL ? tree_path_of(call->rpc, call->map, realm->root,
+                                              realm->path, path, msg)
+                               : -ENOENT;
 
         if (rc == 0 && call->json) {
             json_append(&volumes, json_pack("{s:o}", "path", json_text(path)));
