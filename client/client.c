@@ -289,20 +289,6 @@ static int open_files(struct client *client)
     return rc;
 }
 
-/* Create the caches that need no network. The inode table must exist before the
- * session, whose heartbeat thread uses it. */
-static int make_tables(struct client *client)
-{
-    size_t cache_size = (size_t)client->config.cache_size;
-    int rc = inode_table_new(client->config.attr_ms,
-                             cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
-
-    if (rc == 0) {
-        rc = rename_guard_new(client->inodes, &client->renames);
-    }
-    return rc;
-}
-
 static int find_root(struct client *client, struct errmsg *msg)
 {
     struct restrictions restrictions;
@@ -480,7 +466,13 @@ int fs_connect(const struct client_config *config,
     }
     client->config = *config;
     client->is_interrupted = is_interrupted;
-    rc = make_tables(client);
+    /* The session's heartbeat thread uses the inode table. */
+    rc = inode_table_new(config->attr_ms,
+                         (size_t)config->cache_size / CACHE_PER_IDLE_FILE,
+                         &client->inodes);
+    if (rc == 0) {
+        rc = rename_guard_new(client->inodes, &client->renames);
+    }
     if (rc == 0) {
         rc = connect_all(client, msg);
     }

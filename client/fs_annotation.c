@@ -52,9 +52,7 @@ static int inspect(struct client *client, struct subject *subject)
     }
     subject->state = describe(subject->info);
     if (subject->file != NULL) {
-        const struct file_attr data = fs_data_attr(subject->info->attr);
-
-        file_revalidate(subject->file, &data);
+        file_meta_revalidate(subject->file, subject->info->attr);
     }
     return 0;
 }

@@ -18,6 +18,7 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 #include "client/fs_impl.h"
@@ -77,23 +78,26 @@ static bool is_wait_cancelled(const void *caller, bool is_over)
     return !is_over && fs_wait_is_interrupted(caller);
 }
 
-/* Find the end of the file, now that no other client can append. Pending writes
- * are committed first, because the commit also returns the attributes. */
-static int find_end(struct client *client,
-                    const struct append_lock *lock,
-                    const struct file_lock_grant *view)
+/* Take the lock, and find the end of the file once no other client can append.
+ * Pending writes are committed first, because the commit also returns the
+ * attributes. */
+static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 {
+    struct client *client = caller->client;
+    struct file_lock_grant view = { .attr.ino = 0 };
     Gabion__Attr unused;
-    int rc;
+    int rc = file_locks_acquire(client->locks, &lock->lock, &lock->holder,
+                                is_wait_cancelled, caller, &view);
 
-    if (view->attr.ino == 0) { /* but another client may have truncated it */
+    if (rc != 0) {
+        return rc;
+    }
+    if (view.attr.ino == 0) { /* but another client may have truncated it */
         return fs_stale_if_missing(fs_attr_get(client, lock->inode, &unused));
     }
     rc = file_flush(lock->file);
     if (rc == 0) {
-        const struct file_attr attr = fs_data_attr(&view->attr);
-
-        file_revalidate(lock->file, &attr);
+        file_meta_revalidate(lock->file, &view.attr);
     }
     return rc;
 }
@@ -119,16 +123,6 @@ static int new_lock(struct inode *inode, struct append_lock **ret_lock)
     lock->lock.last = FS_APPEND_BYTE;
     *ret_lock = lock;
     return 0;
-}
-
-static int acquire(const struct fs_caller *caller, struct append_lock *lock)
-{
-    struct client *client = caller->client;
-    struct file_lock_grant view = { .attr.ino = 0 };
-    int rc = file_locks_acquire(client->locks, &lock->lock, &lock->holder,
-                                is_wait_cancelled, caller, &view);
-
-    return rc != 0 ? rc : find_end(client, lock, &view);
 }
 
 /* Unless the lock is leased, the data is committed first, for the next holder.
@@ -203,7 +197,7 @@ static void retain(struct fs_appends *appends,
                    struct append_lock *lock,
                    const struct fs_file *handle)
 {
-    (void)pthread_mutex_lock(&appends->mutex);
+    LOCK_GUARD(&appends->mutex);
     lock->handle = handle;
     lock->is_expiring = false;
     lock->n_ticks = 0;
@@ -213,7 +207,6 @@ static void retain(struct fs_appends *appends,
         appends->is_ticking = true;
         worker_wake(&appends->timer);
     }
-    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 static void remove_locked(struct fs_appends *appends, struct append_lock *lock)
@@ -233,17 +226,15 @@ static struct append_lock *take_retained(struct fs_appends *appends,
     if (appends->n_retained == 0) {
         return NULL;
     }
-    (void)pthread_mutex_lock(&appends->mutex);
-    lock = LIST_FIRST(&appends->retained);
-    while (lock != NULL && (lock->inode != inode ||
-                            (handle != NULL && lock->handle != handle))) {
-        lock = LIST_NEXT(lock, link);
+    LOCK_GUARD(&appends->mutex);
+    LIST_FOREACH (lock, &appends->retained, link) {
+        if (lock->inode == inode &&
+            (handle == NULL || lock->handle == handle)) {
+            remove_locked(appends, lock);
+            return lock;
+        }
     }
-    if (lock != NULL) {
-        remove_locked(appends, lock);
-    }
-    (void)pthread_mutex_unlock(&appends->mutex);
-    return lock;
+    return NULL;
 }
 
 /* Count a tick, and release the locks that have expired, or `all` of them.
@@ -285,12 +276,11 @@ void fs_append_start_timeout(const struct fs_file *handle)
     if (appends->n_retained == 0) {
         return;
     }
-    (void)pthread_mutex_lock(&appends->mutex);
+    LOCK_GUARD(&appends->mutex);
     for (struct append_lock *lock = LIST_FIRST(&appends->retained);
          lock != NULL; lock = LIST_NEXT(lock, link)) {
         lock->is_expiring = lock->is_expiring || lock->handle == handle;
     }
-    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 void fs_append_release(const struct fs_file *handle)
@@ -353,7 +343,7 @@ static void begin_request(const struct fs_file *handle,
     int64_t wait_ms = max_wait_ms(handle, request->offset);
     int64_t until_ms = wait_ms > 0 ? clock_mono_ms() + wait_ms : 0;
 
-    (void)pthread_mutex_lock(&appends->mutex);
+    LOCK_GUARD(&appends->mutex);
     LIST_INSERT_HEAD(&appends->requests, request, link);
     for (;;) {
         if (has_earlier_locked(appends, request)) {
@@ -366,7 +356,6 @@ static void begin_request(const struct fs_file *handle,
             break;
         }
     }
-    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 static void end_request(struct fs_appends *appends,
@@ -374,10 +363,9 @@ static void end_request(struct fs_appends *appends,
                         size_t size)
 {
     inode_pages_appended(request->inode, request->offset + size);
-    (void)pthread_mutex_lock(&appends->mutex);
+    LOCK_GUARD(&appends->mutex);
     LIST_REMOVE(request, link);
     (void)pthread_cond_broadcast(&appends->request_ended);
-    (void)pthread_mutex_unlock(&appends->mutex);
 }
 
 /* ----------------------------------------------------------------- appends */

@@ -23,9 +23,7 @@ static void revalidate_data(struct inode *inode,
     struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
 
     if (file != NULL) {
-        const struct file_attr data = fs_data_attr(attr);
-
-        file_revalidate(file, &data);
+        file_meta_revalidate(file, attr);
         if (is_current) {
             file_set_policy(file, attr->policy);
         }

@@ -248,9 +248,7 @@ static bool begin_local_cut(struct client *client,
         return false;
     }
     if (inode_attr(inode, &attr)) {
-        const struct file_attr data = fs_data_attr(&attr);
-
-        file_revalidate(file, &data);
+        file_meta_revalidate(file, &attr);
     }
     return true;
 }

@@ -123,15 +123,14 @@ static bool check_pages(const struct fs_file *handle)
 static int prepare_handle(const struct fs_caller *caller,
                           struct fs_file *handle)
 {
-    struct file_attr data;
     Gabion__Attr attr;
     int rc = revalidate(handle, &attr);
 
     if (rc != 0) {
         return rc;
     }
-    data = fs_data_attr(&attr);
-    file_revalidate(handle->file, &data); /* a new `file` of an owned inode */
+    /* An owned inode may have a new `file`. */
+    file_meta_revalidate(handle->file, &attr);
     rc = file_drop_overtaken(handle->file);
     if (rc != 0) {
         return rc;

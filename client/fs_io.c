@@ -18,12 +18,12 @@ static int read_current(const struct fs_file *handle,
                         struct read_view *view)
 {
     Gabion__Attr attr;
-    int rc = fs_attr_get(handle->client, handle->inode, &attr);
+    int rc =
+        fs_stale_if_missing(fs_attr_get(handle->client, handle->inode, &attr));
 
-    if (rc != 0) {
-        return fs_stale_if_missing(rc);
+    if (rc == 0) {
+        rc = file_drop_overtaken(handle->file);
     }
-    rc = file_drop_overtaken(handle->file);
     if (rc != 0) {
         return rc;
     }

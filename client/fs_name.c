@@ -196,11 +196,8 @@ int fs_mkdir(const struct fs_caller *caller,
              mode_t mode,
              struct fs_entry *ret_entry)
 {
-    Gabion__Create body = GABION__CREATE__INIT;
-
-    body.parent = parent;
-    body.mode = S_IFDIR | (mode & 07777u);
-    return create_entry(caller, &body, name, ret_entry);
+    return fs_mknod(caller, parent, name, S_IFDIR | (mode & 07777u), 0,
+                    ret_entry);
 }
 
 int fs_symlink(const struct fs_caller *caller,
@@ -221,22 +218,14 @@ int fs_readlink(struct client *client,
                 uint64_t ino,
                 char ret_target[PATH_MAX + 1])
 {
-    Gabion__ReadLinkReply *reply;
-    struct inode *inode;
-    int rc = meta_client_read_link(client->meta, ino, &reply);
+    int rc = meta_client_read_link(client->meta, 0, ino, ret_target);
+    struct inode *inode = rc == 0 ? inode_find(client->inodes, ino) : NULL;
 
-    if (rc != 0) {
-        return rc;
-    }
-    memcpy(ret_target, reply->target.data, reply->target.len);
-    ret_target[reply->target.len] = '\0';
-    gabion__read_link_reply__free_unpacked(reply, NULL);
-    inode = inode_find(client->inodes, ino);
     if (inode != NULL) {
         (void)atime_writer_record(client->atimes, inode);
         inode_put(inode);
     }
-    return 0;
+    return rc;
 }
 
 int fs_link(struct client *client,

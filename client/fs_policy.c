@@ -51,18 +51,15 @@ int fs_encrypt(struct client *client, struct inode *inode, uint32_t policy)
 /* As with chmod(2), only the owner and the superuser may change the policy. */
 static int set_policy(const struct fs_caller *caller,
                       struct inode *inode,
+                      uint32_t owner,
                       const char *text)
 {
     struct client *client = caller->client;
     struct errmsg msg = { "" };
-    Gabion__Attr attr;
     uint32_t policy;
-    int rc = fs_attr_get(client, inode, &attr);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
-    if (!fs_is_privileged(caller) && caller->uid != attr.uid) {
+    if (!fs_is_privileged(caller) && caller->uid != owner) {
         return -EPERM;
     }
     rc = policies_find(client->policies, text, &policy, &msg);
@@ -84,6 +81,7 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
 {
     char text[4 * POLICY_TEXT_SIZE] = "";
     struct inode *inode;
+    Gabion__Attr attr;
     int rc;
 
     if (strcmp(name, FS_XATTR_POLICY) != 0) {
@@ -93,11 +91,11 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
         return -EINVAL;
     }
     memcpy(text, value, size);
-    rc = inode_get(caller->client->inodes, ino, &inode);
+    rc = fs_get_inode(caller->client, ino, &inode, &attr);
     if (rc == 0) {
-        rc = set_policy(caller, inode, text);
-        inode_put(inode);
+        rc = set_policy(caller, inode, attr.uid, text);
     }
+    inode_put(inode);
     return rc;
 }
 

@@ -32,6 +32,7 @@ struct rename {
     const char *new_name; /* borrowed */
     uint64_t source;      /* cached inode of the name; 0: unknown */
     uint64_t target;      /* cached inode of the new name; 0: none or unknown */
+    bool is_regular;      /* the source; set by find_source() */
 };
 
 static Gabion__Rename encode(const struct rename *rename)
@@ -148,7 +149,7 @@ static int sync_source(struct client *client,
                        uint64_t ino,
                        uint64_t *ret_version)
 {
-    struct inode *inode;
+    struct inode *inode = NULL;
     struct file *file;
     /* An earlier rename may have deferred its commit. */
     int rc = ret_version == NULL ? leases_flush_inode(client->leases, ino) : 0;
@@ -156,10 +157,9 @@ static int sync_source(struct client *client,
     if (rc == 0) {
         rc = inode_get(client->inodes, ino, &inode);
     }
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = inode_open(inode, true, &file);
     }
-    rc = inode_open(inode, true, &file);
     if (rc == 0) {
         Gabion__Attr attr;
 
@@ -174,9 +174,7 @@ static int sync_source(struct client *client,
 }
 
 /* Find the old name's inode and its type, in the cache or at the shard. */
-static int find_source(struct client *client,
-                       struct rename *rename,
-                       bool *ret_regular)
+static int find_source(struct client *client, struct rename *rename)
 {
     Gabion__Attr attr;
     uint32_t mode = inode_info_of(client->inodes, rename->source).mode;
@@ -191,14 +189,13 @@ static int find_source(struct client *client,
         rename->source = attr.ino;
         mode = attr.mode;
     }
-    *ret_regular = S_ISREG(mode);
+    rename->is_regular = S_ISREG(mode);
     return 0;
 }
 
 static int rename_and_replace(struct client *client, struct rename *rename)
 {
-    bool is_regular;
-    int rc = find_source(client, rename, &is_regular);
+    int rc = find_source(client, rename);
 
     if (rc != 0) {
         return rc;
@@ -210,7 +207,7 @@ static int rename_and_replace(struct client *client, struct rename *rename)
         }
         rc = 0;
     }
-    if (is_regular) {
+    if (rename->is_regular) {
         rc = sync_source(client, rename->source, NULL);
     }
     return rc != 0 ? rc : submit_rename(client, rename, 0);
@@ -226,10 +223,8 @@ static int exchange(struct client *client, struct rename *rename)
     int rc = 0;
 
     for (size_t i = 0; i < 2 && rc == 0; i++) {
-        bool is_regular = false;
-
-        rc = find_source(client, both[i], &is_regular);
-        if (rc == 0 && is_regular) {
+        rc = find_source(client, both[i]);
+        if (rc == 0 && both[i]->is_regular) {
             rc = sync_source(client, both[i]->source, NULL);
         }
     }
@@ -253,12 +248,11 @@ static int prepare_replace(struct client *client,
                            struct rename *rename,
                            Gabion__Rename *body)
 {
-    bool is_regular = false;
     int rc = leases_can_rename(client->leases, body)
-                 ? find_source(client, rename, &is_regular)
+                 ? find_source(client, rename)
                  : -EREMOTE;
 
-    if (rc == 0 && is_regular) {
+    if (rc == 0 && rename->is_regular) {
         rc = sync_source(client, body->ino,
                          is_in_one_shard(client, rename) ? &body->data_version
                                                          : NULL);

@@ -1,5 +1,7 @@
 /* Changing attributes. A change is buffered with the data of a new file,
  * deferred for an owned inode, or else submitted to the shard. */
+#include <sys/param.h>
+
 #include "common/clock.h"
 
 #include "client/file/file_defer.h"
@@ -21,11 +23,8 @@ _Static_assert(FS_SET_MODE == 1 && FS_SET_UID == 2 && FS_SET_GID == 4 &&
 static int64_t to_ns(struct timespec time)
 {
     int64_t last_s = INT64_MAX / NS_PER_S - 1;
-    int64_t s = time.tv_sec;
 
-    s = s > last_s ? last_s : s;
-    s = s < -last_s ? -last_s : s;
-    return s * NS_PER_S + time.tv_nsec;
+    return MAX(MIN(time.tv_sec, last_s), -last_s) * NS_PER_S + time.tv_nsec;
 }
 
 static int truncate_file(const struct fs_caller *caller,

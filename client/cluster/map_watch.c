@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/cluster_client.h"
 #include "proto/link_faults.h"
@@ -66,14 +67,9 @@ static bool is_stopping(void *context)
 
 static bool may_wait_long(struct map_watch *watch)
 {
-    bool may_wait;
-
-    (void)pthread_mutex_lock(&watch->lock);
-    may_wait = watch->n_waiting == 0 &&
-               watch->announced <= watch->map->version &&
-               clock_mono_ms() < watch->announced_until_ms;
-    (void)pthread_mutex_unlock(&watch->lock);
-    return may_wait;
+    LOCK_GUARD(&watch->lock);
+    return watch->n_waiting == 0 && watch->announced <= watch->map->version &&
+           clock_mono_ms() < watch->announced_until_ms;
 }
 
 /* map_follow.should_abort */
@@ -87,24 +83,22 @@ static bool should_abort(void *context)
 
 void map_watch_announce(struct map_watch *watch, uint64_t version)
 {
-    (void)pthread_mutex_lock(&watch->lock);
+    LOCK_GUARD(&watch->lock);
     if (version > watch->announced) {
         watch->announced = version;
         rpc_client_check_long_polls(watch->rpc);
     }
     watch->announced_until_ms = clock_mono_ms() + ANNOUNCED_MS;
-    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 static void keep_if_newest(struct map_watch *watch, struct cluster_map *map)
 {
     link_faults_watch(watch->rpc, map, 0);
-    (void)pthread_mutex_lock(&watch->lock);
+    LOCK_GUARD(&watch->lock);
     if (map->version > watch->newest->version) {
         cluster_map_unref(watch->newest);
         watch->newest = cluster_map_ref(map);
     }
-    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 /* Apply the newer map, taking over its reference. A failure is logged once per
@@ -184,10 +178,9 @@ struct agreed_time *map_watch_time(const struct map_watch *watch)
 void map_watch_sync(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();
-    uint64_t n_requests;
+    LOCK_GUARD(&watch->lock);
+    uint64_t n_requests = watch->n_requests;
 
-    (void)pthread_mutex_lock(&watch->lock);
-    n_requests = watch->n_requests;
     if (now_ms >= watch->confirm_ms) {
         watch->n_waiting++;
         rpc_client_check_long_polls(watch->rpc);
@@ -198,17 +191,18 @@ void map_watch_sync(struct map_watch *watch)
         watch->n_waiting--;
         watch->confirm_ms = clock_mono_ms() + CONFIRM_PERIOD_MS;
     }
-    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 struct cluster_map *map_watch_newest(struct map_watch *watch)
 {
-    struct cluster_map *map;
+    LOCK_GUARD(&watch->lock);
+    return cluster_map_ref(watch->newest);
+}
 
-    (void)pthread_mutex_lock(&watch->lock);
-    map = cluster_map_ref(watch->newest);
-    (void)pthread_mutex_unlock(&watch->lock);
-    return map;
+bool map_watch_has_level(struct map_watch *watch, uint32_t feature_level)
+{
+    LOCK_GUARD(&watch->lock);
+    return watch->newest->feature_level >= feature_level;
 }
 
 void map_watch_refresh(struct map_watch *watch)

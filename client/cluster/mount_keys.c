@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/key_client.h"
 
 /* Timeout for fetching a key from the nodes. */
@@ -31,23 +32,20 @@ static struct cluster_map *begin(struct mount_keys *keys,
                                  const struct key_query *query)
 {
     const struct key_query *refused = &keys->refused;
-    struct cluster_map *map = NULL;
 
-    (void)pthread_mutex_lock(&keys->lock);
+    LOCK_GUARD(&keys->lock);
     if (refused->realm != query->realm || refused->number != query->number ||
         refused->deadline_ms <= clock_mono_ms()) {
-        map = cluster_map_ref(keys->map);
+        return cluster_map_ref(keys->map);
     }
-    (void)pthread_mutex_unlock(&keys->lock);
-    return map;
+    return NULL;
 }
 
 static void note_refusal(struct mount_keys *keys, const struct key_query *query)
 {
-    (void)pthread_mutex_lock(&keys->lock);
+    LOCK_GUARD(&keys->lock);
     keys->refused = *query;
     keys->refused.deadline_ms = clock_mono_ms() + REFUSED_MS;
-    (void)pthread_mutex_unlock(&keys->lock);
 }
 
 /* key_source.find */

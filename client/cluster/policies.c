@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/lock_guard.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
@@ -159,24 +160,20 @@ void policies_set_error(struct policies *policies,
                         pid_t pid,
                         const struct errmsg *msg)
 {
-    (void)pthread_mutex_lock(&policies->lock);
+    LOCK_GUARD(&policies->lock);
     policies->refused = pid;
     policies->reason = *msg;
-    (void)pthread_mutex_unlock(&policies->lock);
 }
 
 int policies_take_error(struct policies *policies,
                         pid_t pid,
                         struct errmsg *ret_msg)
 {
-    int rc = -ENODATA;
-
-    (void)pthread_mutex_lock(&policies->lock);
-    if (pid != 0 && policies->refused == pid) {
-        *ret_msg = policies->reason;
-        policies->refused = 0;
-        rc = 0;
+    LOCK_GUARD(&policies->lock);
+    if (pid == 0 || policies->refused != pid) {
+        return -ENODATA;
     }
-    (void)pthread_mutex_unlock(&policies->lock);
-    return rc;
+    *ret_msg = policies->reason;
+    policies->refused = 0;
+    return 0;
 }

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/cluster_space.h"
 #include "proto/validate.h"
 
@@ -115,9 +116,7 @@ static void renew_locked(struct statfs_cache *cache)
 
 int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     if (!cache->is_renewing &&
         (!cache->has_stat || clock_mono_ms() - cache->queried_ms >= FRESH_MS)) {
         renew_locked(cache);
@@ -125,8 +124,6 @@ int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
     while (cache->is_renewing && !cache->has_stat) {
         (void)pthread_cond_wait(&cache->renewed, &cache->lock);
     }
-    rc = cache->has_stat ? 0 : cache->rc;
     *ret_stat = cache->stat;
-    (void)pthread_mutex_unlock(&cache->lock);
-    return rc;
+    return cache->has_stat ? 0 : cache->rc;
 }

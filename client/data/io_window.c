@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/thread/lock_guard.h"
+
 /* The window is this many times the product, plus one. */
 #define GAIN 2
 
@@ -82,13 +84,12 @@ struct io_sample io_window_begin(struct io_window *window, int64_t now_ns)
 {
     struct io_sample sample = { .begin_ns = now_ns };
 
-    (void)pthread_mutex_lock(&window->lock);
+    LOCK_GUARD(&window->lock);
     sample.n_finished = window->n_finished;
     sample.is_alone = window->n_running++ == 0;
     if (sample.is_alone) {
         window->drained_ns = now_ns;
     }
-    (void)pthread_mutex_unlock(&window->lock);
     return sample;
 }
 
@@ -130,7 +131,7 @@ void io_window_end(struct io_window *window,
                    bool is_full,
                    int64_t now_ns)
 {
-    (void)pthread_mutex_lock(&window->lock);
+    LOCK_GUARD(&window->lock);
     window->n_running--;
     if (is_full) {
         learn_locked(window, sample, now_ns);
@@ -142,5 +143,4 @@ void io_window_end(struct io_window *window,
         window->n_draining = window->n_running + 2;
     }
     resize_locked(window);
-    (void)pthread_mutex_unlock(&window->lock);
 }

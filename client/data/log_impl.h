@@ -3,6 +3,8 @@
 
 #include <pthread.h>
 
+#include "common/thread/lock_guard.h"
+
 #include "client/data/stripe_log.h"
 
 enum stripe_state {

@@ -5,9 +5,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
-#include "common/array.h"
 #include "common/clock.h"
 
 #include "client/data/file_types.h"
@@ -254,7 +252,7 @@ int log_object_wait(struct log_object *object, enum log_wait wait)
 {
     int rc = 0;
 
-    (void)pthread_mutex_lock(&object->lock);
+    LOCK_GUARD(&object->lock);
     while (rc == 0 && object->n_queued > 0) {
         if (wait == LOG_WAIT_FULL) {
             (void)pthread_cond_wait(&object->stored, &object->lock);
@@ -267,24 +265,18 @@ int log_object_wait(struct log_object *object, enum log_wait wait)
     }
     for (size_t i = 0; object->n_unstored > 0 && i < object->n_stripes; i++) {
         if (object->stripes[i]->state == STRIPE_FAILED) {
-            rc = object->stripes[i]->rc;
-            break;
+            return object->stripes[i]->rc;
         }
     }
-    (void)pthread_mutex_unlock(&object->lock);
     return rc;
 }
 
 bool log_object_was_sent(struct log_object *object)
 {
-    bool was_sent;
-
-    (void)pthread_mutex_lock(&object->lock);
-    was_sent = object->n_stripes > 0 &&
-               object->stripes[0]->state != STRIPE_FILLING &&
-               object->stripes[0]->state != STRIPE_READY;
-    (void)pthread_mutex_unlock(&object->lock);
-    return was_sent;
+    LOCK_GUARD(&object->lock);
+    return object->n_stripes > 0 &&
+           object->stripes[0]->state != STRIPE_FILLING &&
+           object->stripes[0]->state != STRIPE_READY;
 }
 
 bool log_object_is_short(struct log_object *object,
@@ -293,13 +285,12 @@ bool log_object_is_short(struct log_object *object,
 {
     const struct stripe *stripe = NULL;
 
-    (void)pthread_mutex_lock(&object->lock);
+    LOCK_GUARD(&object->lock);
     if (object->n_stripes == 1 && object->stripes[0]->state == STRIPE_READY) {
         stripe = object->stripes[0];
         *ret_data = stripe->buf->data;
         *ret_length = stripe->length;
     }
-    (void)pthread_mutex_unlock(&object->lock);
     return stripe != NULL;
 }
 
@@ -384,19 +375,17 @@ void log_object_set_refused(struct log_object *object)
 
 bool log_object_pin(struct log_object *object)
 {
-    bool is_whole;
+    LOCK_GUARD(&object->lock);
+    bool is_whole = object->keeping != LOG_RELEASED;
 
-    (void)pthread_mutex_lock(&object->lock);
-    is_whole = object->keeping != LOG_RELEASED;
     object->keeping = is_whole ? LOG_PINNED : LOG_RELEASED;
-    (void)pthread_mutex_unlock(&object->lock);
     return is_whole;
 }
 
 void log_object_retire(struct log_object *object)
 {
     for (; object != NULL; object = object->copy) {
-        (void)pthread_mutex_lock(&object->lock);
+        LOCK_GUARD(&object->lock);
         object->put_error = NULL;
         if (object->n_queued > 0) {
             object_writer_cancel(object->writer);
@@ -404,23 +393,18 @@ void log_object_retire(struct log_object *object)
         if (object->committed) {
             release_locked(object);
         }
-        (void)pthread_mutex_unlock(&object->lock);
     }
 }
 
 bool log_object_info(struct log_object *object, struct object_info *ret_info)
 {
-    bool committed;
-
-    (void)pthread_mutex_lock(&object->lock);
+    LOCK_GUARD(&object->lock);
     *ret_info = object->source.info;
     ret_info->size = object->size;
     if (object->writer != NULL) {
         describe(object->writer, ret_info);
     }
-    committed = object->committed;
-    (void)pthread_mutex_unlock(&object->lock);
-    return committed;
+    return object->committed;
 }
 
 void log_object_locate(struct log_object *object,
@@ -434,7 +418,7 @@ void log_object_locate(struct log_object *object,
     size_t n = 0;
 
     *ret_buf = NULL;
-    (void)pthread_mutex_lock(&object->lock);
+    LOCK_GUARD(&object->lock);
     assert(offset + length <= object->size);
     while (n < length && object->n_stripes > 0) {
         uint64_t pos = offset + n;
@@ -451,6 +435,5 @@ void log_object_locate(struct log_object *object,
         }
         n += stripe_length - in_stripe;
     }
-    (void)pthread_mutex_unlock(&object->lock);
     *ret_length = n < length && n > 0 ? n : length;
 }

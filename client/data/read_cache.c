@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 
 /* A chunk is cached once this many small files have been read from it. The
  * count is kept for N_TOUCHED chunks. */
@@ -302,14 +303,10 @@ bool read_cache_has(struct read_cache *cache,
                     uint64_t offset)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
-    const struct read_chunk *entry;
-    bool has;
+    LOCK_GUARD(&cache->lock);
+    const struct read_chunk *entry = find(cache, &object->id, index);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    entry = find(cache, &object->id, index);
-    has = entry != NULL && (entry->state != ENTRY_QUEUED || entry->pins > 0);
-    (void)pthread_mutex_unlock(&cache->lock);
-    return has;
+    return entry != NULL && (entry->state != ENTRY_QUEUED || entry->pins > 0);
 }
 
 bool read_cache_admit(struct read_cache *cache,
@@ -347,13 +344,12 @@ static void run_ahead(struct pool_job *job)
     struct read_chunk *entry = (struct read_chunk *)job;
     struct read_cache *cache = entry->cache;
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     if (entry->state == ENTRY_QUEUED) {
         entry->state = ENTRY_LOADING;
         load(cache, entry);
     }
     unpin(entry);
-    (void)pthread_mutex_unlock(&cache->lock);
 }
 
 int read_cache_pin(struct read_cache *cache,
@@ -365,14 +361,12 @@ int read_cache_pin(struct read_cache *cache,
 {
     uint64_t chunk = read_cache_chunk_size(object);
     uint64_t index = offset / chunk;
-    struct read_chunk *entry;
     int rc;
+    LOCK_GUARD(&cache->lock);
+    struct read_chunk *entry = find(cache, &object->id, index);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    entry = find(cache, &object->id, index);
     entry = entry != NULL ? entry : add(cache, object, index, false);
     if (entry == NULL) {
-        (void)pthread_mutex_unlock(&cache->lock);
         return -ENOMEM;
     }
     entry->pins++;
@@ -403,7 +397,6 @@ int read_cache_pin(struct read_cache *cache,
     } else {
         unpin(entry);
     }
-    (void)pthread_mutex_unlock(&cache->lock);
     return rc;
 }
 
@@ -411,9 +404,8 @@ void read_cache_unpin(struct read_chunk *chunk)
 {
     struct read_cache *cache = chunk->cache;
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     unpin(chunk);
-    (void)pthread_mutex_unlock(&cache->lock);
 }
 
 int read_cache_read(struct read_cache *cache,
@@ -466,10 +458,9 @@ void read_cache_prefetch(struct read_cache *cache,
 void read_cache_get_stats(struct read_cache *cache,
                           struct read_cache_stats *ret_stats)
 {
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     *ret_stats = (struct read_cache_stats){ .used = cache->used,
                                             .hits = cache->hits,
                                             .misses = cache->misses,
                                             .bytes = cache->bytes };
-    (void)pthread_mutex_unlock(&cache->lock);
 }

@@ -8,9 +8,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "common/clock.h"
 
-#include "client/data/file_types.h"
 #include "client/data/log_impl.h"
 
 /* Sizes in which the first stripe's buffer grows: many files are small. */
@@ -47,24 +45,19 @@ static size_t choose_size(const struct log_env *env,
 static int add_stripe(struct log_object *object, struct buf *buf)
 {
     struct stripe *stripe = calloc(1, sizeof *stripe);
-    int rc = stripe != NULL ? 0 : -ENOMEM;
+    LOCK_GUARD(&object->lock);
 
-    (void)pthread_mutex_lock(&object->lock);
-    if (rc == 0) {
-        rc = ARRAY_GROW(&object->stripes, object->n_stripes);
-    }
-    if (rc == 0) {
-        stripe->object = object;
-        stripe->index = (uint32_t)object->n_stripes;
-        stripe->buf = buf;
-        object->stripes[object->n_stripes++] = stripe;
-        object->n_unstored++;
-    }
-    (void)pthread_mutex_unlock(&object->lock);
-    if (rc != 0) {
+    if (stripe == NULL ||
+        ARRAY_GROW(&object->stripes, object->n_stripes) != 0) {
         free(stripe);
+        return -ENOMEM;
     }
-    return rc;
+    stripe->object = object;
+    stripe->index = (uint32_t)object->n_stripes;
+    stripe->buf = buf;
+    object->stripes[object->n_stripes++] = stripe;
+    object->n_unstored++;
+    return 0;
 }
 
 /* Give the stripe `index`, the last one or the one to add, room for `length`
@@ -164,12 +157,8 @@ int log_object_append(struct log_object *object,
 
 uint64_t log_object_size(struct log_object *object)
 {
-    uint64_t size;
-
-    (void)pthread_mutex_lock(&object->lock);
-    size = object->size;
-    (void)pthread_mutex_unlock(&object->lock);
-    return size;
+    LOCK_GUARD(&object->lock);
+    return object->size;
 }
 
 /* Drop the stripes that were reserved and not used. */
@@ -189,14 +178,13 @@ static void trim_locked(struct log_object *object)
 
 void log_object_seal(struct log_object *object)
 {
-    (void)pthread_mutex_lock(&object->lock);
+    LOCK_GUARD(&object->lock);
     object->source.info.size = object->size;
     trim_locked(object);
     if (object->n_stripes > 0 &&
         object->stripes[object->n_stripes - 1]->state == STRIPE_FILLING) {
         object->stripes[object->n_stripes - 1]->state = STRIPE_READY;
     }
-    (void)pthread_mutex_unlock(&object->lock);
 }
 
 /* ---------------------------------------------------------------------- log */
@@ -206,9 +194,8 @@ void log_object_seal(struct log_object *object)
 static void trim(struct stripe_log *log)
 {
     if (log->current != NULL) {
-        (void)pthread_mutex_lock(&log->current->lock);
+        LOCK_GUARD(&log->current->lock);
         trim_locked(log->current);
-        (void)pthread_mutex_unlock(&log->current->lock);
     }
     if (log->current != NULL && log->current->size == 0) {
         log_object_unref(log->current);

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 
 /* After this many -EIO failures, background writeback skips an entry. Only an
  * explicit sync retries it. */
@@ -96,12 +97,9 @@ static int add_locked(struct unsynced *list,
 int unsynced_add(struct unsynced *list, uint64_t ino, struct log_object *object)
 {
     int64_t now_ms = clock_mono_ms();
-    int rc;
 
-    (void)pthread_mutex_lock(&list->lock);
-    rc = add_locked(list, ino, object, now_ms);
-    (void)pthread_mutex_unlock(&list->lock);
-    return rc;
+    LOCK_GUARD(&list->lock);
+    return add_locked(list, ino, object, now_ms);
 }
 
 bool unsynced_is_empty(struct unsynced *list)
@@ -125,14 +123,13 @@ int unsynced_add_clone(struct unsynced *list, uint64_t source, uint64_t ino)
 {
     int rc = 0;
 
-    (void)pthread_mutex_lock(&list->lock);
+    LOCK_GUARD(&list->lock);
     for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL && rc == 0;
          e = TAILQ_NEXT(e, link)) {
         if (e->ino == source && find_locked(list, ino, e->object) == NULL) {
             rc = add_locked(list, ino, e->object, e->since_ms);
         }
     }
-    (void)pthread_mutex_unlock(&list->lock);
     return rc;
 }
 

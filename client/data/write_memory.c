@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
@@ -178,11 +179,10 @@ void write_memory_queued(struct write_memory *memory)
 
 void write_memory_done(struct write_memory *memory)
 {
-    (void)pthread_mutex_lock(&memory->lock);
+    LOCK_GUARD(&memory->lock);
     assert(memory->n_unsent > 0);
     memory->n_unsent--;
     note_change(memory);
-    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 uint64_t write_memory_changes(struct write_memory *memory)
@@ -194,7 +194,7 @@ bool write_memory_wait(struct write_memory *memory, uint64_t changes)
 {
     bool changed;
 
-    (void)pthread_mutex_lock(&memory->lock);
+    LOCK_GUARD(&memory->lock);
     while (memory->changes == changes &&
            (memory->n_unsent > 0 || memory->making_room)) {
         (void)pthread_cond_wait(&memory->changed, &memory->lock);
@@ -203,29 +203,25 @@ bool write_memory_wait(struct write_memory *memory, uint64_t changes)
     if (!changed) {
         memory->making_room = true;
     }
-    (void)pthread_mutex_unlock(&memory->lock);
     return changed;
 }
 
 void write_memory_made_room(struct write_memory *memory)
 {
-    (void)pthread_mutex_lock(&memory->lock);
+    LOCK_GUARD(&memory->lock);
     memory->making_room = false;
     (void)pthread_cond_broadcast(&memory->changed);
-    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms)
 {
     int64_t until_ms = clock_mono_ms() + timeout_ms;
-    uint64_t changes;
+    LOCK_GUARD(&memory->lock);
+    uint64_t changes = memory->changes;
 
-    (void)pthread_mutex_lock(&memory->lock);
-    changes = memory->changes;
     while (memory->changes == changes && memory->used > 0 &&
            clock_cond_wait(&memory->changed, &memory->lock, until_ms)) {
     }
-    (void)pthread_mutex_unlock(&memory->lock);
 }
 
 uint64_t write_memory_used(struct write_memory *memory)

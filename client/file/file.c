@@ -1,7 +1,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -48,17 +47,15 @@ static void free_file(struct file *file)
 /* NULL if the file neither exists nor can be created. */
 static struct file *get(struct file_store *store, uint64_t ino, bool may_create)
 {
-    struct file *file;
+    LOCK_GUARD(&store->lock);
+    struct file *file = HASH_ENTRY(
+        hash_table_find(&store->files, hash_u64(ino)), struct file, link);
 
-    (void)pthread_mutex_lock(&store->lock);
-    file = HASH_ENTRY(hash_table_find(&store->files, hash_u64(ino)),
-                      struct file, link);
     if (file != NULL) {
         file->refs++;
     } else if (may_create && (file = new_file(store, ino)) != NULL) {
         hash_table_insert(&store->files, &file->link, hash_u64(ino));
     }
-    (void)pthread_mutex_unlock(&store->lock);
     return file;
 }
 
@@ -112,12 +109,11 @@ void file_set_dirty_locked(struct file *file)
     }
     file->is_dirty = true;
     file_set_base_locked(file);
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     file->refs++;
     file->dirty_number = ++store->n_dirtied;
     file->since = file->active_since;
     link_dirty(file);
-    (void)pthread_mutex_unlock(&store->lock);
 }
 
 void file_mark_closed_dirty_locked(struct file *file)
@@ -130,9 +126,8 @@ void file_mark_closed_dirty_locked(struct file *file)
 
 void file_renew_since_locked(struct file *file)
 {
-    (void)pthread_mutex_lock(&file->store->lock);
+    LOCK_GUARD(&file->store->lock);
     file->since = file->active_since;
-    (void)pthread_mutex_unlock(&file->store->lock);
 }
 
 void file_restart_age_locked(struct file *file)
@@ -140,10 +135,9 @@ void file_restart_age_locked(struct file *file)
     struct file_store *store = file->store;
 
     assert(file->is_dirty);
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     link_dirty(file);
-    (void)pthread_mutex_unlock(&store->lock);
 }
 
 void file_set_clean_locked(struct file *file)
@@ -163,12 +157,11 @@ void file_set_clean_locked(struct file *file)
     file->is_dirty = false;
     file->is_stuck = false;
     file->active_since = OP_POSITION_NONE;
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     file->since = OP_POSITION_NONE;
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     assert(file->refs > 1);
     file->refs--;
-    (void)pthread_mutex_unlock(&store->lock);
 }
 
 /* The size with the pending data, if the committed data has `size`. */
@@ -250,18 +243,16 @@ bool file_has_failed(const struct file *file)
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)
 {
-    bool has_lost;
+    LOCK_GUARD(&file->lock);
+    bool has_lost = *n_seen != file->n_losses;
 
-    (void)pthread_mutex_lock(&file->lock);
-    has_lost = *n_seen != file->n_losses;
     *n_seen = file->n_losses;
-    (void)pthread_mutex_unlock(&file->lock);
     return has_lost;
 }
 
 void file_created(struct file *file, const struct file_attr *attr)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (!file->attr_known && attr->size == 0) {
         file->attr = *attr;
         file->attr_known = true;
@@ -271,7 +262,6 @@ void file_created(struct file *file, const struct file_attr *attr)
         file->is_new = true;
         file->knows_inlined = true;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 void file_set_policy(struct file *file, uint32_t policy)
@@ -286,7 +276,7 @@ void file_expect_stream(struct file *file, uint64_t size)
 
 void file_revalidate(struct file *file, const struct file_attr *attr)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (!file->attr_known || attr->data_version > file->attr.data_version) {
         file_set_attr_locked(file, attr);
     }
@@ -296,7 +286,6 @@ void file_revalidate(struct file *file, const struct file_attr *attr)
     if (!file->is_flushing) {
         file_drop_old_layout_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 void file_overlay_attr(struct file *file, struct file_attr *attr)
@@ -304,7 +293,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     uint64_t pending;
     uint64_t hidden;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->attr.ctime_ns = MAX(file->attr.ctime_ns, attr->ctime_ns);
     if (file->attr_known && file->attr.data_version > attr->data_version) {
         *attr = file->attr;
@@ -327,18 +316,16 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     } else if (file->flushing.mtime_ns != 0) {
         attr->mtime_ns = file->flushing.mtime_ns;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 bool file_defer_attr(struct file *file,
                      const struct file_set *set,
                      bool is_alone)
 {
-    bool is_held;
+    LOCK_GUARD(&file->lock);
+    bool is_held = file->is_new && !file->is_gone && !file->has_attr_ops &&
+                   (is_alone || !file->is_closed);
 
-    (void)pthread_mutex_lock(&file->lock);
-    is_held = file->is_new && !file->is_gone && !file->has_attr_ops &&
-              (is_alone || !file->is_closed);
     if (is_held) {
         pending_set(&file->active, set, file_ctime_locked(file));
         file_set_dirty_locked(file);
@@ -346,7 +333,6 @@ bool file_defer_attr(struct file *file,
     if (is_held && file->is_closed) {
         file_mark_closed_dirty_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
     return is_held;
 }
 
@@ -355,37 +341,30 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
     const struct file_set set = { .valid = FILE_SET_MTIME,
                                   .mtime_ns = mtime_ns,
                                   .ctime_ns = ctime_ns };
-    bool is_held;
+    LOCK_GUARD(&file->lock);
+    bool is_held = file->is_dirty;
 
-    (void)pthread_mutex_lock(&file->lock);
-    is_held = file->is_dirty;
     if (is_held) {
         pending_set(&file->active, &set, file_ctime_locked(file));
         file_set_dirty_locked(file);
         file_mark_closed_dirty_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
     return is_held;
 }
 
 bool file_stop_deferring_attr(struct file *file)
 {
-    bool is_stopped;
-
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->has_attr_ops = true;
     file->active.set.valid &= FILE_SET_MTIME;
-    is_stopped = (file->flushing.set.valid & ~FILE_SET_MTIME) == 0;
-    (void)pthread_mutex_unlock(&file->lock);
-    return is_stopped;
+    return (file->flushing.set.valid & ~FILE_SET_MTIME) == 0;
 }
 
 void file_deferred_attr(struct file *file, struct file_set *ret_set)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     *ret_set = file->active.set;
     file_set_add_older(ret_set, &file->flushing.set);
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 void file_mtime_was_set(struct file *file)
@@ -393,13 +372,11 @@ void file_mtime_was_set(struct file *file)
     int rc;
 
     /* A commit in flight carries an mtime, which must reach the shard first. */
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     rc = file_resolve_held(file);
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (rc != 0) {
         file->flushing.mtime_ns = 0;
     }
     file->active.mtime_ns = 0;
-    (void)pthread_mutex_unlock(&file->lock);
-    (void)pthread_mutex_unlock(&file->flush_lock);
 }

@@ -95,7 +95,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     /* A truncation that leaves nothing of data that cannot be stored replaces
      * the pending cuts, and does not wait for them. */
     is_replacing = size == 0 && file->has_failed;
@@ -104,15 +104,13 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
     }
     if (rc == 0) {
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         rc = changed_locked(file, size, UINT64_MAX, &attr);
         file->active.mtime_ns = 0;
         if (is_replacing) {
             drop_cuts(&file->active);
         }
-        (void)pthread_mutex_unlock(&file->lock);
     }
-    (void)pthread_mutex_unlock(&file->flush_lock);
     return rc;
 }
 
@@ -141,22 +139,20 @@ int file_allocate(struct file *file,
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     rc = prepare_change_held(file);
     if (rc == 0) {
         rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
     }
     if (rc == 0) {
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         rc = changed_locked(file, offset,
                             how == ALLOCATE_EXTEND ? offset : offset + length,
                             &attr);
         if (file->active.mtime_ns != 0) {
             pending_touch(&file->active, file_ctime_locked(file));
         }
-        (void)pthread_mutex_unlock(&file->lock);
     }
-    (void)pthread_mutex_unlock(&file->flush_lock);
     return rc;
 }
 
@@ -191,15 +187,11 @@ static bool hides_more_locked(const struct file *file, const struct cut *cut)
  * the file, a crash would then lose both. */
 static bool must_flush_first(struct file *file, const struct cut *cut)
 {
-    bool must;
-
-    (void)pthread_mutex_lock(&file->lock);
-    must = file->is_dirty && hides_more_locked(file, cut) &&
+    LOCK_GUARD(&file->lock);
+    return file->is_dirty && hides_more_locked(file, cut) &&
            !file->store->is_failing &&
            (file->since < session_last_deferred(file->store->session) ||
             file->active.holes.count >= HOLES_MAX);
-    (void)pthread_mutex_unlock(&file->lock);
-    return must;
 }
 
 /* A deferred cut frees its space only with the data written after it, which may
@@ -276,18 +268,14 @@ static int defer_cut(struct file *file, const struct cut *cut)
 {
     int rc = must_flush_first(file, cut) ? file_flush_keep_errors(file) : 0;
 
-    (void)pthread_mutex_lock(&file->lock);
-    if (rc == 0 && file->is_fenced) {
-        rc = -EIO;
+    LOCK_GUARD(&file->lock);
+    if (rc != 0 || file->is_fenced) {
+        return rc != 0 ? rc : -EIO;
     }
-    if (rc == 0) {
-        rc = file->attr_known && !is_urgent_locked(file, cut) &&
-                     can_promise_locked(file, cut)
-                 ? cut_locked(file, cut)
-                 : -EREMOTE;
-    }
-    (void)pthread_mutex_unlock(&file->lock);
-    return rc;
+    return file->attr_known && !is_urgent_locked(file, cut) &&
+                   can_promise_locked(file, cut)
+               ? cut_locked(file, cut)
+               : -EREMOTE;
 }
 
 int file_defer_truncate(struct file *file, uint64_t size)
@@ -348,22 +336,14 @@ static int copy_bytes(struct file *source,
 /* Flush for an operation that needs the extents at the shard. */
 static int flush_first(struct file *file)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&file->flush_lock);
-    rc = file_flush_held(file, FLUSH_COMMIT);
-    (void)pthread_mutex_unlock(&file->flush_lock);
-    return rc;
+    LOCK_GUARD(&file->flush_lock);
+    return file_flush_held(file, FLUSH_COMMIT);
 }
 
 static bool replaces(struct file *file, uint64_t offset)
 {
-    bool is_replacing;
-
-    (void)pthread_mutex_lock(&file->lock);
-    is_replacing = file_replaces_locked(file, offset);
-    (void)pthread_mutex_unlock(&file->lock);
-    return is_replacing;
+    LOCK_GUARD(&file->lock);
+    return file_replaces_locked(file, offset);
 }
 
 /* Whether the range may contain data. Shared extents must not overwrite any:
@@ -396,7 +376,7 @@ static int share_extents(struct file *source,
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     rc = file_flush_held(file, FLUSH_COMMIT);
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
@@ -406,14 +386,12 @@ static int share_extents(struct file *source,
         rc = meta->clone(meta, range, ret_length, &attr);
     }
     if (rc == 0) {
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         file_drop_layout_locked(file);
         file_set_attr_locked(file, &attr);
         file_set_base_locked(file);
         file->is_new = false;
-        (void)pthread_mutex_unlock(&file->lock);
     }
-    (void)pthread_mutex_unlock(&file->flush_lock);
     return rc;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/file/flush_batch.h"
 
@@ -129,14 +130,13 @@ int file_flush_held(struct file *file, enum flush_how how)
 /* Record the error for the file's next caller. */
 static void note_error(struct file *file, int rc)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (flush_error_is_permanent(rc)) {
         file->lost_error = user_error(rc);
     } else if (rc != -EINTR && rc != FLUSH_STALLED &&
                rc != FLUSH_POSTPONED) { /* those concern only this caller */
         file->put_error = rc;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* Whether to flush a file again on its own, after its batch. The error of a
@@ -193,14 +193,13 @@ static struct load add_load(struct file *file, const struct load *load)
 {
     struct load sum = *load;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     sum.n_extents += file->active.map.count + file->active.holes.count + 1;
     sum.inline_size += file->active.small_size;
     if (file->active.n_objects > 0 && file->syncs_until_ms > clock_mono_ms()) {
         sum.inline_size += MIN(file->active.map.bytes, FILE_INLINE_WRITE_MAX);
     }
     sum.policy = file->log_policy;
-    (void)pthread_mutex_unlock(&file->lock);
     return sum;
 }
 
@@ -380,9 +379,8 @@ static int flush_in_order(struct file *file, enum flush_how how)
     for (unsigned i = 0; i < ATTEMPTS_MAX && rc == FLUSH_POSTPONED; i++) {
         rc = file_store_commit_older(file);
         if (rc == 0) {
-            (void)pthread_mutex_lock(&file->flush_lock);
+            LOCK_GUARD(&file->flush_lock);
             rc = flush_one(file, how, LOG_WAIT_FULL);
-            (void)pthread_mutex_unlock(&file->flush_lock);
         }
     }
     return rc;
@@ -395,13 +393,12 @@ static int flush_and_report(struct file *file, enum flush_how how)
     int rc = user_error(flush_in_order(file, how));
     int earlier_rc;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->is_new = false;
     earlier_rc = file->is_gone ? -EIO : file->lost_error;
     file->lost_error = 0;
     /* Data that failed earlier is now stored, or `rc` has the error. */
     file->put_error = 0;
-    (void)pthread_mutex_unlock(&file->lock);
     return rc != 0 ? rc : earlier_rc;
 }
 
@@ -484,9 +481,8 @@ int file_fsync(struct file *file)
     /* Also sync the blocks that were committed without a sync. */
     rc = unsynced_sync(file->store->unsynced, file->ino);
     if (rc == -EIO) {
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         file->n_losses++;
-        (void)pthread_mutex_unlock(&file->lock);
     }
     return rc;
 }
@@ -506,7 +502,7 @@ static int defer_commit(struct file *file)
     struct flush_item item = { .file = file };
     bool is_new;
 
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
     is_new = file->is_new &&
              pending_logged_bytes(&file->active) <= FILE_INLINE_WRITE_MAX;
@@ -514,7 +510,6 @@ static int defer_commit(struct file *file)
     if (is_new) {
         run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
     }
-    (void)pthread_mutex_unlock(&file->flush_lock);
     return item.rc == -ERESTART ? 0 : user_error(item.rc);
 }
 
@@ -525,9 +520,8 @@ int file_prepare_replace(struct file *file, uint64_t *ret_version)
     if (rc == 0) {
         rc = file_sync_to_replace(file);
     }
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     *ret_version = file->attr_known ? file->attr.data_version : 0;
-    (void)pthread_mutex_unlock(&file->lock);
     return rc;
 }
 

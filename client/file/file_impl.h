@@ -22,6 +22,7 @@
 
 #include "common/hash_table.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 #include "client/data/extent_map.h"

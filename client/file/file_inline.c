@@ -59,7 +59,7 @@ static void pack_held(struct file *file, uint64_t end)
     struct file_meta *meta = file->store->config.meta;
     int rc = meta->pack(meta, file->ino, end);
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->knows_inlined = rc == 0;
     if (rc != 0) {
         log_debug("cannot move inline data into an object ino=%#" PRIx64
@@ -69,7 +69,6 @@ static void pack_held(struct file *file, uint64_t end)
     } else if (file->inlined.bytes > FILE_INLINE_MAX) {
         forget_packed_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* flush_lock keeps out commits, which would make the shard drop its copy. */
@@ -80,9 +79,8 @@ void file_compact(struct file *file, bool is_closed)
     if (!is_due(file, is_closed, &end)) {
         return;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     if (is_due(file, is_closed, &end)) {
         pack_held(file, end);
     }
-    (void)pthread_mutex_unlock(&file->flush_lock);
 }

@@ -75,7 +75,7 @@ void file_committed(struct file *file,
                     const struct file_write *write,
                     const struct file_attr *attr)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     note_inline_locked(file, write);
     if (file->layout_valid && file->layout_version != attr->data_version) {
         /* If the version is not the next one, or the write need not have raised
@@ -99,7 +99,6 @@ void file_committed(struct file *file,
     if (attr->data_version == 0 && write->n_extents > 0) {
         file_set_gone_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* extent_map_get() for the data and the holes of one generation. */

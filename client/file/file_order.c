@@ -22,6 +22,8 @@
  * data of its files, however recent. */
 #include <sys/param.h>
 
+#include "common/thread/lock_guard.h"
+
 #include "client/file/flush_batch.h"
 
 uint32_t file_pool(const struct file *file)
@@ -67,7 +69,7 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
     uint32_t shard = file_shard(items[0].file);
     uint64_t since = OP_POSITION_NONE;
 
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
          file = TAILQ_NEXT(file, dirty_link)) {
         if (file->since < since && file_shard(file) == shard &&
@@ -75,7 +77,6 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
             since = file->since;
         }
     }
-    (void)pthread_mutex_unlock(&store->lock);
     return since;
 }
 
@@ -86,14 +87,13 @@ void file_store_dirty_since(struct file_store *store,
     for (size_t i = 0; i < n_shards; i++) {
         ret_since[i] = OP_POSITION_NONE;
     }
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
          file = TAILQ_NEXT(file, dirty_link)) {
         uint64_t *since = &ret_since[file_shard(file)];
 
         *since = MIN(*since, file->since);
     }
-    (void)pthread_mutex_unlock(&store->lock);
 }
 
 uint64_t file_order_position(const struct flush_item *items,

@@ -147,12 +147,11 @@ int file_resolve_held(struct file *file)
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (outcome == COMMIT_FORGOTTEN) {
         outcome = infer_locked(file, &attr, &last);
     }
     conclude_locked(file, outcome, &attr);
-    (void)pthread_mutex_unlock(&file->lock);
     return 0;
 }
 
@@ -186,7 +185,7 @@ static int drop_overtaken_held(struct file *file)
     if (rc != 0 && rc != -EUCLEAN && rc != -ESTALE) {
         return rc;
     }
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (rc == 0) {
         file->checked_version = attr.data_version;
     } else if (file->active.basis.is_late &&
@@ -197,7 +196,6 @@ static int drop_overtaken_held(struct file *file)
         pending_discard(&file->active);
         file_trim_promise_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
     return 0;
 }
 
@@ -213,11 +211,7 @@ int file_drop_overtaken(struct file *file)
     if (!is_suspect) {
         return 0;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    LOCK_GUARD(&file->flush_lock);
     rc = file_resolve_held(file);
-    if (rc == 0) {
-        rc = drop_overtaken_held(file);
-    }
-    (void)pthread_mutex_unlock(&file->flush_lock);
-    return rc;
+    return rc != 0 ? rc : drop_overtaken_held(file);
 }

@@ -98,14 +98,13 @@ void file_trim_promise_locked(struct file *file)
 
 void file_promise_refused(struct file *file, int rc)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (file->promised > 0) {
         session_promise_broken(file->store->session, file->since, rc, false);
         file->store->refusal_rc = rc;
         file->store->n_refused += !file->is_refused;
         file->is_refused = true;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 int file_store_refusal(struct file_store *store)
@@ -141,7 +140,7 @@ int file_check_destroy_locked(const struct file *file)
     if (store->n_refused == 0 && !file->flushing.basis.is_late) {
         return 0;
     }
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     for (const struct file *other = TAILQ_FIRST(&store->dirty); other != NULL;
          other = TAILQ_NEXT(other, dirty_link)) {
         if (other->promised == 0 || other->dirty_number >= file->dirty_number) {
@@ -153,7 +152,6 @@ int file_check_destroy_locked(const struct file *file)
             rc = FLUSH_POSTPONED;
         }
     }
-    (void)pthread_mutex_unlock(&store->lock);
     return rc;
 }
 
@@ -216,7 +214,6 @@ void file_left_behind_locked(struct file *file)
 
 void file_set_late(struct file *file)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file_set_conditional_locked(file);
-    (void)pthread_mutex_unlock(&file->lock);
 }

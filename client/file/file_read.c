@@ -260,17 +260,13 @@ static int prepare(struct read *read, size_t length, uint64_t *ret_version)
     struct file *file = read->file;
     int rc;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     *ret_version = file->layout_version;
     rc = load_locked(read, length);
     if (rc == 0 && read->length > 0 && collect_ahead_locked(read)) {
         rc = load_locked(read, length);
     }
-    if (rc == 0) {
-        rc = resolve_locked(read);
-    }
-    (void)pthread_mutex_unlock(&file->lock);
-    return rc;
+    return rc != 0 ? rc : resolve_locked(read);
 }
 
 int file_store_fetch(struct file_store *store,
@@ -354,17 +350,14 @@ static int fetch(struct read *read)
 static bool has_changed(const struct read *read, uint64_t version)
 {
     struct file *file = read->file;
-    bool changed = true;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (!file->layout_valid || file->layout_version == version) {
         file_drop_layout_locked(file);
-        changed =
-            file_load_layout_locked(file, read->offset, read->length) == 0 &&
-            file->layout_version != version;
+        return file_load_layout_locked(file, read->offset, read->length) == 0 &&
+               file->layout_version != version;
     }
-    (void)pthread_mutex_unlock(&file->lock);
-    return changed;
+    return true;
 }
 
 static int run_read(struct read *read, size_t length)

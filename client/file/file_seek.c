@@ -71,14 +71,13 @@ int file_seek(struct file *file,
     if (whence != SEEK_DATA && whence != SEEK_HOLE) {
         return -EINVAL;
     }
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     seek.rc = file_load_layout_locked(file, offset, 1);
     seek.size = file_size_locked(file);
     if (seek.rc == 0 && offset < seek.size) {
         found = whence == SEEK_DATA ? find_data_block(&seek, offset)
                                     : find_hole_block(&seek, offset);
     }
-    (void)pthread_mutex_unlock(&file->lock);
     if (seek.rc != 0) {
         return seek.rc;
     }
@@ -96,7 +95,7 @@ int file_count_holes(struct file *file,
 {
     struct seek seek = { .file = file };
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     seek.rc = file_load_layout_locked(file, offset, 1);
     seek.size = MIN(file_size_locked(file), offset + length);
     while (offset < seek.size) {
@@ -105,7 +104,6 @@ int file_count_holes(struct file *file,
         offset = find_byte(&seek, data, false);
         length -= offset - data;
     }
-    (void)pthread_mutex_unlock(&file->lock);
     *ret_size = length;
     return seek.rc;
 }

@@ -2,7 +2,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -71,7 +70,7 @@ static struct file_list collect(struct file_store *store, struct wanted wanted)
     size_t n_due = 0;
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     TAILQ_FOREACH (file, &store->dirty, dirty_link) {
         if (is_wanted_locked(file, &wanted, &n_due)) {
             wanted.before = MAX(wanted.before, file->since);
@@ -87,7 +86,6 @@ static struct file_list collect(struct file_store *store, struct wanted wanted)
         }
     }
     file_order_sort_locked(list.files, list.n);
-    (void)pthread_mutex_unlock(&store->lock);
     return list;
 }
 
@@ -201,12 +199,8 @@ static void log_failure(struct log_limit *limit, const char *what, int rc)
 /* A file's objects are listed as unsynced before the file becomes clean. */
 bool file_store_has_unsaved(struct file_store *store)
 {
-    bool has_dirty;
-
-    (void)pthread_mutex_lock(&store->lock);
-    has_dirty = !TAILQ_EMPTY(&store->dirty);
-    (void)pthread_mutex_unlock(&store->lock);
-    return has_dirty || !unsynced_is_empty(store->unsynced);
+    LOCK_GUARD(&store->lock);
+    return !TAILQ_EMPTY(&store->dirty) || !unsynced_is_empty(store->unsynced);
 }
 
 /* The stuck file that has waited longest, with a reference; or NULL. */
@@ -214,16 +208,14 @@ static struct file *oldest_stuck(struct file_store *store)
 {
     struct file *file;
 
-    (void)pthread_mutex_lock(&store->lock);
-    file = TAILQ_FIRST(&store->dirty);
-    while (file != NULL && !file->is_stuck) {
-        file = TAILQ_NEXT(file, dirty_link);
+    LOCK_GUARD(&store->lock);
+    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
+        if (file->is_stuck) {
+            file->refs++;
+            return file;
+        }
     }
-    if (file != NULL) {
-        file->refs++;
-    }
-    (void)pthread_mutex_unlock(&store->lock);
-    return file;
+    return NULL;
 }
 
 /* Retry the stuck files in turn, and pause when one fails again. The load on
@@ -270,12 +262,11 @@ static int64_t write_back(void *context)
 
 void file_store_expedite(struct file_store *store, struct file *file)
 {
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     if (file->dirty_since_ms != 0) {
         file->dirty_since_ms = 0;
         worker_wake(&store->writeback);
     }
-    (void)pthread_mutex_unlock(&store->lock);
 }
 
 /* ------------------------------------------------------------------- memory */
@@ -348,13 +339,12 @@ const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
     if (policy == 0) {
         return &store->env;
     }
-    (void)pthread_mutex_lock(&store->lock);
+    LOCK_GUARD(&store->lock);
     found = HASH_ENTRY(hash_table_find(&store->policies, hash_u64(policy)),
                        struct policy_env, link);
     if (found == NULL) {
         found = add_policy(store, policy);
     }
-    (void)pthread_mutex_unlock(&store->lock);
     return found != NULL ? &found->env : NULL;
 }
 
@@ -477,9 +467,8 @@ static uint64_t count_pending(struct file_store *store)
     for (size_t i = 0; i < list.n; i++) {
         struct file *file = list.files[i];
 
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         sum += file->active.map.bytes + file->flushing.map.bytes;
-        (void)pthread_mutex_unlock(&file->lock);
     }
     release(list);
     return sum;
@@ -539,15 +528,13 @@ bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
 
 static void drop_pending(struct file *file)
 {
-    (void)pthread_mutex_lock(&file->flush_lock);
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->flush_lock);
+    LOCK_GUARD(&file->lock);
     stripe_log_seal(&file->log);
     file_end_flush_locked(file);
     pending_retire(&file->active);
     pending_clear(&file->active);
     file_set_clean_locked(file);
-    (void)pthread_mutex_unlock(&file->lock);
-    (void)pthread_mutex_unlock(&file->flush_lock);
 }
 
 void file_store_discard(struct file_store *store, uint64_t ino)

@@ -2,7 +2,6 @@
  * stripe log. */
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/object/policy.h"

@@ -9,6 +9,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/file/flush_impl.h"
 
@@ -99,7 +100,7 @@ static void take(struct flush *flush, struct flush_item *item)
 {
     struct file *file = item->file;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
@@ -123,7 +124,6 @@ static void take(struct flush *flush, struct flush_item *item)
         file->storing_since_ms =
             flush->wait == LOG_WAIT_FULL ? clock_mono_ms() : 0;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* Whether the file's data may be dropped: its removal precedes the commit, or
@@ -271,9 +271,8 @@ static bool build_item(struct flush *flush, struct flush_item *item)
         return false;
     }
     item->n_extents = flush->n_extents - item->first_extent;
-    (void)pthread_mutex_lock(&item->file->lock);
+    LOCK_GUARD(&item->file->lock);
     grows = !item->file->attr_known || pending->end > item->file->attr.size;
-    (void)pthread_mutex_unlock(&item->file->lock);
     return item->n_extents > 0 || grows || pending->set.valid != 0 ||
            pending_has_cuts(pending);
 }
@@ -290,9 +289,8 @@ static void note_unsynced(struct flush *flush,
         rc = log_object_sync(log, flush->wait);
     }
     if (rc != 0) {
-        (void)pthread_mutex_lock(&file->lock);
+        LOCK_GUARD(&file->lock);
         file->lost_error = rc;
-        (void)pthread_mutex_unlock(&file->lock);
     }
 }
 
@@ -433,13 +431,12 @@ static void end_storing(struct flush_item *item)
 {
     struct file *file = item->file;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->storing_since_ms = 0;
     if (item->is_taken && file->flushing.basis.is_late &&
         !item->basis.is_late) {
         flush_fail_item(item, -ERESTART);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* The commit carries the ops that follow the data of all items. If promised
@@ -522,13 +519,12 @@ static void finish_item(struct flush *flush, struct flush_item *item)
 {
     struct file *file = item->file;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file->has_failed = item->rc != 0;
     if (item->rc != 0 && item->rc != -ERESTART) {
         file_left_behind_locked(file);
     }
     if (file->ticket != NULL) {
-        (void)pthread_mutex_unlock(&file->lock);
         return;
     }
     if (item->rc != 0 && item->is_taken) {
@@ -545,7 +541,6 @@ static void finish_item(struct flush *flush, struct flush_item *item)
     } else {
         file_renew_since_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 static void clean_up(struct flush *flush)

@@ -193,13 +193,12 @@ int file_load_layout(struct file *file,
 {
     int rc = 0;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     file_drop_old_layout_locked(file);
     *ret_fetched = !file->layout_valid;
     if (*ret_fetched) {
         rc = file_load_layout_locked(file, 0, 1);
     }
     *ret_version = file->layout_version;
-    (void)pthread_mutex_unlock(&file->lock);
     return rc;
 }

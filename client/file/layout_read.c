@@ -1,6 +1,5 @@
 #include "client/file/layout_read.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "proto/ino.h"
 
 /* How long the size of a shard is used, and how long a query for it may take.
@@ -144,15 +145,13 @@ static bool may_leave(struct dir_placement *placement,
                       uint64_t n_created)
 {
     struct parent *known = &placement->parents[hash_u64(parent) % PARENTS];
-    bool may;
+    LOCK_GUARD(&placement->history_lock);
+    bool may = n_created >= placement->left_at + DIR_PLACEMENT_RUN ||
+               (known->ino == parent &&
+                n_created >= known->n_created + DIR_PLACEMENT_SUBTREE &&
+                n_created >= placement->left_at + DIR_PLACEMENT_SUBTREE);
 
-    (void)pthread_mutex_lock(&placement->history_lock);
-    may = n_created >= placement->left_at + DIR_PLACEMENT_RUN ||
-          (known->ino == parent &&
-           n_created >= known->n_created + DIR_PLACEMENT_SUBTREE &&
-           n_created >= placement->left_at + DIR_PLACEMENT_SUBTREE);
     *known = (struct parent){ parent, n_created };
-    (void)pthread_mutex_unlock(&placement->history_lock);
     return may;
 }
 

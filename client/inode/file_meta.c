@@ -35,6 +35,13 @@ struct file_attr fs_data_attr(const Gabion__Attr *attr)
                                .is_nameless = attr->nlink == 0 };
 }
 
+void file_meta_revalidate(struct file *file, const Gabion__Attr *attr)
+{
+    const struct file_attr data = fs_data_attr(attr);
+
+    file_revalidate(file, &data);
+}
+
 static uint32_t pool_of(const struct file_meta *base, uint64_t ino)
 {
     const struct file_meta_rpc *meta = (const struct file_meta_rpc *)base;

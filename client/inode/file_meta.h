@@ -55,6 +55,9 @@ Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set);
  */
 struct file_attr fs_data_attr(const Gabion__Attr *attr);
 
+/* file_revalidate() with the attributes of a reply. */
+void file_meta_revalidate(struct file *file, const Gabion__Attr *attr);
+
 /* Implements file_meta.commit(). */
 MUST_CHECK int file_meta_commit(struct file_meta *base,
                                 const struct file_commit *what,

@@ -100,41 +100,33 @@ void inode_table_free(struct inode_table *table)
 
 inode_stamp inode_table_now(struct inode_table *table)
 {
-    inode_stamp now;
-
-    (void)pthread_mutex_lock(&table->lock);
-    now = ++table->clock;
-    (void)pthread_mutex_unlock(&table->lock);
-    return now;
+    LOCK_GUARD(&table->lock);
+    return ++table->clock;
 }
 
 int inode_get(struct inode_table *table, uint64_t ino, struct inode **ret_inode)
 {
-    struct inode *inode;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
     if (inode == NULL) {
         inode = add_locked(table, ino);
     }
     if (inode != NULL) {
         inode->refs++;
     }
-    (void)pthread_mutex_unlock(&table->lock);
     *ret_inode = inode;
     return inode != NULL ? 0 : -ENOMEM;
 }
 
 struct inode *inode_find(struct inode_table *table, uint64_t ino)
 {
-    struct inode *inode;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
     if (inode != NULL) {
         inode->refs++;
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return inode;
 }
 
@@ -217,14 +209,10 @@ static struct inode_info describe_locked(const struct inode *inode)
 
 struct inode_info inode_info_of(struct inode_table *table, uint64_t ino)
 {
-    const struct inode *inode;
-    struct inode_info info;
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    info = inode != NULL ? describe_locked(inode) : (struct inode_info){ 0 };
-    (void)pthread_mutex_unlock(&table->lock);
-    return info;
+    return inode != NULL ? describe_locked(inode) : (struct inode_info){ 0 };
 }
 
 struct inode_info inode_info(struct inode *inode)
@@ -268,33 +256,26 @@ bool inode_is_fresh_locked(const struct inode *inode)
 
 bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
 {
-    bool is_fresh;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_fresh = inode_is_fresh_locked(inode);
-    if (is_fresh) {
-        *ret_attr = inode->attr;
+    LOCK_GUARD(&inode->table->lock);
+    if (!inode_is_fresh_locked(inode)) {
+        return false;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_fresh;
+    *ret_attr = inode->attr;
+    return true;
 }
 
 bool inode_needs_attr(struct inode_table *table, uint64_t ino)
 {
-    const struct inode *inode;
-    bool needs;
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    needs = inode == NULL || (!inode_is_fresh_locked(inode) &&
-                              inode_is_untouched_locked(inode, table->clock));
-    (void)pthread_mutex_unlock(&table->lock);
-    return needs;
+    return inode == NULL || (!inode_is_fresh_locked(inode) &&
+                             inode_is_untouched_locked(inode, table->clock));
 }
 
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (inode->attr_state != ATTR_UNKNOWN &&
         inode->attr.data_version > attr->data_version) {
         const Gabion__Attr given = *attr;
@@ -309,7 +290,6 @@ void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
             attr->ctime_ns = given.ctime_ns;
         }
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
@@ -343,21 +323,18 @@ bool inode_cache_attr(struct inode *inode,
                       inode_stamp request_stamp,
                       const Gabion__Attr *attr)
 {
-    bool is_kept;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_kept = inode_is_untouched_locked(inode, request_stamp) &&
-              inode->attr_stamp <= request_stamp;
-    if (is_kept) {
-        inode_set_attr_locked(inode, attr);
-        inode->attr_stamp = request_stamp;
+    LOCK_GUARD(&inode->table->lock);
+    if (!inode_is_untouched_locked(inode, request_stamp) ||
+        inode->attr_stamp > request_stamp) {
+        return false;
     }
-    if (is_kept && attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
+    inode_set_attr_locked(inode, attr);
+    inode->attr_stamp = request_stamp;
+    if (attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
         state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
         inode->generation += S_ISDIR(attr->mode) && inode->lookups > 0;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_kept;
+    return true;
 }
 
 void inode_table_cache_attr(struct inode_table *table,
@@ -376,17 +353,12 @@ bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp)
 {
-    const struct inode *inode;
-    bool is_untouched;
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    is_untouched =
-        inode != NULL
-            ? inode_is_untouched_locked(inode, request_stamp)
-            : inode_history_locked(table, ino)->touched <= request_stamp;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_untouched;
+    return inode != NULL
+               ? inode_is_untouched_locked(inode, request_stamp)
+               : inode_history_locked(table, ino)->touched <= request_stamp;
 }
 
 /* The caller has set the kind of the change. */
@@ -400,7 +372,7 @@ static void begin_change(struct inode_table *table,
     if (inode_get(table, ino, &inode) != 0) {
         return;
     }
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     change->inode = inode;
     change->previous = inode->n_changing == 0 && inode->n_deferred == 0
                            ? MAX(inode->touched, inode->arrived)
@@ -410,7 +382,6 @@ static void begin_change(struct inode_table *table,
     inode->n_changing++;
     inode->n_committing += change->is_commit;
     inode->n_removing += change->is_removal;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_change_begin(struct inode_table *table,

@@ -26,26 +26,20 @@ bool inode_touch_atime(struct inode *inode,
                        bool always,
                        bool *ret_unsaved)
 {
-    bool counts;
+    LOCK_GUARD(&inode->table->lock);
+    bool counts = always || is_due_locked(inode, now_ns);
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    counts = always || is_due_locked(inode, now_ns);
     *ret_unsaved = inode->is_read_unsaved;
     if (counts) {
         inode->read_ns = now_ns;
         inode->is_read_unsaved = true;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return counts;
 }
 
 int64_t inode_take_atime(struct inode *inode)
 {
-    int64_t read_ns;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    read_ns = inode->read_ns;
+    LOCK_GUARD(&inode->table->lock);
     inode->is_read_unsaved = false;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return read_ns;
+    return inode->read_ns;
 }

@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "proto/validate.h"
 
 #include "client/inode/inode.h"

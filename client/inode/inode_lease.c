@@ -30,15 +30,13 @@ bool inode_table_set_shard(struct inode_table *table,
                            unsigned slot,
                            uint32_t shard)
 {
-    bool is_change;
+    LOCK_GUARD(&table->lock);
+    bool is_change = table->shards[slot] != shard;
 
-    (void)pthread_mutex_lock(&table->lock);
-    is_change = table->shards[slot] != shard;
     if (is_change) {
         table->shards[slot] = (uint8_t)shard;
         table->terms[shard].recalled = ++table->clock;
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return is_change;
 }
 
@@ -46,9 +44,8 @@ void inode_table_renew(struct inode_table *table,
                        uint32_t shard,
                        int64_t until_ms)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->terms[shard].until_ms = until_ms;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 static void use_term_locked(struct inode_term *term)
@@ -62,9 +59,8 @@ static void use_term_locked(struct inode_term *term)
 
 void inode_table_use_term(struct inode_table *table, uint32_t shard)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     use_term_locked(&table->terms[shard]);
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 bool inode_table_suspend_term(struct inode_table *table,
@@ -73,15 +69,13 @@ bool inode_table_suspend_term(struct inode_table *table,
                               struct worker *waiter)
 {
     struct inode_term *term = &table->terms[shard];
-    bool is_unused;
+    LOCK_GUARD(&table->lock);
+    bool is_unused = clock_boot_ms() - term->used_ms >= unused_ms;
 
-    (void)pthread_mutex_lock(&table->lock);
-    is_unused = clock_boot_ms() - term->used_ms >= unused_ms;
     if (is_unused) {
         term->until_ms = 0;
         term->waiter = waiter;
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return is_unused;
 }
 
@@ -114,23 +108,17 @@ bool inode_is_unchanged_after(struct inode_table *table,
                               inode_stamp request_stamp,
                               inode_stamp own_stamp)
 {
-    const struct inode *inode;
-    bool is_unchanged;
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
     if (inode != NULL) {
-        is_unchanged = inode_is_untouched_locked(inode, own_stamp) &&
-                       inode_has_lease_locked(inode, request_stamp);
-    } else {
-        const struct inode_history *trace = inode_history_locked(table, ino);
-
-        is_unchanged = trace->touched <= own_stamp &&
-                       trace->recalled <= request_stamp &&
-                       is_in_term_locked(table, ino, request_stamp);
+        return inode_is_untouched_locked(inode, own_stamp) &&
+               inode_has_lease_locked(inode, request_stamp);
     }
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_unchanged;
+    const struct inode_history *trace = inode_history_locked(table, ino);
+
+    return trace->touched <= own_stamp && trace->recalled <= request_stamp &&
+           is_in_term_locked(table, ino, request_stamp);
 }
 
 /* ------------------------------------------------------ the kernel's cache */
@@ -140,13 +128,11 @@ void inode_table_set_kernel(struct inode_table *table,
                             inode_prune *prune,
                             void *context)
 {
-    (void)pthread_mutex_lock(&table->kernel_lock);
-    (void)pthread_mutex_lock(&table->prune_lock);
+    LOCK_GUARD(&table->kernel_lock);
+    LOCK_GUARD(&table->prune_lock);
     table->invalidate = invalidate;
     table->prune = prune;
     table->kernel = context;
-    (void)pthread_mutex_unlock(&table->prune_lock);
-    (void)pthread_mutex_unlock(&table->kernel_lock);
 }
 
 /* The part of `wanted_ms` that the inode's lease covers. */
@@ -167,7 +153,7 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
 {
     int64_t ms = 0;
 
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (inode_is_fresh_locked(inode)) {
         *attr = inode->attr;
         ms = lease_ms_locked(inode, SHARED_LEASE_TERM_MS);
@@ -183,7 +169,6 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
     if (ms > 0) {
         inode->attr_exported_ms = clock_mono_ms();
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return ms;
 }
 
@@ -193,11 +178,10 @@ int64_t inode_export_name(struct inode *named,
                           bool is_shared)
 {
     struct inode_table *table = named->table;
-    struct inode *inode;
     int64_t ms = 0;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, directory);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, directory);
     if (inode != NULL && clock_mono_ms() >= inode->contended_until_ms &&
         (is_shared
              ? inode_has_lease_locked(inode, request_stamp)
@@ -210,7 +194,6 @@ int64_t inode_export_name(struct inode *named,
         inode_name_use_locked(named, directory, request_stamp,
                               inode->names_until_ms);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return ms;
 }
 
@@ -235,22 +218,15 @@ static bool was_exported(struct inode_table *table,
                          uint64_t ino,
                          int64_t within_ms)
 {
-    bool was;
-
-    (void)pthread_mutex_lock(&table->lock);
-    was = was_exported_locked(inode_find_locked(table, ino), within_ms);
-    (void)pthread_mutex_unlock(&table->lock);
-    return was;
+    LOCK_GUARD(&table->lock);
+    return was_exported_locked(inode_find_locked(table, ino), within_ms);
 }
 
 static int invalidate(struct inode_table *table, uint64_t ino)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&table->kernel_lock);
-    rc = table->invalidate != NULL ? table->invalidate(table->kernel, ino) : 0;
-    (void)pthread_mutex_unlock(&table->kernel_lock);
-    return rc;
+    LOCK_GUARD(&table->kernel_lock);
+    return table->invalidate != NULL ? table->invalidate(table->kernel, ino)
+                                     : 0;
 }
 
 /* The kernel ignores attributes that it requested before an invalidation,
@@ -270,20 +246,18 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
         sleep_until(clock_mono_ms() + 1);
     }
     /* A needless second invalidation would void a GETATTR in progress. */
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     inode = inode_find_locked(table, ino);
     if (rc == 0 && inode != NULL && inode->attr_exported_ms < began_ms) {
         inode->attr_exported_ms = 0;
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_table_watch_recalls(struct inode_table *table,
                                struct worker *watcher)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->watcher = watcher;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_recall(struct inode_table *table, uint64_t ino)
@@ -311,13 +285,9 @@ void inode_recall(struct inode_table *table, uint64_t ino)
 
 bool inode_is_contended(struct inode *inode, uint64_t data_version)
 {
-    bool is_contended;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_contended = clock_mono_ms() < inode->contended_until_ms &&
-                   data_version != inode->uncontended_version;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_contended;
+    LOCK_GUARD(&inode->table->lock);
+    return clock_mono_ms() < inode->contended_until_ms &&
+           data_version != inode->uncontended_version;
 }
 
 void inode_await_names(struct inode_table *table, uint64_t directory)

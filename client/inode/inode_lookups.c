@@ -24,20 +24,14 @@ bool inode_prune_from_kernel(struct inode_table *table,
                              const uint64_t *inos,
                              size_t n)
 {
-    bool is_pruned;
-
-    (void)pthread_mutex_lock(&table->prune_lock);
-    is_pruned =
-        table->prune != NULL && table->prune(table->kernel, inos, n) == 0;
-    (void)pthread_mutex_unlock(&table->prune_lock);
-    return is_pruned;
+    LOCK_GUARD(&table->prune_lock);
+    return table->prune != NULL && table->prune(table->kernel, inos, n) == 0;
 }
 
 void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->recent_max = n_inodes;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 static void unlist_locked(struct inode *inode)

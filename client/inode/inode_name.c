@@ -31,9 +31,8 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
 
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     set_locked(inode, parent, name);
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 static void cover_locked(struct inode *inode, uint64_t ino, inode_stamp stamp)
@@ -50,15 +49,13 @@ void inode_name_move(struct inode_table *table,
                      uint64_t parent,
                      const char *name)
 {
-    struct inode *inode;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
     if (inode != NULL) {
         set_locked(inode, parent, name);
         cover_locked(inode, parent, table->clock);
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_name_use_locked(struct inode *inode,
@@ -76,10 +73,9 @@ void inode_name_use_locked(struct inode *inode,
 
 void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode_name_use_locked(inode, parent, stamp,
                           clock_mono_ms() + KERNEL_LATE_MS);
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 static bool is_covered_locked(const struct inode *inode)
@@ -101,15 +97,14 @@ static bool is_covered_locked(const struct inode *inode)
 bool inode_name_take_outdated(struct inode *inode, int64_t since_ms)
 {
     struct inode_name *name = &inode->name;
-    bool is_outdated;
+    LOCK_GUARD(&inode->table->lock);
+    bool is_outdated = name->used_until_ms != 0 &&
+                       name->used_until_ms >= since_ms &&
+                       !is_covered_locked(inode);
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_outdated = name->used_until_ms != 0 && name->used_until_ms >= since_ms &&
-                  !is_covered_locked(inode);
     if (is_outdated) {
         name->used_until_ms = 0;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return is_outdated;
 }
 
@@ -136,10 +131,9 @@ void inode_name_unwatch_walks(struct inode_table *table,
                               uint64_t directory,
                               int64_t until_ms)
 {
-    struct inode *inode;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, directory);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, directory);
     if (inode != NULL && inode->n_walk_watches > 0 &&
         clock_mono_ms() < until_ms) {
         inode->n_walk_watches--;
@@ -147,7 +141,6 @@ void inode_name_unwatch_walks(struct inode_table *table,
             inode->uncached_until_ms = 0;
         }
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 /* ------------------------------------------------------------------ SQLite */
@@ -156,16 +149,11 @@ bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,
                           uint64_t index)
 {
-    const struct inode *log_inode;
-    const struct inode *index_inode;
-    bool is_pair;
+    LOCK_GUARD(&table->lock);
+    const struct inode *log_inode = inode_find_locked(table, log);
+    const struct inode *index_inode = inode_find_locked(table, index);
 
-    (void)pthread_mutex_lock(&table->lock);
-    log_inode = inode_find_locked(table, log);
-    index_inode = inode_find_locked(table, index);
-    is_pair = log_inode != NULL && !log_inode->name.is_wal_index &&
-              index_inode != NULL && index_inode->name.is_wal_index &&
-              log_inode->name.database == index_inode->name.database;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_pair;
+    return log_inode != NULL && !log_inode->name.is_wal_index &&
+           index_inode != NULL && index_inode->name.is_wal_index &&
+           log_inode->name.database == index_inode->name.database;
 }

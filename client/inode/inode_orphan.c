@@ -79,12 +79,10 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
 {
     bool is_pruned = inode_info_of(table, ino).is_referenced &&
                      inode_prune_from_kernel(table, &ino, 1);
-    struct inode *inode;
-    bool is_held;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
+    bool is_held = must_hold_locked(inode, is_pruned);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    is_held = must_hold_locked(inode, is_pruned);
     if (!is_held) {
         inode_history_locked(table, ino)->released_ino = ino;
     }
@@ -92,18 +90,15 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
         state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
         inode_outdate_attr_locked(inode);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return is_held;
 }
 
 bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
 {
-    struct inode *inode;
-    bool is_referenced;
+    LOCK_GUARD(&table->lock);
+    struct inode *inode = inode_find_locked(table, ino);
+    bool is_referenced = inode_is_referenced_locked(inode);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    is_referenced = inode_is_referenced_locked(inode);
     if (inode != NULL && inode->own_state == OWN_BY_FILE_LEASE) {
         is_referenced = true; /* another mount may have it open */
     } else if (is_referenced &&
@@ -111,6 +106,5 @@ bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
                               LINK_DISCARDABLE)) {
         state_move(&inode_link_machine, &inode->link_state, LINK_DISCARDABLE);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return is_referenced;
 }

@@ -31,7 +31,7 @@ void inode_own(struct inode *inode,
                const Gabion__Attr *attr,
                bool has_file_lease)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
     inode->owned = inode->touched;
@@ -41,43 +41,35 @@ void inode_own(struct inode *inode,
     inode_drop_xattrs_locked(inode);
     inode_set_attr_locked(inode, attr);
     inode->attr.is_shared = false;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 bool inode_begin_owned(struct inode *inode)
 {
-    bool is_owned;
+    LOCK_GUARD(&inode->table->lock);
+    bool is_owned = inode_is_owned_locked(inode);
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_owned = inode_is_owned_locked(inode);
     inode->n_owned_uses += is_owned;
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return is_owned;
 }
 
 void inode_end_owned(struct inode *inode)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     assert(inode->n_owned_uses > 0);
     if (--inode->n_owned_uses == 0) {
         end_draining_locked(inode);
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 bool inode_await_disowned(struct inode_table *table,
                           uint32_t shard,
                           int64_t until_ms)
 {
-    bool is_done;
-
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     while (table->terms[shard].n_draining > 0 &&
            clock_cond_wait(&table->removed, &table->lock, until_ms)) {
     }
-    is_done = table->terms[shard].n_draining == 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_done;
+    return table->terms[shard].n_draining == 0;
 }
 
 static void disown_locked(struct inode *inode)
@@ -126,39 +118,31 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
 bool inode_try_disown(struct inode_table *table, uint64_t ino)
 {
     const struct inode *inode;
-    bool is_idle;
 
     (void)inode_disown(table, ino);
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_idle = inode == NULL || inode->n_owned_uses == 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_idle;
+    return inode == NULL || inode->n_owned_uses == 0;
 }
 
 void inode_disown_all(struct inode_table *table)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->own_epoch++;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->owned_until_ms = until_ms;
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 bool inode_table_ownership_is_valid(struct inode_table *table)
 {
     int64_t now_ms = clock_boot_ms();
-    bool is_trusted;
 
-    (void)pthread_mutex_lock(&table->lock);
-    is_trusted = now_ms < table->owned_until_ms;
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_trusted;
+    LOCK_GUARD(&table->lock);
+    return now_ms < table->owned_until_ms;
 }
 
 void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr)
@@ -210,13 +194,11 @@ void inode_edit(struct inode_table *table,
 
 bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
 {
-    bool may;
+    LOCK_GUARD(&inode->table->lock);
+    bool may = inode_is_owned_locked(inode);
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    may = inode_is_owned_locked(inode);
     *ret_valid = may && inode->listed_epoch == inode->own_epoch;
     inode->listed_epoch = may ? inode->own_epoch : 0;
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return may;
 }
 
@@ -231,9 +213,8 @@ int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
             inode_deferred_done(table, inos, i);
             return -ENOMEM;
         }
-        (void)pthread_mutex_lock(&table->lock);
+        LOCK_GUARD(&table->lock);
         inode->n_deferred++; /* and keep the reference */
-        (void)pthread_mutex_unlock(&table->lock);
     }
     return 0;
 }
@@ -243,7 +224,7 @@ void inode_deferred(struct inode_table *table,
                     size_t n,
                     uint64_t order)
 {
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     for (size_t i = 0; i < n; i++) {
         struct inode *inode = inode_find_locked(table, inos[i]);
 
@@ -251,7 +232,6 @@ void inode_deferred(struct inode_table *table,
             inode->last_deferred = order;
         }
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_deferred_done(struct inode_table *table,

@@ -107,77 +107,65 @@ static void watch_locked(struct inode *inode)
 
 void inode_pages_open(struct inode *inode, bool is_read_write)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.was_opened = true;
     inode->pages.n_read_write += is_read_write;
     watch_locked(inode);
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_pages_close(struct inode *inode, bool is_read_write)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.n_read_write -= is_read_write;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_pages_fill(struct inode *inode, uint64_t data_version)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (!inode->pages.is_cached) {
         inode->pages.is_cached = true;
         inode->pages.version = MIN(data_version, inode->attr.data_version);
     }
     inode->pages.cached_end = UINT64_MAX;
     watch_locked(inode);
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_pages_begin_read(struct inode *inode)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.n_reading++;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_pages_end_read(struct inode *inode)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.n_reading--;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 bool inode_pages_check(struct inode *inode, uint64_t data_version)
 {
-    bool is_valid;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     /* A reply that overlaps a change of this mount is not kept in the inode. */
     if (data_version > inode->attr.data_version) {
         mark_locked(&inode->pages, 0);
     }
-    is_valid = inode_pages_are_valid_locked(inode);
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_valid;
+    return inode_pages_are_valid_locked(inode);
 }
 
 void inode_pages_mark_stale(struct inode *inode, uint64_t offset)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     mark_locked(&inode->pages, offset);
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 bool inode_pages_mark_mapped(struct inode *inode)
 {
-    bool may_be_mapped;
+    LOCK_GUARD(&inode->table->lock);
+    bool may_be_mapped = inode->pages.n_read_write > 0;
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    may_be_mapped = inode->pages.n_read_write > 0;
     if (may_be_mapped) {
         mark_locked(&inode->pages, 0);
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return may_be_mapped;
 }
 
@@ -196,29 +184,23 @@ void inode_pages_export_attr_locked(struct inode *inode,
 
 bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr)
 {
-    bool is_resized;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_resized = attr->size != inode->pages.kernel_size ||
-                 (attr->data_version == inode->pages.resized_version &&
-                  !inode->pages.is_marked && !inode->pages.is_invalidating);
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_resized;
+    LOCK_GUARD(&inode->table->lock);
+    return attr->size != inode->pages.kernel_size ||
+           (attr->data_version == inode->pages.resized_version &&
+            !inode->pages.is_marked && !inode->pages.is_invalidating);
 }
 
 void inode_pages_emptied(struct inode *inode)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.kernel_size = 0;
     inode->pages.append_end = 0;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 void inode_pages_appended(struct inode *inode, uint64_t end)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     inode->pages.append_end = end;
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 /* ------------------------------------------------------------ invalidation */
@@ -355,7 +337,7 @@ static int64_t drain_queue(void *context)
     struct pages_queue *queue = context;
     struct inode_table *table = queue->table;
 
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     while (!SLIST_EMPTY(&queue->inodes)) {
         struct inode *inode = SLIST_FIRST(&queue->inodes);
 
@@ -366,7 +348,6 @@ static int64_t drain_queue(void *context)
         inode->pages.is_queued = false;
         put_locked(inode);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return WORKER_NO_TIMER;
 }
 
@@ -427,10 +408,9 @@ static void visit_locked(struct inode *inode)
 static int64_t scan(void *context)
 {
     struct inode_table *table = context;
-    struct inode *next;
+    LOCK_GUARD(&table->lock);
+    struct inode *next = SLIST_FIRST(&table->pages_worker->watched);
 
-    (void)pthread_mutex_lock(&table->lock);
-    next = SLIST_FIRST(&table->pages_worker->watched);
     SLIST_INIT(&table->pages_worker->watched);
     while (next != NULL) {
         struct inode *inode = next;
@@ -445,7 +425,6 @@ static int64_t scan(void *context)
         }
         put_locked(inode);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return WORKER_NO_TIMER;
 }
 
@@ -472,29 +451,26 @@ int inode_pages_start(struct inode_table *table,
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         worker->queues[i].table = table;
     }
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     table->pages_worker = worker;
     rc = worker_start(&worker->scanner, "page-scan", scan, table, SCAN_MS);
     if (rc != 0) {
         free_worker(table);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return rc;
 }
 
 void inode_pages_stop(struct inode_table *table)
 {
-    struct pages_worker *worker;
+    LOCK_GUARD(&table->lock);
+    struct pages_worker *worker = table->pages_worker;
 
-    (void)pthread_mutex_lock(&table->lock);
-    worker = table->pages_worker;
     if (worker != NULL) {
         worker->is_stopped = true;
         while (worker->n_invalidating > 0) {
             (void)pthread_cond_wait(&worker->changed, &table->lock);
         }
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_pages_join(struct inode_table *table)
@@ -509,7 +485,6 @@ void inode_pages_join(struct inode_table *table)
         worker_stop(&table->pages_worker->queues[i].worker);
         (void)drain_queue(&table->pages_worker->queues[i]);
     }
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     free_worker(table);
-    (void)pthread_mutex_unlock(&table->lock);
 }

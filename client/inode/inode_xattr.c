@@ -138,42 +138,38 @@ int inode_xattr(struct inode *inode,
                 uint8_t *value,
                 size_t *ret_size)
 {
-    const struct inode_xattr_entry *entry;
-    int rc = -EAGAIN;
+    LOCK_GUARD(&inode->table->lock);
+    const struct inode_xattr_entry *entry = find_locked(inode, name);
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    entry = find_locked(inode, name);
-    if (inode_is_fresh_locked(inode)) {
-        if (!inode->attr.has_xattrs ||
-            (entry != NULL ? entry->state == ENTRY_ABSENT
-                           : inode->has_all_xattrs)) {
-            rc = -ENODATA;
-        } else if (entry != NULL && entry->state == ENTRY_VALUE) {
-            memcpy(value, entry->bytes, entry->size);
-            *ret_size = entry->size;
-            rc = 0;
-        }
+    if (!inode_is_fresh_locked(inode)) {
+        return -EAGAIN;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return rc;
+    if (!inode->attr.has_xattrs || (entry != NULL ? entry->state == ENTRY_ABSENT
+                                                  : inode->has_all_xattrs)) {
+        return -ENODATA;
+    }
+    if (entry != NULL && entry->state == ENTRY_VALUE) {
+        memcpy(value, entry->bytes, entry->size);
+        *ret_size = entry->size;
+        return 0;
+    }
+    return -EAGAIN;
 }
 
 bool inode_list_xattrs(struct inode *inode,
                        void (*visit)(void *context, const char *name),
                        void *context)
 {
-    const struct inode_xattr_entry *entry;
-    bool is_known;
+    LOCK_GUARD(&inode->table->lock);
+    bool is_known = inode_is_fresh_locked(inode) &&
+                    (!inode->attr.has_xattrs || inode->has_all_xattrs);
+    const struct inode_xattr_entry *entry =
+        visit != NULL && is_known && inode->attr.has_xattrs ? inode->xattrs
+                                                            : NULL;
 
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_known = inode_is_fresh_locked(inode) &&
-               (!inode->attr.has_xattrs || inode->has_all_xattrs);
-    entry = visit != NULL && is_known && inode->attr.has_xattrs ? inode->xattrs
-                                                                : NULL;
     for (; entry != NULL; entry = entry->next) {
         visit(context, name_of(entry));
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
     return is_known;
 }
 
@@ -198,7 +194,7 @@ void inode_cache_xattr(struct inode *inode,
 {
     size_t total;
 
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (may_cache_locked(inode, request_stamp)) {
         if (!inode->has_all_xattrs &&
             count_locked(inode, &total) >= ENTRIES_MAX) {
@@ -208,7 +204,6 @@ void inode_cache_xattr(struct inode *inode,
                          value != NULL ? ENTRY_VALUE : ENTRY_ABSENT, value,
                          size);
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 static void remove_absent_locked(struct inode *inode)
@@ -229,13 +224,9 @@ static void remove_absent_locked(struct inode *inode)
 
 bool inode_lacks_xattrs(struct inode *inode)
 {
-    bool lacks;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    lacks = inode_is_fresh_locked(inode) && inode->attr.has_xattrs &&
-            !inode->has_all_xattrs;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return lacks;
+    LOCK_GUARD(&inode->table->lock);
+    return inode_is_fresh_locked(inode) && inode->attr.has_xattrs &&
+           !inode->has_all_xattrs;
 }
 
 void inode_cache_xattrs(struct inode *inode,
@@ -244,7 +235,7 @@ void inode_cache_xattrs(struct inode *inode,
                         const ProtobufCBinaryData *values,
                         size_t n)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (may_cache_locked(inode, request_stamp)) {
         bool is_complete = true;
 
@@ -266,7 +257,6 @@ void inode_cache_xattrs(struct inode *inode,
         }
         inode->has_all_xattrs = is_complete;
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
 int inode_fetch_xattr(struct inode *inode,
@@ -308,7 +298,7 @@ void inode_edit_xattr(struct inode *inode,
                       const uint8_t *value,
                       size_t size)
 {
-    (void)pthread_mutex_lock(&inode->table->lock);
+    LOCK_GUARD(&inode->table->lock);
     if (!inode->attr.has_xattrs) {
         inode_free_xattrs(inode);
         inode->has_all_xattrs = true;
@@ -322,5 +312,4 @@ void inode_edit_xattr(struct inode *inode,
         inode_drop_xattrs_locked(inode);
         inode_outdate_attr_locked(inode);
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
 }

@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "proto/validate.h"
 
 /* Approximate memory of a layout besides its encoded size. */
@@ -137,9 +138,10 @@ static void follow_locked(struct layout_cache *ahead, struct entry *entry)
     }
 }
 
-static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
+static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
                                            uint64_t ino)
 {
+    LOCK_GUARD(&ahead->lock);
     struct entry *entry = find_locked(ahead, ino);
     Gabion__GetLayoutReply *layout = entry != NULL ? entry->layout : NULL;
 
@@ -163,18 +165,14 @@ static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
  * newer ones from being prefetched. */
 static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
 {
-    Gabion__GetLayoutReply *layout;
+    Gabion__GetLayoutReply *layout = take_unused(ahead, ino);
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    layout = take_locked(ahead, ino);
-    (void)pthread_mutex_unlock(&ahead->lock);
     if (layout == NULL || is_current(ahead, layout)) {
         return layout;
     }
     gabion__get_layout_reply__free_unpacked(layout, NULL);
-    (void)pthread_mutex_lock(&ahead->lock);
+    LOCK_GUARD(&ahead->lock);
     shrink_locked(ahead, 0, TAKEN_MAX);
-    (void)pthread_mutex_unlock(&ahead->lock);
     return NULL;
 }
 
@@ -214,7 +212,7 @@ static size_t choose(struct layout_cache *ahead,
     n = ahead->config.near(ahead->config.names, ino, is_tree,
                            is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
     n = drop_opened(ahead, near, n);
-    (void)pthread_mutex_lock(&ahead->lock);
+    LOCK_GUARD(&ahead->lock);
     ahead->credit =
         MAX(ahead->credit,
             ahead->size < ahead->config.size_max / 4 * 3 ? CREDIT_REQUEST : 1);
@@ -234,7 +232,6 @@ static size_t choose(struct layout_cache *ahead,
         }
     }
     shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
-    (void)pthread_mutex_unlock(&ahead->lock);
     return n_chosen;
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/validate.h"
 
@@ -198,29 +199,24 @@ static int set_state_locked(struct watch *watch, enum state state)
 static int64_t renew(void *context)
 {
     struct watch *watch = context;
-    int64_t delay_ms = WORKER_NO_TIMER;
-    enum state wanted;
+    LOCK_GUARD(&watch->renewer->lock);
+    enum state wanted = suspend_locked(watch) ? STATE_IDLE : STATE_ACTIVE;
 
-    (void)pthread_mutex_lock(&watch->renewer->lock);
-    wanted = suspend_locked(watch) ? STATE_IDLE : STATE_ACTIVE;
     if (watch->session != 0 && watch->state != wanted) {
-        delay_ms = set_state_locked(watch, wanted) == 0 ? 0 : RETRY_MS;
-    } else if (watch->session != 0 && wanted == STATE_ACTIVE) {
-        delay_ms = renew_locked(watch);
+        return set_state_locked(watch, wanted) == 0 ? 0 : RETRY_MS;
     }
-    (void)pthread_mutex_unlock(&watch->renewer->lock);
-    return delay_ms;
+    return watch->session != 0 && wanted == STATE_ACTIVE ? renew_locked(watch)
+                                                         : WORKER_NO_TIMER;
 }
 
 void lease_renewer_set_session(struct lease_renewer *renewer,
                                struct session *session)
 {
-    (void)pthread_mutex_lock(&renewer->lock);
+    LOCK_GUARD(&renewer->lock);
     renewer->session = session;
     while (session == NULL && renewer->n_users > 0) {
         (void)pthread_cond_wait(&renewer->unused, &renewer->lock);
     }
-    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
 void lease_renewer_attach(struct lease_renewer *renewer,
@@ -253,33 +249,30 @@ bool lease_renewer_is_idle(struct lease_renewer *renewer)
 {
     bool is_idle = true;
 
-    (void)pthread_mutex_lock(&renewer->lock);
+    LOCK_GUARD(&renewer->lock);
     for (uint32_t i = 0; i < SHARDS_MAX && is_idle; i++) {
         const struct watch *watch = &renewer->watches[i];
 
         is_idle = watch->session == 0 || watch->state == STATE_IDLE;
     }
-    (void)pthread_mutex_unlock(&renewer->lock);
     return is_idle;
 }
 
 void lease_renewer_session_lost(struct lease_renewer *renewer)
 {
-    (void)pthread_mutex_lock(&renewer->lock);
+    LOCK_GUARD(&renewer->lock);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         renewer->watches[i].session = 0;
         inode_table_renew(renewer->config.inodes, i, 0);
     }
-    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
 void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard)
 {
-    (void)pthread_mutex_lock(&renewer->lock);
+    LOCK_GUARD(&renewer->lock);
     renewer->watches[shard].recall_all_until_ms =
         clock_mono_ms() + RECALL_ALL_MS;
     inode_table_use_term(renewer->config.inodes, shard);
-    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
 int lease_renewer_new(const struct lease_renewer_config *config,

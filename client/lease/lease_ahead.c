@@ -34,10 +34,9 @@ size_t lease_ahead_add_credit(struct leases *leases,
     int credit;
 
     assert(kind == LEASE_DIRECTORY || kind == LEASE_FILE);
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     credit = MIN(MAX(leases->credits[kind] + change, 0), max);
     leases->credits[kind] = credit;
-    (void)pthread_mutex_unlock(&leases->lock);
     return (size_t)credit;
 }
 

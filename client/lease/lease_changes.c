@@ -252,9 +252,8 @@ bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename)
     bool can = leases_are_valid(leases);
 
     if (can) {
-        (void)pthread_mutex_lock(&leases->change_lock);
+        LOCK_GUARD(&leases->change_lock);
         can = find_ends_locked(leases, rename, &ends) == 0;
-        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return can;
 }

@@ -80,7 +80,7 @@ static int add_name(const struct leases *leases,
 }
 
 /* Defer a Link, Unlink or Rename. Errors: -EREMOTE; those of
- * session_defer_across() */
+ * session_defer_at() */
 static int defer_across(const struct leases *leases,
                         const Gabion__Op *op,
                         const uint64_t *inos,
@@ -105,8 +105,8 @@ static int defer_across(const struct leases *leases,
     }
     copy.cross_shard = &cross;
     file_store_dirty_since(leases->config.files, SHARDS_MAX, dirty_since);
-    return session_defer_across(leases->config.session, &copy, inos, n_inos,
-                                dirty_since);
+    return session_defer_at(leases->config.session, &copy, inos, n_inos,
+                            UINT64_MAX, dirty_since);
 }
 
 static int enqueue(const struct leases *leases,

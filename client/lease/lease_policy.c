@@ -85,17 +85,15 @@ static enum contention get_contention(struct leases *leases,
                                       bool counts)
 {
     enum contention contention = UNCONTENDED;
-    struct lease_history *seen;
+    LOCK_GUARD(&leases->lock);
+    struct lease_history *seen = find_locked(leases, ino, false);
 
-    (void)pthread_mutex_lock(&leases->lock);
-    seen = find_locked(leases, ino, false);
     if (leases->is_stopping) {
         contention = SKIPPED;
     } else if (seen != NULL && clock_mono_ms() < seen->contended_until_ms) {
         contention = seen->n_skipped < seen->n_skips ? SKIPPED : IN_TURNS;
         seen->n_skipped += counts && contention == SKIPPED;
     }
-    (void)pthread_mutex_unlock(&leases->lock);
     return contention;
 }
 
@@ -108,17 +106,15 @@ bool lease_is_contended(struct leases *leases, uint64_t ino)
 static void set_contended(struct leases *leases, uint64_t ino, uint32_t n_skips)
 {
     int64_t now_ms = clock_mono_ms();
-    struct lease_history *seen;
+    LOCK_GUARD(&leases->lock);
+    struct lease_history *seen = find_locked(leases, ino, true);
 
-    (void)pthread_mutex_lock(&leases->lock);
-    seen = find_locked(leases, ino, true);
     seen->n_skips = n_skips > 0 && now_ms < seen->contended_until_ms
                         ? MIN(MAX(2 * seen->n_skips, n_skips), SKIPS_MAX)
                         : n_skips;
     seen->n_skipped = 0;
     seen->contended_until_ms = now_ms + CONTENDED_MS;
     leases->early_until_ms = n_skips > 0 ? 0 : leases->early_until_ms;
-    (void)pthread_mutex_unlock(&leases->lock);
 }
 
 void lease_back_off(struct leases *leases, uint64_t ino)
@@ -149,16 +145,14 @@ static uint64_t extend_run(struct leases *leases, uint64_t ino)
 {
     int64_t now_ms = clock_mono_ms();
     int64_t gap_ms = ino == leases->config.root ? RUN_ROOT_MS : RUN_MS;
-    struct lease_history *seen;
-    uint64_t length;
+    LOCK_GUARD(&leases->lock);
+    struct lease_history *seen =
+        ino != 0 ? find_locked(leases, ino, true) : &leases->files;
 
-    (void)pthread_mutex_lock(&leases->lock);
-    seen = ino != 0 ? find_locked(leases, ino, true) : &leases->files;
-    length = now_ms - seen->changed_ms < gap_ms ? seen->run_length + 1 : 1;
-    seen->run_length = length;
+    seen->run_length =
+        now_ms - seen->changed_ms < gap_ms ? seen->run_length + 1 : 1;
     seen->changed_ms = now_ms;
-    (void)pthread_mutex_unlock(&leases->lock);
-    return length;
+    return seen->run_length;
 }
 
 /* Returns whether the wish is fulfilled. */
@@ -184,12 +178,8 @@ static bool take(struct leases *leases,
 /* Whether a directory has just been leased, and no lease wasted since. */
 static bool is_in_walk(struct leases *leases)
 {
-    bool is;
-
-    (void)pthread_mutex_lock(&leases->lock);
-    is = clock_mono_ms() < leases->early_until_ms;
-    (void)pthread_mutex_unlock(&leases->lock);
-    return is;
+    LOCK_GUARD(&leases->lock);
+    return clock_mono_ms() < leases->early_until_ms;
 }
 
 static bool take_directory(struct leases *leases,
@@ -208,9 +198,8 @@ static bool take_directory(struct leases *leases,
     if (is_taken && contention == UNCONTENDED) {
         (void)lease_ahead_add_credit(leases, LEASE_DIRECTORY,
                                      is_new ? CREDIT_USED : 0);
-        (void)pthread_mutex_lock(&leases->lock);
+        LOCK_GUARD(&leases->lock);
         leases->early_until_ms = clock_mono_ms() + RUN_MS;
-        (void)pthread_mutex_unlock(&leases->lock);
     }
     return is_taken;
 }

@@ -190,7 +190,7 @@ static void wake_returner(struct leases *leases, uint32_t shard)
 {
     struct lease_returner *returner = &leases->returners[shard];
 
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     if (!returner->is_running && !leases->is_stopping) {
         returner->leases = leases;
         returner->shard = shard;
@@ -198,7 +198,6 @@ static void wake_returner(struct leases *leases, uint32_t shard)
                                             end_turns, returner, 0) == 0;
     }
     worker_wake(&returner->worker);
-    (void)pthread_mutex_unlock(&leases->lock);
 }
 
 void leases_recall(struct leases *leases,

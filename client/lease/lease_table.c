@@ -11,6 +11,7 @@
 #include "common/container.h"
 #include "common/hash_table.h"
 #include "common/state_machine.h"
+#include "common/thread/lock_guard.h"
 #include "proto/validate.h"
 
 /* A turn ends early when the mount pauses for as long as it took to get the
@@ -197,13 +198,9 @@ bool lease_table_await_return(struct lease_table *table,
                               uint64_t ino,
                               int64_t deadline_ms)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&table->lock);
-    has = !await_locked(table, ino, deadline_ms) ||
-          find_locked(table, ino) != NULL;
-    (void)pthread_mutex_unlock(&table->lock);
-    return has;
+    LOCK_GUARD(&table->lock);
+    return !await_locked(table, ino, deadline_ms) ||
+           find_locked(table, ino) != NULL;
 }
 
 struct lease *lease_table_begin_take(struct lease_table *table,
@@ -213,7 +210,7 @@ struct lease *lease_table_begin_take(struct lease_table *table,
 {
     struct entry *entry = NULL;
 
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     if (await_locked(table, ino, deadline_ms)) {
         entry = get_locked(table, ino, shard);
     }
@@ -221,7 +218,6 @@ struct lease *lease_table_begin_take(struct lease_table *table,
         move_locked(table, entry, TAKING);
         entry->used_ms = clock_mono_ms();
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return entry != NULL ? &entry->lease : NULL;
 }
 
@@ -229,7 +225,7 @@ struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
 {
     struct entry *entry;
 
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     while ((entry = find_locked(table, ino)) != NULL &&
            state_is_in(entry->state, BUSY)) {
         (void)pthread_cond_wait(&table->settled, &table->lock);
@@ -237,7 +233,6 @@ struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
     if (entry != NULL) {
         move_locked(table, entry, RETURNING);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return entry != NULL ? &entry->lease : NULL;
 }
 
@@ -248,7 +243,7 @@ bool lease_table_settle(struct lease_table *table,
     struct entry *entry = CONTAINER_OF(lease, struct entry, lease);
     enum state state = NONE;
 
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     assert(state_is_in(entry->state, BUSY)); /* L5 */
     table->n_entries[entry->shard]--;
     entry->shard = shard;
@@ -260,51 +255,45 @@ bool lease_table_settle(struct lease_table *table,
     }
     move_locked(table, entry, state);
     (void)pthread_cond_broadcast(&table->settled);
-    (void)pthread_mutex_unlock(&table->lock);
     return state == RECALLED;
 }
 
 void lease_table_add(struct lease_table *table, uint64_t ino, uint32_t shard)
 {
-    struct entry *entry;
+    LOCK_GUARD(&table->lock);
+    struct entry *entry = get_locked(table, ino, shard);
 
-    (void)pthread_mutex_lock(&table->lock);
-    entry = get_locked(table, ino, shard);
     if (entry != NULL && entry->state == NONE) {
         entry->lease.kind = LEASE_DIRECTORY;
         touch_locked(table, entry);
         move_locked(table, entry, HELD);
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void lease_table_remove(struct lease_table *table, uint64_t ino)
 {
-    struct entry *entry;
+    LOCK_GUARD(&table->lock);
+    struct entry *entry = find_locked(table, ino);
 
-    (void)pthread_mutex_lock(&table->lock);
-    entry = find_locked(table, ino);
     if (entry != NULL && entry->list == &table->directories) {
         move_locked(table, entry, NONE);
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 /* Every path leads through the root, so lookups there do not keep its lease. */
 bool lease_table_use(struct lease_table *table, uint64_t ino, bool is_change)
 {
-    struct entry *entry;
     bool is_first = false;
+    LOCK_GUARD(&table->lock);
+    struct entry *entry =
+        is_change || ino != table->root ? find_locked(table, ino) : NULL;
 
-    (void)pthread_mutex_lock(&table->lock);
-    entry = is_change || ino != table->root ? find_locked(table, ino) : NULL;
     if (entry != NULL && state_is_in(entry->state, SETTLED)) {
         touch_locked(table, entry);
         append(entry, entry->list);
         is_first = is_change && entry->lease.n_changes++ == 0 &&
                    entry->lease.kind == LEASE_FILE;
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return is_first;
 }
 
@@ -313,17 +302,15 @@ void lease_table_recall(struct lease_table *table,
                         uint32_t shard,
                         uint32_t turn_ms)
 {
-    struct entry *entry;
+    LOCK_GUARD(&table->lock);
+    struct entry *entry = get_locked(table, ino, shard);
 
-    (void)pthread_mutex_lock(&table->lock);
-    entry = get_locked(table, ino, shard);
     if (entry != NULL) {
         entry->turn_ms = MAX(turn_ms, 1);
         if (entry->state == NONE || entry->state == HELD) {
             move_locked(table, entry, RECALLED);
         }
     }
-    (void)pthread_mutex_unlock(&table->lock);
 }
 
 /* ------------------------------------------------------------------ batches */
@@ -372,7 +359,7 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
 
     ret_batch->shard = shard;
     ret_batch->n = 0;
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     next = TAILQ_FIRST(&table->recalled[shard]);
     while (next != NULL) {
         struct entry *entry = next;
@@ -395,7 +382,6 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
         collect_unused_locked(table, &table->directories, now_ms - SLACK_MS,
                               ret_batch);
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return next_ms;
 }
 
@@ -421,11 +407,10 @@ bool lease_table_collect_idle(struct lease_table *table,
 {
     int64_t now_ms = clock_mono_ms();
     int64_t until_ms = now_ms - IDLE_BRIEF_MS;
-    bool has_more;
 
     ret_batch->n = 0;
     ret_batch->n_recalled = 0;
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     if (begin_batch_locked(table, TAILQ_FIRST(&table->brief), until_ms,
                            ret_batch)) {
         collect_unused_locked(table, &table->brief, until_ms + SLACK_MS,
@@ -441,19 +426,13 @@ bool lease_table_collect_idle(struct lease_table *table,
         collect_unused_locked(table, &table->directories, until_ms + SLACK_MS,
                               ret_batch);
     }
-    has_more = !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
-    (void)pthread_mutex_unlock(&table->lock);
-    return has_more;
+    return !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
 }
 
 size_t lease_table_count(struct lease_table *table, uint32_t shard)
 {
-    size_t n;
-
-    (void)pthread_mutex_lock(&table->lock);
-    n = table->n_entries[shard];
-    (void)pthread_mutex_unlock(&table->lock);
-    return n;
+    LOCK_GUARD(&table->lock);
+    return table->n_entries[shard];
 }
 
 /* ---------------------------------------------------------------- lifecycle */

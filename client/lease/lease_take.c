@@ -50,12 +50,11 @@ static int own_file(struct leases *leases,
         return rc;
     }
     revalidate(leases, &grant->attr);
-    (void)pthread_mutex_lock(&leases->change_lock);
+    LOCK_GUARD(&leases->change_lock);
     rc = lease_grant_is_valid(leases, grant) ? 0 : -EAGAIN;
     if (rc == 0) {
         inode_own(lease->inode, &grant->attr, true);
     }
-    (void)pthread_mutex_unlock(&leases->change_lock);
     return rc;
 }
 
@@ -187,12 +186,11 @@ static bool is_ready(struct leases *leases, const struct lease_wish *wish)
               inode_info_of(leases->config.inodes, wish->ino).is_owned;
 
     if (wish->kind == LEASE_DIRECTORY) {
-        (void)pthread_mutex_lock(&leases->change_lock);
+        LOCK_GUARD(&leases->change_lock);
         is = is && name_cache_is_leased(leases->config.names, wish->ino);
         if (!is) {
             leases_forget_locked(leases, wish->ino);
         }
-        (void)pthread_mutex_unlock(&leases->change_lock);
     }
     return is;
 }

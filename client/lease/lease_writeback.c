@@ -48,7 +48,7 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
         leases->busy_until_ms = now_ms + leases->config.writeback_ms;
     }
 
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     *ret_shard = is_due ? UINT32_MAX : flush_state->shard;
     begins = is_due || flush_state->is_wanted;
     if (begins) {
@@ -56,17 +56,15 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
         flush_state->since_ms = now_ms;
         flush_state->is_wanted = false;
     }
-    (void)pthread_mutex_unlock(&leases->lock);
     return begins;
 }
 
 static void end_round(struct leases *leases, int rc)
 {
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     leases->flush_state.n_done = leases->flush_state.n_begun;
     leases->flush_state.rc = rc;
     (void)pthread_cond_broadcast(&leases->flush_state.done);
-    (void)pthread_mutex_unlock(&leases->lock);
 }
 
 /* A worker_step: run a round if one is due. */
@@ -153,7 +151,7 @@ int lease_writeback_flush(struct leases *leases, uint32_t shard)
     if (worker_is_current(&leases->writeback)) {
         return leases_flush_shard(leases, shard);
     }
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     want_round_locked(leases, shard);
     round = flush_state->n_begun + 1;
     while (rc == 0 && flush_state->n_done < round && !leases->is_stopping) {
@@ -165,7 +163,6 @@ int lease_writeback_flush(struct leases *leases, uint32_t shard)
         }
     }
     rc = rc == 0 ? flush_state->rc : rc;
-    (void)pthread_mutex_unlock(&leases->lock);
     return file_error_is_transient(rc) ? -EAGAIN : rc;
 }
 

@@ -20,19 +20,6 @@
 
 /* ---------------------------------------------------------------- flushing */
 
-/* Commit the data of a carrier, if some is older than its op `diverted`. */
-static int commit_carrier(struct leases *leases,
-                          uint32_t carrier,
-                          uint64_t diverted)
-{
-    uint64_t since[SHARDS_MAX];
-
-    file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
-    return since[carrier] < diverted
-               ? file_store_commit(leases->config.files, carrier)
-               : 0;
-}
-
 /* A shard is diverted only while it has no dirty data, so its data is newer
  * than the carrier's ops and must follow them. Flush these first. */
 static int flush_diversion(struct leases *leases, uint32_t shard)
@@ -40,12 +27,17 @@ static int flush_diversion(struct leases *leases, uint32_t shard)
     uint32_t carrier;
     uint64_t diverted =
         session_last_diversion(leases->config.session, shard, &carrier);
-    int rc;
+    uint64_t since[SHARDS_MAX];
+    int rc = 0;
 
     if (diverted == 0) {
         return 0;
     }
-    rc = commit_carrier(leases, carrier, diverted);
+    /* Commit the carrier's data, if some is older than the diverted op. */
+    file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
+    if (since[carrier] < diverted) {
+        rc = file_store_commit(leases->config.files, carrier);
+    }
     return file_error_is_transient(rc)
                ? rc
                : session_flush(leases->config.session, shard, diverted);
@@ -148,14 +140,11 @@ int leases_flush_to_destroy(struct leases *leases, uint64_t victim)
 
 uint64_t leases_error_seq(struct leases *leases)
 {
-    uint64_t seq = 0;
-
-    if (leases != NULL) {
-        (void)pthread_mutex_lock(&leases->lock);
-        seq = leases->error_seq;
-        (void)pthread_mutex_unlock(&leases->lock);
+    if (leases == NULL) {
+        return 0;
     }
-    return seq;
+    LOCK_GUARD(&leases->lock);
+    return leases->error_seq;
 }
 
 int leases_sync(struct leases *leases, uint64_t *seq)
@@ -167,7 +156,7 @@ int leases_sync(struct leases *leases, uint64_t *seq)
         return rc;
     }
     n_lost = session_n_lost(leases->config.session);
-    (void)pthread_mutex_lock(&leases->lock);
+    LOCK_GUARD(&leases->lock);
     if (*seq < n_lost) {
         *seq = n_lost;
         rc = -EIO;
@@ -175,7 +164,6 @@ int leases_sync(struct leases *leases, uint64_t *seq)
     if (leases->error_seq < *seq) {
         leases->error_seq = *seq;
     }
-    (void)pthread_mutex_unlock(&leases->lock);
     return rc != 0 ? rc : file_store_refusal(leases->config.files);
 }
 
@@ -246,9 +234,8 @@ int leases_find(struct leases *leases,
     if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
-    (void)pthread_mutex_lock(&leases->change_lock);
+    LOCK_GUARD(&leases->change_lock);
     rc = lease_find_locked(leases, parent, name, &what);
-    (void)pthread_mutex_unlock(&leases->change_lock);
     *ret_ino = what.ino;
     return rc;
 }
@@ -262,15 +249,11 @@ void leases_note_lookup(struct leases *leases, uint64_t directory)
 
 bool leases_has(struct leases *leases, uint64_t directory)
 {
-    bool has;
-
     if (!leases_are_valid(leases)) {
         return false;
     }
-    (void)pthread_mutex_lock(&leases->change_lock);
-    has = name_cache_is_leased(leases->config.names, directory);
-    (void)pthread_mutex_unlock(&leases->change_lock);
-    return has;
+    LOCK_GUARD(&leases->change_lock);
+    return name_cache_is_leased(leases->config.names, directory);
 }
 
 /* ------------------------------------------------- results from the shards */
@@ -284,10 +267,9 @@ bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
 void leases_note_removed(struct leases *leases, uint64_t directory)
 {
     if (leases != NULL) {
-        (void)pthread_mutex_lock(&leases->change_lock);
+        LOCK_GUARD(&leases->change_lock);
         leases_forget_locked(leases, directory);
         lease_table_remove(leases->table, directory);
-        (void)pthread_mutex_unlock(&leases->change_lock);
     }
 }
 
@@ -305,7 +287,7 @@ void leases_note_name(struct leases *leases,
     if (leases == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&leases->change_lock);
+    LOCK_GUARD(&leases->change_lock);
     is_leased = name_cache_is_leased(leases->config.names, parent);
     if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
         disown_child(leases, ino);
@@ -316,16 +298,14 @@ void leases_note_name(struct leases *leases,
         }
         lease_trim_schedule(leases);
     }
-    (void)pthread_mutex_unlock(&leases->change_lock);
 }
 
 void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 {
     if (leases != NULL) {
-        (void)pthread_mutex_lock(&leases->change_lock);
+        LOCK_GUARD(&leases->change_lock);
         leases_forget_locked(leases, directory);
         disown_child(leases, ino);
-        (void)pthread_mutex_unlock(&leases->change_lock);
     }
 }
 
@@ -416,10 +396,9 @@ void leases_session_lost(struct leases *leases)
     if (leases == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&leases->change_lock);
+    LOCK_GUARD(&leases->change_lock);
     name_cache_discard(leases->config.names, NAME_CACHE_ALL);
     inode_disown_all(leases->config.inodes);
-    (void)pthread_mutex_unlock(&leases->change_lock);
 }
 
 /* --------------------------------------------------------------------- life */

@@ -4,6 +4,7 @@
 #include <pthread.h>
 
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/validate.h"
 

@@ -40,22 +40,17 @@ bool file_locks_has(struct file_locks *locks,
                     uint64_t owner,
                     bool whole)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&locks->lock);
-    has = find_by_owner_locked(locks, ino, owner, whole) != NULL;
-    (void)pthread_mutex_unlock(&locks->lock);
-    return has;
+    LOCK_GUARD(&locks->lock);
+    return find_by_owner_locked(locks, ino, owner, whole) != NULL;
 }
 
 void file_locks_release_owner(struct file_locks *locks,
                               uint64_t ino,
                               uint64_t owner)
 {
-    struct leased_file *file;
+    LOCK_GUARD(&locks->lock);
+    struct leased_file *file = leased_locks_find_locked(locks, ino);
 
-    (void)pthread_mutex_lock(&locks->lock);
-    file = leased_locks_find_locked(locks, ino);
     if (file != NULL && file->ranges != NULL) {
         lock_ranges_drop_owner(&file->ranges, owner);
         lock_waits_wake_locked(locks, ino);
@@ -65,7 +60,6 @@ void file_locks_release_owner(struct file_locks *locks,
         held_prune_locked(locks, ino);
     }
     lost_locks_close_locked(locks, ino, owner, NULL);
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 static struct held *find_by_holder_locked(struct file_locks *locks,
@@ -106,7 +100,7 @@ bool file_locks_begin_close(struct file_locks *locks,
     if (!holder->has_locks) {
         return false;
     }
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     (void)drop_own_locked(locks, ino, holder);
     lost_locks_close_locked(locks, ino, 0, holder);
     for (struct held *held = held_first(locks, ino); held != NULL;
@@ -114,7 +108,6 @@ bool file_locks_begin_close(struct file_locks *locks,
         held->is_releasing = held->is_releasing || held->holder == holder;
         has = has || (held->holder == holder && held->is_held);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return has;
 }
 
@@ -129,7 +122,7 @@ void file_locks_close(struct file_locks *locks,
     if (!holder->has_locks) {
         return;
     }
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     file = drop_own_locked(locks, ino, holder);
     if (file != NULL && is_last && file->ranges == NULL) {
         leased_locks_release_locked(locks, file);
@@ -141,7 +134,6 @@ void file_locks_close(struct file_locks *locks,
     }
     lost_locks_close_locked(locks, ino, 0, holder);
     held_prune_locked(locks, ino);
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 /* -------------------------------------------------------------- take, find */
@@ -193,7 +185,7 @@ static int take(struct file_locks *locks,
     held->n_trying++;
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, lock, false, ret_view);
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     held->n_trying--;
     wait = lock_waits_find_locked(locks, lock);
     if (rc == 0) {
@@ -209,7 +201,6 @@ static int take(struct file_locks *locks,
         rc = -EIO; /* the lock ended with its session */
     }
     held_prune_locked(locks, lock->ino);
-    (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
 
@@ -222,13 +213,12 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     wal_locks_mark_locked(locks, lock);
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, lock, false, NULL);
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
         held_prune_locked(locks, lock->ino);
     }
     lock_waits_wake_locked(locks, lock->ino);
-    (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
 
@@ -239,15 +229,12 @@ static int set_leased(struct file_locks *locks,
 {
     int rc = confirm_session(locks, lock->ino);
 
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     if (rc == 0) {
         rc = await_release_locked(locks, lock->ino);
     }
-    if (rc == 0) {
-        rc = leased_locks_set_locked(locks, lock, holder, ret_view);
-    }
-    (void)pthread_mutex_unlock(&locks->lock);
-    return rc;
+    return rc != 0 ? rc
+                   : leased_locks_set_locked(locks, lock, holder, ret_view);
 }
 
 int file_locks_set_leased(struct file_locks *locks,
@@ -294,17 +281,15 @@ static int find_own(struct file_locks *locks,
                     Gabion__LockFile *ret_found)
 {
     const struct lock_range *range = NULL;
-    const struct leased_file *file;
+    LOCK_GUARD(&locks->lock);
+    const struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
 
-    (void)pthread_mutex_lock(&locks->lock);
-    file = leased_locks_find_locked(locks, lock->ino);
     if (file != NULL) {
         range = lock_ranges_find(file->ranges, lock);
     }
     if (range != NULL) {
         describe(&range->lock, true, ret_found);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return file != NULL ? 0 : -EREMOTE;
 }
 
@@ -348,7 +333,7 @@ int file_locks_query(struct file_locks *locks,
 
 void file_locks_session_lost(struct file_locks *locks)
 {
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         struct held *held = HASH_ENTRY(link, struct held, link);
 
@@ -365,7 +350,6 @@ void file_locks_session_lost(struct file_locks *locks)
     }
     leased_locks_session_lost_locked(locks);
     lock_waits_unqueue_locked(locks, 0);
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 int file_locks_check(struct file_locks *locks,
@@ -383,14 +367,12 @@ int file_locks_check(struct file_locks *locks,
 
 bool file_locks_any_held(struct file_locks *locks)
 {
-    bool is_held;
+    LOCK_GUARD(&locks->lock);
+    bool is_held = locks->held.n_entries > 0;
 
-    (void)pthread_mutex_lock(&locks->lock);
-    is_held = locks->held.n_entries > 0;
     HASH_TABLE_FOR_EACH (link, &locks->own) {
         is_held |= HASH_ENTRY(link, struct leased_file, link)->ranges != NULL;
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return is_held;
 }
 

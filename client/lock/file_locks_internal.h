@@ -8,6 +8,7 @@
 
 #include "common/hash_table.h"
 #include "common/state_machine.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 #include "client/lock/file_locks.h"

@@ -215,7 +215,7 @@ static void taken(void *context,
     struct taking *taking = context;
     struct file_locks *locks = taking->locks;
 
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     if (session_is_current(locks->config.session, session)) {
         taking->is_taken = true;
         taking->file->view.request_stamp = request_stamp;
@@ -227,7 +227,6 @@ static void taken(void *context,
         lock_waits_unqueue_locked(locks, attr->ino);
         (void)pthread_cond_broadcast(&locks->changed);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 bool leased_locks_acquire(struct file_locks *locks,
@@ -309,11 +308,10 @@ static void register_waits_locked(struct file_locks *locks,
 
 int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
-    struct leased_file *file;
     int rc = 0;
+    LOCK_GUARD(&locks->lock);
+    struct leased_file *file = find_locked(locks, ino);
 
-    (void)pthread_mutex_lock(&locks->lock);
-    file = find_locked(locks, ino);
     if (file != NULL && file->state == LOCKS_LEASED) {
         int64_t until_ms = clock_mono_ms() +
                            (get_run_locked(locks, ino)->length >= RUN_FOR_TURNS
@@ -337,7 +335,6 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
         leased_locks_extend_run_locked(locks, ino, false);
         lock_waits_wake_locked(locks, ino);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
 

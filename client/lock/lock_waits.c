@@ -265,7 +265,7 @@ int64_t lock_waits_step(void *context)
     int64_t trim_ms;
 
     leave_queues(locks);
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     inode_table_watch_recalls(locks->config.inodes, !TAILQ_EMPTY(&locks->waits)
                                                         ? &locks->retrier
                                                         : NULL);
@@ -276,7 +276,6 @@ int64_t lock_waits_step(void *context)
         locks->n_unreleased + locks->n_abandoned == 0) {
         delay_ms = trim_ms;
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return delay_ms;
 }
 
@@ -287,11 +286,10 @@ void file_locks_stop(struct file_locks *locks)
     }
     worker_stop(&locks->retrier);
     inode_table_watch_recalls(locks->config.inodes, NULL);
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     while (!TAILQ_EMPTY(&locks->waits)) {
         end_wait_locked(locks, TAILQ_FIRST(&locks->waits), -EINTR, NULL);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
@@ -304,10 +302,9 @@ void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
     wait->is_queued = false;
     wait->due_ms = 0;
     wait->pause_ms = PAUSE_MS_MIN;
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     TAILQ_INSERT_TAIL(&locks->waits, wait, link);
     worker_wake(&locks->retrier);
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 /* A thread in file_locks_acquire(). */

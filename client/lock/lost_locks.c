@@ -123,7 +123,7 @@ int file_locks_check_change(struct file_locks *locks,
         return 0;
     }
     until_ms = clock_mono_ms() + RELEASE_WAIT_MS;
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     is_fenced = has_lost_locked(locks, ino) &&
                 (holder == NULL || is_writeback ||
                  !has_live_lock_locked(locks, ino, holder));
@@ -131,7 +131,6 @@ int file_locks_check_change(struct file_locks *locks,
            clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         is_fenced = has_lost_locked(locks, ino);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return is_fenced ? -EIO : 0;
 }
 

@@ -18,20 +18,17 @@ void wal_locks_mark_locked(struct file_locks *locks,
 
 void wal_locks_admit(struct file_locks *locks, const Gabion__LockFile *lock)
 {
-    (void)pthread_mutex_lock(&locks->lock);
+    LOCK_GUARD(&locks->lock);
     wal_locks_mark_locked(locks, lock);
-    (void)pthread_mutex_unlock(&locks->lock);
 }
 
 bool wal_locks_has_admitted(struct file_locks *locks, uint64_t ino)
 {
-    const struct held *held;
+    LOCK_GUARD(&locks->lock);
+    const struct held *held = held_first(locks, ino);
 
-    (void)pthread_mutex_lock(&locks->lock);
-    held = held_first(locks, ino);
     while (held != NULL && !(held->is_admitted && held->is_held)) {
         held = held_next(held);
     }
-    (void)pthread_mutex_unlock(&locks->lock);
     return held != NULL;
 }

@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "proto/validate.h"
 
 /* How long a query waits for the RPC ahead of it, which may be waiting for a
@@ -124,7 +125,7 @@ static void await_result(struct inspect_queue *queue,
 {
     int64_t until_ms = clock_mono_ms() + WAIT_MS;
 
-    (void)pthread_mutex_lock(&queue->lock);
+    LOCK_GUARD(&queue->lock);
     TAILQ_INSERT_TAIL(&shard->waiters, waiter, link);
     while (waiter->state != WAITER_DONE) {
         if (waiter->state == WAITER_SENT) {
@@ -135,7 +136,6 @@ static void await_result(struct inspect_queue *queue,
             (void)clock_cond_wait(&waiter->wake, &queue->lock, until_ms);
         }
     }
-    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 int inspect_queue_run(struct inspect_queue *queue,

@@ -178,7 +178,7 @@ int commit_ticket_new(struct session *session,
     struct commit_ticket *ticket = malloc(sizeof *ticket);
     int rc = ticket != NULL ? session_attach(session, shard, 0) : -ENOMEM;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     if (rc == 0) {
         rc = resolve_all_locked(session, state);
     }
@@ -198,17 +198,15 @@ int commit_ticket_new(struct session *session,
     } else {
         free(ticket);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return rc;
 }
 
 void commit_ticket_set_in_doubt(struct commit_ticket *ticket, uint64_t sequence)
 {
-    (void)pthread_mutex_lock(&ticket->session->lock);
+    LOCK_GUARD(&ticket->session->lock);
     assert(ticket->state == TICKET_SENDING && sequence >= ticket->sequence);
     ticket->state = TICKET_IN_DOUBT;
     ticket->sequence = sequence;
-    (void)pthread_mutex_unlock(&ticket->session->lock);
 }
 
 /* ------------------------------------------- after the session has expired */
@@ -297,7 +295,7 @@ static bool is_name_reused(struct session *session,
     const Gabion__Create *create = deferred->op->create;
     bool is_reused = false;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (const struct deferred *later = TAILQ_NEXT(deferred, link);
          later != NULL && later->was_sent && !is_reused;
          later = TAILQ_NEXT(later, link)) {
@@ -308,7 +306,6 @@ static bool is_name_reused(struct session *session,
                     op->create->parent == create->parent &&
                     is_same_name(&op->create->name, &create->name);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return is_reused;
 }
 

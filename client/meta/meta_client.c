@@ -589,14 +589,24 @@ int meta_client_read_dir(struct meta_client *client,
 }
 
 int meta_client_read_link(struct meta_client *client,
+                          uint64_t snapshot,
                           uint64_t ino,
-                          Gabion__ReadLinkReply **ret_reply)
+                          char ret_target[PATH_MAX + 1])
 {
     Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
+    Gabion__ReadLinkReply *reply;
+    int rc;
 
     request.ino = ino;
-    return meta_client_read(client, ino, "/gabion.Meta/ReadLink", &request.base,
-                            &gabion__read_link_reply__descriptor, ret_reply);
+    request.snapshot = snapshot;
+    rc = meta_client_read(client, ino, "/gabion.Meta/ReadLink", &request.base,
+                          &gabion__read_link_reply__descriptor, &reply);
+    if (rc == 0) {
+        memcpy(ret_target, reply->target.data, reply->target.len);
+        ret_target[reply->target.len] = '\0';
+    }
+    gabion__read_link_reply__free_unpacked(reply, NULL);
+    return rc;
 }
 
 int meta_client_find_lock(struct meta_client *client,
@@ -664,9 +674,7 @@ int meta_client_await_turn(struct meta_client *client, uint64_t ino)
     request.awaits_turn = true;
     rc = meta_client_read(client, ino, "/gabion.Meta/GetAttr", &request.base,
                           &gabion__attr_reply__descriptor, &reply);
-    if (rc == 0) {
-        gabion__attr_reply__free_unpacked(reply, NULL);
-    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
 }
 

@@ -15,6 +15,7 @@
  *                -ENOMEM; and the shard's own: -ENOENT, -EIO, ... */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -167,9 +168,12 @@ MUST_CHECK int meta_client_peek_name(struct meta_client *client,
 MUST_CHECK int meta_client_read_dir(struct meta_client *client,
                                     const Gabion__ReadDirRequest *query,
                                     Gabion__ReadDirReply **ret_reply);
+
+/* Get the NUL-terminated target of a symbolic link. `snapshot` may be 0. */
 MUST_CHECK int meta_client_read_link(struct meta_client *client,
+                                     uint64_t snapshot,
                                      uint64_t ino,
-                                     Gabion__ReadLinkReply **ret_reply);
+                                     char ret_target[PATH_MAX + 1]);
 
 /* Additional error: -ENODATA */
 MUST_CHECK int meta_client_get_xattr(struct meta_client *client,

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "proto/ino.h"
 
 #include "client/meta/meta_client_internal.h"
 

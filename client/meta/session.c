@@ -129,7 +129,7 @@ static int begin_ops(struct session *session,
     const Gabion__Op *op = submission->ops[0];
     int rc = 0;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     while (rc == 0 && shard->number == session->number &&
            sequence_window_is_full(&shard->window)) {
         if (clock_mono_ms() >= deadline_ms) {
@@ -148,7 +148,6 @@ static int begin_ops(struct session *session,
         number_ops_locked(shard, session->writer, submission);
         session_add_abandoned_locked(shard, submission->ops[0], space);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return rc;
 }
 
@@ -369,7 +368,7 @@ int64_t session_alive_until(struct session *session)
 {
     int64_t until_ms = INT64_MAX;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (size_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
@@ -378,7 +377,6 @@ int64_t session_alive_until(struct session *session)
             until_ms = shard->alive_until_ms;
         }
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return until_ms;
 }
 
@@ -394,13 +392,9 @@ static bool is_attached(struct session *session,
                         uint32_t index,
                         uint64_t *ret_number)
 {
-    bool is_attached;
-
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     *ret_number = session->number;
-    is_attached = session->shards[index].number == session->number;
-    (void)pthread_mutex_unlock(&session->lock);
-    return is_attached;
+    return session->shards[index].number == session->number;
 }
 
 /* Several threads may attach at once: the shard applies the first op and treats
@@ -499,11 +493,10 @@ int session_renew(struct session *session, uint64_t lost)
     session->is_renewing = true;
     (void)pthread_mutex_unlock(&session->lock);
     rc = replace_session(session, lost);
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     session->is_renewing = false;
     session->renewal_rc = rc;
     (void)pthread_cond_broadcast(&session->changed);
-    (void)pthread_mutex_unlock(&session->lock);
     return rc;
 }
 
@@ -628,13 +621,9 @@ int session_submit(struct session *session,
 
 bool session_is_current(struct session *session, uint64_t number)
 {
-    bool is_current;
-
-    (void)pthread_mutex_lock(&session->lock);
-    is_current = session->number == number && !session->is_renewing &&
-                 !session->is_evicted;
-    (void)pthread_mutex_unlock(&session->lock);
-    return is_current;
+    LOCK_GUARD(&session->lock);
+    return session->number == number && !session->is_renewing &&
+           !session->is_evicted;
 }
 
 uint64_t session_number(struct session *session)

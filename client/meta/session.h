@@ -229,31 +229,29 @@ uint64_t session_last_deferred_on(struct session *session,
  * block.
  * Errors: -EAGAIN the queue is full, the op cannot be promised
  *         (session_promise.h), or the shard is diverted
- *         (session_defer_across()): submit the op directly instead; -ENOMEM */
+ *         (session_defer_at()): submit the op directly instead; -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
                              size_t n_inos);
 
-/* As session_defer(), but the op counts as deferred at the earlier position
- * `last` (session_last_deferred()), so it precedes the ops deferred since.
- * Additional causes of -EAGAIN: those may be in flight; `last` is 0. */
-MUST_CHECK int session_defer_after(struct session *session,
-                                   const Gabion__Op *op,
-                                   const uint64_t *inos,
-                                   size_t n_inos,
-                                   uint64_t last);
-
-/* As session_defer(), for an op with Op.cross_shard. It joins the queue of one
- * shard, the *carrier*, to which its other shards are diverted meanwhile.
- * `dirty_since` has, by shard, the position (session_last_deferred()) of the
- * oldest uncommitted data, or UINT64_MAX if there is none.
- * Additional cause of -EAGAIN: more than one of the shards has pending work. */
-MUST_CHECK int session_defer_across(struct session *session,
-                                    const Gabion__Op *op,
-                                    const uint64_t *inos,
-                                    size_t n_inos,
-                                    const uint64_t dirty_since[SHARDS_MAX]);
+/* As session_defer(). Unless `last` is UINT64_MAX, the op counts as deferred at
+ * that earlier position (session_last_deferred()), so it precedes the ops
+ * deferred since.
+ *
+ * `dirty_since` is NULL unless the op has Op.cross_shard. Such an op joins the
+ * queue of one shard, the *carrier*, to which its other shards are diverted
+ * meanwhile. `dirty_since` has, by shard, the position of the oldest
+ * uncommitted data, or UINT64_MAX if there is none.
+ *
+ * Additional causes of -EAGAIN: the ops after `last` may be in flight; `last`
+ * is 0; more than one of the shards has pending work. */
+MUST_CHECK int session_defer_at(struct session *session,
+                                const Gabion__Op *op,
+                                const uint64_t *inos,
+                                size_t n_inos,
+                                uint64_t last,
+                                const uint64_t *dirty_since);
 
 /* The latest op that has diverted the shard, and in `*ret_carrier` its queue;
  * 0 if there was none. The carrier's older data belongs to that op. */

@@ -155,12 +155,11 @@ static size_t begin_ops(struct session *session,
                         Gabion__Op *ops[SESSION_MESSAGE_OPS],
                         struct given_up *space)
 {
-    const struct deferred *next;
     size_t size = 0;
     size_t n = 0;
+    LOCK_GUARD(&session->lock);
+    const struct deferred *next = TAILQ_FIRST(&shard->queue);
 
-    (void)pthread_mutex_lock(&session->lock);
-    next = TAILQ_FIRST(&shard->queue);
     assert(limit > 0 && limit <= shard->n_deferred);
     limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
     while (n < MIN(limit, SESSION_MESSAGE_OPS) && size < MESSAGE_BYTES &&
@@ -175,7 +174,6 @@ static size_t begin_ops(struct session *session,
     if (n > 0) {
         session_add_abandoned_locked(shard, ops[0], space);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return n;
 }
 
@@ -194,7 +192,7 @@ static size_t count_applied(const Gabion__SubmitReply *reply)
  * applied. Give up their sequence numbers, so that they are sent as new ops. */
 static void take_back(struct session *session, struct session_shard *shard)
 {
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (const struct deferred *next = TAILQ_FIRST(&shard->queue);
          next != NULL && next->op->sequence != 0;
          next = TAILQ_NEXT(next, link)) {
@@ -202,7 +200,6 @@ static void take_back(struct session *session, struct session_shard *shard)
         next->op->sequence = 0;
     }
     (void)pthread_cond_broadcast(&session->room);
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 /* Complete the first `n` ops with their results. If a thread waits for the last
@@ -339,14 +336,13 @@ static void protect_commit(struct session *session,
 {
     const struct deferred *last = TAILQ_FIRST(&shard->queue);
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     while (--n > 0) {
         last = TAILQ_NEXT(last, link);
     }
     if (last->result != NULL && last->op->is_granted) {
         session_cancel_removals_locked(session, 0);
     }
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 /* A full shard rejects whole messages, including ops that would free space. So

@@ -120,13 +120,9 @@ uint64_t session_last_diversion(struct session *session,
                                 uint32_t shard,
                                 uint32_t *ret_carrier)
 {
-    uint64_t last;
-
-    (void)pthread_mutex_lock(&session->lock);
-    last = session->shards[shard].diversion.last;
+    LOCK_GUARD(&session->lock);
     *ret_carrier = session->shards[shard].diversion.carrier;
-    (void)pthread_mutex_unlock(&session->lock);
-    return last;
+    return session->shards[shard].diversion.last;
 }
 
 uint64_t session_commit_position(struct session *session,
@@ -137,10 +133,8 @@ uint64_t session_commit_position(struct session *session,
     const struct session_diversion *diversion =
         &session->shards[index].diversion;
 
-    (void)pthread_mutex_lock(&session->lock);
-    last = diversion->n_ops > 0 && diversion->first <= last
+    LOCK_GUARD(&session->lock);
+    return diversion->n_ops > 0 && diversion->first <= last
                ? diversion->first - 1
                : last;
-    (void)pthread_mutex_unlock(&session->lock);
-    return last;
 }

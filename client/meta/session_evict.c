@@ -28,7 +28,7 @@ static bool is_listed(struct session *session)
 /* Wait for a renewal in progress, which fails once calls are refused. */
 static void mark_evicted(struct session *session)
 {
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     while (session->is_renewing) {
         (void)pthread_cond_wait(&session->changed, &session->lock);
     }
@@ -36,7 +36,6 @@ static void mark_evicted(struct session *session)
     for (size_t i = 0; i < session->n_shards; i++) {
         session->shards[i].alive_until_ms = 0;
     }
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 bool session_end_if_evicted(struct session *session)

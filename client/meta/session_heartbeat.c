@@ -167,7 +167,7 @@ static void set_next_beat(struct session *session,
     int64_t now_ms = clock_mono_ms();
     int64_t pause_ms = RETRY_MS;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     if (beat->rc == 0 && !session->is_evicted) {
         if (beat->reply->expiry_ms > 0) {
             shard->expiry_ms = beat->reply->expiry_ms;
@@ -188,7 +188,6 @@ static void set_next_beat(struct session *session,
         }
     }
     shard->next_beat_ms = now_ms + pause_ms;
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 uint32_t session_n_writers(struct session *session, uint32_t shard)
@@ -351,13 +350,12 @@ static void refill(struct session *session, uint32_t index)
 {
     struct session_shard *shard = &session->shards[index];
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     shard->wants_refill = false;
     if (!shard->is_refilling &&
         session_refill_locked(session, index, clock_mono_ms() + WORK_MS) != 0) {
         log_debug("cannot prefetch inode numbers shard=%u", index);
     }
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 static void attach_again(struct session *session, uint32_t index)
@@ -365,9 +363,8 @@ static void attach_again(struct session *session, uint32_t index)
     int rc = session_attach(session, index, clock_mono_ms() + WORK_MS);
 
     if (rc != 0) {
-        (void)pthread_mutex_lock(&session->lock);
+        LOCK_GUARD(&session->lock);
         session->shards[index].next_beat_ms = clock_mono_ms() + RETRY_MS;
-        (void)pthread_mutex_unlock(&session->lock);
     }
 }
 

@@ -83,7 +83,7 @@ static int take_sequence(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     while (rc == 0 && !is_usable(numbers, slots_version)) {
         if (shard->prefetched.next != shard->prefetched.end) {
             *numbers = shard->prefetched;
@@ -100,7 +100,6 @@ static int take_sequence(struct session *session,
         *ret_sequence = numbers->next++;
         want_refill_locked(session, shard);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return rc;
 }
 
@@ -153,11 +152,10 @@ void session_new_object(struct session *session,
                         uint32_t shard,
                         struct object_id *ret_id)
 {
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     if (session->serial == 0) {
         session->serial = first_serial(session->number);
     }
     ret_id->session = session->number;
     ret_id->serial = object_serial(shard, ++session->serial);
-    (void)pthread_mutex_unlock(&session->lock);
 }

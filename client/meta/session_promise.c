@@ -32,10 +32,9 @@ int session_call(struct session *session,
     submission->wants_grant = session->config.wants_grants;
     rc = meta_client_submit(session->config.meta, submission, ret_reply);
     if (rc == 0 || rc == -ENOSPC) {
-        (void)pthread_mutex_lock(&session->lock);
+        LOCK_GUARD(&session->lock);
         session_take_grant_locked(&session->shards[submission->shard],
                                   rc == 0 ? (*ret_reply)->grant : 0);
-        (void)pthread_mutex_unlock(&session->lock);
     }
     return rc;
 }
@@ -81,13 +80,8 @@ bool session_promise(struct session *session,
                      uint64_t size,
                      bool destroys)
 {
-    bool is_promised;
-
-    (void)pthread_mutex_lock(&session->lock);
-    is_promised =
-        promise_locked(session, &session->shards[shard], size, destroys);
-    (void)pthread_mutex_unlock(&session->lock);
-    return is_promised;
+    LOCK_GUARD(&session->lock);
+    return promise_locked(session, &session->shards[shard], size, destroys);
 }
 
 void session_promise_end_locked(struct session *session,
@@ -101,9 +95,8 @@ void session_promise_end_locked(struct session *session,
 
 void session_promise_end(struct session *session, uint32_t shard, uint64_t size)
 {
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     session_promise_end_locked(session, &session->shards[shard], size);
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 bool session_has_promises(struct session *session, uint32_t shard)
@@ -209,11 +202,10 @@ void session_promise_broken(struct session *session,
                             int rc,
                             bool is_lost)
 {
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     session->n_lost += is_lost;
     session_cancel_removals_locked(session, position);
     protect_locked(session, rc, is_lost);
-    (void)pthread_mutex_unlock(&session->lock);
 }
 
 uint64_t session_n_data_losses(struct session *session)
@@ -223,10 +215,6 @@ uint64_t session_n_data_losses(struct session *session)
 
 int session_check_destroy(struct session *session)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&session->lock);
-    rc = is_protecting_locked(session) ? session->protect_rc : 0;
-    (void)pthread_mutex_unlock(&session->lock);
-    return rc;
+    LOCK_GUARD(&session->lock);
+    return is_protecting_locked(session) ? session->protect_rc : 0;
 }

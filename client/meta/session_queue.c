@@ -53,34 +53,25 @@ static bool may_have_deferred_locked(struct session *session, uint64_t ino)
 
 bool session_has_deferred(struct session *session, uint64_t ino)
 {
-    bool defers;
-
-    (void)pthread_mutex_lock(&session->lock);
-    defers = may_have_deferred_locked(session, ino);
-    (void)pthread_mutex_unlock(&session->lock);
-    return defers;
+    LOCK_GUARD(&session->lock);
+    return may_have_deferred_locked(session, ino);
 }
 
 size_t session_n_deferred(struct session *session)
 {
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (size_t i = 0; i < session->n_shards; i++) {
         n += session->shards[i].n_deferred;
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return n;
 }
 
 uint64_t session_last_deferred(struct session *session)
 {
-    uint64_t last;
-
-    (void)pthread_mutex_lock(&session->lock);
-    last = session->last_order;
-    (void)pthread_mutex_unlock(&session->lock);
-    return last;
+    LOCK_GUARD(&session->lock);
+    return session->last_order;
 }
 
 uint64_t session_n_lost(struct session *session)
@@ -183,13 +174,12 @@ bool session_has_unreachable_shard(struct session *session)
 {
     bool lacks = false;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (size_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
         lacks = lacks || shard->is_stuck || is_unreachable_locked(shard);
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return lacks;
 }
 
@@ -220,7 +210,7 @@ size_t session_list_reachable(struct session *session,
     bool is_any_unreachable = false;
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     for (uint32_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
 
@@ -229,7 +219,6 @@ size_t session_list_reachable(struct session *session,
             ret_shards[n++] = i;
         }
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return is_any_unreachable ? n : 0;
 }
 
@@ -245,7 +234,7 @@ static size_t deferred_max(const struct session *session)
 }
 
 /* Queue the op before those that were deferred after `last`.
- * Errors: -EAGAIN as in session_defer_after() */
+ * Errors: -EAGAIN as in session_defer_at() */
 static int enqueue_locked(struct session *session,
                           struct session_shard *shard,
                           struct deferred *deferred,
@@ -269,13 +258,12 @@ static int enqueue_locked(struct session *session,
     return 0;
 }
 
-/* `dirty_since` is NULL unless the op involves several shards. */
-static int defer(struct session *session,
-                 const Gabion__Op *op,
-                 const uint64_t *inos,
-                 size_t n_inos,
-                 uint64_t last,
-                 const uint64_t *dirty_since)
+int session_defer_at(struct session *session,
+                     const Gabion__Op *op,
+                     const uint64_t *inos,
+                     size_t n_inos,
+                     uint64_t last,
+                     const uint64_t *dirty_since)
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct deferred *deferred = copy_op(op, inos, n_inos);
@@ -308,25 +296,7 @@ int session_defer(struct session *session,
                   const uint64_t *inos,
                   size_t n_inos)
 {
-    return defer(session, op, inos, n_inos, UINT64_MAX, NULL);
-}
-
-int session_defer_after(struct session *session,
-                        const Gabion__Op *op,
-                        const uint64_t *inos,
-                        size_t n_inos,
-                        uint64_t last)
-{
-    return defer(session, op, inos, n_inos, last, NULL);
-}
-
-int session_defer_across(struct session *session,
-                         const Gabion__Op *op,
-                         const uint64_t *inos,
-                         size_t n_inos,
-                         const uint64_t dirty_since[SHARDS_MAX])
-{
-    return defer(session, op, inos, n_inos, UINT64_MAX, dirty_since);
+    return session_defer_at(session, op, inos, n_inos, UINT64_MAX, NULL);
 }
 
 /* ------------------------------------------------------------------ places */
@@ -362,7 +332,7 @@ uint64_t session_last_deferred_on(struct session *session,
     const struct deferred *next = NULL;
     uint64_t found = 0;
 
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     if (may_have_deferred_locked(session, ino)) {
         index = session_divert_queue_locked(session, index);
         next = TAILQ_FIRST(&session->shards[index].queue);
@@ -370,7 +340,6 @@ uint64_t session_last_deferred_on(struct session *session,
     for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {
         found = concerns(next, ino) ? next->order : found;
     }
-    (void)pthread_mutex_unlock(&session->lock);
     return found;
 }
 
@@ -410,12 +379,10 @@ uint64_t session_message_limit(struct session *session,
                                uint64_t first)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
-    const struct deferred *next;
-    uint64_t reach;
     size_t n = 0;
+    LOCK_GUARD(&session->lock);
+    const struct deferred *next = TAILQ_FIRST(&session->shards[index].queue);
 
-    (void)pthread_mutex_lock(&session->lock);
-    next = TAILQ_FIRST(&session->shards[index].queue);
     for (; next != NULL && next->order < first; next = TAILQ_NEXT(next, link)) {
         n++;
     }
@@ -426,9 +393,7 @@ uint64_t session_message_limit(struct session *session,
          next = TAILQ_NEXT(next, link)) {
         n++;
     }
-    reach = next != NULL ? next->order - 1 : session->last_order;
-    (void)pthread_mutex_unlock(&session->lock);
-    return reach;
+    return next != NULL ? next->order - 1 : session->last_order;
 }
 
 void session_queue_withdraw_locked(struct session_shard *shard,

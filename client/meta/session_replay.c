@@ -125,11 +125,10 @@ bool session_rename_conflict(struct session *session,
     log_error("a new name was taken after the system call had succeeded; the "
               "suffix .conflict-%" PRIx64 " is added to it directory=%#" PRIx64,
               create->ino, create->parent);
-    (void)pthread_mutex_lock(&session->lock);
+    LOCK_GUARD(&session->lock);
     free(create->name.data);
     create->name = (ProtobufCBinaryData){ (size_t)length, (uint8_t *)name };
     deferred->has_conflict_name = true;
     session_op_refused_locked(session, deferred, -EEXIST);
-    (void)pthread_mutex_unlock(&session->lock);
     return true;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "proto/validate.h"
 
 /* How long a node that has failed is skipped as a leader. */
@@ -198,12 +199,11 @@ int shard_routes_set_map(struct shard_routes *routes,
         clear_table(&table);
         return rc;
     }
-    (void)pthread_mutex_lock(&routes->lock);
+    LOCK_GUARD(&routes->lock);
     keep_leaders(&routes->table, &table, routes->n_shards);
     clear_table(&routes->table);
     routes->table = table;
     set_slots_locked(routes, map);
-    (void)pthread_mutex_unlock(&routes->lock);
     return 0;
 }
 
@@ -219,12 +219,8 @@ uint32_t shard_routes_of_slot(const struct shard_routes *routes, unsigned slot)
 
 uint64_t shard_routes_slots_version(struct shard_routes *routes)
 {
-    uint64_t version;
-
-    (void)pthread_mutex_lock(&routes->lock);
-    version = routes->slots_version;
-    (void)pthread_mutex_unlock(&routes->lock);
-    return version;
+    LOCK_GUARD(&routes->lock);
+    return routes->slots_version;
 }
 
 /* ------------------------------------------------------------------ leaders */
@@ -291,7 +287,7 @@ void shard_routes_pick(struct shard_routes *routes,
     struct node *node;
 
     assert(shard < shard_routes_count(routes));
-    (void)pthread_mutex_lock(&routes->lock);
+    LOCK_GUARD(&routes->lock);
     route = &routes->table.routes[shard];
     skip_failed(route, now_ms);
     node = route->replicas[route->leader];
@@ -303,7 +299,6 @@ void shard_routes_pick(struct shard_routes *routes,
                                .leader_generation = route->leader_generation,
                                .request_stamp = ++routes->clock,
                                .picked_ms = now_ms };
-    (void)pthread_mutex_unlock(&routes->lock);
 }
 
 /* NULL: the node is not in the map any more. */
@@ -322,12 +317,10 @@ static struct node *note_reply_locked(struct shard_routes *routes,
 void shard_routes_replied(struct shard_routes *routes,
                           const struct shard_target *target)
 {
-    struct route *route;
-    size_t index;
+    LOCK_GUARD(&routes->lock);
+    struct route *route = &routes->table.routes[target->shard];
+    size_t index = find_replica(route, target->node);
 
-    (void)pthread_mutex_lock(&routes->lock);
-    route = &routes->table.routes[target->shard];
-    index = find_replica(route, target->node);
     /* A reply that was delayed does not identify the current leader. */
     if (note_reply_locked(routes, target) != NULL &&
         index < route->n_replicas &&
@@ -335,13 +328,16 @@ void shard_routes_replied(struct shard_routes *routes,
          route->reason != REASON_REPLY)) {
         set_leader(route, index, REASON_REPLY);
     }
-    (void)pthread_mutex_unlock(&routes->lock);
 }
 
-static bool follow_locked(struct route *route,
-                          const struct shard_target *target,
-                          uint32_t leader)
+bool shard_routes_not_leader(struct shard_routes *routes,
+                             const struct shard_target *target,
+                             uint32_t leader)
 {
+    LOCK_GUARD(&routes->lock);
+    (void)note_reply_locked(routes, target);
+
+    struct route *route = &routes->table.routes[target->shard];
     int64_t now_ms = clock_mono_ms();
     size_t named = find_replica(route, leader);
     size_t refused = find_replica(route, target->node);
@@ -361,30 +357,14 @@ static bool follow_locked(struct route *route,
     return false;
 }
 
-bool shard_routes_not_leader(struct shard_routes *routes,
-                             const struct shard_target *target,
-                             uint32_t leader)
-{
-    bool at_once;
-
-    (void)pthread_mutex_lock(&routes->lock);
-    (void)note_reply_locked(routes, target);
-    at_once =
-        follow_locked(&routes->table.routes[target->shard], target, leader);
-    (void)pthread_mutex_unlock(&routes->lock);
-    return at_once;
-}
-
 void shard_routes_failed(struct shard_routes *routes,
                          const struct shard_target *target)
 {
     int64_t now_ms = clock_mono_ms();
-    struct route *route;
-    struct node *node;
+    LOCK_GUARD(&routes->lock);
+    struct route *route = &routes->table.routes[target->shard];
+    struct node *node = find_node(&routes->table, target->node);
 
-    (void)pthread_mutex_lock(&routes->lock);
-    route = &routes->table.routes[target->shard];
-    node = find_node(&routes->table, target->node);
     if (node != NULL && node->reply_stamp < target->request_stamp) {
         node->is_failing = true;
         node->failed_ms = now_ms;
@@ -393,25 +373,19 @@ void shard_routes_failed(struct shard_routes *routes,
         set_leader(route, next_replica(route, route->leader, now_ms),
                    REASON_GUESS);
     }
-    (void)pthread_mutex_unlock(&routes->lock);
 }
 
 bool shard_routes_is_stuck(struct shard_routes *routes,
                            const struct shard_target *target,
                            int64_t attempt_timeout_ms)
 {
-    const struct route *route;
-    const struct node *node;
-    bool is_stuck;
+    LOCK_GUARD(&routes->lock);
+    const struct route *route = &routes->table.routes[target->shard];
+    const struct node *node = find_node(&routes->table, target->node);
 
-    (void)pthread_mutex_lock(&routes->lock);
-    route = &routes->table.routes[target->shard];
-    node = find_node(&routes->table, target->node);
-    is_stuck = node == NULL ||
-               (route->reason == REASON_REPLY &&
-                route->replicas[route->leader]->id != target->node) ||
-               (node->reply_stamp < target->request_stamp &&
-                clock_mono_ms() - target->picked_ms >= attempt_timeout_ms);
-    (void)pthread_mutex_unlock(&routes->lock);
-    return is_stuck;
+    return node == NULL ||
+           (route->reason == REASON_REPLY &&
+            route->replicas[route->leader]->id != target->node) ||
+           (node->reply_stamp < target->request_stamp &&
+            clock_mono_ms() - target->picked_ms >= attempt_timeout_ms);
 }

@@ -96,17 +96,15 @@ static int find_locked(struct name_cache *cache,
 
 int name_cache_find(struct name_cache *cache, struct name_query *query)
 {
-    struct name_dir *dir;
     int rc = -EREMOTE;
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_find(cache, query->parent);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_find(cache, query->parent);
     if (name_dir_is_current(cache, dir, query->began)) {
         dir->usage.is_used = true;
         rc = find_locked(cache, dir, query);
         (void)name_dir_use(cache, dir->ino);
     }
-    name_cache_unlock(cache);
     return rc;
 }
 
@@ -114,25 +112,26 @@ uint64_t name_cache_hint(struct name_cache *cache,
                          uint64_t parent,
                          const char *name)
 {
-    const struct name_entry *entry;
-    uint64_t ino = 0;
+    NAME_CACHE_GUARD(cache);
+    const struct name_entry *entry = name_entry_find(cache, parent, name);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    entry = name_entry_find(cache, parent, name);
     if (entry != NULL &&
         (name_entry_is_live(entry) || !is_absent(cache, entry->dir, name))) {
-        ino = entry->target.ino;
+        return entry->target.ino;
     }
-    name_cache_unlock(cache);
-    return ino;
+    return 0;
 }
 
 /* ----------------------------------------------------------------- replies */
 
-static void learn_locked(struct name_cache *cache,
-                         struct name_dir *dir,
-                         const struct name_query *query)
+void name_cache_learn(struct name_cache *cache, const struct name_query *query)
 {
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_use(cache, query->parent);
+
+    if (dir == NULL) {
+        return;
+    }
     const struct name_entry *entry =
         name_entry_find(cache, dir->ino, query->name);
     struct name_entry state = { .target = query->target,
@@ -152,18 +151,6 @@ static void learn_locked(struct name_cache *cache,
     }
     state.epoch = is_late ? 0 : dir->epoch;
     (void)name_entry_set(cache, dir, query->name, &state);
-}
-
-void name_cache_learn(struct name_cache *cache, const struct name_query *query)
-{
-    struct name_dir *dir;
-
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, query->parent);
-    if (dir != NULL) {
-        learn_locked(cache, dir, query);
-    }
-    name_cache_unlock(cache);
 }
 
 static void merge_entry(struct name_cache *cache,
@@ -259,10 +246,9 @@ void name_cache_note(struct name_cache *cache,
                      const struct inode_change *change,
                      bool is_last)
 {
-    struct name_dir *dir;
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_use(cache, parent);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, parent);
     if (dir != NULL && dir->cover != NAME_LEASED) {
         if (change == NULL || dir->synced > change->began) {
             name_dir_restart(cache, dir);
@@ -272,7 +258,6 @@ void name_cache_note(struct name_cache *cache,
             dir->own_stamp = MAX(dir->own_stamp, change->ended);
         }
     }
-    name_cache_unlock(cache);
 }
 
 int name_cache_put(struct name_cache *cache,
@@ -280,24 +265,20 @@ int name_cache_put(struct name_cache *cache,
                    const char *name,
                    struct name_target target)
 {
-    struct name_dir *dir;
-    int rc;
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_use(cache, parent);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, parent);
     assert(dir != NULL && dir->cover == NAME_LEASED);
-    rc = put_locked(cache, dir, name, target);
-    name_cache_unlock(cache);
-    return rc;
+    return put_locked(cache, dir, name, target);
 }
 
 void name_cache_discard(struct name_cache *cache, uint64_t ino)
 {
-    struct hash_link *link;
-
-    (void)pthread_mutex_lock(&cache->lock);
-    link = ino != NAME_CACHE_ALL ? hash_table_find(&cache->dirs, hash_u64(ino))
+    NAME_CACHE_GUARD(cache);
+    struct hash_link *link = ino != NAME_CACHE_ALL
+                                 ? hash_table_find(&cache->dirs, hash_u64(ino))
                                  : hash_table_first(&cache->dirs);
+
     while (link != NULL) {
         struct name_dir *dir = HASH_ENTRY(link, struct name_dir, link);
 
@@ -310,7 +291,6 @@ void name_cache_discard(struct name_cache *cache, uint64_t ino)
         link =
             ino != NAME_CACHE_ALL ? NULL : hash_table_next(&cache->dirs, link);
     }
-    name_cache_unlock(cache);
 }
 
 /* -------------------------------------------------------- exclusive leases */
@@ -320,27 +300,20 @@ int name_cache_lease(struct name_cache *cache,
                      uint64_t n_names,
                      inode_stamp granted)
 {
-    struct name_dir *dir;
-    bool is_new;
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_use(cache, ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, ino);
-    is_new = dir != NULL && dir->cover != NAME_LEASED;
-    if (is_new) {
-        assert(TAILQ_EMPTY(&dir->pinned));
-        if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
-            name_dir_restart(cache, dir);
-            dir->scanned = n_names == 0 ? NAME_COOKIE_END : 0;
-        }
-        dir->n_reported = n_names;
-        set_cover(cache, dir, NAME_LEASED,
-                  inode_table_now(cache->config.inodes));
+    if (dir == NULL || dir->cover == NAME_LEASED) {
+        return dir == NULL ? -ENOMEM : -EEXIST;
     }
-    name_cache_unlock(cache);
-    if (dir == NULL) {
-        return -ENOMEM;
+    assert(TAILQ_EMPTY(&dir->pinned));
+    if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
+        name_dir_restart(cache, dir);
+        dir->scanned = n_names == 0 ? NAME_COOKIE_END : 0;
     }
-    return is_new ? 0 : -EEXIST;
+    dir->n_reported = n_names;
+    set_cover(cache, dir, NAME_LEASED, inode_table_now(cache->config.inodes));
+    return 0;
 }
 
 void name_cache_release(struct name_cache *cache,
@@ -372,14 +345,10 @@ void name_cache_release(struct name_cache *cache,
 
 bool name_cache_is_leased(struct name_cache *cache, uint64_t ino)
 {
-    const struct name_dir *dir;
-    bool is_leased;
+    NAME_CACHE_GUARD(cache);
+    const struct name_dir *dir = name_dir_find(cache, ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_find(cache, ino);
-    is_leased = dir != NULL && dir->cover == NAME_LEASED;
-    name_cache_unlock(cache);
-    return is_leased;
+    return dir != NULL && dir->cover == NAME_LEASED;
 }
 
 size_t name_cache_n_leased(struct name_cache *cache)
@@ -394,18 +363,15 @@ bool name_cache_is_overpinned(struct name_cache *cache)
 
 int name_cache_check_empty(struct name_cache *cache, uint64_t ino)
 {
-    const struct name_dir *dir;
-    int rc = -EREMOTE;
+    NAME_CACHE_GUARD(cache);
+    const struct name_dir *dir = name_dir_find(cache, ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_find(cache, ino);
-    if (dir != NULL && dir->cover == NAME_LEASED) {
-        if (dir->n_listed + dir->n_unlisted > 0) {
-            rc = -ENOTEMPTY;
-        } else if (dir->scanned == NAME_COOKIE_END && dir->filter == NULL) {
-            rc = 0;
-        }
+    if (dir == NULL || dir->cover != NAME_LEASED) {
+        return -EREMOTE;
     }
-    name_cache_unlock(cache);
-    return rc;
+    if (dir->n_listed + dir->n_unlisted > 0) {
+        return -ENOTEMPTY;
+    }
+    return dir->scanned == NAME_COOKIE_END && dir->filter == NULL ? 0
+                                                                  : -EREMOTE;
 }

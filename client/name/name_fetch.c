@@ -84,12 +84,10 @@ static void merge_subtree_locked(struct name_cache *cache,
 static inode_stamp prepare(struct name_cache *cache,
                            Gabion__ReadDirRequest *request)
 {
-    struct name_dir *dir;
-    inode_stamp stamp;
+    NAME_CACHE_GUARD(cache);
+    inode_stamp stamp = inode_table_now(cache->config.inodes);
+    struct name_dir *dir = name_dir_use(cache, request->ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    stamp = inode_table_now(cache->config.inodes);
-    dir = name_dir_use(cache, request->ino);
     request->since = dir != NULL ? dir->version : 0;
     if (dir != NULL && request->after == 0 && request->plus) {
         if (dir->usage.fetched_ms == 0 ||
@@ -99,7 +97,6 @@ static inode_stamp prepare(struct name_cache *cache,
         dir->usage.fetched_ms = clock_mono_ms();
         dir->usage.is_unpaid = true;
     }
-    name_cache_unlock(cache);
     return stamp;
 }
 
@@ -383,7 +380,7 @@ static void store_batch(struct name_cache *cache,
                         const struct batch *batch,
                         const Gabion__AttrReply *reply)
 {
-    (void)pthread_mutex_lock(&cache->lock);
+    NAME_CACHE_GUARD(cache);
     for (size_t i = 0, next = 0; i < batch->n && next < reply->n_also; i++) {
         const Gabion__Attr *attr = reply->also[next];
         struct name_entry *entry =
@@ -395,7 +392,6 @@ static void store_batch(struct name_cache *cache,
             name_entry_set_attr(cache, entry, attr, batch->stamp);
         }
     }
-    name_cache_unlock(cache);
 }
 
 static int fetch_batch(struct name_cache *cache, struct name_query *query)
@@ -506,22 +502,21 @@ static Gabion__ReadDirReply *find_page(struct name_cache *cache,
                                        inode_stamp began,
                                        struct plan *ret_update)
 {
-    Gabion__ReadDirReply *page = NULL;
     struct name_dir *dir;
 
     *ret_update = no_page;
-    (void)pthread_mutex_lock(&cache->lock);
+    NAME_CACHE_GUARD(cache);
     dir = name_dir_use(cache, ino);
     if (dir != NULL && dir->filter == NULL && plan.after < dir->scanned) {
         if (dir->n_unlisted == 0 && name_dir_is_current(cache, dir, began)) {
-            page = copy_page(dir, plan);
-        } else if (dir->version != 0 && plan_update(dir).after != 0 &&
-                   (plan.after == 0 || dir->n_unlisted == 0)) {
+            return copy_page(dir, plan);
+        }
+        if (dir->version != 0 && plan_update(dir).after != 0 &&
+            (plan.after == 0 || dir->n_unlisted == 0)) {
             *ret_update = plan_update(dir);
         }
     }
-    name_cache_unlock(cache);
-    return page;
+    return NULL;
 }
 
 int name_fetch_page(struct name_cache *cache,

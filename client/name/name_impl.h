@@ -167,6 +167,17 @@ bool name_attr_is_valid(const struct name_cache *cache,
 /* Evict what exceeds the limit, and release the lock. */
 void name_cache_unlock(struct name_cache *cache);
 
+/* As LOCK_GUARD() for the cache's lock, but ends with name_cache_unlock(). */
+#define NAME_CACHE_GUARD(cache)                                  \
+    struct name_cache *const guarded                             \
+        __attribute__((cleanup(name_cache_end_guard), unused)) = \
+            ((void)pthread_mutex_lock(&(cache)->lock), (cache))
+
+static inline void name_cache_end_guard(struct name_cache *const *cache)
+{
+    name_cache_unlock(*cache);
+}
+
 /* name_cache.c */
 
 /* Whether the copy, which may be NULL, is valid for a call that began then. */

@@ -190,10 +190,9 @@ void name_cache_put_blob(struct name_cache *cache,
                          inode_stamp stamp)
 {
     struct name_attr *blob = NULL;
-    struct name_dir *dir;
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_use(cache, info->attr->ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_use(cache, info->attr->ino);
     if (dir != NULL && kind == NAME_BLOB_ANNOTATION) {
         blob = copy_attr(info->attr, info->annotation, stamp);
         dir->annotated = inode_table_now(cache->config.inodes);
@@ -208,7 +207,6 @@ void name_cache_put_blob(struct name_cache *cache,
         free(dir->blobs[kind]);
         dir->blobs[kind] = blob;
     }
-    name_cache_unlock(cache);
 }
 
 int name_cache_use_blob(struct name_cache *cache,
@@ -218,11 +216,10 @@ int name_cache_use_blob(struct name_cache *cache,
                                    const Gabion__InodeInfo *info),
                         void *context)
 {
-    const struct name_dir *dir;
     int rc = -ENODATA;
+    NAME_CACHE_GUARD(cache);
+    const struct name_dir *dir = name_dir_find(cache, ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_find(cache, ino);
     if (dir != NULL && name_attr_is_valid(cache, dir->blobs[kind])) {
         struct name_attr *blob = dir->blobs[kind];
         const Gabion__InodeInfo info = {
@@ -232,7 +229,6 @@ int name_cache_use_blob(struct name_cache *cache,
         rc = use(context, &info);
         (void)name_dir_use(cache, ino);
     }
-    name_cache_unlock(cache);
     return rc;
 }
 

@@ -4,7 +4,6 @@
 
 #include "common/clock.h"
 
-#include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
 /* Each entry that a program uses pays for this many prefetched entries, and
@@ -170,10 +169,9 @@ size_t name_cache_near(struct name_cache *cache,
 
     search.inos = ret_inos;
     search.shard = meta_client_shard(cache->config.meta, ino);
-    (void)pthread_mutex_lock(&cache->lock);
+    NAME_CACHE_GUARD(cache);
     descend(&search, (struct name_target){ ino, S_IFDIR });
     search_around(&search, ino);
-    name_cache_unlock(cache);
     return search.n;
 }
 

@@ -16,6 +16,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/inode/inode_name.h"
 
@@ -184,10 +185,9 @@ static void record(struct rename_guard *guard,
                    uint64_t hash,
                    struct history *ret_history)
 {
-    struct thread *thread;
+    LOCK_GUARD(&guard->lock);
+    struct thread *thread = use_locked(guard, lookup->thread);
 
-    (void)pthread_mutex_lock(&guard->lock);
-    thread = use_locked(guard, lookup->thread);
     /* A missing name ends the call, unless that lookup has only checked an
      * expired entry and the next one finds the name. */
     if (thread->has_missed &&
@@ -212,7 +212,6 @@ static void record(struct rename_guard *guard,
     if (lookup->inode != NULL && thread->refused_hash == hash) {
         thread->refused_hash = 0;
     }
-    (void)pthread_mutex_unlock(&guard->lock);
 }
 
 /* Correct the record of a lookup that has not passed. */
@@ -226,7 +225,7 @@ static void record_verdict(struct rename_guard *guard,
     struct thread *thread;
 
     inode_name_watch_walks(guard->inodes, watch.directory, watch.until_ms);
-    (void)pthread_mutex_lock(&guard->lock);
+    LOCK_GUARD(&guard->lock);
     thread = use_locked(guard, lookup->thread);
     thread->watch = watch;
     thread->before.ino = 0;
@@ -236,19 +235,16 @@ static void record_verdict(struct rename_guard *guard,
         thread->refused_hash = thread->last.hash;
         thread->refused_ms = clock_mono_ms();
     }
-    (void)pthread_mutex_unlock(&guard->lock);
 }
 
 void rename_guard_note_getattr(struct rename_guard *guard, uint32_t thread)
 {
-    struct thread *found;
+    LOCK_GUARD(&guard->lock);
+    struct thread *found = find_locked(guard, thread);
 
-    (void)pthread_mutex_lock(&guard->lock);
-    found = find_locked(guard, thread);
     if (found != NULL) {
         found->repeat = RENAME_GUARD_PASS;
     }
-    (void)pthread_mutex_unlock(&guard->lock);
 }
 
 void rename_guard_note_removal(struct rename_guard *guard,
@@ -257,9 +253,8 @@ void rename_guard_note_removal(struct rename_guard *guard,
 {
     uint64_t hash = inode_name_hash(parent, name);
 
-    (void)pthread_mutex_lock(&guard->lock);
+    LOCK_GUARD(&guard->lock);
     *removal_locked(guard, hash) = (struct removal){ hash, ++guard->sequence };
-    (void)pthread_mutex_unlock(&guard->lock);
 }
 
 /* ---------------------------------------------------------------- verdicts */

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 #define PERIOD_MS 1000
@@ -219,7 +220,7 @@ static void flush(struct allowances *allowances)
                    !file_error_is_transient(
                        file_store_commit(allowances->files, UINT32_MAX));
     }
-    (void)pthread_mutex_lock(&allowances->lock);
+    LOCK_GUARD(&allowances->lock);
     HASH_TABLE_FOR_EACH (link, &allowances->accounts) {
         struct account *account = HASH_ENTRY(link, struct account, link);
 
@@ -227,7 +228,6 @@ static void flush(struct allowances *allowances)
                  is_saved ? account->flushing : nothing);
     }
     allowances->n_ended++;
-    (void)pthread_mutex_unlock(&allowances->lock);
 }
 
 /* Renew the allowances that are in use, and return the others. */
@@ -341,14 +341,10 @@ int allowances_refresh(struct allowances *allowances)
 
 bool allowances_has_quota(struct allowances *allowances, uint64_t key)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&allowances->lock);
-    has = allowances->n_keys > 0 &&
-          bsearch(&key, allowances->keys, allowances->n_keys, sizeof key,
-                  quota_key_compare) != NULL;
-    (void)pthread_mutex_unlock(&allowances->lock);
-    return has;
+    LOCK_GUARD(&allowances->lock);
+    return allowances->n_keys > 0 &&
+           bsearch(&key, allowances->keys, allowances->n_keys, sizeof key,
+                   quota_key_compare) != NULL;
 }
 
 /* Take the amount from all accounts, or from none. An empty set never has it.
@@ -449,14 +445,13 @@ void allowances_spend(struct allowances *allowances,
                       const struct quota_set *set,
                       struct quota_amount amount)
 {
-    (void)pthread_mutex_lock(&allowances->lock);
+    LOCK_GUARD(&allowances->lock);
     for (size_t i = 0; i < set->n; i++) {
         struct account *account = find_locked(allowances, set->keys[i]);
 
         assert(account != NULL);
         transfer(&account->taken, &account->spent, amount);
     }
-    (void)pthread_mutex_unlock(&allowances->lock);
 }
 
 int allowances_measure(struct allowances *allowances)

@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "common/thread/lock_guard.h"
 #include "proto/root_only.h"
 #include "proto/usage/usage_client.h"
 
@@ -65,9 +65,8 @@ static struct known_parent *slot_of(struct quotas *quotas, uint64_t ino)
 
 void quotas_note_move(struct quotas *quotas, uint64_t ino)
 {
-    (void)pthread_mutex_lock(&quotas->lock);
+    LOCK_GUARD(&quotas->lock);
     slot_of(quotas, ino)->ino = 0;
-    (void)pthread_mutex_unlock(&quotas->lock);
 }
 
 /* Unlike GetAttr, this RPC recalls no lease, and goes above a client's realm.

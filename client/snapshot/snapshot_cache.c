@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/thread/lock_guard.h"
 #include "proto/ino.h"
 
 #define PAGE_ENTRIES  1024u
@@ -165,38 +166,31 @@ static void add_page(struct snapshot_cache *cache,
 {
     const struct snapshot_inode directory = { snapshot, { .ino = ino } };
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     shrink_locked(cache, cache->size_max);
     for (size_t i = 0; i < page->n_entry; i++) {
         add_locked(cache, &directory, page->entry[i]);
     }
-    (void)pthread_mutex_unlock(&cache->lock);
 }
 
 bool snapshot_cache_child(struct snapshot_cache *cache,
                           ProtobufCBinaryData name,
                           struct snapshot_inode *inode)
 {
-    const struct cached_entry *entry;
+    LOCK_GUARD(&cache->lock);
+    const struct cached_entry *entry = find_name_locked(cache, inode, name);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    entry = find_name_locked(cache, inode, name);
     if (entry != NULL) {
         *inode = entry->inode;
     }
-    (void)pthread_mutex_unlock(&cache->lock);
     return entry != NULL;
 }
 
 bool snapshot_cache_has(struct snapshot_cache *cache,
                         const struct snapshot_inode *inode)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&cache->lock);
-    has = find_locked(cache, inode->snapshot, inode->attr.ino) != NULL;
-    (void)pthread_mutex_unlock(&cache->lock);
-    return has;
+    LOCK_GUARD(&cache->lock);
+    return find_locked(cache, inode->snapshot, inode->attr.ino) != NULL;
 }
 
 /* ------------------------------------------------------------- prefetching */
@@ -231,11 +225,11 @@ static size_t choose(struct snapshot_cache *cache,
                      enum part part,
                      uint64_t ret_inos[NEIGHBORS_MAX])
 {
-    struct cached_entry *first;
     size_t n = 0;
+    LOCK_GUARD(&cache->lock);
+    struct cached_entry *first =
+        find_locked(cache, inode->snapshot, inode->attr.ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    first = find_locked(cache, inode->snapshot, inode->attr.ino);
     for (int is_backward = 0; is_backward <= 1; is_backward++) {
         struct cached_entry *entry = first;
 
@@ -251,7 +245,6 @@ static size_t choose(struct snapshot_cache *cache,
                                 : TAILQ_NEXT(entry, by_age);
         }
     }
-    (void)pthread_mutex_unlock(&cache->lock);
     return n;
 }
 
@@ -263,7 +256,7 @@ static void put_part(struct snapshot_cache *cache,
 {
     struct cached_entry *entry;
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     shrink_locked(cache, cache->size_max);
     entry = find_locked(cache, snapshot, ino);
     if (entry != NULL && part == PART_ATTR) {
@@ -278,7 +271,6 @@ static void put_part(struct snapshot_cache *cache,
             cache->size += bytes->len;
         }
     }
-    (void)pthread_mutex_unlock(&cache->lock);
 }
 
 /* Returns a message for the caller to free, or NULL. Only xattrs stay cached,
@@ -292,11 +284,11 @@ static void *get_part(struct snapshot_cache *cache,
         [PART_LISTING] = &gabion__read_dir_reply__descriptor,
         [PART_XATTRS] = &gabion__inode_xattrs__descriptor,
     };
-    struct cached_entry *entry;
     void *message = NULL;
+    LOCK_GUARD(&cache->lock);
+    struct cached_entry *entry =
+        find_locked(cache, inode->snapshot, inode->attr.ino);
 
-    (void)pthread_mutex_lock(&cache->lock);
-    entry = find_locked(cache, inode->snapshot, inode->attr.ino);
     if (entry != NULL && entry->parts[part].len > 0) {
         message = protobuf_c_message_unpack(
             types[part], NULL, entry->parts[part].len, entry->parts[part].data);
@@ -306,7 +298,6 @@ static void *get_part(struct snapshot_cache *cache,
         /* Unless it was prefetched, the caller requests it now. */
         entry->is_requested[part] = true;
     }
-    (void)pthread_mutex_unlock(&cache->lock);
     return message;
 }
 

@@ -31,17 +31,9 @@ struct fs_snapshot_dir {
 
 bool fs_is_snapdir(const struct client *client, const char *name)
 {
-    struct cluster_map *map;
-    bool has_snapshots;
-
-    if (client->config.snapdir == NULL ||
-        strcmp(name, client->config.snapdir) != 0) {
-        return false;
-    }
-    map = map_watch_newest(client->watch);
-    has_snapshots = map->feature_level >= FEATURE_LEVEL_HISTORY;
-    cluster_map_unref(map);
-    return has_snapshots;
+    return client->config.snapdir != NULL &&
+           strcmp(name, client->config.snapdir) == 0 &&
+           map_watch_has_level(client->watch, FEATURE_LEVEL_HISTORY);
 }
 
 /* The directory exists if it would list a snapshot, and has the time of the

@@ -43,9 +43,9 @@ int fs_snapshot_readlink(struct client *client,
     struct snapshot_node node;
     int rc = snapshot_node_get(client, id, &node);
 
-    return rc != 0
-               ? rc
-               : snapshot_find_target(client->meta, &node.inode, ret_target);
+    return rc != 0 ? rc
+                   : meta_client_read_link(client->meta, node.inode.snapshot,
+                                           node.inode.attr.ino, ret_target);
 }
 
 /* ------------------------------------------------------------------ xattrs */

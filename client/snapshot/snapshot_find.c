@@ -100,27 +100,6 @@ int snapshot_find_child(struct meta_client *meta,
     return rc == -EXDEV ? -ENOENT : rc;
 }
 
-int snapshot_find_target(struct meta_client *meta,
-                         const struct snapshot_inode *inode,
-                         char ret_target[PATH_MAX + 1])
-{
-    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
-    Gabion__ReadLinkReply *reply;
-    int rc;
-
-    request.snapshot = inode->snapshot;
-    request.ino = inode->attr.ino;
-    rc = meta_client_read(meta, request.ino, "/gabion.Meta/ReadLink",
-                          &request.base, &gabion__read_link_reply__descriptor,
-                          &reply);
-    if (rc == 0) {
-        *(char *)mempcpy(ret_target, reply->target.data, reply->target.len) =
-            '\0';
-    }
-    gabion__read_link_reply__free_unpacked(reply, NULL);
-    return rc;
-}
-
 /* A snapshot covers no other realms than those below its directory. So the
  * climb never leaves a realm, which a confined client could not. */
 int snapshot_find_depth(struct meta_client *meta,

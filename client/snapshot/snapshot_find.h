@@ -2,8 +2,6 @@
  * Errors: those of meta_client.h; -ESTALE the snapshot has been deleted */
 #pragma once
 
-#include <limits.h>
-
 #include "proto/snapshot.pb-c.h"
 
 #include "client/meta/meta_client.h"
@@ -28,11 +26,6 @@ MUST_CHECK int snapshot_find_attr(struct meta_client *meta,
 MUST_CHECK int snapshot_find_child(struct meta_client *meta,
                                    ProtobufCBinaryData name,
                                    struct snapshot_inode *inode);
-
-/* Get the target of a symbolic link, NUL-terminated. */
-MUST_CHECK int snapshot_find_target(struct meta_client *meta,
-                                    const struct snapshot_inode *inode,
-                                    char ret_target[PATH_MAX + 1]);
 
 /* Check that a directory was at or below that of the snapshot, and return how
  * many levels below. Errors: -ENOENT it was not, or the snapshot is gone */

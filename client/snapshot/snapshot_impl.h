@@ -1,6 +1,8 @@
 /* What the files that implement client/fs_snapshot.h share. */
 #pragma once
 
+#include "common/thread/lock_guard.h"
+
 #include "client/fs_impl.h"
 #include "client/fs_snapshot.h"
 #include "client/snapshot/snapshot_cache.h"

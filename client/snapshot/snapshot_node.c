@@ -110,7 +110,7 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
     if (client->config.snapshot != NULL) {
         return fs_st_ino(client, ino);
     }
-    (void)pthread_mutex_lock(&all->lock);
+    LOCK_GUARD(&all->lock);
     do {
         number = (number + 1) % (1u << (SNAPSHOT_INO_BITS - RANGE_BITS));
         tag = HASH_ENTRY(hash_table_find(&all->tags, hash_u64(number)),
@@ -120,7 +120,6 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
         *tag = (struct tag){ .snapshot = snapshot, .range = range };
         hash_table_insert(&all->tags, &tag->link, hash_u64(number));
     }
-    (void)pthread_mutex_unlock(&all->lock);
     return tag != NULL ? ino_reserved_st_ino(number << RANGE_BITS |
                                              ino % (1u << RANGE_BITS))
                        : 0;
@@ -211,14 +210,12 @@ int snapshot_node_get(struct client *client,
                       uint64_t id,
                       struct snapshot_node *ret_node)
 {
-    const struct referenced *found;
+    LOCK_GUARD(&client->snapshots->lock);
+    const struct referenced *found = find_locked(client->snapshots, id);
 
-    (void)pthread_mutex_lock(&client->snapshots->lock);
-    found = find_locked(client->snapshots, id);
     if (found != NULL) {
         *ret_node = found->node;
     }
-    (void)pthread_mutex_unlock(&client->snapshots->lock);
     return found != NULL ? 0 : -ESTALE;
 }
 
@@ -268,10 +265,9 @@ int snapshot_node_grant(struct client *client,
 {
     int rc = fill_attr(client, &node->inode, &ret_entry->attr);
 
-    (void)pthread_mutex_lock(&client->snapshots->lock);
+    LOCK_GUARD(&client->snapshots->lock);
     ret_entry->ino = rc == 0 ? reference_locked(client->snapshots, node) : 0;
     ret_entry->generation = 0;
-    (void)pthread_mutex_unlock(&client->snapshots->lock);
     ret_entry->cache_ms = SNAPSHOT_CACHE_MS;
     return ret_entry->ino != 0 ? 0 : -ENOMEM;
 }
@@ -290,16 +286,15 @@ int fs_snapshot_get(struct client *client,
 void fs_snapshot_forget(struct client *client, uint64_t id, uint64_t n)
 {
     struct fs_snapshots *all = client->snapshots;
-    struct referenced *found;
+    LOCK_GUARD(&all->lock);
+    struct referenced *found =
+        id != client->snapshot_root ? find_locked(all, id) : NULL;
 
-    (void)pthread_mutex_lock(&all->lock);
-    found = id != client->snapshot_root ? find_locked(all, id) : NULL;
     if (found != NULL && (found->n_refs -= MIN(n, found->n_refs)) == 0) {
         hash_table_remove(&all->by_id, &found->by_id);
         hash_table_remove(&all->by_inode, &found->by_inode);
         free(found);
     }
-    (void)pthread_mutex_unlock(&all->lock);
 }
 
 int fs_snapshot_getattr(struct client *client,

@@ -53,7 +53,8 @@ static int copy_from(struct fs_draft *draft,
 static int copy_range(struct fs_draft *draft, const struct fs_range *range)
 {
     struct fs_reader *reader;
-    int rc = whole_reader_open(draft->client, range->ino, &reader);
+    int rc =
+        whole_reader_open(draft->client, range->ino, "", FS_ANY_SPAN, &reader);
 
     if (rc != 0) {
         return fs_stale_if_missing(rc);
@@ -136,9 +137,7 @@ static int finish_clone(struct fs_draft *draft,
         return -EPROTO;
     }
     if (result->n_attr > 0) {
-        struct file_attr attr = fs_data_attr(result->attr[0]);
-
-        file_revalidate(draft->file, &attr);
+        file_meta_revalidate(draft->file, result->attr[0]);
     }
     draft->size += result->length;
     range.offset += result->length;
@@ -259,8 +258,8 @@ static int copy_draft(struct fs_draft *to, const struct fs_draft *from)
     }
     rc = file_flush(from->file);
     if (rc == 0) {
-        rc =
-            whole_reader_open(from->client, inode_number(from->inode), &reader);
+        rc = whole_reader_open(from->client, inode_number(from->inode), "",
+                               FS_ANY_SPAN, &reader);
     }
     if (rc == 0) {
         all.content_version = fs_reader_info(reader)->content_version;

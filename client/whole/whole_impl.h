@@ -28,9 +28,6 @@ struct fs_draft {
 
 /* ---------------------------------------------------------- whole_lookup.c */
 
-/* Whether the cluster has this level. Its shards migrate shortly after. */
-bool whole_has_level(struct client *client, uint32_t feature_level);
-
 /* Run one query, and follow a name to the shard of its inode. The caller frees
  * the result. */
 MUST_CHECK int whole_inspect(struct client *client,
@@ -124,9 +121,11 @@ Gabion__Retention whole_encode_retention(const struct fs_retention *retention);
 
 /* ---------------------------------------------------------- whole_reader.c */
 
-/* fs_reader_open() by number, also for an inode without a name. */
+/* fs_reader_open() in the directory `ino`; if `name` is "", of `ino` itself. */
 MUST_CHECK int whole_reader_open(struct client *client,
                                  uint64_t ino,
+                                 const char *name,
+                                 struct fs_span expected,
                                  struct fs_reader **ret_reader);
 
 /* ----------------------------------------------------------- whole_draft.c */

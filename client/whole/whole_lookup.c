@@ -154,15 +154,6 @@ static void cache_directory(struct client *client,
     }
 }
 
-bool whole_has_level(struct client *client, uint32_t feature_level)
-{
-    struct cluster_map *map = fs_whole_map(client);
-    bool has_level = map->feature_level >= feature_level;
-
-    cluster_map_unref(map);
-    return has_level;
-}
-
 /* A query precedes any other use of a shard, so only queries wait for its
  * migration. */
 static int send_query(struct client *client,
@@ -176,7 +167,7 @@ static int send_query(struct client *client,
     do {
         rc = inspect_queue_run(client->inspections, query, ret_info);
     } while (rc == -EOPNOTSUPP &&
-             whole_has_level(client, FEATURE_LEVEL_WHOLE_FILES) &&
+             map_watch_has_level(client->watch, FEATURE_LEVEL_WHOLE_FILES) &&
              backoff_wait(&backoff) == 0);
     return rc;
 }

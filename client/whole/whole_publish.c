@@ -193,7 +193,8 @@ static int add_protection(struct fs_draft *draft,
     if (acl.size == 0 && !draft->has_own_policy) {
         return 0;
     }
-    if (whole_has_level(draft->client, FEATURE_LEVEL_SHARED_OBJECTS)) {
+    if (map_watch_has_level(draft->client->watch,
+                            FEATURE_LEVEL_SHARED_OBJECTS)) {
         properties->access_acl = wire_bytes(acl.data, acl.size);
         properties->policy = draft->has_own_policy ? draft->memory.policy : 0;
         return 0;

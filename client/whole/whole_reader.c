@@ -109,11 +109,11 @@ static int open_once(struct client *client,
     return 0;
 }
 
-static int open_reader(struct client *client,
-                       uint64_t ino,
-                       const char *name,
-                       struct fs_span expected,
-                       struct fs_reader **ret_reader)
+int whole_reader_open(struct client *client,
+                      uint64_t ino,
+                      const char *name,
+                      struct fs_span expected,
+                      struct fs_reader **ret_reader)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     struct fs_reader *reader;
@@ -156,15 +156,8 @@ int fs_reader_open(struct client *client,
     int rc = fs_check_name(name.name);
 
     return rc != 0 ? rc
-                   : open_reader(client, name.parent, name.name, expected,
-                                 ret_reader);
-}
-
-int whole_reader_open(struct client *client,
-                      uint64_t ino,
-                      struct fs_reader **ret_reader)
-{
-    return open_reader(client, ino, "", FS_ANY_SPAN, ret_reader);
+                   : whole_reader_open(client, name.parent, name.name, expected,
+                                       ret_reader);
 }
 
 void fs_reader_close(struct fs_reader *reader)

@@ -90,7 +90,8 @@ static int add_create(const struct apply *apply,
         (void)snprintf(target, sizeof target, "%s",
                        node->target != NULL ? node->target : "");
     } else if (rc == 0 && S_ISLNK(inode->type)) {
-        rc = snapshot_find_target(apply->goal->meta, &goal, target);
+        rc = meta_client_read_link(apply->goal->meta, goal.snapshot,
+                                   goal.attr.ino, target);
     } else if (rc == 0 && (S_ISCHR(inode->type) || S_ISBLK(inode->type))) {
         rc = snapshot_find_attr(apply->goal->meta, &goal);
     }

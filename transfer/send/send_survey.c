@@ -150,7 +150,8 @@ static int read_target(struct survey *survey, size_t node)
     const struct snapshot_inode link = { sender->config->snapshot->number,
                                          { .ino = sender->inodes[node].ino } };
     char target[PATH_MAX + 1];
-    int rc = snapshot_find_target(sender->config->client->meta, &link, target);
+    int rc = meta_client_read_link(sender->config->client->meta, link.snapshot,
+                                   link.attr.ino, target);
 
     if (rc != 0 || strlen(target) > SYMLINK_LENGTH_MAX) {
         return rc != 0 ? rc : -EPROTO;
