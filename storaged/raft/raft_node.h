@@ -98,7 +98,8 @@ struct raft_node_config {
     /* Bytes for the applied entries of all groups, and as many for those that
      * wait to be applied; 0: RAFT_NODE_MEMORY */
     uint64_t memory;
-    unsigned quiet_ms; /* see raft_machine.quiet; 0: RAFT_NODE_QUIET_MS */
+    uint64_t wal_limit; /* see raft_log_limit_wal() */
+    unsigned quiet_ms;  /* see raft_machine.quiet; 0: RAFT_NODE_QUIET_MS */
     /* borrowed: the cluster's feature level; NULL: FEATURE_LEVEL_BASE */
     const atomic_uint *feature_level;
 

@@ -236,6 +236,9 @@ static void do_turn(struct raft_node *node)
     report_batch(node);
 
     (void)pthread_mutex_lock(&node->log_lock);
+    if (node->log != NULL) {
+        raft_log_limit_wal(node->log, node->config.wal_limit);
+    }
     if (node->log != NULL && raft_log_checkpoint(node->log) != 0) {
         node_notify_log_failed(node);
     }

@@ -355,6 +355,8 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
                                        .node = metadata->config.node,
                                        .trailing = metadata->config.trailing,
                                        .memory = metadata->config.raft_memory,
+                                       .wal_limit =
+                                           metadata->config.reserve / 8,
                                        .feature_level =
                                            &metadata->feature_level,
                                        .send = send_messages,

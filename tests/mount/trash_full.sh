@@ -19,10 +19,10 @@ can_write() {
 cluster init --tls
 for id in $(node_ids); do
     mkdir "$work/small$id"
-    mount -t tmpfs -o size=64m gabion-test "$work/small$id"
+    mount -t tmpfs -o size=72m gabion-test "$work/small$id"
     mv "$work/cluster/node$id/data" "$work/small$id"
     ln -s "$work/small$id/data" "$work/cluster/node$id/data"
-    echo "reserve = 8M" >>"$work/cluster/node$id/storaged.conf"
+    echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
 cluster up >/dev/null
 be_admin
@@ -71,3 +71,13 @@ wait_until 120 can_write "$mnt/after" || fail "no space returns: $(gabion df)"
 gabion trash restore /tree
 [ "$(cat "$mnt"/tree/*)" = "$(seq 200)" ] || fail "the tree is not restored"
 check_metadata
+
+echo "small files fill the space for metadata"
+gabion snapshot create / last
+while can_write "$mnt/filler$((++n))"; do
+    [ $n -lt 100 ] || fail "the cluster does not fill up again"
+done
+split -b 4000 -a 5 /dev/urandom "$mnt/tree/" 2>"$work/said" || true
+grep -q "No space left" "$work/said" || fail "$(cat "$work/said")"
+gabion snapshot delete /@last
+! grep "Raft log failed" "$work"/cluster/node*/log || fail "the reserve is used up"

@@ -43,6 +43,10 @@ MUST_CHECK int raft_log_open(const char *path,
 /* Let turns use a redo log from now on, which raises the format to 2. */
 void raft_log_allow_redo(struct raft_log *log);
 
+/* Checkpoint after at most `size` bytes; 0: when the WAL is full. The WAL is
+ * preallocated, so its content takes disk space only at the checkpoint. */
+void raft_log_limit_wal(struct raft_log *log, uint64_t size);
+
 /* Whether the log has failed. That can also follow from an error of a read,
  * after which SQLite rolls back the open transaction. */
 bool raft_log_has_failed(struct raft_log *log);

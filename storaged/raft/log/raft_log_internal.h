@@ -39,6 +39,7 @@ struct raft_log {
     bool in_transaction; /* during a turn, and while the redo log has records */
     int wal_pages;       /* in SQLite's log, after the last commit */
     bool may_shrink;     /* entries have been dropped since it last tried */
+    uint64_t wal_limit;  /* see raft_log_limit_wal() */
     bool has_released;   /* pages, since the last checkpoint */
 
     struct redo_log *redo; /* owned; NULL: every turn commits the database */

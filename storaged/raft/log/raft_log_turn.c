@@ -287,15 +287,22 @@ static int checkpoint(struct raft_log *log)
     return 0;
 }
 
+void raft_log_limit_wal(struct raft_log *log, uint64_t size)
+{
+    log->wal_limit = size;
+}
+
 int raft_log_checkpoint(struct raft_log *log)
 {
+    bool is_due = log->wal_pages >= WAL_PAGES_MAX ||
+                  (log->wal_limit != 0 &&
+                   (uint64_t)log->wal_pages * WAL_FRAME_SIZE >= log->wal_limit);
+
     assert(!log->in_turn || log->failed);
     if (log->failed) {
         return -EIO;
     }
-    return log->in_transaction || log->wal_pages < WAL_PAGES_MAX
-               ? 0
-               : log_fail(log, checkpoint(log));
+    return log->in_transaction || !is_due ? 0 : log_fail(log, checkpoint(log));
 }
 
 bool raft_log_can_shrink(const struct raft_log *log)
