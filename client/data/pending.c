@@ -153,7 +153,7 @@ static int merge_small(struct pending *pending, struct pending *older)
     }
     pending->small_size = MAX(pending->small_size, older->small_size);
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
-        if (extent.source == older->small &&
+        if (older->small != NULL && extent.source == older->small &&
             pending_write_small(pending, extent.offset,
                                 extent.source->buf->data + extent.offset,
                                 extent.length) != 0) {

@@ -211,6 +211,7 @@ static int sync_all(struct unsynced *list,
     (void)pthread_mutex_lock(&list->lock);
     last = list->n_added;
     next = TAILQ_FIRST(&list->entries);
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): TAILQ_REMOVE updates it */
     while (rc == 0 && next != NULL && next->number <= last) {
         const struct entry copy = *next;
 

@@ -88,8 +88,9 @@ static int want_object(struct read *read,
         if (ARRAY_GROW(&read->pieces, read->n_pieces) != 0) {
             return -ENOMEM;
         }
-        read->pieces[read->n_pieces++] =
-            (struct fetch_piece){ info, offset, n, target, use_cache };
+        read->pieces[read->n_pieces] =
+            (struct fetch_piece){ info, offset, n, NULL, use_cache };
+        read->pieces[read->n_pieces++].target = target;
         offset += n;
         target += n;
         length -= n;

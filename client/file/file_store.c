@@ -91,7 +91,7 @@ static struct file_list collect(struct file_store *store, struct wanted wanted)
 
 static void release(struct file_list list)
 {
-    for (size_t i = 0; i < list.n; i++) {
+    for (size_t i = 0; list.files != NULL && i < list.n; i++) {
         file_put(list.files[i]);
     }
     free(list.files);
@@ -102,8 +102,11 @@ static void release(struct file_list list)
 static int flush_by_number(struct file_store *store, enum flush_how how)
 {
     struct file_list list = collect(store, all_dirty);
-    int rc = list.files != NULL ? 0 : -ENOMEM;
+    int rc = 0;
 
+    if (list.files == NULL) {
+        return -ENOMEM;
+    }
     for (size_t i = 0; i < list.n && !file_error_is_transient(rc); i++) {
         for (size_t j = i + 1; j < list.n; j++) {
             struct file *other = list.files[j];
@@ -481,6 +484,7 @@ void file_store_session_lost(struct file_store *store)
     if (list.files == NULL) {
         log_error("out of memory: data written before the session expired may "
                   "overwrite newer data");
+        return;
     }
     for (size_t i = 0; i < list.n; i++) {
         file_set_late(list.files[i]);

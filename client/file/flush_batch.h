@@ -43,11 +43,11 @@ struct flush_item {
     int rc;
 
     /* Private. */
+    bool is_inline; /* the bytes travel in the commit */
+    bool destroys;  /* it removes or overwrites committed data */
     struct file_basis basis;
     size_t first_extent;
     size_t n_extents;
-    bool is_inline;   /* the bytes travel in the commit */
-    bool destroys;    /* it removes or overwrites committed data */
     const char *loss; /* why rc is -ESTALE, unless the shard has refused */
 };
 

@@ -20,7 +20,7 @@ static int take_stripe_buffer(struct file_store *store,
                               size_t size,
                               struct buf **ret_buf)
 {
-    uint64_t held = store->short_bytes += size;
+    uint64_t held = atomic_fetch_add(&store->short_bytes, size) + size;
     int rc = held <= store->config.cache_size / CACHE_PART
                  ? write_memory_take(store->memory, size, false, ret_buf)
                  : -EAGAIN;
