@@ -310,7 +310,7 @@ static int send_front(struct session *session,
 /* Whether the shard has rejected the message as a whole. */
 static bool is_refusal(int rc)
 {
-    return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL;
+    return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL || rc == -EROFS;
 }
 
 /* Complete the first op if it is cancelled. Returns whether it is. */
