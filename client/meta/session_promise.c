@@ -151,13 +151,17 @@ bool session_promise_op_locked(struct session *session,
 {
     Gabion__Op *op = deferred->op;
 
-    if (session_op_victim(op) != 0 && is_protecting_locked(session)) {
+    /* With snapshots every op adds rows, which only the queue's length limits.
+     */
+    if (shard->grant == 0 ||
+        (session_op_victim(op) != 0 && is_protecting_locked(session))) {
         return false;
     }
-    op->is_granted =
-        holds_data(op) || op->body_case == GABION__OP__BODY_SET_XATTR;
+    op->is_granted = true;
     deferred->promised =
-        op->is_granted ? SESSION_PROMISE_BYTES + deferred->size : 0;
+        holds_data(op) || op->body_case == GABION__OP__BODY_SET_XATTR
+            ? SESSION_PROMISE_BYTES + deferred->size
+            : 0;
     return promise_locked(session, shard, deferred->promised,
                           session->promised != shard->promised &&
                               destroys_locked(shard, op));

@@ -12,7 +12,10 @@ void space_sim_set(enum space_sim_state state)
 
 uint64_t space_sim_grant(bool is_wanted)
 {
-    return is_wanted && current != SPACE_SIM_FULL ? SPACE_GRANT_MAX : 0;
+    return is_wanted && current != SPACE_SIM_FULL &&
+                   current != SPACE_SIM_NO_HISTORY
+               ? SPACE_GRANT_MAX
+               : 0;
 }
 
 static bool adds_name(const Gabion__Op *op)
@@ -42,6 +45,9 @@ bool space_sim_refuses(const Gabion__SubmitRequest *request)
 
         if (current == SPACE_SIM_NO_COMMITS) {
             refuses = adds_data(op);
+        } else if (current == SPACE_SIM_NO_HISTORY) {
+            refuses =
+                op->body_case == GABION__OP__BODY_UNLINK && !op->is_granted;
         } else if (op->body_case == GABION__OP__BODY_LOCK_FILE) {
             refuses = current == SPACE_SIM_FULL && op->lock_file->type != 0 &&
                       !op->is_granted;

@@ -9,6 +9,7 @@
 enum space_sim_state {
     SPACE_SIM_AMPLE,
     SPACE_SIM_FULL,       /* no new grants; only granted ops are accepted */
+    SPACE_SIM_NO_HISTORY, /* full, and a snapshot makes removals need space */
     SPACE_SIM_ERRATIC,    /* grants, but refuses any op or message that adds, at
                              random */
     SPACE_SIM_NO_COMMITS, /* grants, but refuses every message with data */

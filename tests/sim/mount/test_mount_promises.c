@@ -94,6 +94,19 @@ START_TEST(without_a_grant_calls_return_the_real_error)
 }
 END_TEST
 
+START_TEST(a_removal_that_needs_space_is_not_refused_later)
+{
+    begin();
+    OK(pair_put(writer, "new", 'n', SMALL));
+    OK(pair_sync());
+    OK(mount_sim_remove(writer, "old", false));
+    space_sim_set(SPACE_SIM_NO_HISTORY);
+    OK(pair_sync());
+    ck_assert_int_eq(mount_sim_remove(writer, "new", false), -ENOSPC);
+    pair_end();
+}
+END_TEST
+
 START_TEST(a_close_fails_while_nodes_cannot_store_its_data)
 {
     int rc;
@@ -587,6 +600,7 @@ int main(void)
     TCase *tcase = tcase_create("promises");
 
     tcase_add_test(tcase, without_a_grant_calls_return_the_real_error);
+    tcase_add_test(tcase, a_removal_that_needs_space_is_not_refused_later);
     tcase_add_loop_test(tcase, a_close_fails_while_nodes_cannot_store_its_data,
                         0, 2);
     tcase_add_loop_test(
