@@ -139,7 +139,8 @@ int site_hold(const struct site *site,
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < 2 * n; i++) {
-        const Gabion__Snapshot *snapshot = site->list->snapshot[i % n];
+        const Gabion__Snapshot *snapshot =
+            site->list->snapshot[i < n ? i : i - n];
         bool is_wanted = snapshot == first || snapshot == second;
         bool is_adding = i < n;
         Gabion__ChangeSnapshotRequest request;
