@@ -230,9 +230,10 @@ int validate_cross_shard(const Gabion__Op *op, struct errmsg *msg)
     bool is_valid = false;
 
     if (op->body_case == GABION__OP__BODY_LINK) {
-        is_valid = is_type_bits(cross->type) &&
-                   (!S_ISDIR(cross->type) || op->link->restores.len > 0) &&
-                   op->link->ino != op->link->parent;
+        is_valid =
+            is_type_bits(cross->type) &&
+            (!S_ISDIR(cross->type) ||
+             (op->link->restores.len > 0 && op->link->ino != op->link->parent));
     } else if (op->body_case == GABION__OP__BODY_UNLINK) {
         is_valid = is_inode_beside(op->unlink->ino, op->unlink->parent);
     } else if (op->body_case == GABION__OP__BODY_RENAME) {
