@@ -124,7 +124,7 @@ static int confirm(const Gabion__SetSetting *change,
     if (change->setting == GABION__SETTING__SETTING_POLICY &&
         policy_m((uint32_t)change->value) == 0) {
         errmsg_set(&warning,
-                   "%s has no redundancy: new data is lost for good when a "
+                   "%s has no redundancy: new data is lost when a "
                    "single disk fails",
                    value.text);
     } else if (change->setting == GABION__SETTING__SETTING_DEAD_AFTER &&
