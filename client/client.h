@@ -64,6 +64,8 @@ struct client {
     uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
     struct quotas *quotas;
     struct file_locks *locks;
+    /* By inode number: until when a handle with a flock may be closing. */
+    _Atomic int64_t closing_ms[64];
     struct fs_appends *appends;
     struct atime_writer *atimes; /* NULL: access times are not updated */
     struct leases *leases;       /* NULL unless the `leases` option is on */

@@ -4,7 +4,10 @@
  * lease or from the shard, so it sees what any client has written and closed
  * before. A close commits the data, unless no other client can reach the file.
  */
+#include <stdatomic.h>
 #include <stdlib.h>
+
+#include "common/clock.h"
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
@@ -256,6 +259,18 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
     return rc;
 }
 
+/* How long after a flush the kernel may release the handle. See fs_setlk(). */
+#define CLOSING_MS 100
+
+static void expect_close(struct fs_file *file, int64_t until_ms)
+{
+    _Atomic int64_t *closing_ms = atomic_load(&file->closing_ms);
+
+    if (closing_ms != NULL) {
+        atomic_store(closing_ms, until_ms);
+    }
+}
+
 int fs_flush(struct fs_file *file, uint64_t lock_owner)
 {
     struct file_locks *locks = file->client->locks;
@@ -265,6 +280,7 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
 
     /* Also after an error: the process may be exiting. */
     file_locks_release_owner(locks, ino, lock_owner);
+    expect_close(file, clock_mono_ms() + CLOSING_MS);
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }
@@ -298,6 +314,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     bool has_locks = file_locks_begin_close(locks, ino, &file->locks);
     int rc;
 
+    expect_close(file, 0);
     if (file->has_cache) {
         inode_pages_close(file->inode, fs_is_read_write(file));
     }

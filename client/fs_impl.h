@@ -14,7 +14,8 @@ struct fs_file {
     uint64_t error_seq;    /* for leases_sync() */
     uint64_t file_losses;  /* for file_check_losses() */
     struct file_lock_holder locks;
-    int64_t first_charge_ms; /* atomic: see fs_quota.c */
+    _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
+    int64_t first_charge_ms;             /* atomic: see fs_quota.c */
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version; /* when it was opened, unless it is new */
     bool is_new;           /* opened by fs_create() */

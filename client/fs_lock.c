@@ -3,8 +3,11 @@
  * The next holder of a lock, on any client, must see what was written under it.
  * So data is committed before a lock is released, and a client that acquires
  * one invalidates what it has cached of an older version of the file. */
+#include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
+#include "common/clock.h"
 #include "common/container.h"
 
 #include "client/fs_impl.h"
@@ -203,7 +206,24 @@ void fs_setlk(const struct fs_caller *caller,
 {
     const Gabion__LockFile wire = encode(file, lock);
     struct file_lock_grant view = { .attr.ino = 0 };
+    _Atomic int64_t *closing_ms =
+        &file->client->closing_ms[wire.ino % (sizeof file->client->closing_ms /
+                                              sizeof *closing_ms)];
+    int64_t until_ms = atomic_load(closing_ms);
     int rc = try_lock(file, &wire, &view);
+
+    /* close(2) returns before the release that ends a flock, which this request
+     * can thus overtake. */
+    if (rc == -EBUSY && lock->is_flock && !may_wait && until_ms != 0) {
+        while (atomic_load(closing_ms) != 0 && clock_mono_ms() < until_ms) {
+            (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+        }
+        (void)atomic_compare_exchange_strong(closing_ms, &until_ms, 0);
+        rc = try_lock(file, &wire, &view);
+    }
+    if (lock->is_flock && (rc == 0 || may_wait)) {
+        atomic_store(&file->closing_ms, closing_ms);
+    }
 
     if (rc == -EBUSY && lock->is_flock) {
         release_old_flock(file, &wire);
