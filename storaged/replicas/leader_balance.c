@@ -274,6 +274,11 @@ static bool is_fit(const struct rooms *rooms,
     if (room == NULL || room->available < move->room) {
         return false;
     }
+    for (size_t i = 0; !move->is_resignation && i < room->n_lagging; i++) {
+        if (room->lagging[i] == move->shard) {
+            return false;
+        }
+    }
     links = (struct bad_links){ room->badly_linked, room->n_badly_linked };
     handicap = link_view_handicap(&links, move->map, move->shard);
     return move->is_resignation || handicap == 0 || handicap < move->handicap;

@@ -190,6 +190,7 @@ static int room_new(struct metadata *metadata)
                                         .reserve = metadata->config.reserve,
                                         .rpc = metadata->config.rpc,
                                         .links = metadata->links,
+                                        .router = metadata->router,
                                         .peer = metadata_find_peer,
                                         .context = metadata };
 

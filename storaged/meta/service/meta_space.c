@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "proto/raft.pb-c.h"
+#include "storaged/meta/service/meta_router.h"
 #include "storaged/state/space.h"
 
 #define METHOD "/gabion.Raft/Room"
@@ -21,6 +22,16 @@ struct meta_space {
 
 /* ---------------------------------------------------------------- replying */
 
+static void add_if_lagging(void *context, struct meta_service *service)
+{
+    struct shard *shard = meta_service_shard(service);
+    Gabion__RoomReply *reply = context;
+
+    if (shard_is_lagging(shard)) {
+        reply->lagging[reply->n_lagging++] = shard_number(shard);
+    }
+}
+
 static void handle_room(struct rpc_request *rpc, void *context)
 {
     const Gabion__RoomRequest *request =
@@ -29,6 +40,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     struct space_usage figures = { 0 };
     Gabion__RoomReply reply = GABION__ROOM_REPLY__INIT;
     uint32_t badly_linked[PLACEMENT_NODES_MAX];
+    uint32_t lagging[META_SHARDS_MAX];
     int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
 
     if (rc == 0) {
@@ -38,6 +50,8 @@ static void handle_room(struct rpc_request *rpc, void *context)
     reply.available = figures.available;
     reply.badly_linked = badly_linked;
     reply.n_badly_linked = link_view_list(room->config.links, badly_linked);
+    reply.lagging = lagging;
+    meta_router_visit(room->config.router, add_if_lagging, &reply);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 

@@ -1,5 +1,6 @@
 /* Client and server of "/gabion.Raft/Room", the RPC with which nodes query each
- * other's fitness to lead: their free space for metadata, and their links.
+ * other's fitness to lead: their free space for metadata, their links, and
+ * their backlog.
  *
  * Lifecycle: create it, register the method with an rpc_server, make queries,
  * stop the server, free it. Thread-safe. */
@@ -24,8 +25,9 @@ struct meta_space_config {
     const char *dir;  /* of the databases; borrowed during meta_space_new() */
     uint64_t cluster; /* id */
     uint64_t reserve; /* bytes that space-consuming ops must leave free */
-    struct rpc_client *rpc;  /* borrowed */
-    struct link_view *links; /* borrowed */
+    struct rpc_client *rpc;     /* borrowed */
+    struct link_view *links;    /* borrowed */
+    struct meta_router *router; /* borrowed */
 
     /* Return a node's peer, borrowed, or NULL if it is unknown. */
     struct rpc_peer *(*peer)(void *context, uint32_t node);

@@ -239,6 +239,10 @@ MUST_CHECK int shard_view(struct shard *shard, struct raft_view *ret_view);
 /* The node of the presumed leader, or 0 if none is known. */
 uint32_t shard_leader_node(struct shard *shard);
 
+/* Whether the replica has so many entries to apply that, as the leader, it
+ * would keep requests waiting. */
+bool shard_is_lagging(struct shard *shard);
+
 uint32_t shard_number(const struct shard *shard);
 
 /* Index of the last entry applied. */

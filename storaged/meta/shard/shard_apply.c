@@ -22,6 +22,9 @@
 #define GATHER_MS    250
 #define GATHER_BYTES (4u << 20)
 
+/* More entries than a follower gathers. */
+#define LAGGING_ENTRIES 512u
+
 /* See yield_if_unhurried(). */
 #define YIELDING_MS 50
 
@@ -120,6 +123,17 @@ void shard_drop_queues(struct shard *shard)
     shard->reads = NULL;
     (void)pthread_mutex_unlock(&shard->lock);
     shard_end_reads(reads, -EREMCHG);
+}
+
+bool shard_is_lagging(struct shard *shard)
+{
+    bool is_lagging;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    is_lagging = shard->n_committed > LAGGING_ENTRIES ||
+                 shard->committed_bytes > GATHER_BYTES;
+    (void)pthread_mutex_unlock(&shard->lock);
+    return is_lagging;
 }
 
 /* The group may deliver more entries before it learns of the failure. */
