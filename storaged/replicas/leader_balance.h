@@ -1,7 +1,7 @@
 /* Balances shard leadership over the nodes. A leader transfers leadership
  * - to the replica that the cluster map prefers, as soon as that replica is up
- *   and has the whole log, free disk space and sound links. Otherwise all
- *   leaders would accumulate on the node that started first;
+ *   and has applied the log, and has free disk space and sound links. Otherwise
+ *   all leaders would accumulate on the node that started first;
  * - to a replica with a lower handicap, when this node's links are faulty
  *   (storaged/membership/link_view.h);
  * - to any other replica, when this node has no space for new metadata and a

@@ -311,7 +311,7 @@ wrapped = {
   'history_model': ['history_is_seen'],
   'io_window': ['thread_pool_resize'],
   'journal': ['access', 'sd_journal_sendv'],
-  'leader_balance': ['fstatvfs64'],
+  'leader_balance': ['fstatvfs64', 'shard_is_lagging'],
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
              'file_store_disowned', 'file_store_refusal', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [

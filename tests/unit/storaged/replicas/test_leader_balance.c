@@ -2,6 +2,7 @@
  * the test says how much is free below a node's directory. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "storaged/meta/shard/shard.h"
 #include "storaged/replicas/leader_balance.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
@@ -159,6 +161,34 @@ START_TEST(a_node_with_room_again_gets_its_lead_back)
 }
 END_TEST
 
+/* So many further queries find a replica lagging. */
+static _Atomic int n_lagging;
+
+bool __wrap_shard_is_lagging(struct shard *shard);
+bool __wrap_shard_is_lagging(struct shard *shard)
+{
+    (void)shard;
+    return atomic_fetch_sub(&n_lagging, 1) > 0;
+}
+
+START_TEST(the_lead_returns_only_once_the_log_is_applied)
+{
+    struct mount mount = start_led_by_first(3);
+    unsigned n_elections = 0;
+
+    do {
+        ck_assert_uint_lt(n_elections++, 3);
+        set_free(1, 0);
+        while (metadata_world_leader(&world, 0) == 1) {
+            ck_assert_int_eq(create(&mount), 0);
+        }
+        atomic_store(&n_lagging, 4);
+        set_free(1, MUCH);
+        wait_for_leader(0, 1);
+    } while (atomic_load(&n_lagging) > 0); /* elected, on a busy machine */
+}
+END_TEST
+
 /* Fill node 1, which leads, and tell who leads then. */
 static uint32_t next_leader(struct mount *mount, uint32_t with_little_room)
 {
@@ -289,6 +319,7 @@ int main(void)
     tcase_set_timeout(tcase, 90);
     tcase_add_test(tcase, a_full_leader_hands_over_and_no_call_fails);
     tcase_add_test(tcase, a_node_with_room_again_gets_its_lead_back);
+    tcase_add_test(tcase, the_lead_returns_only_once_the_log_is_applied);
     tcase_add_test(tcase, the_lead_does_not_go_to_a_node_with_little_room);
     tcase_add_test(tcase,
                    when_all_are_full_that_is_said_soon_until_one_has_room);
