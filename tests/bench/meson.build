@@ -3,7 +3,9 @@ foreach b : ['bench_rpc', 'bench_meta', 'bench_block', 'bench_read_check', 'benc
   executable(b, [b + '.c', b == 'bench_meta' ? ['../lib/metadata_world.c', '../lib/cut_links.c'] : []],
     dependencies: everything, build_by_default: false)
 endforeach
-executable('bench_apply', 'bench_apply.c', '../lib/meta_fixture.c',
-  dependencies: [everything, check], build_by_default: false)
+foreach b : ['bench_apply', 'bench_history']
+  executable(b, b + '.c', '../lib/meta_fixture.c',
+    dependencies: [everything, check], build_by_default: false)
+endforeach
 executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
   dependencies: everything, build_by_default: false)

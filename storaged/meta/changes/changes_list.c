@@ -9,20 +9,13 @@
 #include "common/array.h"
 #include "storaged/meta/changes/changes.h"
 #include "storaged/meta/changes/changes_sql.h"
+#include "storaged/meta/history/history_tables.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 #define ROWS_MAX 4096u
 
 /* In all queries, ?1 is the older snapshot, and ?2 the newer one. */
 /* clang-format off */
-
-/* The rows from the cursor (?3, ?4) on. SQLite does not seek by a row value that
- * includes the rowid. */
-static const char died_rows[] =
-    "SELECT died, id, ino, born FROM old_inode WHERE died = ?3 AND id >= ?4"
-    " AND died <= ?2 UNION ALL"
-    " SELECT died, id, ino, born FROM old_inode WHERE died > ?3 AND died <= ?2"
-    " ORDER BY 1, 2";
 
 #define EXTRA(snapshot, column, none) \
     "coalesce((" SEEN_ROWS(snapshot, column, "inode_extra", "ino = ?3") ")," none ")"
@@ -191,18 +184,17 @@ static int add_inodes(struct page *page)
     Gabion__ChangeCursor *cursor = &page->cursor;
     sqlite3_stmt *rows = NULL;
     int rc =
-        meta_sql_query(&page->reader->sql, died_rows,
-                       (int64_t[]){ page->older, page->newer,
-                                    MAX((int64_t)cursor->died, page->older + 1),
-                                    (int64_t)cursor->row },
-                       4, &rows);
+        meta_sql_query(&page->reader->sql, history_tables[HISTORY_INODE].scan,
+                       (int64_t[]){ MAX((int64_t)cursor->died, page->older + 1),
+                                    (int64_t)(cursor->row - 1), page->newer },
+                       3, &rows);
 
     while (rc == 0 && !page->is_full && (rc = meta_sql_row(rows)) == 0) {
-        int64_t ino = sqlite3_column_int64(rows, 2);
+        int64_t ino = sqlite3_column_int64(rows, 3);
 
         cursor->died = (uint64_t)sqlite3_column_int64(rows, 0);
         cursor->row = (uint64_t)sqlite3_column_int64(rows, 1);
-        if (sqlite3_column_int64(rows, 3) <= page->older &&
+        if (sqlite3_column_int64(rows, 2) <= page->older &&
             slot_set_has(&page->slots, ino_slot((uint64_t)ino)) &&
             meta_reader_covers(page->reader, (uint64_t)ino)) {
             rc = add_inode(page, ino);

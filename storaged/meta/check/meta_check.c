@@ -266,10 +266,6 @@ static const char *const whole_rules[] = {
     " ino, offset, length(d.data), e.length)"
     " FROM extent e LEFT JOIN inline_data d USING (ino, offset)"
     " WHERE e.session = 0 AND e.data IS NULL AND length(d.data) IS NOT e.length",
-    "SELECT printf('inode %d: the inline bytes at %d belong to no extent', ino,"
-    " offset)"
-    " FROM inline_data d LEFT JOIN extent e USING (ino, offset)"
-    " WHERE e.session IS NOT 0 OR e.data IS NOT NULL",
     "SELECT printf('inode %d: the value of an extended attribute is missing or"
     " stored twice', ino)"
     " FROM xattr x LEFT JOIN xattr_value v USING (ino, name)"
@@ -327,8 +323,17 @@ static const char *const trash_rules[] = {
     " WHERE (n, size) <> (SELECT count(*), coalesce(sum(size), 0) FROM trash)",
 };
 
-/* The additional rule at FEATURE_LEVEL_WHOLE_FILES only. */
-static const char loan_rule[] = LIVE_RULE("extent", N_ROWS("loan"));
+#define INLINE_RULE(n_old_extents) \
+    "SELECT printf('inode %d: the inline bytes at %d belong to no extent, or to" \
+    " several', ino, offset)" \
+    " FROM inline_data d LEFT JOIN extent e USING (ino, offset)" \
+    " WHERE (e.session IS 0 AND e.data IS NULL) + " n_old_extents " <> 1"
+
+/* The additional rules at FEATURE_LEVEL_WHOLE_FILES only. */
+static const char *const level_2_rules[] = {
+    LIVE_RULE("extent", N_ROWS("loan")),
+    INLINE_RULE("0"),
+};
 
 /* The additional rules from FEATURE_LEVEL_HOLDS on. */
 static const char *const hold_rules[] = {
@@ -359,10 +364,13 @@ static const char *const hold_rules[] = {
 /* The additional rules from FEATURE_LEVEL_HISTORY on, besides those of each
  * table. */
 static const char *const history_rules[] = {
+    INLINE_RULE("(SELECT count(*) FROM old_extent WHERE ino = d.ino"
+    " AND offset = d.offset AND " HISTORY_IS_IN_PLACE ")"),
     "SELECT printf('inode %d: the old extent at %d has lost its bytes or its"
     " object %x/%x', ino, offset, session, serial)"
-    " FROM old_extent LEFT JOIN object USING (session, serial)"
-    " WHERE iif(session = 0, length(data) IS NOT length,"
+    " FROM old_extent e LEFT JOIN object USING (session, serial)"
+    " WHERE iif(session = 0, coalesce(length(data), (SELECT length(d.data) FROM"
+    " inline_data d WHERE d.ino = e.ino AND d.offset = e.offset)) IS NOT length,"
     " size IS NULL OR object_offset + length > size)",
     /* A running sum over the epochs, of the bytes of the extents minus those
      * that the inode records, and of the number of its versions. */
@@ -522,7 +530,8 @@ static int run_rules(struct check *check)
         rc = run_list(check, hold_rules,
                       sizeof hold_rules / sizeof hold_rules[0]);
     } else if (rc == 0 && level == FEATURE_LEVEL_WHOLE_FILES) {
-        rc = meta_check_rule(check->sql.handle, loan_rule, check->findings);
+        rc = run_list(check, level_2_rules,
+                      sizeof level_2_rules / sizeof level_2_rules[0]);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_HISTORY) {
         rc = run_history_rules(check);

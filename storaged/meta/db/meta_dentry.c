@@ -22,6 +22,7 @@ int meta_dentry_get(struct meta_db *db,
         .ino = (uint64_t)sqlite3_column_int64(statement, 0),
         .type = (uint32_t)sqlite3_column_int64(statement, 1),
         .cookie = (uint64_t)sqlite3_column_int64(statement, 2),
+        .born = (uint64_t)sqlite3_column_int64(statement, 3),
     };
     (void)sqlite3_reset(statement);
     return 0;
@@ -48,24 +49,47 @@ int meta_dentry_insert(struct meta_db *db, const struct meta_dentry *dentry)
     return run_with_dentry(db, META_DENTRY_INSERT, dentry);
 }
 
-static int keep(struct meta_db *db, const struct meta_dentry *dentry)
+/* history_keep() for an entry that has just been read. */
+static int keep(struct history *history, const struct meta_dentry *dentry)
 {
-    return history_keep(
-        &db->history, HISTORY_DENTRY,
-        &(struct history_key){ .ino = dentry->parent, .name = &dentry->name });
+    const uint64_t died = history->epoch;
+    sqlite3_stmt *copy = NULL;
+    bool is_seen = false;
+    int rc =
+        history_is_seen(history, dentry->parent, dentry->born, died, &is_seen);
+
+    if (!is_seen) {
+        return rc;
+    }
+    rc = meta_sql_query(history->sql, history_tables[HISTORY_DENTRY].keep,
+                        (int64_t[]){ (int64_t)died, (int64_t)dentry->born,
+                                     (int64_t)dentry->parent,
+                                     (int64_t)dentry->ino, dentry->type,
+                                     (int64_t)dentry->cookie },
+                        6, &copy);
+    if (rc == 0) {
+        meta_sql_bind_bytes(copy, 7, dentry->name.data, dentry->name.len);
+        rc = meta_sql_run(copy);
+    }
+    return rc != 0 ? rc : history_note_added(history, HISTORY_DENTRY, died);
 }
 
 int meta_dentry_put(struct meta_db *db, const struct meta_dentry *dentry)
 {
-    int rc = keep(db, dentry);
+    struct meta_dentry old;
+    int rc = 0;
 
+    if (meta_db_has_snapshots(db) &&
+        (rc = meta_dentry_get(db, dentry->parent, &dentry->name, &old)) == 0) {
+        rc = keep(&db->history, &old);
+    }
     return rc != 0 ? rc : run_with_dentry(db, META_DENTRY_PUT, dentry);
 }
 
 int meta_dentry_delete(struct meta_db *db, const struct meta_dentry *dentry)
 {
     sqlite3_stmt *statement = meta_db_statement(db, META_DENTRY_DELETE);
-    int rc = keep(db, dentry);
+    int rc = keep(&db->history, dentry);
 
     meta_sql_bind(statement, (int64_t[]){ (int64_t)dentry->parent }, 1);
     meta_sql_bind_bytes(statement, 2, dentry->name.data, dentry->name.len);

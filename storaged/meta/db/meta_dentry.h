@@ -15,6 +15,7 @@ struct meta_dentry {
     uint64_t ino;
     uint32_t type;   /* the S_IFMT bits of the inode's mode */
     uint64_t cookie; /* position in readdir order; never changes */
+    uint64_t born;   /* the epoch of the row; ignored when it is written */
 };
 
 /* All functions can fail with the errors of SQLite, in addition to those
@@ -31,5 +32,7 @@ MUST_CHECK int meta_dentry_insert(struct meta_db *db,
 /* Point an existing name at another inode, keeping its readdir position. */
 MUST_CHECK int meta_dentry_put(struct meta_db *db,
                                const struct meta_dentry *dentry);
+
+/* `dentry` must be what meta_dentry_get() would return now. */
 MUST_CHECK int meta_dentry_delete(struct meta_db *db,
                                   const struct meta_dentry *dentry);

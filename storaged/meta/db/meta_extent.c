@@ -212,6 +212,31 @@ int meta_extent_trim(struct meta_db *db,
     return rc != 0 ? rc : trim_tables(db, &scan, ino, from, to);
 }
 
+/* retire() for the whole current row of META_EXTENT_BELOW, in a file that loses
+ * all later extents too. Sets `scan->has_inline` if inline_data may have a row
+ * to delete. Most small files have none: see H6 in history.h. */
+static int retire_last(struct meta_db *db,
+                       uint64_t ino,
+                       const struct meta_extent *row,
+                       uint64_t died,
+                       struct trim_scan *scan)
+{
+    const struct history_range range = { ino, 0, row->length, row->object,
+                                         row->object_offset };
+    bool stays = false;
+    int rc = 0;
+
+    if (died > 0 && row->offset == 0 && !scan->has_inline &&
+        sqlite3_column_int(meta_db_statement(db, META_EXTENT_BELOW), 6) != 0) {
+        rc = history_is_seen(&db->history, ino, row_born(db), died, &stays);
+    }
+    if (stays) {
+        return history_keep_reference(&db->history, &range, row_born(db), died);
+    }
+    scan->has_inline |= row->object.session == 0;
+    return rc != 0 ? rc : retire(db, ino, row, row->offset, row->length, died);
+}
+
 int meta_extent_drop_tail(struct meta_db *db,
                           uint64_t ino,
                           uint64_t *budget,
@@ -228,8 +253,7 @@ int meta_extent_drop_tail(struct meta_db *db,
     while (rc == 0 && *budget > 0 && (rc = meta_sql_row(rows)) == 0) {
         read_row(rows, &extent);
         *ret_bytes += extent.length;
-        scan.has_inline |= extent.object.session == 0;
-        rc = retire(db, ino, &extent, extent.offset, extent.length, died);
+        rc = retire_last(db, ino, &extent, died, &scan);
         --*budget;
     }
     (void)sqlite3_reset(rows);
@@ -247,8 +271,13 @@ static int insert_rows(struct meta_db *db,
     sqlite3_stmt *statement = meta_db_statement(db, META_EXTENT_INSERT);
     bool is_apart =
         extent->data != NULL && meta_inline_is_needed(db, extent->length);
-    int rc;
+    int rc = extent->data != NULL || extent->offset == 0
+                 ? history_vacate(&db->history, ino)
+                 : 0;
 
+    if (rc != 0) {
+        return rc;
+    }
     meta_sql_bind(statement,
                   (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
                                (int64_t)extent->length,

@@ -11,8 +11,9 @@
  * Older formats have all bytes in the rows. They stay readable there until
  * meta_inline_upgrade() has moved them.
  *
- * All functions can fail with the errors of SQLite. Except for meta_extent.c,
- * the state machine does not use this table directly. */
+ * All functions can fail with the errors of SQLite. Except for meta_extent.c
+ * and the history (H6 in history.h), the state machine does not use this table
+ * directly. */
 #pragma once
 
 #include <stdbool.h>

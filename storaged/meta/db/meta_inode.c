@@ -249,6 +249,7 @@ int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
     }
     *cache_slot(db, inode->ino) = *inode;
     db->counters.n_inodes++;
+    history_note_new_inode(&db->history, inode->ino);
     return count(db, NULL, inode);
 }
 

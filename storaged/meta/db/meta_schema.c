@@ -132,7 +132,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_INODE_END_LEASES] =
         "UPDATE inode SET lease = 0 WHERE lease = ?1 AND lease <> 0",
     [META_INODE_DELETE] = "DELETE FROM inode WHERE ino = ?1",
-    [META_DENTRY_GET] = "SELECT ino, type, cookie FROM dentry"
+    [META_DENTRY_GET] = "SELECT ino, type, cookie, 0 FROM dentry"
                         " WHERE parent = ?1 AND name = ?2",
     [META_DENTRY_INSERT] = "INSERT INTO dentry(parent, ino, type, cookie, name)"
                            " VALUES (?1, ?2, ?3, ?4, ?5)",
@@ -469,6 +469,8 @@ static const char *const dated_texts[META_STATEMENTS] = {
         " (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17,?18,?30)",
     [META_INODE_PUT] = UPDATE_INODE DATE_INODE,
     [META_INODE_PUT_MARKED] = UPDATE_INODE SET_MARKS DATE_INODE,
+    [META_DENTRY_GET] = "SELECT ino, type, cookie, born FROM dentry"
+                        " WHERE parent = ?1 AND name = ?2",
     [META_DENTRY_INSERT] =
         "INSERT INTO dentry VALUES (?1, ?5, ?2, ?3, ?4, ?30)",
     [META_DENTRY_PUT] = "UPDATE dentry SET ino = ?2, type = ?3, born = ?30"
@@ -476,7 +478,8 @@ static const char *const dated_texts[META_STATEMENTS] = {
     [META_SYMLINK_INSERT] = "INSERT INTO symlink VALUES (?1, ?2, ?30)",
     [META_XATTR_PUT] = "INSERT OR REPLACE INTO xattr VALUES (?1, ?2, ?3, ?30)",
     [META_EXTENT_BELOW] =
-        "SELECT offset, length, session, serial, object_offset, born"
+        "SELECT offset, length, session, serial, object_offset, born,"
+        " session = 0 AND data IS NULL"
         " FROM extent WHERE ino = ?1 AND offset < ?2 ORDER BY offset DESC",
     [META_EXTENT_INSERT] =
         "INSERT INTO extent VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?30)",

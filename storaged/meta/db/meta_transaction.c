@@ -51,6 +51,9 @@ static int commit_locked(struct meta_db *db)
         rc = usage_tally_flush(&db->usage);
     }
     if (rc == 0) {
+        rc = history_flush(&db->history);
+    }
+    if (rc == 0) {
         rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
     }
     if (rc == 0) {

@@ -21,7 +21,45 @@ int history_load(struct history *history, bool has_tables)
     atomic_store(&history->has_snapshots, state[1] != 0);
     memset(history->bounds, 0, sizeof history->bounds);
     memset(history->copied, 0, sizeof history->copied);
+    memset(history->runs, 0, sizeof history->runs);
+    history->size_change = 0;
     return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+int history_flush(struct history *history)
+{
+    const int64_t change = history->size_change;
+
+    history->size_change = 0;
+    return change == 0 ? 0
+                       : meta_sql_change(
+                             history->sql,
+                             "UPDATE history SET size = size + ?1 WHERE id = 1",
+                             &change, 1);
+}
+
+/* SQLite gives each new row the highest id plus one. */
+int history_note_added(struct history *history,
+                       enum history_table table,
+                       uint64_t died)
+{
+    struct history_run *known = &history->runs[table];
+    int64_t id = sqlite3_last_insert_rowid(history->sql->handle);
+    int rc = 0;
+
+    for (int n = sqlite3_changes(history->sql->handle); rc == 0 && n > 0;
+         n--, id--) {
+        const struct history_run run = { (int64_t)died, id - id % HISTORY_RUN };
+
+        if (run.died != known->died || run.first != known->first) {
+            *known = run;
+            rc = meta_sql_change(
+                history->sql,
+                "INSERT OR IGNORE INTO old_run VALUES (?1, ?2, ?3)",
+                (int64_t[]){ table, run.died, run.first }, 3);
+        }
+    }
+    return rc;
 }
 
 /* The newest snapshot before `died` that covers the inode, or 0. */
@@ -75,7 +113,7 @@ int history_keep(struct history *history,
     uint64_t newest = 0;
     int rc = find_newest(history, key->ino, history->epoch, &newest);
 
-    assert(table != HISTORY_EXTENT);
+    assert(table != HISTORY_EXTENT && table != HISTORY_DENTRY);
     if (newest == 0 || (table == HISTORY_INODE && *copied == key->ino)) {
         return rc;
     }
@@ -97,7 +135,12 @@ int history_keep(struct history *history,
     if (table == HISTORY_INODE) {
         *copied = key->ino;
     }
-    return rc;
+    return rc != 0 ? rc : history_note_added(history, table, history->epoch);
+}
+
+void history_note_new_inode(struct history *history, uint64_t ino)
+{
+    history->copied[ino % HISTORY_INODES_CACHED] = ino;
 }
 
 /* ----------------------------------------------------------------- extents */
@@ -118,6 +161,38 @@ int history_extent_death(struct history *history,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* Run a statement that adds an old extent. `values[0]` is `died`. */
+static int add_extent(struct history *history,
+                      const char *text,
+                      const int64_t values[],
+                      size_t n)
+{
+    int rc = meta_sql_change(history->sql, text, values, n);
+
+    return rc != 0 ? rc
+                   : history_note_added(history, HISTORY_EXTENT,
+                                        (uint64_t)values[0]);
+}
+
+int history_keep_reference(struct history *history,
+                           const struct history_range *range,
+                           uint64_t born,
+                           uint64_t died)
+{
+    assert(range->object.session != 0 || range->offset == 0);
+    history->size_change += (int64_t)range->length;
+    return add_extent(history,
+                      "INSERT OR FAIL INTO old_extent"
+                      " VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, NULL)",
+                      (int64_t[]){ (int64_t)died, (int64_t)born,
+                                   (int64_t)range->ino, (int64_t)range->offset,
+                                   (int64_t)range->length,
+                                   (int64_t)range->object.session,
+                                   (int64_t)range->object.serial,
+                                   (int64_t)range->object_offset },
+                      8);
+}
+
 int history_keep_extent(struct history *history,
                         uint64_t start,
                         const struct history_range *part,
@@ -126,39 +201,97 @@ int history_keep_extent(struct history *history,
 {
     assert(start <= part->offset && part->length > 0 && born < died);
     if (part->object.session != 0) {
-        return meta_sql_change(
-            history->sql,
-            "INSERT OR FAIL INTO old_extent"
-            " VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, NULL)",
-            (int64_t[]){ (int64_t)died, (int64_t)born, (int64_t)part->ino,
-                         (int64_t)part->offset, (int64_t)part->length,
-                         (int64_t)part->object.session,
-                         (int64_t)part->object.serial,
-                         (int64_t)part->object_offset },
-            8);
+        return history_keep_reference(history, part, born, died);
     }
-    return meta_sql_change(history->sql, history_tables[HISTORY_EXTENT].keep,
-                           (int64_t[]){ (int64_t)died, (int64_t)part->ino,
-                                        (int64_t)start, (int64_t)part->offset,
-                                        (int64_t)part->length },
-                           5);
+    history->size_change += (int64_t)part->length;
+    return add_extent(history, history_tables[HISTORY_EXTENT].keep,
+                      (int64_t[]){ (int64_t)died, (int64_t)part->ino,
+                                   (int64_t)start, (int64_t)part->offset,
+                                   (int64_t)part->length },
+                      5);
 }
 
-/* Add the part of the old extent `id` in [from, to) as a row of its own. */
+int history_delete_in_place(struct history *history, uint64_t ino)
+{
+    return meta_sql_change(
+        history->sql, "DELETE FROM inline_data WHERE ino = ?1 AND offset = 0",
+        (int64_t[]){ (int64_t)ino }, 1);
+}
+
+int history_vacate(struct history *history, uint64_t ino)
+{
+    int64_t id = 0;
+    int rc;
+
+    if (history->epoch == 0) {
+        return 0;
+    }
+    rc = meta_sql_fetch(
+        history->sql,
+        "SELECT id FROM inline_data d WHERE ino = ?1 AND offset = 0 AND"
+        " NOT EXISTS (SELECT 1 FROM extent WHERE ino = d.ino AND offset = 0)",
+        (int64_t[]){ (int64_t)ino }, 1, &id);
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = meta_sql_change(
+        history->sql,
+        "UPDATE old_extent SET data = (SELECT data FROM inline_data WHERE"
+        " id = ?2) WHERE ino = ?1 AND offset = 0 AND " HISTORY_IS_IN_PLACE,
+        (int64_t[]){ (int64_t)ino, id }, 2);
+    return rc != 0 ? rc : history_delete_in_place(history, ino);
+}
+
+/* What find_extent() returns of an old extent. */
+enum {
+    ID,
+    DIED,
+    START,
+    END,
+    IS_IN_PLACE,
+    N_COLUMNS
+};
+
+/* Find the old extent that has the range. An inline one must match it exactly.
+ * Errors: -ENOENT */
+static int find_extent(struct history *history,
+                       const struct history_range *range,
+                       uint64_t died,
+                       int64_t ret_row[N_COLUMNS])
+{
+    if (history->epoch == 0) {
+        return -ENOENT;
+    }
+    return meta_sql_fetch(
+        history->sql,
+        "SELECT id, died, offset, offset + length, " HISTORY_IS_IN_PLACE
+        " FROM old_extent WHERE id = (SELECT id FROM old_extent"
+        " INDEXED BY old_extent_key WHERE ino = ?1 AND died = ?2"
+        " AND offset <= ?3 ORDER BY offset DESC LIMIT 1)"
+        " AND offset + length >= ?3 + ?4 AND session = ?5 AND iif(session = 0,"
+        " length = ?4, serial = ?6 AND object_offset + (?3 - offset) = ?7)",
+        (int64_t[]){ (int64_t)range->ino, (int64_t)died, (int64_t)range->offset,
+                     (int64_t)range->length, (int64_t)range->object.session,
+                     (int64_t)range->object.serial,
+                     (int64_t)range->object_offset },
+        7, ret_row);
+}
+
+/* Add the part of the old extent in [from, to) as a row of its own. */
 static int add_part(struct history *history,
-                    int64_t id,
+                    const int64_t row[N_COLUMNS],
                     int64_t from,
                     int64_t to)
 {
     if (from == to) {
         return 0;
     }
-    return meta_sql_change(
-        history->sql,
-        "INSERT INTO old_extent SELECT NULL, died, born, ino, ?2, ?3 - ?2,"
-        " session, serial, object_offset + ?2 - offset,"
-        " substr(data, ?2 - offset + 1, ?3 - ?2) FROM old_extent WHERE id = ?1",
-        (int64_t[]){ id, from, to }, 3);
+    return add_extent(
+        history,
+        "INSERT INTO old_extent SELECT NULL, ?1, born, ino, ?2, ?3 - ?2,"
+        " session, serial, object_offset + ?2 - offset, NULL"
+        " FROM old_extent WHERE id = ?4",
+        (int64_t[]){ row[DIED], from, to, row[ID] }, 4);
 }
 
 int history_move_extent(struct history *history,
@@ -167,39 +300,19 @@ int history_move_extent(struct history *history,
                         const struct object_id *object,
                         uint64_t object_offset)
 {
-    enum {
-        ID,
-        START,
-        END,
-        N_COLUMNS
-    };
     int64_t start = (int64_t)from->offset;
     int64_t end = start + (int64_t)from->length;
     int64_t row[N_COLUMNS];
-    int rc = history->epoch == 0
-                 ? -ENOENT
-                 : meta_sql_fetch(
-                       history->sql,
-                       "SELECT id, offset, offset + length FROM old_extent "
-                       "WHERE id ="
-                       " (SELECT id FROM old_extent INDEXED BY old_extent_key "
-                       "WHERE ino = ?1"
-                       "  AND died = ?2 AND offset <= ?3 ORDER BY offset DESC "
-                       "LIMIT 1)"
-                       " AND offset + length >= ?4 AND session = ?5 AND "
-                       "(session = 0 OR"
-                       " (serial = ?6 AND object_offset + (?3 - offset) = ?7))",
-                       (int64_t[]){ (int64_t)from->ino, (int64_t)died, start,
-                                    end, (int64_t)from->object.session,
-                                    (int64_t)from->object.serial,
-                                    (int64_t)from->object_offset },
-                       7, row);
+    int rc = find_extent(history, from, died, row);
 
     if (rc == 0) {
-        rc = add_part(history, row[ID], row[START], start);
+        rc = add_part(history, row, row[START], start);
     }
     if (rc == 0) {
-        rc = add_part(history, row[ID], end, row[END]);
+        rc = add_part(history, row, end, row[END]);
+    }
+    if (rc == 0 && row[IS_IN_PLACE] != 0) {
+        rc = history_delete_in_place(history, from->ino);
     }
     if (rc != 0) {
         return rc;

@@ -11,6 +11,9 @@
  *   H3 Old extents count in the live bytes of their objects.
  *   H4 Moving bytes to another place changes neither `born` nor `died`.
  *   H5 Unless pruning is pending, a listed snapshot sees each old row.
+ *   H6 The first inline bytes of a freed file stay *in place*: in inline_data,
+ *      which then has no other row of that inode number. They belong to the one
+ *      old inline extent of that number without `data`.
  *
  * The functions are for the shard's writer. In epoch 0 they run no statement,
  * so they work at any feature level. All can fail with the errors of SQLite. */
@@ -43,11 +46,17 @@ struct history {
     } bounds[HISTORY_REALMS_CACHED];
     /* Inodes whose row needs no further copy in this epoch. */
     uint64_t copied[HISTORY_INODES_CACHED];
+    /* For each table, a row that old_run is known to have. */
+    struct history_run {
+        int64_t died; /* 0: none */
+        int64_t first;
+    } runs[HISTORY_TABLES];
+    int64_t size_change; /* of all old extents, since history_flush() */
 };
 
 /* The key of a live row. A table uses the members that it has. */
 struct history_key {
-    uint64_t ino; /* of a directory entry: the parent */
+    uint64_t ino;
     uint64_t number;
     const ProtobufCBinaryData *name; /* borrowed */
 };
@@ -65,6 +74,14 @@ struct history_range {
  * FEATURE_LEVEL_HISTORY. */
 MUST_CHECK int history_load(struct history *history, bool has_tables);
 
+/* Write what is only in memory. Call this before each commit. */
+MUST_CHECK int history_flush(struct history *history);
+
+/* Record the runs of the rows that the last statement has added to old_T. */
+MUST_CHECK int history_note_added(struct history *history,
+                                  enum history_table table,
+                                  uint64_t died);
+
 /* Whether a snapshot sees a row of the inode with these epochs. */
 MUST_CHECK int history_is_seen(struct history *history,
                                uint64_t ino,
@@ -74,10 +91,13 @@ MUST_CHECK int history_is_seen(struct history *history,
 
 /* Copy a live row if it exists and a snapshot sees it. The caller then deletes
  * the row, or writes it with the current epoch. For HISTORY_XATTR, a key
- * without a name means all rows of the inode. Not for HISTORY_EXTENT. */
+ * without a name means all rows of the inode. Not for extents and entries. */
 MUST_CHECK int history_keep(struct history *history,
                             enum history_table table,
                             const struct history_key *key);
+
+/* Spare history_keep() the search for an inode that has just been inserted. */
+void history_note_new_inode(struct history *history, uint64_t ino);
 
 /* The epoch in which an extent dies that the file loses now. For a file without
  * a name, that is the epoch in which it lost the last one, so later snapshots
@@ -93,9 +113,24 @@ MUST_CHECK int history_keep_extent(struct history *history,
                                    uint64_t born,
                                    uint64_t died);
 
-/* Point a range within one old extent at a copy of its bytes. The caller
- * adjusts the live bytes of both objects.
- * Errors: -ENOENT no such extent has the bytes in the place given by `from` */
+/* Keep an extent without copying bytes: one on an object, or one whose row the
+ * caller leaves in inline_data (H6). */
+MUST_CHECK int history_keep_reference(struct history *history,
+                                      const struct history_range *range,
+                                      uint64_t born,
+                                      uint64_t died);
+
+/* Move bytes that are in place (H6) into their old extent. Call this before a
+ * file gets an inline extent or one at offset 0, because clients choose inode
+ * numbers and may use one again. */
+MUST_CHECK int history_vacate(struct history *history, uint64_t ino);
+
+/* Delete the bytes that were in place (H6). */
+MUST_CHECK int history_delete_in_place(struct history *history, uint64_t ino);
+
+/* Point a range within one old extent, or a whole inline one, at a copy of its
+ * bytes. The caller adjusts the live bytes of both objects. Errors: -ENOENT no
+ * such extent has the bytes in the place given by `from` */
 MUST_CHECK int history_move_extent(struct history *history,
                                    const struct history_range *from,
                                    uint64_t died,

@@ -8,6 +8,9 @@ int history_list_advance(struct history *history, uint64_t epoch)
                              "UPDATE history SET epoch = max(epoch, ?1)",
                              (int64_t[]){ (int64_t)epoch }, 1);
 
+    if (rc == 0) {
+        rc = history_flush(history);
+    }
     return rc != 0 ? rc : history_load(history, true);
 }
 

@@ -20,7 +20,8 @@ enum {
     INO,
     SESSION,
     SERIAL,
-    LENGTH
+    LENGTH,
+    IS_IN_PLACE
 };
 
 int history_prune_enqueue(struct history *history,
@@ -44,6 +45,24 @@ static uint64_t column(sqlite3_stmt *row, int index)
     return (uint64_t)sqlite3_column_int64(row, index);
 }
 
+/* Free the bytes of the extent that is the current row of a scan. */
+static int release_bytes(struct history *history,
+                         const struct history_pruner *pruner,
+                         sqlite3_stmt *row)
+{
+    const struct object_id object = { column(row, SESSION),
+                                      column(row, SERIAL) };
+    const int64_t length = sqlite3_column_int64(row, LENGTH);
+
+    history->size_change -= length;
+    if (column(row, IS_IN_PLACE) != 0) {
+        return history_delete_in_place(history, column(row, INO));
+    }
+    return object.session != 0
+               ? pruner->release(pruner->context, &object, length)
+               : 0;
+}
+
 /* Delete the current row of a scan, unless it is needed. */
 static int examine(struct history *history,
                    const struct history_pruner *pruner,
@@ -59,16 +78,39 @@ static int examine(struct history *history,
         !pruner->serves(pruner->context, column(row, INO))) {
         return rc;
     }
-    if (table == HISTORY_EXTENT && column(row, SESSION) != 0) {
-        const struct object_id object = { column(row, SESSION),
-                                          column(row, SERIAL) };
-
-        rc = pruner->release(pruner->context, &object,
-                             sqlite3_column_int64(row, LENGTH));
+    if (table == HISTORY_EXTENT) {
+        rc = release_bytes(history, pruner, row);
     }
     return rc != 0 ? rc
                    : meta_sql_change(history->sql, history_tables[table].delete,
                                      &id, 1);
+}
+
+/* Store the position of a task, or delete a finished one. Also delete the empty
+ * runs that it has passed since the position `start`. */
+static int record_progress(struct history *history,
+                           const int64_t task[TASK_COLUMNS],
+                           const int64_t start[2],
+                           bool is_finished)
+{
+    int rc = meta_sql_change(
+        history->sql, history_tables[task[TASK_TABLE]].trim,
+        (int64_t[]){ task[TASK_TABLE], start[0], start[1],
+                     task[is_finished ? TASK_LAST : TASK_DIED],
+                     is_finished ? INT64_MAX : task[TASK_AFTER] },
+        5);
+
+    history->runs[task[TASK_TABLE]].died = 0;
+    if (rc != 0) {
+        return rc;
+    }
+    if (is_finished) {
+        return meta_sql_change(history->sql, "DELETE FROM prune WHERE id = ?1",
+                               task, 1);
+    }
+    return meta_sql_change(
+        history->sql, "UPDATE prune SET died = ?3, after = ?4 WHERE id = ?1",
+        task, 4);
 }
 
 /* Continue a task until it is finished or `*budget` is spent. */
@@ -78,6 +120,7 @@ static int run_task(struct history *history,
                     unsigned *budget)
 {
     enum history_table table = (enum history_table)task[TASK_TABLE];
+    const int64_t start[] = { task[TASK_DIED], task[TASK_AFTER] };
     sqlite3_stmt *rows = NULL;
     int rc = table < HISTORY_TABLES
                  ? meta_sql_query(history->sql, history_tables[table].scan,
@@ -94,15 +137,9 @@ static int run_task(struct history *history,
         }
     }
     (void)sqlite3_reset(rows);
-    if (rc == -ENOENT) {
-        return meta_sql_change(history->sql, "DELETE FROM prune WHERE id = ?1",
-                               task, 1);
-    }
-    return rc != 0 ? rc
-                   : meta_sql_change(
-                         history->sql,
-                         "UPDATE prune SET died = ?3, after = ?4 WHERE id = ?1",
-                         task, 4);
+    return rc == 0 || rc == -ENOENT
+               ? record_progress(history, task, start, rc == -ENOENT)
+               : rc;
 }
 
 int history_prune_step(struct history *history,

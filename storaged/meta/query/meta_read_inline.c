@@ -142,13 +142,13 @@ int meta_read_old_inline_bytes(struct meta_reader *reader,
                                ProtobufCBinaryData *ret_bytes)
 {
     sqlite3_stmt *row = NULL;
-    int rc =
-        meta_sql_query(&reader->sql,
-                       "SELECT data FROM old_extent WHERE ino = ?1 AND offset "
-                       "= ?2 AND died = ?3",
-                       (int64_t[]){ (int64_t)item->ino, (int64_t)item->offset,
-                                    (int64_t)item->died },
-                       3, &row);
+    int rc = meta_sql_query(
+        &reader->sql,
+        "SELECT coalesce(data, (" META_INLINE_BYTES ")) FROM old_extent"
+        " WHERE ino = ?1 AND offset = ?2 AND died = ?3 AND session = 0",
+        (int64_t[]){ (int64_t)item->ino, (int64_t)item->offset,
+                     (int64_t)item->died },
+        3, &row);
 
     if (rc == 0) {
         rc = meta_sql_row(row);

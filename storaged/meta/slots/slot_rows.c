@@ -31,6 +31,9 @@ static int count_row(struct meta_db *db,
 {
     int shift = slot_table_extent_shift(table);
 
+    if (table == SLOT_TABLE_OLD_EXTENT) {
+        db->history.size_change += sign * columns[SLOT_COLUMN_LENGTH + shift];
+    }
     if (shift >= 0 && columns[SLOT_COLUMN_SESSION + shift] != 0) {
         const struct object_id id = object_of(columns + shift);
 
@@ -93,6 +96,34 @@ static int check_live(struct meta_db *db, const Gabion__SlotRow *row)
                : 0;
 }
 
+/* Record the run of an old row that has just been inserted. */
+static int note_if_old(struct meta_db *db, const Gabion__SlotRow *row)
+{
+    static const enum slot_table old_tables[HISTORY_TABLES] = {
+        [HISTORY_EXTENT] = SLOT_TABLE_OLD_EXTENT,
+        [HISTORY_INODE] = SLOT_TABLE_OLD_INODE,
+        [HISTORY_DENTRY] = SLOT_TABLE_OLD_DENTRY,
+        [HISTORY_CUT] = SLOT_TABLE_OLD_CUT,
+        [HISTORY_XATTR] = SLOT_TABLE_OLD_XATTR,
+        [HISTORY_SYMLINK] = SLOT_TABLE_OLD_SYMLINK,
+        [HISTORY_EXTRA] = SLOT_TABLE_OLD_INODE_EXTRA,
+        [HISTORY_LINK] = SLOT_TABLE_OLD_LINK,
+    };
+
+    for (enum history_table i = 0; i < HISTORY_TABLES; i++) {
+        if (old_tables[i] == row->table) {
+            size_t died_index = 0; /* it is the last integer of the key */
+
+            for (size_t j = 1; j < slot_table_key_size(row->table); j++) {
+                died_index += row->types[j] == 'i';
+            }
+            return history_note_added(&db->history, i,
+                                      (uint64_t)row->integer[died_index]);
+        }
+    }
+    return 0;
+}
+
 static int insert_row(struct meta_db *db,
                       struct slot_tables *tables,
                       const Gabion__SlotRow *row)
@@ -108,6 +139,9 @@ static int insert_row(struct meta_db *db,
     }
     slot_row_bind(insert, row, strlen(row->types));
     rc = meta_sql_run(insert);
+    if (rc == 0) {
+        rc = note_if_old(db, row);
+    }
     return rc != 0 ? rc : count_row(db, row->table, row->integer, 1);
 }
 

@@ -332,8 +332,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
         " link_offer name_pass quota trash_total"
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
-        "epoch_realm "
-        "prune ";
+        "epoch_realm prune old_run ";
     sqlite3_stmt *names = NULL;
 
     (void)sqlite3_prepare_v2(

@@ -221,12 +221,32 @@ START_TEST(pruning_takes_bounded_steps_past_the_rows_that_stay)
             "FROM n",
             &n, 1),
         0);
+    ck_assert_int_eq(history_note_added(&f.db->history, HISTORY_INODE, 3), 0);
     ck_assert_int_eq(meta_fixture_history(&f, HISTORY_OP(DROP), 2), 0);
     ck_assert_int_eq(meta_fixture_history(&f, HISTORY_OP(PRUNE), 0), 0);
     ck_assert_int_eq(n_old_inodes(), 2 * n);
     meta_fixture_reopen(&f);
     meta_fixture_prune(&f);
     ck_assert_int_eq(n_old_inodes(), n);
+}
+END_TEST
+
+START_TEST(a_scan_by_epoch_neither_sorts_nor_reads_a_whole_table)
+{
+    sqlite3_stmt *rows;
+
+    (void)begin();
+    take(1);
+    ck_assert_int_eq(meta_fixture_unlink(&f, ROOT, "file", false), 0);
+    ck_assert_int_eq(meta_sql_query(&f.db->writer,
+                                    history_tables[HISTORY_INODE].scan,
+                                    (int64_t[]){ 2, 1, 9 }, 3, &rows),
+                     0);
+    ck_assert_int_eq(meta_sql_row(rows), 0);
+    ck_assert_int_eq(meta_sql_row(rows), -ENOENT);
+    ck_assert_int_eq(sqlite3_stmt_status(rows, SQLITE_STMTSTATUS_SORT, 0), 0);
+    ck_assert_int_eq(
+        sqlite3_stmt_status(rows, SQLITE_STMTSTATUS_FULLSCAN_STEP, 0), 0);
 }
 END_TEST
 
@@ -262,6 +282,9 @@ static const char *const damages[][2] = {
     { "DELETE FROM old_inode", "in snapshot 1 refers to missing inode" },
     { "UPDATE inode SET born = 1", "overlaps another version" },
     { "DELETE FROM epoch_realm", "no snapshot sees its old dentry" },
+    { "DELETE FROM old_run", "old inode row 1 is in no run" },
+    { "INSERT INTO inline_data VALUES (1, 9, 0, x'00')",
+      "belong to no extent" },
     { "UPDATE history SET size = 1", "size 1, counted 1000" },
     { "UPDATE history SET epoch = 1", "is not before epoch 1" },
 };
@@ -295,6 +318,8 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, the_sizes_predict_what_deleting_frees);
     tcase_add_test(tcase, bytes_that_a_clone_shares_are_not_counted_as_freed);
     tcase_add_test(tcase, pruning_takes_bounded_steps_past_the_rows_that_stay);
+    tcase_add_test(tcase,
+                   a_scan_by_epoch_neither_sorts_nor_reads_a_whole_table);
     tcase_add_loop_test(tcase, found_extents_name_their_snapshots, 0, 2);
     tcase_add_loop_test(tcase, the_check_finds_damaged_history, 0,
                         sizeof damages / sizeof damages[0]);

@@ -39,6 +39,7 @@ static struct {
     bool joins_all;                                   /* PLANT_JOIN is active */
     enum plant plant;
     unsigned n_old_moves;
+    unsigned n_in_place;
     unsigned n_changed; /* digests that have differed */
 } w;
 
@@ -96,6 +97,15 @@ static uint64_t random_inode(uint32_t type)
     return ino != 0 ? (uint64_t)ino : ROOT;
 }
 
+/* An inode whose bytes have stayed in place (H6), or 0. */
+static uint64_t random_in_place(void)
+{
+    return (uint64_t)pick(
+        "SELECT ino FROM old_extent WHERE " HISTORY_IS_IN_PLACE
+        " ORDER BY ino * ?1 % ?2",
+        1009);
+}
+
 static uint8_t object_byte(const struct object_id *id, uint64_t offset)
 {
     return id->session == OBJECT_SESSION_SHARD
@@ -148,6 +158,26 @@ static void write_inline(uint64_t ino, uint64_t offset, uint64_t length)
     op.file = (Gabion__FileWrite *[]){ &file };
     op.n_file = file.n_extent = 1;
     (void)meta_fixture_run(&f, GABION__OP__BODY_COMMIT_WRITES, &op);
+}
+
+/* Replace a small file. The new one may get the inode number of a freed one. */
+static void replace_small_file(void)
+{
+    const char *name = &"ghij"[below(4)];
+    uint64_t next_ino = f.next_ino;
+    uint64_t ino;
+
+    f.held_open = below(4) == 0;
+    (void)meta_fixture_unlink(&f, ROOT, name, false);
+    ino = random_in_place();
+    w.n_in_place += ino != 0;
+    if (ino != 0 && below(4) == 0) {
+        f.next_ino = ino;
+    }
+    if (meta_fixture_create(&f, ROOT, name, S_IFREG | 0644, &ino) == 0) {
+        write_inline(ino, below(4) == 0 ? 50 : 0, 200);
+    }
+    f.next_ino = next_ino + 1;
 }
 
 /* Punch a hole as in a file with thousands of extents. */
@@ -280,7 +310,8 @@ static void add_packed(struct move *move, sqlite3_stmt *row, uint64_t ino)
     packed->died = (uint64_t)sqlite3_column_int64(row, 0);
     packed->offset = (uint64_t)sqlite3_column_int64(row, 1);
     packed->length = (uint64_t)sqlite3_column_int64(row, 2);
-    packed->data_version = meta_fixture_attr(&f, ino).data_version;
+    packed->data_version =
+        packed->died == 0 ? meta_fixture_attr(&f, ino).data_version : 0;
     memcpy(&move->content[move->object.size], sqlite3_column_blob(row, 6),
            packed->length);
     move->object.size += packed->length;
@@ -288,7 +319,8 @@ static void add_packed(struct move *move, sqlite3_stmt *row, uint64_t ino)
 
 static void plan_move(struct move *move)
 {
-    uint64_t ino = random_inode(S_IFREG);
+    uint64_t ino = w.n_in_place > 0 && below(5) == 0 ? random_in_place()
+                                                     : random_inode(S_IFREG);
     bool packs = below(3) == 0;
     bool is_old = below(2) == 0;
     sqlite3_stmt *rows = NULL;
@@ -296,8 +328,10 @@ static void plan_move(struct move *move)
     ck_assert_int_eq(
         meta_sql_query(
             &f.db->writer,
-            "SELECT died, offset, length, session, serial, object_offset, data"
-            " FROM old_extent WHERE ino = ?1 AND (session = 0) = ?2 AND ?3"
+            "SELECT died, offset, length, session, serial, object_offset,"
+            " coalesce(e.data, d.data) FROM old_extent e"
+            " LEFT JOIN inline_data d USING (ino, offset)"
+            " WHERE ino = ?1 AND (session = 0) = ?2 AND ?3"
             " UNION ALL SELECT 0, offset, length, session, serial, "
             "object_offset,"
             " coalesce(e.data, d.data) FROM extent e LEFT JOIN inline_data d"
@@ -427,6 +461,9 @@ static void run(uint64_t seed, enum plant plant)
     meta_fixture_migrate(&f, FEATURE_LEVEL_MAX);
     for (unsigned i = 0; i < STEPS && w.n_changed == 0; i++) {
         steps[below(sizeof steps / sizeof steps[0])]();
+        if (i > STEPS / 2 && below(8) == 0) {
+            replace_small_file();
+        }
         if (i > 100 && below(25) == 0) {
             change_snapshots();
         }
@@ -443,12 +480,13 @@ START_TEST(snapshots_never_change_and_leave_nothing_behind)
     run((uint64_t)_i, PLANT_NONE);
     ck_assert_uint_eq(w.n_changed, 0);
     ck_assert_uint_gt(w.n_old_moves, 0);
+    ck_assert_uint_gt(w.n_in_place, 0);
     meta_fixture_prune(&f);
     check_soundness();
-    ck_assert_int_eq(
-        meta_fixture_query(
-            &f, "SELECT size + (SELECT count(*) FROM old_inode) FROM history"),
-        0);
+    ck_assert_int_eq(meta_fixture_query(
+                         &f, "SELECT size + (SELECT count(*) FROM old_inode)"
+                             " + (SELECT count(*) FROM old_run) FROM history"),
+                     0);
 }
 END_TEST
 
