@@ -22,6 +22,8 @@
 
 #define NO_PAGE UINT64_MAX
 
+#define SHORTCUTS 128u
+
 /* Values of xFetch's last argument. */
 #define CREATE_NEVER   0
 #define CREATE_IF_EASY 1
@@ -48,6 +50,10 @@ struct cache {
     bool is_purgeable;
     _Atomic uint64_t oldest;    /* used_at of the first unpinned, or NO_PAGE */
     _Atomic size_t pinned_size; /* of the pinned pages, if purgeable */
+    /* Some pinned pages, by their number. Only the connection changes a pinned
+     * page, so it finds these without the lock. Changed pages stay pinned until
+     * the commit, and take most fetches of a writer. */
+    struct cached_page *shortcuts[SHORTCUTS];
 
     pthread_mutex_t lock; /* guards what follows; taken after pool.lock */
     struct hash_table pages;
@@ -111,6 +117,15 @@ static struct cached_page *find_locked(const struct cache *cache,
                       struct cached_page, link);
 }
 
+static void forget_shortcut(struct cache *cache, const struct cached_page *page)
+{
+    struct cached_page **shortcut = &cache->shortcuts[page->number % SHORTCUTS];
+
+    if (page->is_pinned && *shortcut == page) {
+        *shortcut = NULL;
+    }
+}
+
 static void set_number_locked(struct cache *cache,
                               struct cached_page *page,
                               unsigned number)
@@ -139,6 +154,7 @@ static void delist_locked(struct cache *cache, struct cached_page *page)
         page->is_pinned ? &cache->pinned : &cache->unpinned;
 
     TAILQ_REMOVE(list, page, order);
+    forget_shortcut(cache, page);
     cache->n_pinned -= page->is_pinned;
 }
 
@@ -337,9 +353,9 @@ static struct cached_page *add_page(sqlite3_pcache *handle,
     return page;
 }
 
-static sqlite3_pcache_page *cache_fetch(sqlite3_pcache *handle,
-                                        unsigned number,
-                                        int create)
+static struct cached_page *pin_page(sqlite3_pcache *handle,
+                                    unsigned number,
+                                    int create)
 {
     struct cache *cache = lock_cache(handle);
     struct cached_page *page = find_locked(cache, number);
@@ -353,8 +369,20 @@ static sqlite3_pcache_page *cache_fetch(sqlite3_pcache *handle,
         page = take_locked(cache, TAILQ_FIRST(&cache->unpinned));
     }
     unlock_cache(cache);
-    return (sqlite3_pcache_page *)(adds ? add_page(handle, page, number)
-                                        : page);
+    return adds ? add_page(handle, page, number) : page;
+}
+
+static sqlite3_pcache_page *cache_fetch(sqlite3_pcache *handle,
+                                        unsigned number,
+                                        int create)
+{
+    struct cached_page **shortcut =
+        &((struct cache *)handle)->shortcuts[number % SHORTCUTS];
+
+    if (*shortcut == NULL || (*shortcut)->number != number) {
+        *shortcut = pin_page(handle, number, create);
+    }
+    return (sqlite3_pcache_page *)*shortcut;
 }
 
 static void cache_unpin(sqlite3_pcache *handle,
@@ -386,6 +414,7 @@ static void cache_rekey(sqlite3_pcache *handle,
     if (old_number > cache->second_max) {
         cache->number_max = cache->second_max;
     }
+    forget_shortcut(cache, page);
     hash_table_remove(&cache->pages, &page->link);
     free_page(take_locked(cache, find_locked(cache, number)));
     set_number_locked(cache, page, number);
