@@ -225,8 +225,9 @@ static void cut_locked(struct read *read, size_t length)
 /* Whether some of the range can only be found with the layout. */
 static bool needs_layout_locked(const struct read *read)
 {
-    uint64_t offset = read->offset;
-    uint64_t end = offset + read->length;
+    uint64_t end = read->offset + read->length;
+    uint64_t offset =
+        layout_map_first_unknown(&read->file->layout, read->offset, end);
 
     while (offset < end) {
         struct file_piece piece;
