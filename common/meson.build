@@ -20,6 +20,7 @@ common_sources = files(
   'suggestion.c',
   'token_bucket.c',
 )
+subdir('memory')
 subdir('config')
 subdir('terminal')
 subdir('text')

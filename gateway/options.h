@@ -8,8 +8,7 @@
 
 #include "common/err.h"
 #include "common/log.h"
-
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 /* Strings are in `arena`, and NULL if they are not set and have no default. */
 struct gateway_options {

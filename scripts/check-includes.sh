@@ -8,13 +8,13 @@ bad=0
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program, except that
 # gabion-transfer has the command line of gabion.
-shared=(common common/{config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time,trash,usage,snapshot})
+shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time,trash,usage,snapshot})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
-    storaged/meta/{history,sums,db,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
+    storaged/meta/{history,sums,cache,db,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
     storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)

@@ -15,8 +15,7 @@
 #include <sys/socket.h>
 
 #include "common/err.h"
-
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 /* The size of a body that is sent with Transfer-Encoding: chunked. */
 #define HTTP_SIZE_UNKNOWN UINT64_MAX

@@ -1,5 +1,4 @@
 gateway_sources += files(
-  'arena.c',
   'connection.c',
   'coroutine.c',
   'exchange.c',

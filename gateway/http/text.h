@@ -11,8 +11,7 @@
 #include <stddef.h>
 
 #include "common/err.h"
-
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 struct text {
     struct arena *arena; /* borrowed */

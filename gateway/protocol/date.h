@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 #define NS_PER_S  INT64_C(1000000000)
 #define MS_PER_S  INT64_C(1000)

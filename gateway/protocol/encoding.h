@@ -6,9 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/memory/arena.h"
 #include "common/text/utf8.h"
-
-#include "gateway/http/arena.h"
 
 /* Percent-encode all but the unreserved characters of RFC 3986, with upper-case
  * digits, as Signature V4 requires. url_encode_path() also keeps '/'. */

@@ -6,7 +6,7 @@
 
 #include <stddef.h>
 
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 /* Limits of a document. The size allows for 10,000 parts with checksums, and
  * for 1,000 keys of the maximum length. */

@@ -169,30 +169,18 @@ static bool complete(struct arena *arena, Gabion__S3__Annotation *annotation)
            complete_object(arena, annotation->object);
 }
 
-static void *allocate(void *arena, size_t size)
-{
-    return arena_alloc(arena, size);
-}
-
-static void keep(void *arena, void *memory)
-{
-    (void)arena;
-    (void)memory;
-}
-
 int annotation_decode(struct arena *arena,
                       struct fs_annotation bytes,
                       Gabion__S3__Annotation **ret_annotation)
 {
-    ProtobufCAllocator allocator = { allocate, keep, arena };
     Gabion__S3__Annotation *annotation;
 
     if (bytes.size == 0) {
         *ret_annotation = annotation_new(arena);
         return 0;
     }
-    annotation =
-        gabion__s3__annotation__unpack(&allocator, bytes.size, bytes.data);
+    annotation = arena_unpack(arena, &gabion__s3__annotation__descriptor,
+                              bytes.data, bytes.size);
     if (annotation == NULL || annotation->format != FORMAT ||
         !complete(arena, annotation)) {
         return -EBADMSG;

@@ -3,10 +3,10 @@
 #pragma once
 
 #include "common/err.h"
+#include "common/memory/arena.h"
 #include "proto/annotation.pb-c.h"
 
 #include "client/fs_whole.h"
-#include "gateway/http/arena.h"
 
 /* Return an annotation without content, in the current format. */
 Gabion__S3__Annotation *annotation_new(struct arena *arena);

@@ -288,23 +288,11 @@ static int get_kept(struct meta_db *db,
                     uint64_t sequence,
                     Gabion__OpResult **ret_result)
 {
-    sqlite3_stmt *row = meta_db_statement(db, META_RESULT_GET);
-    int rc;
+    const struct result_key key = { session->id, sequence };
 
-    if (sequence > session->highest) {
-        return -ENOENT;
-    }
-    meta_sql_bind(row, (int64_t[]){ (int64_t)session->id, (int64_t)sequence },
-                  2);
-    rc = meta_sql_row(row);
-    if (rc != 0) {
-        return rc;
-    }
-    *ret_result =
-        gabion__op_result__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
-                                  sqlite3_column_blob(row, 0));
-    (void)sqlite3_reset(row);
-    return *ret_result != NULL ? 0 : -EBADMSG;
+    return sequence <= session->highest
+               ? result_table_get(&db->results, key, ret_result)
+               : -ENOENT;
 }
 
 static int keep(struct meta_db *db,
@@ -312,32 +300,12 @@ static int keep(struct meta_db *db,
                 uint64_t sequence,
                 const Gabion__OpResult *result)
 {
-    sqlite3_stmt *insert = meta_db_statement(db, META_RESULT_INSERT);
-    uint8_t space[1024];
-    uint8_t *packed = space;
-    size_t size = gabion__op_result__get_packed_size(result);
-    int rc;
+    const struct result_key key = { session->id, sequence };
 
-    if (size > sizeof space) {
-        packed = malloc(size);
-        if (packed == NULL) {
-            return -ENOMEM;
-        }
-    }
-    (void)gabion__op_result__pack(result, packed);
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)session->id, (int64_t)sequence,
-                               (int64_t)session->acked },
-                  3);
-    meta_sql_bind_bytes(insert, 4, packed, size);
-    rc = meta_sql_run(insert);
     if (sequence > session->highest) {
         session->highest = sequence;
     }
-    if (packed != space) {
-        free(packed);
-    }
-    return rc;
+    return result_table_add(&db->results, key, session->acked, result);
 }
 
 /* The session has received or abandoned the results up to `acked`. */
@@ -354,8 +322,8 @@ static int acknowledge(struct meta_db *db,
     if (!is_step) {
         return 0;
     }
-    return meta_db_run(db, META_RESULT_TRIM,
-                       (int64_t[]){ (int64_t)session->id, (int64_t)acked }, 2);
+    return result_table_trim(&db->results,
+                             (struct result_key){ session->id, acked });
 }
 
 int apply_store_result(struct meta_db *db,
@@ -574,7 +542,8 @@ static int apply_op(struct meta_db *db,
     return rc;
 }
 
-/* Mounts send these ops in long runs that change the same few directories. */
+/* Mounts send these ops in long runs that change the same few directories. Of
+ * the rows of rare_rows.h, they insert cuts, extras and trash entries. */
 static int merge_if_possible(struct meta_db *db, const Gabion__Op *op)
 {
     switch (op->body_case) {

@@ -251,8 +251,8 @@ int apply_close_session(struct apply *apply)
     rc = meta_db_run(db, META_SESSION_DELETE,
                      (int64_t[]){ (int64_t)session->id }, 1);
     if (rc == 0) {
-        rc = meta_db_run(db, META_RESULT_TRIM,
-                         (int64_t[]){ (int64_t)session->id, INT64_MAX }, 2);
+        rc = result_table_trim(&db->results,
+                               (struct result_key){ session->id, INT64_MAX });
     }
     if (rc == 0) {
         rc = meta_session_rows_delete(db, session->id);
@@ -366,7 +366,9 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     assert(inode->nlink == 0 && inode->orphan == 0);
     if (is_closed(apply)) {
         /* -ENOENT: no expired session is in its grace period. */
-        rc = meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL);
+        rc = rare_rows_may_exist(&db->rare, RARE_EXPIRED_SESSION)
+                 ? meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL)
+                 : -ENOENT;
     }
     if (rc == -ENOENT) {
         rc = apply_free_inode(apply, &freed, &budget, &done);

@@ -20,7 +20,8 @@ static int find(struct meta_db *db,
     sqlite3_stmt *row;
     int rc;
 
-    if (!has_cuts(db) || from >= to) {
+    if (!has_cuts(db) || from >= to ||
+        !rare_rows_may_exist(&db->rare, RARE_CUT)) {
         return -ENOENT;
     }
     row = meta_db_statement(db, META_CUT_NEXT);
@@ -40,7 +41,11 @@ static int add(struct meta_db *db, uint64_t ino, uint64_t start, uint64_t end)
 {
     const int64_t values[] = { (int64_t)ino, (int64_t)end, (int64_t)start };
 
-    return start < end ? meta_db_run(db, META_CUT_INSERT, values, 3) : 0;
+    if (start >= end) {
+        return 0;
+    }
+    rare_rows_expect(&db->rare, RARE_CUT);
+    return meta_db_run(db, META_CUT_INSERT, values, 3);
 }
 
 /* Remove [from, to) from the cuts. `*ret_end` is the end of the last part that

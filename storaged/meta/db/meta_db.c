@@ -246,6 +246,7 @@ int meta_db_load(struct meta_db *db)
         rc = meta_schema_date(db);
     }
     meta_inode_cache_clear(db);
+    result_table_discard(&db->results);
     meta_object_tally_reset(&db->tally);
     db->usage.sql.connection = &db->writer;
     db->usage.n = 0;
@@ -397,6 +398,7 @@ static struct meta_db *db_new(const char *path, const struct meta_shard_id *id)
     (void)pthread_mutex_init(&db->sync_lock, NULL);
     recent_objects_init(&db->recent);
     name_log_init(&db->names);
+    result_table_init(&db->results, &db->writer);
     db->id = *id;
     db->history.sql = &db->writer;
     db->path = strdup(path);
@@ -462,6 +464,7 @@ void meta_db_close(struct meta_db *db)
     meta_object_tally_close(&db->tally);
     recent_objects_close(&db->recent);
     name_log_close(&db->names);
+    result_table_discard(&db->results);
     (void)pthread_mutex_destroy(&db->sync_lock);
     (void)pthread_mutex_destroy(&db->writer_lock);
     meta_locks_close(&db->locks);

@@ -85,6 +85,8 @@
 #include <stdbool.h>
 
 #include "proto/ino.h"
+#include "storaged/meta/cache/rare_rows.h"
+#include "storaged/meta/cache/result_table.h"
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/db/meta_lock.h"
 #include "storaged/meta/db/meta_migrate.h"
@@ -195,9 +197,6 @@ enum meta_statement {
     META_GONE_INSERT,
     META_GONE_LIMITS,
     META_GONE_DELETE,
-    META_RESULT_GET,
-    META_RESULT_INSERT,
-    META_RESULT_TRIM,
     META_ORPHAN_INSERT,
     META_ORPHAN_DELETE,
     META_EXPIRED_INSERT,
@@ -385,6 +384,7 @@ struct meta_db {
     struct meta_session *sessions; /* owned: all sessions, ascending by id */
     size_t n_sessions;
     size_t sessions_capacity;
+    struct result_table results;
     struct meta_slots slots; /* like the next two: see meta_slots.h */
     Gabion__SlotPhase move_phase;
     uint64_t moved; /* SlotState.moved */
@@ -397,6 +397,7 @@ struct meta_db {
     size_t txns_capacity;
     struct meta_inode *inodes; /* owned: the cache */
     struct meta_inode_merge merge;
+    struct rare_rows rare; /* its run is the merge */
 
     struct meta_object_tally tally; /* of the op being applied */
     struct usage_tally usage;       /* since the last commit */

@@ -32,6 +32,7 @@ static int change(struct meta_db *db,
     int rc = history_keep(&db->history, HISTORY_EXTRA,
                           &(struct history_key){ .ino = (uint64_t)values[0] });
 
+    rare_rows_expect(&db->rare, RARE_EXTRA);
     return rc != 0 ? rc : meta_db_run(db, which, values, n);
 }
 
@@ -110,7 +111,7 @@ int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
 
 int meta_extra_delete(struct meta_db *db, uint64_t ino)
 {
-    return has_table(db)
+    return has_table(db) && rare_rows_may_exist(&db->rare, RARE_EXTRA)
                ? change(db, META_EXTRA_DELETE, (int64_t[]){ (int64_t)ino }, 1)
                : 0;
 }

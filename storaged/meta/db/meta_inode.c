@@ -130,13 +130,15 @@ void meta_inode_note_annotation(struct meta_db *db,
 /* Bring the inode into its cache slot. Errors: -ENOENT */
 static int load(struct meta_db *db, uint64_t ino)
 {
-    bool is_indicated = indicates_annotations(db);
-    sqlite3_stmt *statement = meta_db_statement(
-        db, is_indicated ? META_INODE_GET_ANNOTATED : META_INODE_GET);
     struct meta_inode *slot = cache_slot(db, ino);
-    int rc;
 
     if (slot->ino != ino) {
+        bool is_indicated = indicates_annotations(db) &&
+                            rare_rows_may_exist(&db->rare, RARE_EXTRA);
+        sqlite3_stmt *statement = meta_db_statement(
+            db, is_indicated ? META_INODE_GET_ANNOTATED : META_INODE_GET);
+        int rc;
+
         meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
         rc = meta_sql_row(statement);
         if (rc != 0) {
@@ -275,6 +277,7 @@ static int write_row(struct meta_db *db, const struct meta_inode *inode)
 void meta_inode_begin_merge(struct meta_db *db)
 {
     db->merge.is_active = db->move_phase == GABION__SLOT_PHASE__SLOTS_IDLE;
+    db->rare.sql = &db->writer;
 }
 
 static int write_merged(struct meta_db *db)
@@ -295,12 +298,14 @@ static int write_merged(struct meta_db *db)
 int meta_inode_end_merge(struct meta_db *db)
 {
     db->merge.is_active = false;
+    db->rare = (struct rare_rows){ 0 };
     return write_merged(db);
 }
 
 void meta_inode_abort_merge(struct meta_db *db)
 {
     db->merge = (struct meta_inode_merge){ 0 };
+    db->rare = (struct rare_rows){ 0 };
 }
 
 /* The first write dates the row, and so does the removal. Snapshots need both.

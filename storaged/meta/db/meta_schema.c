@@ -223,13 +223,6 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_GONE_LIMITS] = "SELECT count(*), min(id) FROM gone_session"
                          " WHERE id BETWEEN ?1 AND ?2",
     [META_GONE_DELETE] = "DELETE FROM gone_session WHERE id = ?1",
-    [META_RESULT_GET] =
-        "SELECT result FROM result WHERE session = ?1 AND sequence = ?2",
-    [META_RESULT_INSERT] =
-        "INSERT INTO result(session, sequence, acked, result)"
-        " VALUES (?1, ?2, ?3, ?4)",
-    [META_RESULT_TRIM] =
-        "DELETE FROM result WHERE session = ?1 AND sequence <= ?2",
     [META_ORPHAN_INSERT] = "INSERT INTO orphan(number, ino) VALUES (?1, ?2)",
     /* An expired session in its grace period (sessions.h) is a row of `meta`:
      * the key "expired:ID", and the next orphan number at the time. */

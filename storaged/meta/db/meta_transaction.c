@@ -54,6 +54,9 @@ static int commit_locked(struct meta_db *db)
         rc = history_flush(&db->history);
     }
     if (rc == 0) {
+        rc = result_table_flush(&db->results);
+    }
+    if (rc == 0) {
         rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
     }
     if (rc == 0) {

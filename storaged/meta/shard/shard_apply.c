@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/memory/arena.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/shard/shard_internal.h"
 
@@ -31,7 +32,7 @@
 /* An entry that is being applied. */
 struct applied {
     struct log_entry entry;       /* borrowed; index, term, data */
-    Gabion__Batch *batch;         /* owned */
+    Gabion__Batch *batch;         /* in the arena of its portion */
     struct apply_results results; /* owned */
 };
 
@@ -150,19 +151,17 @@ void shard_fail(struct shard *shard, const char *why)
 
 /* A leader has validated each entry. One that cannot be decoded, or is from a
  * newer version, fails the replica. */
-static int decode(struct applied *applied)
+static int decode(struct arena *arena, struct applied *applied)
 {
     const struct buf *data = applied->entry.data;
 
     if (data == NULL) {
-        applied->batch = malloc(sizeof *applied->batch);
-        if (applied->batch == NULL) {
-            return -ENOMEM;
-        }
+        applied->batch = ARENA_NEW(arena, Gabion__Batch, 1);
         gabion__batch__init(applied->batch);
         return 0;
     }
-    applied->batch = gabion__batch__unpack(NULL, data->size, data->data);
+    applied->batch =
+        arena_unpack(arena, &gabion__batch__descriptor, data->data, data->size);
     if (applied->batch == NULL) {
         return -EBADMSG;
     }
@@ -199,6 +198,7 @@ static void yield_if_unhurried(struct shard *shard)
  * entry with a TakeDigest op, so that every replica commits that very state. */
 static int apply_some(struct shard *shard,
                       struct meta_db *db,
+                      struct arena *arena,
                       struct applied *applied,
                       size_t n,
                       size_t *ret_n)
@@ -210,7 +210,7 @@ static int apply_some(struct shard *shard,
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
         yield_if_unhurried(shard);
-        rc = decode(&applied[i]);
+        rc = decode(arena, &applied[i]);
         if (rc == 0) {
             rc = apply_entry(db, applied[i].entry.index, applied[i].batch,
                              &applied[i].results);
@@ -327,11 +327,12 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
 {
     struct applied applied[PORTION] = { 0 };
     size_t n = take_committed(shard, applied);
+    struct arena arena = { 0 };
     struct errmsg why;
     int rc = 0;
 
     for (size_t i = 0, n_done = 0; rc == 0 && i < n; i += n_done) {
-        rc = apply_some(shard, db, applied + i, n - i, &n_done);
+        rc = apply_some(shard, db, &arena, applied + i, n - i, &n_done);
         if (rc == 0) {
             finish(shard, applied + i, n_done);
         }
@@ -339,10 +340,8 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
     for (size_t i = 0; i < n; i++) {
         buf_unref(applied[i].entry.data);
         apply_results_free(&applied[i].results);
-        if (applied[i].batch != NULL) {
-            gabion__batch__free_unpacked(applied[i].batch, NULL);
-        }
     }
+    arena_close(&arena);
     if (rc != 0) {
         errmsg_set(&why, "cannot apply a log entry to the database: %s",
                    rc == -EPROTONOSUPPORT

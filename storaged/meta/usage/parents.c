@@ -119,9 +119,12 @@ int parents_add(struct meta_db *db,
 static int choose_parent(struct meta_db *db, struct meta_inode *inode)
 {
     int64_t parent = 0;
-    int rc = usage_sql_get(
-        &db->usage.sql, USAGE_LINK_PARENT,
-        USAGE_VALUES((int64_t)inode->ino, (int64_t)inode->parent), 1, &parent);
+    int rc = inode->nlink == 0
+                 ? 0
+                 : usage_sql_get(&db->usage.sql, USAGE_LINK_PARENT,
+                                 USAGE_VALUES((int64_t)inode->ino,
+                                              (int64_t)inode->parent),
+                                 1, &parent);
 
     if (parent != 0) {
         inode->parent = (uint64_t)parent;
@@ -149,6 +152,9 @@ static int drop_from_file(struct meta_db *db,
     }
     /* The flag has kept all offers from being adopted. */
     inode->flags &= ~META_INODE_IMPLIED;
+    if (!rare_rows_may_exist(&db->rare, RARE_LINK_OFFER)) {
+        return choose_parent(db, inode);
+    }
     rc = is_implied ? usage_sql_run(&db->usage.sql, USAGE_OFFER_DELETE_ALL,
                                     USAGE_VALUES((int64_t)inode->ino))
                     : ignore_missing(change_row(db, USAGE_OFFER_DELETE,

@@ -76,6 +76,9 @@ static uint64_t hash_tables(struct meta_db *db)
                (meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES);
     uint64_t hash = 0xcbf29ce484222325u;
 
+    if (result_table_flush(&db->results) != 0) {
+        abort();
+    }
     mix(&hash, &db->counters, sizeof db->counters);
     for (size_t i = 0; i < n; i++) {
         sqlite3_stmt *rows = NULL;
@@ -209,6 +212,7 @@ static void spoil(struct meta_db *db, const struct witness_entry *entry)
     unsigned plants = sim_world->options.plants;
 
     if ((plants & SIM_PLANT_NO_DEDUP) != 0) {
+        result_table_discard(&db->results);
         (void)sqlite3_exec(db->writer.handle, "DELETE FROM result", NULL, NULL,
                            NULL);
     }

@@ -61,13 +61,14 @@ int trash_record(struct meta_db *db,
     if (!trash_is_on(db) || name->len == 0 || name->len > NAME_LENGTH_MAX) {
         return 0;
     }
+    rare_rows_expect(&db->rare, RARE_TRASH);
     key = trash_key(parent, name, space);
     return meta_sql_run(bind_entry(db, META_TRASH_INSERT, values, 3, &key));
 }
 
 int trash_check_kept(struct meta_db *db, uint64_t ino)
 {
-    return has_tables(db)
+    return has_tables(db) && rare_rows_may_exist(&db->rare, RARE_TRASH)
                ? meta_db_integer(db, META_TRASH_ANY,
                                  (int64_t[]){ (int64_t)ino }, 1, NULL)
                : -ENOENT;

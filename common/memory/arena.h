@@ -1,14 +1,16 @@
 /* Memory that is released all at once, typically when a request ends.
  *
- * Allocation does not fail: a gateway keeps no state and bounds what a request
- * may allocate, so it aborts if the system has no memory left. Callers must
- * check a size that comes from a client against a limit first.
+ * Allocation does not fail: the process aborts if the system has no memory
+ * left. Callers must check a size that comes from a client against a limit
+ * first, and must lose nothing in a crash.
  *
  * An arena is used by one thread at a time. */
 #pragma once
 
 #include <stdarg.h>
 #include <stddef.h>
+
+#include <protobuf-c/protobuf-c.h>
 
 #include "common/err.h"
 
@@ -41,6 +43,12 @@ char *arena_printf(struct arena *arena, const char *format, ...)
     PRINTF_LIKE(2, 3);
 char *arena_vprintf(struct arena *arena, const char *format, va_list args)
     PRINTF_LIKE(2, 0);
+
+/* Return the message that the bytes encode, or NULL if they are invalid. */
+void *arena_unpack(struct arena *arena,
+                   const ProtobufCMessageDescriptor *type,
+                   const void *data,
+                   size_t size);
 
 /* Have arena_close() call `release(object)`. The last one added runs first, and
  * all run before any of the arena's memory is freed. */

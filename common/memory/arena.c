@@ -1,4 +1,4 @@
-#include "gateway/http/arena.h"
+#include "common/memory/arena.h"
 
 #include <stdalign.h>
 #include <stdint.h>
@@ -129,6 +129,27 @@ char *arena_printf(struct arena *arena, const char *format, ...)
     text = arena_vprintf(arena, format, args);
     va_end(args);
     return text;
+}
+
+static void *allocate(void *arena, size_t size)
+{
+    return arena_reserve(arena, size);
+}
+
+static void keep(void *arena, void *memory)
+{
+    (void)arena;
+    (void)memory;
+}
+
+void *arena_unpack(struct arena *arena,
+                   const ProtobufCMessageDescriptor *type,
+                   const void *data,
+                   size_t size)
+{
+    ProtobufCAllocator allocator = { allocate, keep, arena };
+
+    return protobuf_c_message_unpack(type, &allocator, size, data);
 }
 
 void arena_defer(struct arena *arena, void (*release)(void *), void *object)

@@ -1,0 +1,1 @@
+storaged_sources += files('rare_rows.c', 'result_table.c')
