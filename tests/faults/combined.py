@@ -17,7 +17,7 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .snapshots import Snapshots
 from .tools import TOOLS
@@ -110,7 +110,9 @@ class CombinedTest:
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        lasting = plan_lasting(kinds, n_faults - min(n_faults, len(kinds)), random)
+        # The fsync of an earlier mount waits for two nodes that have failed after its writes.
+        n_together = 1 if self._options.earlier_mount else M
+        lasting = plan_lasting(kinds, n_faults - min(n_faults, len(kinds)), n_together, random)
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)

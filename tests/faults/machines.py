@@ -61,6 +61,8 @@ class Client:
                 raise Failure(f"the {workload} program on {self.name} has exit status {status}")
 
     def signal_programs(self, number: int, workloads: tuple[str, ...] = WORKLOADS) -> None:
+        if number == signal.SIGSTOP and self._release == "0.1":
+            return  # any signal interrupts a close on its mounts, and this one cannot be blocked
         for workload in workloads:
             send_signal(self._programs.get(workload), number)
 

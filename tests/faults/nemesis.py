@@ -78,11 +78,11 @@ def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Ran
     return plan
 
 
-def plan_lasting(kinds: list[str], n_faults: int, random: Random) -> list[list[str]]:
-    """Choose at most `n_faults` tolerated faults, in groups that last together."""
+def plan_lasting(kinds: list[str], n_faults: int, size: int, random: Random) -> list[list[str]]:
+    """Choose at most `n_faults` tolerated faults, in groups of `size` that last together."""
     tolerated = [kind for kind in kinds if kind in TOLERATED]
     plan = random.sample(tolerated, min(n_faults, len(tolerated)))
-    return [plan[first:first + M] for first in range(0, len(plan), M)]
+    return [plan[first:first + size] for first in range(0, len(plan), size)]
 
 
 class Nemesis:
