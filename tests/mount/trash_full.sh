@@ -79,5 +79,12 @@ while can_write "$mnt/filler$((++n))"; do
 done
 split -b 4000 -a 5 /dev/urandom "$mnt/tree/" 2>"$work/said" || true
 grep -q "No space left" "$work/said" || fail "$(cat "$work/said")"
+for id in $(node_ids); do # another program takes most of what is left
+    free=$(df -B1 --output=avail "$work/small$id" | tail -1)
+    [ "$free" -le $((5 << 20)) ] || fallocate -l $((free - (5 << 20))) "$work/small$id/other"
+done
+rm "$mnt"/tree/??
+truncate -s 0 "$mnt/after"
+[ "$(cat "$mnt"/.snapshots/last/tree/*)" = "$(seq 200)" ] || fail "the last snapshot has changed"
 gabion snapshot delete /@last
 ! grep "Raft log failed" "$work"/cluster/node*/log || fail "the reserve is used up"

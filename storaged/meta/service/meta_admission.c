@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -17,13 +18,21 @@
 #define OP_BYTES     8192u
 #define EXTENT_BYTES 128u
 
+#define VALID_SIZE 8u /* in SetAttr.valid */
+
 /* Estimated disk space for the rows that snapshots keep of one change. */
 #define HISTORY_BYTES 1024u
+
+/* The free space that removals leave for deleting a snapshot: this fraction of
+ * the reserve, up to a limit. */
+#define LAST_RESERVE_DIVISOR 8u
+#define LAST_RESERVE_MAX     (UINT64_C(64) << 20)
 
 struct meta_admission {
     struct meta_admission_config config; /* without its path */
     struct space space;                  /* owns its descriptor */
-    struct space_grants *grants;         /* owned */
+    struct space removal_space;  /* the same disk, with the last reserve */
+    struct space_grants *grants; /* owned */
 };
 
 static uint64_t room_for_extents(const Gabion__CommitWrites *op)
@@ -96,29 +105,46 @@ static uint64_t room_for(const Gabion__Op *op)
     }
 }
 
-/* Whether the op changes rows, although room_for() may count nothing for it. */
-static bool adds_history(const Gabion__Op *op)
+/* Whether the op removes a name or data. Its rows then only move to the
+ * history, where they take slightly more space. */
+static bool is_removal(const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_UNLINK:
     case GABION__OP__BODY_REMOVE:
-    case GABION__OP__BODY_RENAME:
-    case GABION__OP__BODY_SET_ATTR:
-    case GABION__OP__BODY_REMOVE_XATTR:
-    case GABION__OP__BODY_COMMIT_WRITES:
     case GABION__OP__BODY_ALLOCATE:
-    case GABION__OP__BODY_ANNOTATE:
         return true;
+    case GABION__OP__BODY_SET_ATTR:
+        return (op->set_attr->valid & VALID_SIZE) != 0;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return room_for(op) == 0;
     default:
         return false;
     }
 }
 
-/* While snapshots exist, even removals grow the database. They may use a part
- * of the reserve. The rest remains for deleting a snapshot, which needs no
- * admission. */
+/* Whether the op changes rows in another way, although room_for() may count
+ * nothing for it. */
+static bool adds_history(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_RENAME:
+    case GABION__OP__BODY_SET_ATTR:
+    case GABION__OP__BODY_REMOVE_XATTR:
+    case GABION__OP__BODY_COMMIT_WRITES:
+    case GABION__OP__BODY_ANNOTATE:
+        return !is_removal(op);
+    default:
+        return false;
+    }
+}
+
+/* While snapshots exist, every change grows the database. Removals may use most
+ * of the reserve, and other changes a quarter. The rest remains for deleting a
+ * snapshot, which needs no admission. */
 static uint64_t room_for_history(const struct meta_admission *admission,
-                                 const Gabion__SubmitRequest *request)
+                                 const Gabion__SubmitRequest *request,
+                                 bool (*counts)(const Gabion__Op *op))
 {
     const struct meta_db *db = shard_hold(admission->config.shard);
     bool has_snapshots = db != NULL && meta_db_has_snapshots(db);
@@ -128,7 +154,7 @@ static uint64_t room_for_history(const struct meta_admission *admission,
         shard_release(admission->config.shard);
     }
     for (size_t i = 0; has_snapshots && i < request->n_op; i++) {
-        if (!request->op[i]->is_granted && adds_history(request->op[i])) {
+        if (!request->op[i]->is_granted && counts(request->op[i])) {
             bytes += HISTORY_BYTES;
         }
     }
@@ -153,7 +179,8 @@ int meta_admission_take(struct meta_admission *admission,
 {
     const struct meta_admission_config *config = &admission->config;
     static struct log_limit limit;
-    uint64_t kept = room_for_history(admission, request);
+    uint64_t kept = room_for_history(admission, request, adds_history);
+    uint64_t removed = room_for_history(admission, request, is_removal);
     uint64_t granted = 0;
     uint64_t bytes = 0;
     uint64_t dropped;
@@ -167,6 +194,9 @@ int meta_admission_take(struct meta_admission *admission,
     if (rc == 0 && kept > 0) {
         rc = space_take(&admission->space, kept, true);
     }
+    if (rc == 0 && removed > 0) {
+        rc = space_take(&admission->removal_space, removed, false);
+    }
     if (rc == 0 && granted > 0) {
         rc = take_granted(&admission->space, request->op[0]->session, granted);
     }
@@ -176,7 +206,7 @@ int meta_admission_take(struct meta_admission *admission,
     }
     if (rc == -ENOSPC && config->resign != NULL &&
         config->resign(config->resign_context, shard_number(config->shard),
-                       bytes + kept + granted)) {
+                       bytes + kept + removed + granted)) {
         return -EREMCHG;
     }
     return rc;
@@ -228,6 +258,7 @@ int meta_admission_new(const struct meta_admission_config *config,
 {
     struct meta_admission *admission = calloc(1, sizeof *admission);
     int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
+    int removal_rc;
     int rc;
 
     if (dir < 0) {
@@ -237,8 +268,13 @@ int meta_admission_new(const struct meta_admission_config *config,
     admission->config = *config;
     admission->config.path = NULL;
     rc = space_init(&admission->space, dir, config->reserve);
+    removal_rc = space_init(
+        &admission->removal_space, dir,
+        MIN(config->reserve / LAST_RESERVE_DIVISOR, LAST_RESERVE_MAX));
     if (rc == 0) {
-        rc = space_grants_new(config->reserve, &admission->grants);
+        rc = removal_rc != 0
+                 ? removal_rc
+                 : space_grants_new(config->reserve, &admission->grants);
     }
     if (rc != 0) {
         meta_admission_free(admission);
@@ -252,6 +288,7 @@ void meta_admission_free(struct meta_admission *admission)
 {
     if (admission != NULL) {
         space_grants_free(admission->grants);
+        space_close(&admission->removal_space);
         space_close(&admission->space);
         (void)close(admission->space.fd);
         free(admission);

@@ -536,8 +536,9 @@ START_TEST(the_data_of_snapshots_is_packed_compacted_and_freed)
 }
 END_TEST
 
-START_TEST(a_full_node_stops_the_history_from_growing_and_prunes_it)
+START_TEST(a_full_node_removes_files_of_a_snapshot_and_prunes_it)
 {
+    Gabion__SetAttr change_mode = GABION__SET_ATTR__INIT;
     int64_t deadline_ms = clock_mono_ms() + SOON_MS;
     struct op_box box;
 
@@ -548,14 +549,18 @@ START_TEST(a_full_node_stops_the_history_from_growing_and_prunes_it)
     write_file(0, FILE_SIZE, 0);
     fixture.reserve = INT64_MAX;
     restart(0);
-    op_unlink(&box, mount.session, ++mount.sequence, "file");
+    op_unlink(&box, mount.session, mount.sequence + 1, "file");
+    change_mode.ino = files[0];
+    change_mode.valid = 1;
+    box.op.body_case = GABION__OP__BODY_SET_ATTR;
+    box.op.set_attr = &change_mode;
     ck_assert_int_eq(fixture_submit_op(&box, NULL), -ENOSPC);
+    mount_unlink(&mount, "file");
     ck_assert_uint_eq(fixture_stats().snapshot_size, FILE_SIZE);
     change_history(GABION__HISTORY_ACTION__HISTORY_DROP, 1);
     while (fixture_stats().snapshot_size > 0) {
         ck_assert(look_again(deadline_ms));
     }
-    mount_unlink(&mount, "file");
     fixture.reserve = 0;
 }
 END_TEST
@@ -581,7 +586,7 @@ int main(void)
     tcase_add_test(tcase, a_dead_pack_stays_while_a_backup_holds_it);
     tcase_add_test(tcase, the_data_of_snapshots_is_packed_compacted_and_freed);
     tcase_add_test(tcase,
-                   a_full_node_stops_the_history_from_growing_and_prunes_it);
+                   a_full_node_removes_files_of_a_snapshot_and_prunes_it);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
