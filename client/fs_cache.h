@@ -93,6 +93,7 @@ struct fs_io {
     bool no_atime;     /* a read with O_NOATIME */
     bool is_sync;      /* a write with O_SYNC or O_DSYNC */
     bool is_writeback; /* a write of dirty pages, of any open file */
+    bool ignores_quotas;
     bool is_append;
     /* An append that may be a part of a longer one. No other client appends
      * before the next part, provided that it comes within a second. */

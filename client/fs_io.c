@@ -88,10 +88,6 @@ static int write_charged(const struct fs_caller *caller,
     int rc = fs_change_begin_open(handle, io->is_writeback);
 
     if (rc != 0) {
-        if (io->is_writeback) {
-            /* The kernel keeps a page that it has failed to write. */
-            inode_pages_mark_stale(handle->inode, 0);
-        }
         return rc;
     }
     rc = fs_log_failure(handle, "write", write_data(caller, handle, io, data));
@@ -102,8 +98,6 @@ static int write_charged(const struct fs_caller *caller,
     return rc;
 }
 
-/* The program has already made the changes to a mapping that the kernel writes
- * back, so a quota must not refuse them. */
 int fs_write_io(const struct fs_caller *caller,
                 struct fs_file *handle,
                 const struct fs_io *io,
@@ -111,7 +105,7 @@ int fs_write_io(const struct fs_caller *caller,
 {
     struct quota_charge charge = { 0 };
     int rc =
-        io->is_writeback
+        io->ignores_quotas
             ? 0
             : fs_charge_write(handle, io->is_append ? UINT64_MAX : io->offset,
                               io->size, UINT64_MAX, &charge);
@@ -124,6 +118,10 @@ int fs_write_io(const struct fs_caller *caller,
         rc = write_charged(caller, handle, io, data);
     } else if (io->is_append) {
         fs_append_release(handle);
+    }
+    if (rc != 0 && io->is_writeback) {
+        /* The kernel keeps a page that it has failed to write. */
+        inode_pages_mark_stale(handle->inode, 0);
     }
     quota_charge_end(&charge);
     return rc;

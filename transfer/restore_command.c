@@ -10,6 +10,7 @@
 
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply.h"
+#include "transfer/apply/quota_check.h"
 #include "transfer/command.h"
 #include "transfer/report.h"
 
@@ -18,6 +19,7 @@ struct restoration {
     struct command_version version;
     struct tree_path target;
     Gabion__Snapshot *before; /* owned: of `target`; NULL: that is empty */
+    bool obeys_quotas;
     char temporary[40];
     struct report_counts counts;
     struct apply_totals totals;
@@ -101,6 +103,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         .problems = stderr,
         .progress = work->run->progress,
     };
+    bool is_refused = false;
     int rc;
 
     (void)snprintf(work->temporary, sizeof work->temporary,
@@ -110,13 +113,17 @@ static int compare_and_apply(struct restoration *work, struct client *client)
             (struct diff_root){ work->before->number, target->ino, S_IFDIR };
     }
     rc = diff_init(&diff, work->run->meta, roots, config.progress);
+    if (rc == 0 && work->obeys_quotas) {
+        rc = quota_check_copy(&config, work->run->msg);
+        is_refused = rc == -EDQUOT;
+    }
     if (rc == 0) {
         work->counts = report_count(&diff);
         rc = apply_diff(&config, &work->totals);
     }
     progress_clear(config.progress);
     diff_close(&diff);
-    if (rc != 0) {
+    if (rc != 0 && !is_refused) {
         describe_failure(work, diff_error_text(rc));
     }
     return rc;
@@ -186,7 +193,7 @@ static int check_target(const struct restoration *work)
 int command_restore(const struct command_run *run)
 {
     const char *const *operands = run->arguments->tree.operands;
-    struct restoration work = { .run = run };
+    struct restoration work = { .run = run, .obeys_quotas = true };
     int rc = command_find_version(run, operands[0], &work.version);
 
     if (rc == 0) {

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fusefs/ops/ops.h"
@@ -148,6 +149,41 @@ static void reply_written(void *req, size_t size)
     (void)fuse_reply_write(ops_end(req), size);
 }
 
+static void ignore_written(void *req, size_t size)
+{
+    (void)req;
+    (void)size;
+}
+
+/* Write those pages of a mapping that already have some data, after a quota has
+ * refused them all. Programs such as SQLite write one byte to allocate a page.
+ * Errors: -EDQUOT there are other pages */
+static int write_allocated(const struct fs_caller *caller,
+                           struct fs_file *file,
+                           const struct fs_io *io,
+                           const char *data)
+{
+    struct fs_io page = *io;
+    int end_rc = 0;
+    int rc = 0;
+
+    page.ignores_quotas = true;
+    for (size_t done = 0; rc == 0 && done < io->size; done += page.size) {
+        uint64_t next_data = 0;
+
+        page.offset = io->offset + done;
+        page.size = MIN(io->size - done, (size_t)getpagesize());
+        rc = fs_seek(file, page.offset, SEEK_DATA, &next_data);
+        if (rc == 0 && next_data < page.offset + page.size) {
+            rc = fs_cache_write(caller, file, &page, data + done,
+                                ignore_written);
+        } else {
+            end_rc = -EDQUOT;
+        }
+    }
+    return rc != 0 && rc != -ENXIO ? rc : end_rc;
+}
+
 void ops_write(fuse_req_t req,
                fuse_ino_t node,
                const char *data,
@@ -162,6 +198,12 @@ void ops_write(fuse_req_t req,
     (void)node;
     io.may_continue = io.is_append && may_continue(&io);
     rc = fs_cache_write(&caller, ops_handle(fi), &io, data, reply_written);
+    if (rc == -EDQUOT && io.is_writeback) {
+        rc = write_allocated(&caller, ops_handle(fi), &io, data);
+        if (rc == 0) {
+            reply_written(req, size);
+        }
+    }
     if (rc != 0) {
         ops_reply_error(req, rc);
     }

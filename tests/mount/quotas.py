@@ -3,7 +3,9 @@
     quotas.py calls MOUNT
     quotas.py race LIMIT DIR...
 """
+import contextlib
 import errno
+import mmap
 import os
 import sys
 import time
@@ -68,6 +70,26 @@ def check_bytes():
     assert fill("bytes/again") == MIB
 
 
+def check_mapping():
+    """Only the pages that are holes need room."""
+    page = mmap.PAGESIZE
+    with open("mapped/file", "w+b", buffering=0) as file:
+        file.truncate(4 * MIB)
+        os.pwrite(file.fileno(), b"1", 2 * MIB)
+        with mmap.mmap(file.fileno(), 0) as mapping:
+            mapping[:MIB - page] = b"a" * (MIB - page)
+            mapping.flush()
+            os.pwrite(file.fileno(), bytes(page - 1), 3 * MIB)
+            mapping[2 * MIB:2 * MIB + page] = b"b" * page
+            mapping.flush()
+            mapping[page:2 * MIB] = b"c" * (2 * MIB - page)
+            refused(mapping.flush)
+        with contextlib.suppress(OSError):  # the kernel may report it again
+            file.close()
+    expected = b"a" * page + b"c" * (MIB - 2 * page) + bytes(MIB + page) + b"b" * page
+    assert Path("mapped/file").read_bytes().rstrip(b"\0") == expected
+
+
 def check_files():
     for i in range(5):
         os.mkdir(f"files/{i}")
@@ -114,5 +136,6 @@ if sys.argv[1] == "race":
 else:
     os.chdir(sys.argv[2])
     check_bytes()
+    check_mapping()
     check_files()
     check_owners()

@@ -29,7 +29,7 @@ be_admin
 up_and_mount --tls
 wait_healthy "at the start"
 eval "$(cluster s3)"
-mkdir "$mnt"/{bytes,files,race,tenants,gone}
+mkdir "$mnt"/{bytes,mapped,copies,files,race,tenants,gone}
 expect_s3 "200 OK" PUT /bucket
 add_client ann --path /tenants/ann --squash root >/dev/null
 
@@ -38,6 +38,7 @@ gabion quota set /files --bytes 1G >/dev/null
 shows 'r["quotas"][0]["bytes_limit"] == 1 << 30' quota set /files --files 10 || fail "the other limit has changed"
 shows 'r["quotas"][0]["files_limit"] == 1500000' quota set /gone --files 1.5M || fail "M is not a million"
 for quota in "--user 4001 --bytes 1M" "--group 4002 --files 2" "/race --bytes $race_limit" \
+    "/mapped --bytes 1M" "/copies --bytes 1M --files 1" \
     "--user 65534 --files 1" "/tenants --bytes 1M" "/buckets/bucket --bytes 1M"; do
     # shellcheck disable=SC2086 # several arguments
     gabion quota set $quota >/dev/null
@@ -51,6 +52,18 @@ expect_error "has no quota" gabion quota remove /
 
 echo "system calls"
 python3 "$here/quotas.py" calls "$mnt"
+
+echo "restored copies"
+gabion snapshot create / copied >/dev/null
+expect_error "the destination has no room for 3.00 MiB" gabion snapshot restore /outside@copied /copies/tree
+expect_error "group 4002 has no room" gabion snapshot restore /team@copied /team2
+gabion snapshot restore /bytes/again@copied /copies/exact
+expect_error "quota exceeded" gabion snapshot restore /files/1/file@copied /copies/more
+[ "$(ls -A "$mnt/copies")" = exact ] || fail "a refused restore has left files"
+gabion quota remove /copies
+wait_until 60 shows 'r["bytes"] == (1 << 20) + '$(($(getconf PAGESIZE) - 1)) du /mapped || fail "$(gabion du --json /mapped)"
+rm "$mnt/mapped/file" # a walk would count its blocks
+gabion quota remove /mapped
 
 echo "quotas above a confined client, and on its squashed user"
 mkdir "$work/ann"

@@ -7,4 +7,5 @@ transfer_sources += files(
   'op_queue.c',
   'properties.c',
   'properties_apply.c',
+  'quota_check.c',
 )
