@@ -312,6 +312,17 @@ static void update_placement(struct planner *planner,
     }
 }
 
+/* Run a step on the newest map, which the step before may have changed. */
+static void run_step(struct planner *planner,
+                     void (*step)(struct planner *, const struct cluster_map *))
+{
+    const struct cluster_view *view = planner->config.view;
+    struct cluster_map *map = view->map(view->context);
+
+    step(planner, map);
+    cluster_map_unref(map);
+}
+
 /* Make the automatic changes. Returns the delay until the next check. */
 static int64_t maintain(struct planner *planner)
 {
@@ -332,8 +343,8 @@ static int64_t maintain(struct planner *planner)
     }
     planner_admin_end_maintenance(planner, map);
     update_placement(planner, map);
-    planner_feature_raise(planner, map);
-    planner_weights_measure(planner, map);
+    run_step(planner, planner_weights_measure);
+    run_step(planner, planner_feature_raise);
     delay_ms = planner_slots_advance(planner, map);
     cluster_map_unref(map);
     return MIN(delay_ms, POLL_MS);
