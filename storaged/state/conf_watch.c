@@ -66,7 +66,6 @@ static void compare_fixed(const struct comparison *maps)
     } keys[] = {
         { "unit", conf->policy.unit, first->policy.unit, current->policy.unit,
           true },
-        { "shards", conf->n_shards, first->n_shards, current->n_shards, true },
         { "min_write", conf->policy.min_write, first->policy.min_write,
           current->policy.min_write, has_policy },
         { "replicas", conf->n_replicas, first->n_replicas, current->n_replicas,
@@ -86,6 +85,26 @@ static void compare_fixed(const struct comparison *maps)
             maps->report(maps->context, warning.text);
         }
     }
+}
+
+static void compare_shards(const struct comparison *maps)
+{
+    size_t wanted = maps->conf->n_shards;
+    size_t used = maps->current->n_shards;
+    struct errmsg advice = { "their number cannot fall, so undo the edit" };
+    struct errmsg warning;
+
+    if (!is_ignored(wanted, maps->first->n_shards, used)) {
+        return;
+    }
+    if (wanted > used) {
+        errmsg_set(&advice, "run gabion shards grow %zu", wanted);
+    }
+    errmsg_set(&warning,
+               "shards = %zu in cluster.conf has no effect, the cluster uses "
+               "%zu: %s",
+               wanted, used, advice.text);
+    maps->report(maps->context, warning.text);
 }
 
 static void report_node(const struct comparison *maps,
@@ -176,6 +195,7 @@ void conf_watch_compare(const struct cluster_map *conf,
     compare_settings(&maps);
     compare_nodes(&maps);
     compare_fixed(&maps);
+    compare_shards(&maps);
 }
 
 /* -------------------------------------------------------------------- watch */

@@ -232,6 +232,8 @@ static const struct {
     { CONF "dead_after=2h\n" NODES,
       "uses 1h: run gabion config set dead_after 2h" },
     { HEAD "policy=ec:3+2\n" NODES, "gabion config set policy ec:3+2" },
+    { "[cluster]\nid=0123456789abcdef\nshards=4\npolicy=copies:2\n" NODES,
+      "uses 1: run gabion shards grow 4" },
     { CONF "unit=64K\n" NODES, "unit = 65536" },
     { CONF "replicas=5\n" NODES, "replicas = 5" },
     { CONF NODES "zone=rack2\n", "run gabion node zone 5 rack2" },
