@@ -474,24 +474,3 @@ int64_t txn_coordinator_due(const struct txn_coordinator *c)
     }
     return due_ms;
 }
-
-size_t txn_coordinator_n_ops(const struct txn_coordinator *c)
-{
-    size_t n = 0;
-
-    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
-         client_op = client_op->next) {
-        n++;
-    }
-    return n;
-}
-
-size_t txn_coordinator_n_txns(const struct txn_coordinator *c)
-{
-    size_t n = 0;
-
-    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
-        n++;
-    }
-    return n;
-}

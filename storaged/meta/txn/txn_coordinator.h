@@ -127,7 +127,3 @@ void txn_coordinator_wake(struct txn_coordinator *coordinator, int64_t now_ms);
  * never. */
 void txn_coordinator_tick(struct txn_coordinator *coordinator, int64_t now_ms);
 int64_t txn_coordinator_due(const struct txn_coordinator *coordinator);
-
-/* For status and tests: the numbers of ops and transactions in progress. */
-size_t txn_coordinator_n_ops(const struct txn_coordinator *coordinator);
-size_t txn_coordinator_n_txns(const struct txn_coordinator *coordinator);

@@ -7,6 +7,7 @@
 #include "common/container.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read_txn.h"
+#include "storaged/meta/txn/txn_internal.h"
 #include "storaged/meta/txn/txn_serve.h"
 #include "tests/sim/shard/shard_sim_world.h"
 
@@ -325,8 +326,8 @@ void sim_txn_open(struct sim_replica *replica)
 
 bool sim_txn_rests(const struct sim_replica *replica)
 {
-    return txn_coordinator_n_ops(replica->coordinator) == 0 &&
-           txn_coordinator_n_txns(replica->coordinator) == 0 &&
+    return replica->coordinator->client_ops == NULL &&
+           replica->coordinator->txns == NULL &&
            replica->shard->db->locks.n == 0 &&
            replica->shard->db->n_txns == 0 &&
            !meta_slots_is_moving(replica->shard->db) &&
