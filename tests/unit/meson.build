@@ -98,8 +98,9 @@ unit_tests = {
   'ctl/fsck/test_fsck.c': [],
   'ctl/fsck/test_object_check.c': ['lib/block_fake.c', 'lib/stored_object.c'],
   'ctl/status/test_slot_balance.c': [],
-  'ctl/status/test_status.c': [],
+  'ctl/status/test_status.c': ['lib/status_fixture.c'],
   'ctl/status/test_status_links.c': [],
+  'ctl/status/test_top.c': ['lib/status_fixture.c'],
   'transfer/test_archive.c': ['lib/archive_fixture.c'],
   'transfer/test_local_target.c': ['lib/archive_fixture.c'],
   'transfer/test_mirror_plan.c': [],
@@ -368,7 +369,7 @@ source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
 
 # The approximate duration in seconds of the longest tests, which start first.
 durations = {
-  'deletion_guard': 100, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 50, 'data_repair': 50,
+  'deletion_guard': 40, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 50, 'data_repair': 50,
   'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'mount_tools': 35, 'node': 30,
   'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 30, 'meta_healer': 25,
   'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,

@@ -1,196 +1,17 @@
-/* `gabion status` and `gabion top` against servers that answer as a node would.
- */
+/* `gabion status` against servers that answer as a node would. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
 #include "common/object/policy.h"
-#include "common/rpc/rpc_server.h"
 #include "ctl/status/repair_wait.h"
 #include "ctl/status/status.h"
-#include "ctl/status/top.h"
-#include "proto/block.pb-c.h"
-#include "proto/metadata.pb-c.h"
+#include "tests/lib/status_fixture.h"
 #include "tests/run_suite.h"
-
-#define CLUSTER 0x0123456789abcdefu
-
-/* A node as the test wants it. */
-struct fake {
-    struct rpc_server *server;
-    uint32_t id;        /* as told in NodeStats */
-    int error;          /* of all answers */
-    const char *detail; /* likewise */
-    bool no_shard;      /* its replica is not at work */
-    bool leads;
-    bool is_catching_up;
-    unsigned n_unelected; /* answers before it says that it does */
-    uint64_t term;
-    uint64_t applied;
-    bool is_looking;   /* for blocks: what it knows is of an older map */
-    uint64_t n_repair; /* objects */
-    uint64_t n_lost;   /* of these */
-    int margin;        /* of these */
-    uint64_t instance; /* of its life, as the next one */
-    uint64_t put_bytes;
-    Gabion__ServedCalls syncs;
-    uint64_t verified[5]; /* instances */
-    size_t n_verified;    /* 0: an older version, which does not verify */
-    uint64_t n_held_orphans;
-    uint32_t policy; /* of some object; 0: of none */
-    int64_t ahead_s; /* its clock */
-    int64_t certificate_left_s;
-};
-
-#define N_NODES 5u
-
-static struct fake fakes[N_NODES];
-static struct rpc_client *rpc;
-static struct cluster_map *map;
-
-static void answer_node(struct rpc_request *request, void *context)
-{
-    const Gabion__NodeStatsRequest *question =
-        (const Gabion__NodeStatsRequest *)rpc_request_message(request);
-    struct fake *fake = context;
-    Gabion__NodeStatsReply reply;
-
-    gabion__node_stats_reply__init(&reply);
-    reply.error = question->cluster == CLUSTER ? fake->error : ESTALE;
-    reply.detail = (char *)(uintptr_t)fake->detail;
-    reply.node = fake->id;
-    reply.total = 1000000;
-    reply.available = (uint64_t)3 << 29;
-    reply.used = 2048 * fake->id;
-    reply.n_blocks = 10 + fake->id;
-    reply.block_bytes = 77;
-    reply.n_held_orphans = fake->n_held_orphans;
-    reply.instance = fake->instance;
-    reply.put_bytes = fake->put_bytes;
-    reply.syncs = &fake->syncs;
-    reply.now_ns = clock_real_ns() + fake->ahead_s * 1000000000;
-    reply.certificate_ends_s =
-        clock_real_ns() / 1000000000 + fake->certificate_left_s;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
-}
-
-static void answer_shard(struct rpc_request *request, void *context)
-{
-    struct fake *fake = context;
-    Gabion__ShardStatsReply reply;
-
-    gabion__shard_stats_reply__init(&reply);
-    reply.error = fake->no_shard ? EREMCHG : fake->error;
-    reply.detail = (char *)(uintptr_t)fake->detail;
-    reply.n_inodes = 10 + fake->id;
-    reply.n_objects = 22;
-    reply.n_garbage = 33;
-    reply.n_sessions = 44;
-    reply.n_leases = 55;
-    reply.applied = fake->applied;
-    reply.term = fake->term;
-    reply.catching_up = fake->is_catching_up;
-    reply.leads = fake->leads && fake->n_unelected == 0;
-    fake->n_unelected -= fake->n_unelected > 0;
-    reply.committed = fake->leads ? 5000 : 0;
-    reply.layout = fake->is_looking ? 1 : cluster_map_layout(map);
-    reply.n_repair = fake->n_repair;
-    reply.n_endangered = fake->n_repair / 2;
-    reply.n_lost = fake->n_lost;
-    reply.margin = fake->margin;
-    reply.policy = &fake->policy;
-    reply.n_policy = fake->policy != 0;
-    reply.verifies = fake->n_verified > 0;
-    reply.verified = fake->verified;
-    reply.n_verified = fake->n_verified;
-    reply.repair_bytes_per_s = 5 << 20;
-    reply.repair_objects_per_hour = 100;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
-}
-
-static void start_fake(struct fake *fake, uint32_t id)
-{
-    const struct rpc_method methods[] = {
-        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
-          answer_node, fake },
-        { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
-          answer_shard, fake },
-    };
-    struct errmsg msg = { "" };
-
-    *fake = (struct fake){ .id = id,
-                           .detail = "",
-                           .syncs = GABION__SERVED_CALLS__INIT,
-                           .leads = id == 2,
-                           .term = 7,
-                           .applied = 4999,
-                           .certificate_left_s = 100 * 86400 };
-    ck_assert_msg(
-        rpc_server_new("127.0.0.1:0", methods, 2, 1, &fake->server, &msg) == 0,
-        "%s", msg.text);
-    ck_assert_int_eq(rpc_server_start(fake->server), 0);
-}
-
-static void stop_fake(struct fake *fake)
-{
-    if (fake->server != NULL) {
-        rpc_server_stop(fake->server, 0);
-        rpc_server_free(fake->server);
-        fake->server = NULL;
-    }
-}
-
-static void load_map(void)
-{
-    char path[] = "/tmp/gabion-test-status-XXXXXX";
-    int fd = mkstemp(path);
-    FILE *file = fdopen(fd, "w");
-    struct errmsg msg = { "" };
-
-    ck_assert_ptr_nonnull(file);
-    (void)fprintf(file, "[cluster]\nid=0123456789abcdef\npolicy=ec:3+2\n"
-                        "shards=1\n");
-    for (uint32_t i = 0; i < N_NODES; i++) {
-        (void)fprintf(file, "[node %u]\naddress=127.0.0.1:%d\nweight=%u\n",
-                      i + 1, rpc_server_port(fakes[i].server),
-                      i == 1 ? 200 : 100); /* the shard prefers node 2 */
-    }
-    ck_assert_int_eq(fclose(file), 0);
-    ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
-    (void)unlink(path);
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        map->nodes[i].incarnation = i + 1;
-    }
-}
-
-static void start_all(void)
-{
-    for (uint32_t i = 0; i < N_NODES; i++) {
-        start_fake(&fakes[i], i + 1);
-    }
-    load_map();
-    ck_assert_int_eq(rpc_client_new(true, &rpc), 0);
-}
-
-static void stop_all(void)
-{
-    rpc_client_free(rpc);
-    cluster_map_unref(map);
-    for (uint32_t i = 0; i < N_NODES; i++) {
-        stop_fake(&fakes[i]);
-    }
-}
-
-static void collect(struct cluster_status *status)
-{
-    ck_assert_int_eq(status_collect(rpc, map, clock_mono_ms() + 5000, status),
-                     0);
-}
 
 static void print_text(const struct cluster_status *status, FILE *file)
 {
@@ -649,92 +470,6 @@ START_TEST(foreign_words_cannot_forge_lines_or_json)
 }
 END_TEST
 
-/* What a line of the text after the other says, blanks aside. */
-static void check_words(const char *text, const char *const *lines)
-{
-    for (; *lines != NULL; lines++) {
-        const char *word = *lines;
-
-        for (; *word != '\0'; text++) {
-            ck_assert_msg(*text == *word || *text == ' ', "%s, not %s", text,
-                          word);
-            word += *text == *word;
-        }
-        text += strcspn(text, "\n") + 1;
-    }
-}
-
-START_TEST(top_tells_rates)
-{
-    static const char *const wanted[] = {
-        "node",
-        "1 5.00 MiB/s 0 B/s 0 0 1.50 GiB - - 1.50 -",
-        "2 0 B/s 0 B/s 1 20 1.50 GiB",
-        "3 0 B/s 0 B/s 0 0 1.50 GiB",
-        "4 0 B/s 0 B/s 0 0 1.50 GiB",
-        "5 0 B/s 0 B/s 0 0 1.50 GiB",
-        "mounts 44, leased directories 55",
-        NULL
-    };
-    struct cluster_status before;
-    struct cluster_status now;
-    char *text = NULL;
-    size_t size = 0;
-    FILE *file = open_memstream(&text, &size);
-
-    ck_assert_ptr_nonnull(file);
-    fakes[0].syncs.n = 100;
-    collect(&before);
-    fakes[0].put_bytes += 10 << 20;
-    fakes[0].syncs.n += 4;
-    fakes[0].syncs.sum_ns += 6000000;
-    fakes[1].applied += 40; /* it leads */
-    fakes[2].put_bytes += 10 << 20;
-    fakes[2].instance++; /* it has begun anew */
-    collect(&now);
-    top_print(&before, &now, 2, file);
-    ck_assert_int_eq(fclose(file), 0);
-    check_words(text, wanted);
-    free(text);
-    status_clear(&before);
-    status_clear(&now);
-}
-END_TEST
-
-START_TEST(top_lists_the_five_busiest_clients)
-{
-    static const char *const wanted[] = { "",  "busiest", "id", "3", "6",
-                                          "1", "7",       "5",  NULL };
-    Gabion__ListMountsReply list;
-    Gabion__MountReport reports[7];
-    Gabion__MountInfo mounts[7];
-    Gabion__MountInfo *pointers[7];
-    char *text = NULL;
-    size_t size = 0;
-    FILE *file = open_memstream(&text, &size);
-
-    gabion__list_mounts_reply__init(&list);
-    for (size_t i = 0; i < 7; i++) {
-        gabion__mount_report__init(&reports[i]);
-        gabion__mount_info__init(&mounts[i]);
-        reports[i].id = i + 1;
-        reports[i].ops_per_s = i;
-        mounts[i].report = &reports[i];
-        pointers[i] = &mounts[i];
-    }
-    reports[2].written_bytes_per_s = 900 << 20;
-    reports[5].ops_per_s = 9000;
-    reports[0].read_bytes_per_s = 2 << 20;
-    list.mount = pointers;
-    list.n_mount = 7;
-    top_print_clients(&list, file);
-    ck_assert_int_eq(fclose(file), 0);
-    check_words(text, wanted);
-    ck_assert_ptr_null(strstr(text, "\n4 "));
-    free(text);
-}
-END_TEST
-
 START_TEST(sizes_have_three_digits)
 {
     static const struct {
@@ -794,8 +529,6 @@ int main(void)
     tcase_add_test(tcase, another_node_in_its_place_is_not_up);
     tcase_add_test(tcase, foreign_words_cannot_forge_lines_or_json);
     tcase_add_test(tcase, sizes_have_three_digits);
-    tcase_add_test(tcase, top_tells_rates);
-    tcase_add_test(tcase, top_lists_the_five_busiest_clients);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
