@@ -207,6 +207,13 @@ static const struct {
     { OBJECT_HEALTHY, { DISAGREES, AGREES, AGREES }, true },
 };
 
+/* Also ends the inventory's pause, which is long after a disputed verdict. */
+static unsigned count_queries(void)
+{
+    inventory_wake(inventory);
+    return __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST);
+}
+
 START_TEST(a_block_is_deleted_only_with_a_majority)
 {
     struct block_key key = fixture_key(1, 0, 0);
@@ -218,7 +225,7 @@ START_TEST(a_block_is_deleted_only_with_a_majority)
     start_inventory();
     /* The first pass counts. A third one asks only about a kept block. */
     WAIT_UNTIL(fixture_check(store, &key, 0, SIZE) != 0 ||
-               __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST) >= 3);
+               count_queries() >= 3);
     ck_assert_int_eq(fixture_check(store, &key, 0, SIZE) != 0,
                      ballots[_i].is_deleted);
 }
