@@ -10,6 +10,7 @@
                                         how the objects of files are stored: K+M[,zstd]
     inventory.py stored CLUSTER-FOLDER INODE
                                         bytes in the blocks of a file's objects"""
+import contextlib
 import functools
 import glob
 import os
@@ -23,7 +24,8 @@ REPLICAS = 5  # 2m + 1
 
 
 def rows(path, query):
-    with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as db:
+    """A node does not share its WAL index, so an open connection would hide later commits."""
+    with contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as db:
         return db.execute(query).fetchall()
 
 

@@ -1,4 +1,4 @@
-"""lock_turns.py MOUNT MOUNT METRICS-PORT METRICS-PORT: see lock_turns.sh."""
+"""lock_turns.py MOUNT MOUNT METRICS-PORT METRICS-PORT SHARD-DATABASE: see lock_turns.sh."""
 import fcntl
 import multiprocessing
 import os
@@ -7,7 +7,9 @@ import sys
 import time
 import urllib.request
 
-MOUNTS, PORTS = sys.argv[1:3], sys.argv[3:5]
+from inventory import rows
+
+MOUNTS, PORTS, DATABASE = sys.argv[1:3], sys.argv[3:5], sys.argv[5]
 PATIENCE = 200
 N = 1500
 
@@ -17,6 +19,10 @@ def rpcs(method):
                     for port in PORTS)
     pattern = rf'gabion_rpc_sent_seconds_count{{method="{method}"}} (\d+)'
     return sum(map(int, re.findall(pattern, pages)))
+
+
+def count_queued():
+    return rows(DATABASE, "SELECT count(*) FROM file_lock WHERE kind > 2")[0][0]
 
 
 def wait_until(condition):
@@ -60,13 +66,10 @@ def check_order(lock):
     fd = os.open(paths[0], os.O_RDWR)
     lock(fd, fcntl.LOCK_EX)
     waiters = []
+    wait_until(lambda: count_queued() == 0)
     for number, mount in enumerate((1, 0, 0, 1, 1, 0)):
-        before = rpcs("Submit")
         waiters.append(start(sign, paths[mount], lock, number))
-        # It is refused and then queued, perhaps after two requests for the lease.
-        wait_until(lambda: rpcs("Submit") >= before + 2)
-        while before != (before := rpcs("Submit")):
-            time.sleep(0.3)
+        wait_until(lambda: count_queued() == len(waiters))
     began, before = time.monotonic(), rpcs("FindLock")
     time.sleep(1)
     assert rpcs("FindLock") - before <= len(waiters) * (1 + time.monotonic() - began), "polling"

@@ -9,5 +9,6 @@ MOUNT_OPTIONS=metrics=127.0.0.1:$((port + 10007))
 mkdir "$work/other"
 up_and_mount
 cluster mount "$work/other" "metrics=127.0.0.1:$((port + 10008))" >/dev/null
-python3 "$here/lock_turns.py" "$mnt" "$work/other" $((port + 10007)) $((port + 10008))
+python3 "$here/lock_turns.py" "$mnt" "$work/other" $((port + 10007)) $((port + 10008)) \
+    "$work/cluster/node1/data/meta/shard-0.db"
 check_metadata
