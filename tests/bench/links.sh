@@ -18,11 +18,10 @@ hosts="$(node_ids) $client $admin_host"
 # shellcheck source=tests/mount/link_faults.sh
 . "$here/link_faults.sh"
 
-start_cluster() {
+start_hosts() {
     make_config "id = 1234567812345678" "policy = ec:4+2" "shards = ${SHARDS:-1}"
     start_nodes
-    await_status 'code == 0 and s["shards"][0]["leader"] == s["shards"][0]["replicas"][0]["node"]'
-    wait_until 60 is_logged "shard database migrated" || fail "the feature level does not rise"
+    await_status 'code == 0'
     inside $client "${dev_cluster[@]}" mount "$mnt" >/dev/null
     inside $client "${dev_cluster[@]}" mount "$work/reader" >/dev/null
 }
@@ -61,7 +60,7 @@ inject() {
 # measure ROLE FAULT: sets early, late, errors and named_s
 measure() {
     local node other begin
-    start_cluster
+    start_hosts
     case $1 in
     leader) node=$(replica 0) other=$(replica 1) ;;
     follower) node=$(replica 1) other=$(replica 0) ;;

@@ -3,6 +3,7 @@ import asyncio
 import contextlib
 import os
 import signal
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from random import Random
@@ -12,7 +13,7 @@ from .admin import Admin
 from .damage import files_by_kind
 from .mount import Mount
 from .node import Node
-from .process import Failure, wait_clear
+from .process import Failure, run, wait_clear
 
 N_NODES = 6
 SCRUB_PERIOD = 2
@@ -31,6 +32,7 @@ class SweepCluster:
         self.admin = Admin(build, ",".join(addresses))
         self.mount = Mount(directory / "mount", build, f"{self.admin.seeds}:/", "noatime")
         self.first_copies: dict[Path, bytes] = {}  # of all files, from the cluster's early life
+        self._build = build
         self._random = random
         self._files: dict[str, bytes] = {}
         self._configure(addresses)
@@ -39,6 +41,8 @@ class SweepCluster:
         """Create the cluster and write the first files."""
         for node in self.nodes:
             await node.start()
+        await run(sys.executable, Path(__file__).parents[1] / "mount/new_cluster.py",
+                  self._build / "ctl/gabion", self.directory, seconds=180)
         await self.admin.wait_healthy()
         await self.write_files((100, 5000, 16000, 70000, 1200000))
         for node in self.nodes:

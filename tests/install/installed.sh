@@ -42,13 +42,13 @@ options=$(sed -n 's/^ *{ "\([a-z_]*\)", FORM_\(FLAG\|VALUE\|EITHER\), .*/\1/p' "
 [ -n "$options" ] || fail "no mount options in fusefs/option_list.c"
 for option in $options; do
     case $option in soft | async | *atime | remount | rw) continue ;; esac
-    gabion-fusefs --help | grep -Eq "(^  |, | )$option\b" || fail "gabion-fusefs --help does not tell of '$option'"
+    grep -Eq "(^  |, | )$option\b" <(gabion-fusefs --help) || fail "gabion-fusefs --help does not tell of '$option'"
 done
 
 options=$(sed -n 's/^ *{ "s3", "\([a-z_]*\)", .*/\1/p' "$top/gateway/options.c")
 [ -n "$options" ] || fail "no options in gateway/options.c"
 for option in ${options//_/-}; do
-    gabion-s3 --help | grep -q -- "^  --$option " || fail "gabion-s3 --help does not list --$option"
+    grep -q -- "^  --$option " <(gabion-s3 --help) || fail "gabion-s3 --help does not list --$option"
 done
 
 echo "completion"

@@ -77,7 +77,8 @@ done
 } >"$root/srv/client"
 inside sh -euc 'cd /srv; . ./client' >"$work/said" 2>&1 || fail "mounting"
 [ "$(inside findmnt -no FSTYPE /mnt/gabion)" = fuse.gabion ] || fail "nothing is mounted"
-inside journalctl -t gabion-fusefs -o cat | grep -q '^mounted source=host1' || fail "the mount does not log"
+inside journalctl -t gabion-fusefs -o cat | grep '^mounted source=host1' >/dev/null ||
+    fail "the mount does not log"
 end=$((SECONDS + 60)) # the shards choose their leaders
 until inside gabion status --cluster host1 --identity /etc/gabion/admin.pem >"$work/said"; do
     [ $SECONDS -lt $end ] || fail "the cluster is not healthy"

@@ -11,10 +11,14 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "ctl/status/status.h"
+#include "ctl/util/shard_call.h"
 #include "proto/cluster_client.h"
+#include "proto/ino.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/state/state_file.h"
 #include "tests/lib/loopback.h"
 
 /* ------------------------------------------------------------------- files */
@@ -114,10 +118,10 @@ void node_world_wipe(struct node_world *world, uint32_t node)
     run("rm -rf %s/node%u/*", world->dir, node);
 }
 
-void node_world_init(struct node_world *world,
-                     unsigned n_nodes,
-                     unsigned n_shards,
-                     const char *more)
+void node_world_begin(struct node_world *world,
+                      unsigned n_nodes,
+                      unsigned n_shards,
+                      const char *more)
 {
     memset(world, 0, sizeof *world);
     (void)snprintf(world->dir, sizeof world->dir, "/tmp/gabion-nodes-XXXXXX");
@@ -340,4 +344,89 @@ void node_world_settle(struct node_world *world)
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         (void)usleep(10000);
     }
+}
+
+/* ----------------------------------------------------------- a new cluster */
+
+static bool has_saved(const struct node_world *world,
+                      uint32_t node,
+                      const struct cluster_map *map)
+{
+    ProtobufCMessage *saved = NULL;
+    bool has = state_file_load_in(node_world_path(world, "node%u", node, 0),
+                                  "map", &gabion__cluster_map__descriptor,
+                                  &saved, NULL) == 0 &&
+               ((const Gabion__ClusterMap *)saved)->version == map->version;
+
+    protobuf_c_message_free_unpacked(saved, NULL);
+    return has;
+}
+
+/* A shard refuses Inspect until it has migrated. */
+static bool has_migrated(struct node_world *world,
+                         const struct cluster_map *map,
+                         uint32_t shard)
+{
+    uint32_t slot = (shard + 1) * METADATA_SLOTS / (uint32_t)map->n_shards - 1;
+    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeQuery *queries = &query;
+    const struct inode_spec spec = { ino_make(slot, 1), "/gabion.Meta/Inspect",
+                                     &request.base,
+                                     &gabion__inspect_reply__descriptor };
+    struct errmsg msg = { "" };
+    ProtobufCMessage *reply;
+
+    query.ino = spec.ino;
+    request.query = &queries;
+    request.n_query = 1;
+    if (inode_call(world->rpc, map, &spec, &reply, &msg) != 0) {
+        return false;
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return true;
+}
+
+static bool has_preferred_leader(struct node_world *world,
+                                 const struct cluster_map *map,
+                                 uint32_t shard)
+{
+    Gabion__ShardStatsReply *reply =
+        ask(world, map, map->shards[shard].replicas[0], shard);
+    bool has = reply != NULL && reply->leads;
+
+    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    return has;
+}
+
+static bool is_ready(struct node_world *world)
+{
+    struct cluster_map *map = node_world_get_map(world);
+    bool is = map->feature_level == FEATURE_LEVEL_MAX;
+
+    for (size_t i = 0; i < map->n_nodes && is; i++) {
+        is = map->nodes[i].weight_source !=
+                 GABION__WEIGHT_SOURCE__WEIGHT_PENDING &&
+             has_saved(world, map->nodes[i].id, map);
+    }
+    for (uint32_t i = 0; i < map->n_shards && is; i++) {
+        is = has_preferred_leader(world, map, i) && has_migrated(world, map, i);
+    }
+    cluster_map_unref(map);
+    return is;
+}
+
+void node_world_init(struct node_world *world,
+                     unsigned n_nodes,
+                     unsigned n_shards,
+                     const char *more)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    node_world_begin(world, n_nodes, n_shards, more);
+    while (!is_ready(world)) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(50000);
+    }
+    node_world_settle(world);
 }

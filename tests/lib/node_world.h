@@ -28,6 +28,14 @@ struct node_world {
 
 /* Found a cluster of `n_nodes` with `n_shards` and start all of them. `more` is
  * put into the section [cluster]. */
+void node_world_begin(struct node_world *world,
+                      unsigned n_nodes,
+                      unsigned n_shards,
+                      const char *more);
+
+/* node_world_begin(), and wait for the changes that follow the first start:
+ * every node has saved a map with the weights and the highest feature level,
+ * every shard has migrated and settled, and the preferred replicas lead. */
 void node_world_init(struct node_world *world,
                      unsigned n_nodes,
                      unsigned n_shards,

@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/mix64.h"
-#include "ctl/util/shard_call.h"
 
 /* Not a divisor of a stripe or of a chunk. */
 #define PIECE_SIZE ((size_t)60000)
@@ -39,30 +38,6 @@ static struct client *connect_client(bool leases)
     return client;
 }
 
-/* Wait, without a session, until shard 0 has feature level 2. Before that, an
- * election during fs_connect() can leave an unused session, which keeps all
- * orphans for minutes. */
-static void await_migration(void)
-{
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
-    Gabion__InodeQuery root = GABION__INODE_QUERY__INIT;
-    Gabion__InodeQuery *queries = &root;
-    const struct call_spec spec = { 0, "/gabion.Meta/Inspect", &request.base,
-                                    &gabion__inspect_reply__descriptor };
-    struct errmsg msg = { "" };
-    ProtobufCMessage *reply;
-    int64_t since_ms = 0;
-
-    root.ino = 1;
-    request.cluster = world.map->id;
-    request.query = &queries;
-    request.n_query = 1;
-    while (shard_call(world.rpc, world.map, &spec, &reply, &msg) != 0) {
-        keep_waiting(&since_ms);
-    }
-    protobuf_c_message_free_unpacked(reply, NULL);
-}
-
 static void start_cluster(void)
 {
     node_world_init(&world, 3, 2, "rewrite_after=1");
@@ -72,7 +47,6 @@ static void start_cluster(void)
                          "00112233445566778899aabbccddeeff\n",
                          NULL));
     }
-    await_migration();
     one = connect_client(false);
     two = connect_client(false);
     mounted = (struct fs_caller){ .client = connect_client(true), .pid = 1 };

@@ -37,7 +37,6 @@ for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
 up_and_mount
-wait_until 120 has "$N_SHARDS" "sqlite_schema WHERE name = 'hold'" || fail "the shards do not migrate"
 mkdir -p "$work"/tree/{a,b,c,d}
 for name in "$work"/tree/{a,b,c,d}/{0..7}; do
     head -c 128K /dev/urandom >"$name"

@@ -27,7 +27,7 @@ sign_authority() {
     mv "$work/new.pem" "$authority"
 }
 
-cluster up --tls >/dev/null
+start_cluster --tls
 cp "$work/cluster/cluster.conf" "$identities" # a join checks it
 be_admin
 wait_healthy "at the start"

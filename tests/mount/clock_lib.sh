@@ -26,7 +26,7 @@ up_with_clocks() {
     for id in $(node_ids); do
         with_clock "$id" cluster start "$id"
     done
-    must_log "shard database migrated"
+    await_new_cluster
     wait_healthy "at the start"
     await_agreement 1
 }

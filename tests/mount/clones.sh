@@ -43,9 +43,7 @@ copy() {
     sync "$mnt/$2/plain" "$mnt/$2/secret/file"
 }
 
-cluster up --set-node "keys=$keys" >/dev/null
-wait_until 120 has "$N_SHARDS" "sqlite_schema WHERE name = 'loan'" ||
-    fail "the feature level does not rise"
+start_cluster --set-node "keys=$keys"
 cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
 dirs=()
 for i in $(seq 100); do

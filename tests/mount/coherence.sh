@@ -9,7 +9,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 4
-RANDOM=$seed
 calls=${2:-$(sized 1000 100000)}
 stride=$(sized 1 3) # periods from one trouble to the next
 period_ms=$(sized 1500 3000)
@@ -111,7 +110,7 @@ freeze_mount() {
     rm "$control/quiet.$1"
 }
 
-cluster up >/dev/null
+start_cluster
 for i in 0 1 2; do
     do_mount $i
 done

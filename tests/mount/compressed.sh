@@ -86,7 +86,7 @@ mkdir "$mnt"/{zstd,secret,later}
 
 echo "written, overwritten, truncated, cloned"
 expect_error "allowed suffixes are ,zstd and ,encrypted" policy "$mnt/zstd" default,gzip
-wait_until 60 policy "$mnt/zstd" default,zstd || fail "the policy is refused" # until the feature level has risen
+policy "$mnt/zstd" default,zstd
 policy "$mnt/secret" default,encrypted,zstd
 [ "$(policy "$mnt/zstd") $(policy "$mnt/secret")" = "ec:4+2,zstd ec:4+2,zstd,encrypted" ] || fail "wrong policies"
 for dir in "$mnt"/{zstd,secret}; do

@@ -9,7 +9,7 @@ ann=$work/mnt-ann
 web=$work/mnt-web
 mkdir "$ann" "$web"
 
-cluster up --tls >/dev/null
+start_cluster --tls
 be_admin
 cluster mount "$mnt" >/dev/null
 mkdir "$mnt/home" "$mnt/old"
@@ -114,7 +114,7 @@ limited() {
 # he once the limit is gone. What is about names waits, too.
 gabion client limit ann --bytes 1M
 [ "$(limited ann)" = " bytes=1M" ] || fail "gabion client limit: $(gabion client limit ann)"
-sleep 1
+await_map
 began=$SECONDS
 head -c 60000000 /dev/zero >"$work/zeros"
 cp "$work/zeros" "$ann/slow" &
@@ -124,6 +124,7 @@ head -c "$(sized 2000000 10000000)" "$work/zeros" >"$mnt/quick"
 sync "$mnt/quick"
 kill -0 "$slow" || fail "a limited client wrote 60 MB within $((SECONDS - began)) s"
 gabion client limit ann --bytes 0 --ops 10
+await_map
 wait "$slow" || fail "a limited client could not write"
 sync "$ann/slow"
 [ $((SECONDS - began)) -lt 45 ] || fail "a limit that was lifted lasted for $((SECONDS - began)) s"

@@ -12,7 +12,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 7 2
-RANDOM=$seed
 rounds=${2:-$(sized 2 50)}
 files=${3:-$(sized 15 250)}
 changes=(drain wipe add gap weight undrain dead)

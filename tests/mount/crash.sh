@@ -6,7 +6,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 6 2
-RANDOM=$seed
 rounds=${ROUNDS:-$(sized 3 12)}
 
 # Changes of existing files, which the mount leases.

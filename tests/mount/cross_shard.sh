@@ -8,7 +8,6 @@
 # shellcheck source=tests/mount/rpc_count.sh
 . "$here/rpc_count.sh"
 N_NODES=3 N_SHARDS=4
-RANDOM=$seed
 rounds=${ROUNDS:-$(sized 3 12)}
 # A lookup in a directory without a lease fetches only its first 512 names.
 n_files=500
@@ -38,13 +37,8 @@ count_all() {
     [ "$n" -le $(($2 / 3)) ] || fail "$1: $n log entries for $2 files"
 }
 
-is_migrated() {
-    [ "$(python3 "$here/inventory.py" count "$work/cluster" "sqlite_schema WHERE name = 'loan'")" = $N_SHARDS ]
-}
-
 MOUNT_OPTIONS+=,dir_placement=spread,timeout=60s
 up_and_mount
-wait_until 60 is_migrated || fail "the feature level does not rise"
 cross_shard place "$costs" $N_SHARDS
 cross_shard place "$moves" $N_SHARDS
 cross_shard fill "$costs/0" "$n_files"

@@ -31,7 +31,7 @@ is_in_state() {
 }
 
 has_blocks() {
-    gabion status --json | grep -q '"id":4,[^}]*"blocks":[1-9]'
+    gabion status --json | contains '"id":4,[^}]*"blocks":[1-9]'
 }
 
 declare_dead() {
@@ -40,7 +40,7 @@ declare_dead() {
 
 mkdir "$disk"
 new_disk || exit 77
-cluster up --nodes 4 --shards 1 --dead-after 3600 >/dev/null
+start_cluster --nodes 4 --shards 1 --dead-after 3600
 cluster stop 4
 cp -a "$work/cluster/node4/data/." "$disk"
 sed -i "s#^data = .*#data = $disk#" "$conf"

@@ -8,7 +8,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 1 4
-RANDOM=$seed
 deaths=${2:-$(sized 2 200)}
 at_once=$(sized 2 4)
 

@@ -26,6 +26,7 @@ start_all() {
         GABION_TEST_FAIL_DISK=$work/fail$id LD_PRELOAD=$build/tests/mount/libfail_disk.so \
             cluster start "$id"
     done
+    await_new_cluster
 }
 
 start_loads() {

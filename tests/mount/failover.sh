@@ -8,7 +8,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 6 2
-RANDOM=$seed
 rounds=${2:-$(sized 4 50)}
 mounts=2
 loads_per_mount=$(sized 1 2)
@@ -105,7 +104,7 @@ check_replicas() {
     [ $rc -eq 0 ] || fail "replicas differ: $(cat "$work/differences")"
 }
 
-cluster up >/dev/null
+start_cluster
 start_loads
 for name in meta11 bulk$mounts; do
     wait_until 60 test -s "$work/journal/$name" || fail "no operations: $(cat "$work"/load.*)"

@@ -86,5 +86,5 @@ cluster up >/dev/null
 if gabion fsck --metadata >"$work/fsck"; then
     fail "fsck is content: $(cat "$work/fsck")"
 fi
-sed -n '/^between shards:/,$p' "$work/fsck" | grep -q 'refers to missing inode' ||
+sed -n '/^between shards:/,$p' "$work/fsck" | contains 'refers to missing inode' ||
     fail "fsck does not see it: $(cat "$work/fsck")"

@@ -8,7 +8,7 @@
 short_form_cluster 3 1
 install_over_usr "$build" "$work/root"
 
-cluster up >/dev/null
+start_cluster
 wait_healthy "after a start"
 source=127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2)):/
 user_mnt=$work/user

@@ -41,7 +41,6 @@ wait_whole "wiped"
 check_without 4 5
 
 echo "nodes and leaders die while a lost disk is restored, seed $seed"
-RANDOM=$seed
 wipe_node 2
 for round in $(seq "$(sized 2 6)"); do
     sleep "0.$((RANDOM % 10))"

@@ -82,6 +82,7 @@ make_config() {
 
 dev_cluster=("$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster")
 
+# Start the new cluster, and wait as await_new_cluster does.
 start_nodes() {
     local id pid starting=()
     for id in $(node_ids); do
@@ -91,4 +92,5 @@ start_nodes() {
     for pid in "${starting[@]}"; do
         wait "$pid" || fail "a node does not start"
     done
+    inside 1 python3 "$here/new_cluster.py" "$build/ctl/gabion" "$work/cluster"
 }

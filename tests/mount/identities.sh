@@ -9,7 +9,7 @@ pc=$work/mnt-pc
 nowhere=$work/mnt-none
 mkdir "$pc" "$nowhere"
 
-cluster up --nodes 4 --tls >/dev/null
+start_cluster --nodes 4 --tls
 be_admin
 add_client laptop
 add_client pc

@@ -32,7 +32,7 @@ wakes_at_most() {
 }
 
 short_form_cluster 3 16
-cluster up >/dev/null
+start_cluster
 mapfile -t nodes < <(cluster pids)
 [ ${#nodes[@]} -eq "$N_NODES" ] || fail "${#nodes[@]} nodes run"
 cluster mount "$mnt" >/dev/null

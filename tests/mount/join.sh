@@ -23,7 +23,7 @@ is_later_than() {
     [ "$(leadership term)" -gt "$1" ]
 }
 
-cluster up --nodes 4 --tls >/dev/null
+start_cluster --nodes 4 --tls
 be_admin
 add_client laptop
 cluster mount "$mnt" "identity=$work/laptop.pem" >/dev/null

@@ -7,11 +7,10 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 1 4
-RANDOM=$seed
 ops=${OPS:-$(sized 400 1500)}
 rounds=${ROUNDS:-$(sized 1 5)}
 
-cluster up >/dev/null
+start_cluster
 for i in 1 2; do
     cluster mount "$work/mnt$i" >/dev/null
 done

@@ -45,7 +45,8 @@ port=$((10000 + $$ % 84 * 32))
 until reserve_ports; do
     port=$((10000 + (port - 10000 + 32) % (84 * 32)))
 done
-seed=${SEED:-$RANDOM}
+seed=${SEED:-1} # scripts/soak chooses new ones
+RANDOM=$seed
 # Processes that use the mounts meanwhile; they say in $work/load.* what went wrong.
 loads=()
 
@@ -125,7 +126,8 @@ fail() {
     exit 1
 }
 
-# expect TEXT COMMAND...: it fails, and says one line that contains TEXT.
+# expect TEXT COMMAND...: it fails, and says one line that contains TEXT. On a slow machine it may
+# also report its progress.
 expect_error() {
     local text=$1 said
     shift
@@ -133,7 +135,13 @@ expect_error() {
         fail "'$*' succeeded; it should have said: $text"
     fi
     grep -qF -- "$text" <<<"$said" || fail "'$*' said '$said', not: $text"
-    [ "$(wc -l <<<"$said")" -eq 1 ] || fail "'$*' said more than one line: $said"
+    [ "$(grep -cvE '^[0-9]+ %, ' <<<"$said")" -eq 1 ] || fail "'$*' said more than one line: $said"
+}
+
+# contains GREP-ARGUMENT...: for the end of a pipe. grep -q would exit at the first match, and the
+# writer would then fail if it has more to write.
+contains() {
+    grep "$@" >/dev/null
 }
 
 # wait_until SECONDS COMMAND...: polls less and less often, in the end once a second.
@@ -147,13 +155,21 @@ wait_until() {
     done
 }
 
-up_and_mount() {
+# await_new_cluster [FOLDER]: its map, feature level and leaders change in its first seconds.
+await_new_cluster() {
+    python3 "$here/new_cluster.py" "$build/ctl/gabion" "${1:-$work/cluster}"
+}
+
+# start_cluster [OPTION...]: of dev-cluster up
+start_cluster() {
     local is_new=
     [ -e "$work/cluster/node1/log" ] || is_new=1
     cluster up "$@" >/dev/null
-    # A new cluster lacks the features of this release for its first moments.
-    [ -z "$is_new" ] || wait_until 60 is_logged "shard database migrated" ||
-        fail "the feature level does not rise"
+    [ -z "$is_new" ] || await_new_cluster
+}
+
+up_and_mount() {
+    start_cluster "$@"
     cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 }
 
@@ -351,12 +367,21 @@ mount_as() {
 }
 
 is_logged() {
-    cat "$work"/cluster/node*/log | grep -qE -- "$1"
+    grep -qE -- "$1" "$work"/cluster/node*/log
 }
 
 # must_log PATTERN: one of the nodes, soon
 must_log() {
     wait_until 60 is_logged "$1" || fail "no node has logged: $1"
+}
+
+# Every node has the map that gabion uses.
+await_map() {
+    local log version
+    version=$({ gabion status --json || true; } | python3 -c 'import json, sys; print(json.load(sys.stdin)["version"])')
+    for log in "$work"/cluster/node*/log; do
+        wait_until 60 grep -q "new cluster map version=$version$" "$log" || fail "$log lacks map $version"
+    done
 }
 
 # A mount whose client was removed shows nothing.

@@ -35,10 +35,10 @@ endforeach
 
 # See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
 foreach name : ['combined_faults', 'damage_sweep']
-  test(name, files(name + '.sh'), args: [meson.project_build_root()], env: {'SEED': '1'},
+  test(name, files(name + '.sh'), args: [meson.project_build_root()],
     depends: skew_clock, suite: 'mount', priority: 50, timeout: 600)
 endforeach
-test('s3_faults', files('s3_faults.sh'), args: [meson.project_build_root()], env: {'SEED': '1'},
+test('s3_faults', files('s3_faults.sh'), args: [meson.project_build_root()],
   depends: skew_clock, suite: 'mount', priority: 35, timeout: 600)
 test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_s3_history'],

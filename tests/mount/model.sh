@@ -6,7 +6,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 6 1
-RANDOM=$seed
 ops=${OPS:-$(sized 200 3000)}
 
 up_and_mount

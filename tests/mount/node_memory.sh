@@ -26,7 +26,7 @@ has_shrunk() {
     [ "$(metadata_mib)" -le $((16 + 4 + N_SHARDS / 4)) ]
 }
 
-cluster up --set-node "memory=${memory_mib}M" >/dev/null
+start_cluster --set-node "memory=${memory_mib}M"
 printf '[node]\nmemory = 10M\n' >"$work/small.conf"
 expect_error "'10M' is not a size from 128M to 1T" "$build/storaged/gabion-storaged" --config "$work/small.conf"
 

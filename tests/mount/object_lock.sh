@@ -37,7 +37,7 @@ expect_locked() {
 }
 
 is_packed() {
-    python3 "$here/inventory.py" coding "$work/cluster" "$(stat -c %i "$1")" | grep -q +
+    python3 "$here/inventory.py" coding "$work/cluster" "$(stat -c %i "$1")" | contains +
 }
 
 up_and_mount --tls --set rewrite_after=2

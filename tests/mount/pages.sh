@@ -7,7 +7,6 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 1 1
-RANDOM=$seed
 rounds=${2:-$(sized 2 50)}
 
 n_synced() {

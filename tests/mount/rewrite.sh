@@ -24,14 +24,13 @@ is_rewritten() {
         python3 -c 'import json, sys; print(json.load(sys.stdin)["rewrite"]["waiting"])')" = 0 ]
 }
 
-cluster up --set "$(sized rewrite_after=3,orphan_after=8 rewrite_after=8,orphan_after=20)" >/dev/null
+start_cluster --set "$(sized rewrite_after=3,orphan_after=8 rewrite_after=8,orphan_after=20)"
 cluster mount "$mnt" >/dev/null
 cluster mount "$second" >/dev/null
 python3 "$here/rewrite.py" make "$mnt/file" "$work/copy" $mib "$seed"
 whole=$(used)
 
 echo "random overwrites, seed $seed"
-RANDOM=$seed
 for round in $(seq "$(sized 1 3)"); do
     python3 "$here/rewrite.py" overwrite "$mnt/file" "$work/copy" 70 $((seed + round))
     python3 "$here/rewrite.py" hold "$second/file" "$work/copy" "$work/go" "$work/done" &

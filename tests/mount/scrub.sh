@@ -29,7 +29,7 @@ has_cleaned_up() {
 }
 
 kib=$(sized 12000 60000) # of the file that is deleted
-cluster up --set "orphan_after=$(sized 5 10)" >/dev/null
+start_cluster --set "orphan_after=$(sized 5 10)"
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 mkdir "$mnt/kept" "$mnt/dead"
 python3 "$here/content.py" write "$mnt/kept" 20000 300000 1048577 "$(sized 4000000 40000000)"

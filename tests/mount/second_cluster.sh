@@ -26,8 +26,7 @@ trap end_clusters EXIT
 # up_and_mount2 OPTION...: of dev-cluster up
 up_and_mount2() {
     cluster2 up "$@" >/dev/null
-    wait_until 60 grep -qs "shard database migrated" "$work"/cluster2/node*/log ||
-        fail "the feature level of the second cluster does not rise"
+    await_new_cluster "$work/cluster2"
     mkdir -p "$mnt2"
     cluster2 mount "$mnt2" >/dev/null
 }

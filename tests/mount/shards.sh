@@ -46,7 +46,7 @@ expect_error "cannot be removed" gabion shards grow 1
 expect_error "not a number of shards" gabion shards grow many
 expect_error "slots 1 to 1023 can move" gabion shards move 0-5 1
 expect_error "has shards 0 to 1" gabion shards move 5 2
-gabion shards grow 4 --dry-run | grep -q "would move" || fail "a dry run prints no plan"
+gabion shards grow 4 --dry-run | contains "would move" || fail "a dry run prints no plan"
 [ "$(slots_per_shard)" = "512 512" ] || fail "slots have moved: $(slots_per_shard)"
 
 python3 "$here/held.py" "$mnt" "$other" "$work/held" 2>"$work/load.held" &

@@ -43,7 +43,6 @@ has_none() {
 
 up_and_mount --set rewrite_after=never --set-node "keys=$work/data.key"
 wait_healthy "at the start"
-wait_until 120 has_none "meta WHERE key = 'format' AND value < 12" || fail "a shard is not migrated"
 mkdir -p "$tree/plain" "$tree/secret"
 "$build/ctl/gabion" policy "$tree/secret" ec:2+1,encrypted
 for round in one two three four; do change "$round"; done

@@ -30,7 +30,7 @@ expect_error "not 'soon'" gabion trash set "$home" --keep soon
 expect_error "does not exist" gabion trash set /missing --keep 1d
 gabion trash set "$home" --keep 7d
 gabion trash set /top/home/scratch --keep 0
-gabion trash list --rules | grep -q '7d  /top/home$' || fail "the rule is not listed"
+gabion trash list --rules | contains '7d  /top/home$' || fail "the rule is not listed"
 
 echo "only the directory is covered"
 for dir in "$home" "$home/scratch" "$mnt/outside"; do
@@ -51,8 +51,8 @@ echo "a rename over a file"
 mv "$mnt/outside/first" "$home/brief"
 gabion trash restore "$home/brief"
 [ "$(cat "$home/brief" "$home"/brief.restored-* | xargs)" = "version 1 version 3" ] || fail "$(ls "$home")"
-gabion trash empty "$home" --before 1h | grep -q "deleted 0 " || fail "--before deletes a recent entry"
-gabion trash empty "$home" | grep -q "deleted 1 " || fail "the trash is not emptied"
+gabion trash empty "$home" --before 1h | contains "deleted 0 " || fail "--before deletes a recent entry"
+gabion trash empty "$home" | contains "deleted 1 " || fail "the trash is not emptied"
 
 echo "a file that is still open"
 mkdir "$home/new"

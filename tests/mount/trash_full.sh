@@ -64,7 +64,7 @@ done
 rm -r "$mnt/tree" "$mnt"/filler*
 [ "$(cat "$mnt"/.snapshots/before/tree/*)" = "$(seq 200)" ] || fail "the snapshot has changed"
 for name in $(seq -f filler%g $((n - 1))); do
-    gabion trash empty "/$name" | grep -q "deleted 1 " || fail "$name was not in the trash"
+    gabion trash empty "/$name" | contains "deleted 1 " || fail "$name was not in the trash"
 done
 gabion snapshot delete /@before
 wait_until 120 can_write "$mnt/after" || fail "no space returns: $(gabion df)"

@@ -26,7 +26,7 @@ expect_mounts() {
     [ "$found" = "$2" ] || fail "$3: mounted are '$found', not '$2'"
 }
 
-cluster up --shards 1 >/dev/null
+start_cluster --shards 1
 
 start_client "$work/a"
 old=$client

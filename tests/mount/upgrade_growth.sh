@@ -11,7 +11,6 @@ short_form_cluster 6 2
 . "$here/previous.bash" 92a8e1c
 MOUNT_OPTIONS=timeout=120s
 other=$work/other
-RANDOM=$seed
 
 write_files() {
     python3 - "$mnt/kept" "$(sized 8 64)" "$(sized 40 200)" <<'PYTHON'

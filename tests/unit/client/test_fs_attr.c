@@ -152,19 +152,6 @@ static void change_often(const struct fs_caller *caller, uint64_t ino)
              !inode_info_of(caller->client->inodes, ino).has_file_lease);
 }
 
-/* A new cluster reaches feature level 2 after a moment. */
-static void await_whole_files(void)
-{
-    int64_t deadline_ms = clock_mono_ms() + 60000;
-    struct fs_info info;
-
-    while (fs_whole_stat(b.client, dir, &info) == -EOPNOTSUPP) {
-        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
-        (void)usleep(10000);
-    }
-    fs_info_clear(&info);
-}
-
 START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
 {
     const struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 2 };
@@ -173,7 +160,6 @@ START_TEST(whole_file_clients_see_the_changes_of_a_leased_file)
     uint64_t ino;
 
     (void)begin(_i);
-    await_whole_files();
     ino = make_file("f", "text");
     ck_assert_uint_eq(find(&b, "f"), ino);
     change_often(&a, ino);

@@ -48,7 +48,6 @@ static void await_new_incarnation(uint64_t old)
 static void setup(void)
 {
     node_world_init(&world, 3, 1, "replicas=3");
-    node_world_settle(&world);
     ck_assert_int_eq(node_world_create(&world, "file"), 0);
 }
 

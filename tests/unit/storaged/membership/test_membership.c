@@ -74,7 +74,6 @@ static uint64_t incarnation_of(uint32_t node)
 START_TEST(a_wiped_node_rebuilds_its_replicas)
 {
     node_world_init(&world, 3, 2, "replicas=3");
-    node_world_settle(&world);
     create_files("before", 50);
     for (uint32_t node = 1; node <= 3; node++) {
         uint64_t old = incarnation_of(node);
@@ -194,7 +193,6 @@ static void await_forgotten(uint32_t node, uint32_t shard)
 START_TEST(shards_get_replicas_on_nodes_that_are_added)
 {
     node_world_init(&world, 3, 2, "replicas=3");
-    node_world_settle(&world);
     create_files("before", 10);
     add_node(4);
     node_world_add_conf(&world, 4);
@@ -214,7 +212,6 @@ END_TEST
 START_TEST(shards_of_a_cluster_that_grows_get_more_replicas)
 {
     node_world_init(&world, 3, 2, "");
-    node_world_settle(&world);
     await_replicas(3, 0);
     create_files("before", 10);
     for (uint32_t node = 4; node <= 5; node++) {
@@ -235,7 +232,6 @@ END_TEST
 START_TEST(a_dead_node_comes_back_and_forgets)
 {
     node_world_init(&world, 4, 2, "replicas=3");
-    node_world_settle(&world);
     create_files("before", 10);
     ck_assert_int_eq(declare_dead(1), EBUSY);
     node_world_stop(&world, 1);
@@ -276,7 +272,6 @@ START_TEST(a_drained_node_hands_everything_over_and_goes)
     int error;
 
     node_world_init(&world, 4, 2, "replicas=3");
-    node_world_settle(&world);
     create_files("before", 10);
     ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_REMOVE), EBUSY);
     ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), 0);
@@ -323,7 +318,6 @@ START_TEST(a_wider_policy_gets_its_places_or_a_reason)
     struct cluster_map *map;
 
     node_world_init(&world, 4, 2, "replicas=3");
-    node_world_settle(&world);
     ck_assert_int_eq(admit_policy(policy_pack(1, 1), &detail), 0);
     ck_assert_int_eq(admit_policy(policy_pack(8, 3), &detail), ENOSPC);
     ck_assert_str_eq(detail.text,
@@ -353,7 +347,6 @@ START_TEST(a_key_is_used_once_most_nodes_have_it)
     struct errmsg detail = { "" };
 
     node_world_init(&world, 3, 2, "replicas=3");
-    node_world_settle(&world);
     /* Until it is the leader that alone has the key. */
     for (uint32_t node = 1;
          strstr(detail.text, "only 1 of 3 nodes have") == NULL;
@@ -372,7 +365,6 @@ END_TEST
 START_TEST(a_silent_node_is_given_up)
 {
     node_world_init(&world, 4, 2, "replicas=3\ndead_after=2");
-    node_world_settle(&world);
     create_files("before", 10);
     node_world_stop(&world, 2);
     await_replicas(3, 2);
@@ -385,8 +377,7 @@ END_TEST
 START_TEST(what_is_interrupted_is_finished)
 {
     node_world_init(&world, 3, 2, "replicas=3");
-    node_world_settle(&world);
-    for (unsigned round = 0; round < 6; round++) {
+    for (unsigned round = 0; round < 6; round += test_sized(2, 1)) {
         uint64_t old = incarnation_of(3);
 
         node_world_stop(&world, 3);
@@ -451,7 +442,6 @@ START_TEST(two_of_five_replicas_recover_a_cluster)
     uint64_t ino;
 
     node_world_init(&world, 5, 2, "replicas=5");
-    node_world_settle(&world);
     create_files("before", 30);
     session = world.session;
     ino = world.next_ino;
@@ -503,7 +493,6 @@ START_TEST(a_backup_is_restored_on_a_node_without_a_replica_of_shard_0)
     int64_t taken_ns;
 
     node_world_init(&world, 4, 1, "replicas=3");
-    node_world_settle(&world);
     create_files("before", 3);
     (void)snprintf(dir, sizeof dir, "%s/backup", world.dir);
     backup.rpc = world.rpc;

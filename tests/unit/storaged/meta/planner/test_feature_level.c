@@ -24,7 +24,7 @@ static void setup(void)
     int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
     uint32_t level = FEATURE_LEVEL_BASE;
 
-    node_world_init(&world, N_NODES, N_SHARDS, "replicas=3");
+    node_world_begin(&world, N_NODES, N_SHARDS, "replicas=3");
     while (level != FEATURE_LEVEL_MAX) {
         struct cluster_map *map = node_world_get_map(&world);
 

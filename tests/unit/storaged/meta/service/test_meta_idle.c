@@ -5,7 +5,6 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
 #include "proto/validate.h"
@@ -85,13 +84,12 @@ static uint64_t submit(struct shard_session *session, Gabion__Op *op)
     return ino;
 }
 
-/* Report no inodes in memory. Returns the shard's feature level. */
-static uint32_t beat(const struct shard_session *session, uint64_t orphans_seen)
+/* Report no inodes in memory. */
+static void beat(const struct shard_session *session, uint64_t orphans_seen)
 {
     Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
     Gabion__CoarseSet known = GABION__COARSE_SET__INIT;
     Gabion__HeartbeatReply *reply;
-    uint32_t level;
 
     request.cluster = map->id;
     request.session = session->number;
@@ -100,25 +98,14 @@ static uint32_t beat(const struct shard_session *session, uint64_t orphans_seen)
     reply = call("/gabion.Meta/Heartbeat", &request.base,
                  &gabion__heartbeat_reply__descriptor);
     ck_assert_msg(reply != NULL, "%s", msg.text);
-    level = reply->feature_level;
     free_reply(reply);
-    return level;
 }
 
 static void setup(void)
 {
-    int64_t since_ms = clock_mono_ms();
-    struct shard_session session;
-
     /* A change of the leader would discard the record of a dead mount. */
     node_world_init(&world, N_NODES, 1, "replicas=1");
     map = node_world_get_map(&world);
-    node_world_settle(&world);
-    session = new_mount(0);
-    while (beat(&session, 0) < FEATURE_LEVEL_WHOLE_FILES) {
-        keep_waiting(since_ms);
-    }
-    shard_session_close(&session);
 }
 
 static void teardown(void)
@@ -180,7 +167,7 @@ static void expect_freeing(struct shard_session *session)
 
     unlink_name(session, "unknown");
     while (exists(0, ino)) {
-        (void)beat(session, INT32_MAX);
+        beat(session, INT32_MAX);
         keep_waiting(since_ms);
     }
 }
@@ -191,7 +178,7 @@ START_TEST(a_dead_mount_keeps_only_the_orphans_that_it_knows)
     struct shard_session dead = new_mount(2);
     uint64_t known = create(&alive, "known");
 
-    (void)beat(&dead, 0);
+    beat(&dead, 0);
     ck_assert(exists(dead.number, known));
     unlink_name(&alive, "known");
     expect_freeing(&alive);

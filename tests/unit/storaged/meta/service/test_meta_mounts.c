@@ -1,12 +1,10 @@
 /* The nodes refuse an evicted session, although its owner does not cooperate.
  */
 #include <errno.h>
-#include <time.h>
 
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "ctl/status/mount_list.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/shard_call.h"
@@ -22,16 +20,8 @@ static struct errmsg msg;
 
 static void setup(void)
 {
-    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
-
     node_world_init(&world, N_NODES, 2, "");
     map = node_world_get_map(&world);
-    while (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
-        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 50000000 }, NULL);
-        cluster_map_unref(map);
-        map = node_world_get_map(&world);
-    }
 }
 
 static void teardown(void)
