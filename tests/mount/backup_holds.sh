@@ -43,7 +43,9 @@ for name in "$work"/tree/{a,b,c,d}/{0..7}; do
 done
 cp -r "$work/tree" "$mnt/"
 sync "$mnt"/tree/*/*
+is_long_form || cluster umount "$mnt" # after the restore, its session would keep deleted files for 45 s
 gabion backup "$work/backup" >/dev/null
+cluster mount "$mnt" >/dev/null
 
 echo "files are deleted, and the others are rewritten"
 gabion shards move 1-1023 0 >/dev/null

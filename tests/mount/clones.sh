@@ -98,6 +98,7 @@ wait_healthy "after the crash"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 echo "from a backup"
+is_long_form || cluster umount "$mnt" # after the restore, its session would keep deleted files for 45 s
 gabion backup "$work/backup" >/dev/null
 cluster down
 "$build/ctl/gabion" extract --to "$work/out" --keys "$keys" "$work/backup" "$work"/cluster/node*/data \

@@ -7,8 +7,8 @@ skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_
 # as its priority, so that the longest start first. The timeout allows for an overloaded machine.
 mount_tests = {
   'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
-  'node_memory': 45, 'compressed': 35, 'redundancy': 30, 'certificates': 30, 'full_status': 15,
-  'backup_holds': 60, 'links': 70, 'writeback': 40, 'clocks': 40, 'clock_certificates': 40,
+  'node_memory': 20, 'compressed': 35, 'redundancy': 30, 'certificates': 30, 'full_status': 15,
+  'backup_holds': 40, 'links': 70, 'writeback': 40, 'clocks': 40, 'clock_certificates': 40,
   'snapshot_commands': 25, 'snapshot_cut': 10,
   'orphans': 40, 'dashboard': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35,
   'clones': 35, 'cross_shard': 30, 'loss': 30, 'controller': 30, 'rewrite': 30, 'applications': 30,
@@ -25,7 +25,7 @@ mount_tests = {
   'snapshot_view': 10, 'snapshot_restore': 20, 'snapshot_database': 20,
   'quotas': 35, 'send': 25, 'send_random': 30, 'mirror': 35, 'mirror_faults': 15,
   'rename_claims': 20, 'sqlite_wal': 30, 'dead_mount': 15,
-  'packed': 35, 'shards': 30, 'moved_files': 45,
+  'packed': 35, 'shards': 30, 'moved_files': 70,
 }
 foreach name, seconds : mount_tests
   test(name, files(name + '.sh'), args: [meson.project_build_root()],

@@ -17,8 +17,9 @@ files() {
     python3 "$top/tests/bench/scale_files.py" "$1" tree "$mnt$2/$2" "$n_files" "$n_files" 0 16000 >/dev/null
 }
 
+# The copies for the returning node stay for a minute. Only the long form waits for that.
 metadata_mib() {
-    du -smL "$work"/cluster/node*/data/meta | sort -n | awk 'END { print $1 }'
+    du -smL --exclude="$(sized copies none)" "$work"/cluster/node*/data/meta | sort -n | awk 'END { print $1 }'
 }
 
 # 16 MiB are the Raft log's preallocated write-ahead log.
