@@ -171,6 +171,13 @@ void page_file_seal_wal(struct page_file *file, const struct page_wal *wal)
     (void)pthread_mutex_unlock(&file->lock);
 }
 
+int page_file_begin_checkpoint(struct page_file *file)
+{
+    page_file_seal_wal(file, &file->recovered);
+    (void)pthread_mutex_lock(&file->lock);
+    return unlock_and_sync(file);
+}
+
 void page_file_seal_pages(struct page_file *file)
 {
     (void)pthread_mutex_lock(&file->io_lock);
@@ -370,7 +377,7 @@ static int check_seal(struct page_file *file, const struct page_wal *wal)
 }
 
 /* Continue the seal from the log that SQLite is about to recover. Its frames
- * may be in the page cache only, so they are not counted (S1). */
+ * may be in the page cache only, so they are not counted yet (S1). */
 static void resume_seal(struct page_file *file, const struct page_wal *wal)
 {
     struct page_seal *seal = &file->seal;
@@ -379,6 +386,7 @@ static void resume_seal(struct page_file *file, const struct page_wal *wal)
         seal->n_frames = wal->salt == seal->salt ? seal->n_frames : 0;
         seal->salt = wal->salt;
         file->n_committed = file->last_commit = seal->n_frames;
+        file->recovered = *wal;
     }
     seal->is_wal_retired = wal->n_committed == 0;
     seal->next_salt = 0;

@@ -38,6 +38,7 @@ struct page_file {
     atomic_bool has_trailers; /* false: nothing is checked */
     atomic_bool is_damaged;   /* all I/O fails; only with a seal */
     struct page_shm shm;
+    struct page_wal recovered; /* the log as it was found; constant */
 
     /* Held to write the main file, and to read it other than through SQLite. */
     pthread_mutex_t io_lock;
@@ -111,6 +112,10 @@ void page_file_end_transaction(struct page_file *file, bool is_committed);
  * been synced, page_file_seal_wal() records it in the seal. */
 struct page_wal page_file_get_wal(struct page_file *file);
 void page_file_seal_wal(struct page_file *file, const struct page_wal *wal);
+
+/* SQLite has synced the log, and is about to copy it to the main file: S3 of
+ * page_seal.h. Errors: -EIO, -ENOSPC */
+int page_file_begin_checkpoint(struct page_file *file);
 
 /* Record in the seal that the main file has been synced. */
 void page_file_seal_pages(struct page_file *file);

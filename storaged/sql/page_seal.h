@@ -8,6 +8,8 @@
  *    needs no sync when it advances.
  * S2 Before SQLite overwrites, truncates or deletes the log, the seal is marked
  *    `is_wal_retired` and synced.
+ * S3 Before a checkpoint, the seal records its frames and is synced. A log that
+ *    ended earlier would hide some of the newer pages, and show others.
  *
  * A seal that is missing or fails its own checksum claims nothing. */
 #pragma once

@@ -266,6 +266,8 @@ static int main_file_control(sqlite3_file *base, int op, void *argument)
 
     if (op == SQLITE_FCNTL_CKPT_START) {
         check_before_checkpoint(handle->file);
+        /* SQLite ignores the result of this hint. */
+        (void)page_file_begin_checkpoint(handle->file);
     } else if (op == SQLITE_FCNTL_COMMIT_PHASETWO) {
         page_file_end_transaction(handle->file, true);
         if (handle->kind == PAGE_VFS_DURABLE) {

@@ -265,6 +265,30 @@ START_TEST(losing_unsynced_commits_is_no_damage)
 }
 END_TEST
 
+static int64_t commit_twice_without_a_sync(void)
+{
+    (void)commit_without_a_sync();
+    run("BEGIN; UPDATE hot SET v = 2; UPDATE cold SET v = 2; COMMIT");
+    return 0;
+}
+
+static int64_t checkpoint(void)
+{
+    open_writer(NULL);
+    run("PRAGMA wal_checkpoint");
+    return 0;
+}
+
+/* The first commit alone would hide half of the second in the main file. */
+START_TEST(a_recovered_log_must_stay_whole_after_its_checkpoint)
+{
+    crash_after(commit_twice_without_a_sync);
+    crash_after(checkpoint);
+    file_damage(wal, DAMAGE_FLIP, page_frame_offset(2 * ROWS) + 100);
+    ck_assert_int_eq(read_sum(), -EBADMSG);
+}
+END_TEST
+
 START_TEST(a_damaged_seal_is_replaced)
 {
     char seal[80];
@@ -407,6 +431,7 @@ int main(void)
     tcase_add_test(tcase,
                    a_page_torn_by_an_interrupted_checkpoint_is_no_damage);
     tcase_add_test(tcase, losing_unsynced_commits_is_no_damage);
+    tcase_add_test(tcase, a_recovered_log_must_stay_whole_after_its_checkpoint);
     tcase_add_loop_test(tcase, a_damaged_seal_is_replaced, 0, 2);
     tcase_add_loop_test(tcase, the_probe_restores_the_seal_of_an_open_database,
                         0, N_DAMAGES);
