@@ -163,7 +163,7 @@ static int decode(struct arena *arena, struct applied *applied)
     applied->batch =
         arena_unpack(arena, &gabion__batch__descriptor, data->data, data->size);
     if (applied->batch == NULL) {
-        return -EBADMSG;
+        return -EILSEQ;
     }
     return applied->batch->version <= APPLY_VERSION ? 0 : -EPROTONOSUPPORT;
 }
@@ -322,13 +322,32 @@ static size_t take_committed(struct shard *shard, struct applied *applied)
     return n;
 }
 
+/* A database that contradicts an entry would do so again after a restart, so a
+ * follower fetches another. Its seal is not marked: if a bug stops all replicas
+ * alike, they must be able to go on after an upgrade. */
+static void fail_to_apply(struct shard *shard, int rc)
+{
+    struct raft_view view;
+    struct errmsg why;
+
+    errmsg_set(&why, "cannot apply a log entry to the database: %s",
+               rc == -EPROTONOSUPPORT
+                   ? "the entry was written by a newer version of Gabion; "
+                     "upgrade this node"
+                   : err_text(rc));
+    if (rc == -EBADMSG && shard_view(shard, &view) == 0 && !view.is_leader &&
+        view.n_voters > 0) {
+        shard_note_damage(shard, why.text);
+    }
+    shard_fail(shard, why.text);
+}
+
 /* False when nothing is left, or the replica has failed. */
 static bool apply_portion(struct shard *shard, struct meta_db *db)
 {
     struct applied applied[PORTION] = { 0 };
     size_t n = take_committed(shard, applied);
     struct arena arena = { 0 };
-    struct errmsg why;
     int rc = 0;
 
     for (size_t i = 0, n_done = 0; rc == 0 && i < n; i += n_done) {
@@ -343,12 +362,7 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
     }
     arena_close(&arena);
     if (rc != 0) {
-        errmsg_set(&why, "cannot apply a log entry to the database: %s",
-                   rc == -EPROTONOSUPPORT
-                       ? "the entry was written by a newer version of Gabion; "
-                         "upgrade this node"
-                       : err_text(rc));
-        shard_fail(shard, why.text);
+        fail_to_apply(shard, rc);
     }
     return n > 0 && rc == 0;
 }

@@ -131,6 +131,33 @@ START_TEST(a_damaged_leader_stops_serving_at_once_and_returns)
 }
 END_TEST
 
+/* Its pages are intact, but a row is in the way of the next name. */
+START_TEST(a_follower_that_cannot_apply_an_entry_is_fetched_again)
+{
+    uint32_t follower;
+
+    start(3, true);
+    follower = metadata_world_leader(&world, 0) % 3 + 1;
+    while (query(&world, follower, 0, "SELECT count(*) FROM dentry") <
+           n_files) {
+        pause_ms(20);
+    }
+    while (query(&world, follower, 0, "SELECT count(*) FROM dentry") ==
+           n_files) {
+        (void)query(&world, follower, 0,
+                    "INSERT INTO dentry(parent, name, cookie)"
+                    " SELECT parent, x'78', max(cookie) + 1 FROM dentry");
+    }
+    ck_assert_int_eq(mount_create(&mount, "next"), 0);
+    n_files++;
+    for (uint64_t last = applied(&world, metadata_world_leader(&world, 0), 0);
+         applied(&world, follower, 0) < last;) {
+        pause_ms(20);
+    }
+    check_all_files(follower);
+}
+END_TEST
+
 START_TEST(a_damaged_majority_is_fetched_from_the_intact_replica)
 {
     uint32_t leader;
@@ -220,6 +247,8 @@ int main(void)
         tcase, a_damaged_leader_stops_serving_at_once_and_returns, 0, 2);
     tcase_add_test(tcase,
                    a_damaged_majority_is_fetched_from_the_intact_replica);
+    tcase_add_test(tcase,
+                   a_follower_that_cannot_apply_an_entry_is_fetched_again);
     tcase_add_test(tcase, the_only_replica_is_rebuilt_from_a_complete_log);
     tcase_add_test(tcase, the_last_copy_is_kept_and_not_served);
     tcase_add_test(tcase, a_failed_replica_does_not_report_that_it_is_current);
