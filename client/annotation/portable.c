@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/crypto/digest.h"
+#include "common/memory/arena.h"
 #include "common/object/compression.h"
 
 #define MAGIC             0x314e4147u /* "GAN1" */
@@ -22,55 +23,12 @@ struct header {
     uint32_t length;
 };
 
-/* ------------------------------------------------------------------ memory */
-
-/* Allocations that are freed together, so that a message may lose members. */
-struct pool {
-    struct allocation {
-        struct allocation *next; /* owned */
-        max_align_t data[];
-    } * first; /* owned */
-    bool has_failed;
-};
-
-static void *pool_allocate(void *context, size_t size)
+/* Returns NULL if the bytes are invalid. The message may lose members. */
+static Gabion__S3__Annotation *unpack(struct arena *arena,
+                                      ProtobufCBinaryData bytes)
 {
-    struct allocation *allocation = calloc(1, sizeof *allocation + size);
-    struct pool *pool = context;
-
-    if (allocation == NULL) {
-        pool->has_failed = true;
-        return NULL;
-    }
-    allocation->next = pool->first;
-    pool->first = allocation;
-    return allocation->data;
-}
-
-static void pool_keep(void *context, void *memory)
-{
-    (void)context;
-    (void)memory;
-}
-
-static void pool_close(struct pool *pool)
-{
-    while (pool->first != NULL) {
-        struct allocation *next = pool->first->next;
-
-        free(pool->first);
-        pool->first = next;
-    }
-}
-
-/* Returns NULL if the bytes are invalid, or memory is short. */
-static void *unpack(struct pool *pool,
-                    const ProtobufCMessageDescriptor *type,
-                    ProtobufCBinaryData bytes)
-{
-    ProtobufCAllocator allocator = { pool_allocate, pool_keep, pool };
-
-    return protobuf_c_message_unpack(type, &allocator, bytes.len, bytes.data);
+    return arena_unpack(arena, &gabion__s3__annotation__descriptor, bytes.data,
+                        bytes.len);
 }
 
 static bool is_known(const Gabion__S3__Annotation *annotation)
@@ -203,16 +161,16 @@ static int verify(struct pass *pass, const Gabion__S3__Portable *portable)
 /* --------------------------------------------------------------- exporting */
 
 /* The caller frees `ret_value->data`. */
-static int encode(struct pool *pool,
+static int encode(struct arena *arena,
                   const Gabion__S3__Portable *portable,
                   ProtobufCBinaryData *ret_value)
 {
     uint32_t length = (uint32_t)gabion__s3__portable__get_packed_size(portable);
     const struct header header = { htole32(MAGIC), htole32(length) };
-    uint8_t *message = pool_allocate(pool, length);
+    uint8_t *message = arena_alloc(arena, length);
     uint8_t *value = malloc(sizeof header + length);
     uint32_t stored_length = 0;
-    int rc = message != NULL && value != NULL ? 0 : -ENOMEM;
+    int rc = value != NULL ? 0 : -ENOMEM;
 
     if (rc == 0) {
         (void)gabion__s3__portable__pack(portable, message);
@@ -234,7 +192,7 @@ static int encode(struct pool *pool,
     return 0;
 }
 
-static int export_inode(struct pool *pool,
+static int export_inode(struct arena *arena,
                         const struct portable_inode *inode,
                         struct pass *pass,
                         ProtobufCBinaryData *ret_value)
@@ -244,10 +202,9 @@ static int export_inode(struct pool *pool,
     Gabion__S3__Object *record;
     int rc;
 
-    portable.annotation =
-        unpack(pool, &gabion__s3__annotation__descriptor, inode->annotation);
+    portable.annotation = unpack(arena, inode->annotation);
     if (!is_known(portable.annotation)) {
-        return pool->has_failed ? -ENOMEM : -ENODATA;
+        return -ENODATA;
     }
     portable.is_directory = inode->is_directory;
     portable.is_encrypted = inode->is_encrypted;
@@ -264,7 +221,7 @@ static int export_inode(struct pool *pool,
         }
         portable.sample_md5 = (ProtobufCBinaryData){ sizeof md5, md5 };
     }
-    rc = encode(pool, &portable, ret_value);
+    rc = encode(arena, &portable, ret_value);
     if (rc != 0 || ret_value->len <= PORTABLE_SIZE_WANTED || record == NULL ||
         record->content == NULL) {
         return rc;
@@ -275,7 +232,7 @@ static int export_inode(struct pool *pool,
     if (record->content->extended_checksum != NULL) {
         record->content->extended_checksum->part_checksums.len = 0;
     }
-    return encode(pool, &portable, ret_value);
+    return encode(arena, &portable, ret_value);
 }
 
 int portable_export(const struct portable_inode *inode,
@@ -286,17 +243,17 @@ int portable_export(const struct portable_inode *inode,
     struct pass pass = { .read = read,
                          .context = context,
                          .size = inode->size };
-    struct pool pool = { 0 };
-    int rc = export_inode(&pool, inode, &pass, ret_value);
+    struct arena arena = { 0 };
+    int rc = export_inode(&arena, inode, &pass, ret_value);
 
-    pool_close(&pool);
+    arena_close(&arena);
     return rc;
 }
 
 /* --------------------------------------------------------------- importing */
 
 /* Replace `*message` by the `length` bytes that it has in compressed form. */
-static int decompress(struct pool *pool,
+static int decompress(struct arena *arena,
                       uint32_t length,
                       ProtobufCBinaryData *message)
 {
@@ -306,13 +263,10 @@ static int decompress(struct pool *pool,
     const struct block_range all = { 0, length };
     struct decompressor_pool decompressors = { 0 };
     uint8_t *block =
-        pool_allocate(pool, table.block_size + COMPRESSION_HEAD_MAX);
-    uint8_t *data = pool_allocate(pool, length);
+        arena_alloc(arena, table.block_size + COMPRESSION_HEAD_MAX);
+    uint8_t *data = arena_alloc(arena, length);
     int rc;
 
-    if (block == NULL || data == NULL) {
-        return -ENOMEM;
-    }
     memcpy(block, message->data, message->len);
     rc = compression_parse_table(block, 1, &table);
     if (rc == 0) {
@@ -325,7 +279,7 @@ static int decompress(struct pool *pool,
     return rc == -EBADMSG ? -EINVAL : rc;
 }
 
-static int decode(struct pool *pool,
+static int decode(struct arena *arena,
                   ProtobufCBinaryData value,
                   Gabion__S3__Portable **ret_portable)
 {
@@ -345,19 +299,20 @@ static int decode(struct pool *pool,
         length < message.len) {
         return -EINVAL;
     }
-    rc = message.len < length ? decompress(pool, length, &message) : 0;
+    rc = message.len < length ? decompress(arena, length, &message) : 0;
     if (rc != 0) {
         return rc;
     }
-    *ret_portable = unpack(pool, &gabion__s3__portable__descriptor, message);
+    *ret_portable = arena_unpack(arena, &gabion__s3__portable__descriptor,
+                                 message.data, message.len);
     if (*ret_portable == NULL || !is_known((*ret_portable)->annotation)) {
-        return pool->has_failed ? -ENOMEM : -EINVAL;
+        return -EINVAL;
     }
     return 0;
 }
 
 /* Adapt the annotation in `portable` to the inode. */
-static int adapt(struct pool *pool,
+static int adapt(struct arena *arena,
                  const struct portable_inode *inode,
                  struct pass *pass,
                  const Gabion__S3__Portable *portable)
@@ -369,11 +324,10 @@ static int adapt(struct pool *pool,
         return -EINVAL;
     }
     if (inode->is_directory && annotation->bucket == NULL) {
-        const Gabion__S3__Annotation *old = unpack(
-            pool, &gabion__s3__annotation__descriptor, inode->annotation);
+        const Gabion__S3__Annotation *old = unpack(arena, inode->annotation);
 
         annotation->bucket = old != NULL ? old->bucket : NULL;
-        return pool->has_failed ? -ENOMEM : 0;
+        return 0;
     }
     if (!inode->is_directory && annotation->object != NULL) {
         rc = verify(pass, portable);
@@ -394,12 +348,12 @@ int portable_import(const struct portable_inode *inode,
                          .size = inode->size };
     ProtobufCBinaryData *bytes = &ret_import->annotation;
     Gabion__S3__Portable *portable;
-    struct pool pool = { 0 };
-    int rc = decode(&pool, value, &portable);
+    struct arena arena = { 0 };
+    int rc = decode(&arena, value, &portable);
 
     *ret_import = (struct portable_import){ 0 };
     if (rc == 0) {
-        rc = adapt(&pool, inode, &pass, portable);
+        rc = adapt(&arena, inode, &pass, portable);
     }
     if (rc == 0) {
         bytes->data = malloc(
@@ -411,7 +365,7 @@ int portable_import(const struct portable_inode *inode,
             gabion__s3__annotation__pack(portable->annotation, bytes->data);
         ret_import->was_encrypted = portable->is_encrypted;
     }
-    pool_close(&pool);
+    arena_close(&arena);
     return rc;
 }
 
@@ -419,9 +373,8 @@ int portable_clone(const struct portable_inode *original,
                    uint64_t content_version,
                    ProtobufCBinaryData *ret_bytes)
 {
-    struct pool pool = { 0 };
-    Gabion__S3__Annotation *annotation = unpack(
-        &pool, &gabion__s3__annotation__descriptor, original->annotation);
+    struct arena arena = { 0 };
+    Gabion__S3__Annotation *annotation = unpack(&arena, original->annotation);
     bool has_record = is_known(annotation) && !original->is_directory &&
                       annotation->object != NULL;
 
@@ -431,12 +384,12 @@ int portable_clone(const struct portable_inode *original,
         annotation->object->content_version = content_version;
         ret_bytes->len = gabion__s3__annotation__get_packed_size(annotation);
     }
-    ret_bytes->data = pool.has_failed ? NULL : malloc(ret_bytes->len + 1);
+    ret_bytes->data = malloc(ret_bytes->len + 1);
     if (ret_bytes->data != NULL && has_record) {
         (void)gabion__s3__annotation__pack(annotation, ret_bytes->data);
     } else if (ret_bytes->data != NULL && ret_bytes->len > 0) {
         memcpy(ret_bytes->data, original->annotation.data, ret_bytes->len);
     }
-    pool_close(&pool);
+    arena_close(&arena);
     return ret_bytes->data != NULL ? 0 : -ENOMEM;
 }

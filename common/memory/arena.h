@@ -1,8 +1,8 @@
 /* Memory that is released all at once, typically when a request ends.
  *
  * Allocation does not fail: the process aborts if the system has no memory
- * left. Callers must check a size that comes from a client against a limit
- * first, and must lose nothing in a crash.
+ * left, as it does in gRPC. Callers must check a size that comes from a client
+ * against a limit first.
  *
  * An arena is used by one thread at a time. */
 #pragma once
