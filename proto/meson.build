@@ -40,6 +40,7 @@ proto_sources = files(
   'shard_plan.c',
   'snapshot/cluster_pause.c',
   'snapshot/shard_calls.c',
+  'snapshot/op_stamp.c',
   'snapshot/snapshot_client.c',
   'snapshot/snapshot_rules.c',
   'time/agreed_time.c',

@@ -18,7 +18,7 @@
 
 #include "transfer/mirror/mirror_plan.h"
 #include "transfer/mirror/mirror_service.h"
-#include "transfer/receive/receive.h"
+#include "transfer/stream_command.h"
 
 #define MAX_AGE_S  7200u
 #define LOCK_TRIES 4 /* to outlast the session of a dead service */
@@ -434,7 +434,7 @@ static int roll_back(struct work *work)
     }
     config.client = work->target.client;
     do {
-        rc = receive_abort(&config, work->run->msg);
+        rc = command_abort_receive(&config, work->run->msg);
     } while (rc == -EBUSY && ++n_tries < LOCK_TRIES);
     site_disconnect(&work->target);
     return rc;

@@ -189,6 +189,17 @@ static int receive_input(const struct command_run *run,
 
 /* -------------------------------------------------- an unfinished transfer */
 
+int command_abort_receive(const struct receive_config *config,
+                          struct errmsg *msg)
+{
+    struct receive_totals totals;
+    int rc = receive_abort(config, &totals, msg);
+
+    totals.token.origin = 0; /* it cannot be resumed */
+    command_print_notes(&totals);
+    return rc;
+}
+
 static int show_or_abort(const struct command_run *run,
                          const struct receive_config *config,
                          bool aborts)
@@ -201,7 +212,7 @@ static int show_or_abort(const struct command_run *run,
     if (rc != 0) {
         errmsg_set(run->msg, "%s: %s", config->path, diff_error_text(rc));
     } else if (aborts && config->root != 0) {
-        rc = receive_abort(config, run->msg);
+        rc = command_abort_receive(config, run->msg);
     }
     if (rc != 0) {
         return rc;

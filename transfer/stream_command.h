@@ -46,3 +46,7 @@ MUST_CHECK int command_create_target(const struct command_run *run,
 
 /* Print to standard error what the user must know about a transfer. */
 void command_print_notes(const struct receive_totals *totals);
+
+/* receive_abort(), with its notes. */
+MUST_CHECK int command_abort_receive(const struct receive_config *config,
+                                     struct errmsg *msg);

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 #include "proto/ino.h"
+#include "proto/snapshot/op_stamp.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
 
@@ -29,22 +30,19 @@ static void note_mirrored(struct meta_client *client,
                           const struct cluster_map *map)
 {
     for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
-        __atomic_store_n(&client->is_mirrored[realm],
-                         cluster_map_is_mirrored(map, realm), __ATOMIC_RELAXED);
+        client->is_mirrored[realm] = cluster_map_is_mirrored(map, realm);
     }
 }
 
 void meta_client_act_as_mirror(struct meta_client *client)
 {
-    __atomic_store_n(&client->is_mirror, true, __ATOMIC_RELAXED);
+    client->is_mirror = true;
 }
 
 bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino)
 {
-    return ino_realm(ino) <= MAP_CLIENTS_MAX &&
-           __atomic_load_n(&client->is_mirrored[ino_realm(ino)],
-                           __ATOMIC_RELAXED) &&
-           !__atomic_load_n(&client->is_mirror, __ATOMIC_RELAXED);
+    return !client->is_mirror && ino_realm(ino) <= MAP_CLIENTS_MAX &&
+           client->is_mirrored[ino_realm(ino)];
 }
 
 int meta_client_new(const struct meta_client_config *config,
@@ -739,8 +737,8 @@ int meta_client_submit(struct meta_client *client,
     request.op = submission->ops;
     request.n_op = submission->n_ops;
     request.wants_grant = submission->wants_grant;
-    request.is_of_mirror =
-        __atomic_load_n(&client->is_mirror, __ATOMIC_RELAXED);
+    request.is_of_mirror = client->is_mirror;
+    op_stamp_apply(&request, client->stamp);
     rc = run_call(client, &call, ret_reply);
     submission->attempts = call.attempts;
     return rc;

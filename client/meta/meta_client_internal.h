@@ -8,7 +8,8 @@ struct meta_client {
     struct meta_caller caller;
     uint64_t cluster; /* its id */
     meta_attach attach;
-    void *context;                         /* borrowed, for attach */
-    bool is_mirror;                        /* atomic */
-    bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* atomic; by realm */
+    void *context; /* borrowed, for attach */
+    _Atomic bool is_mirror;
+    _Atomic uint32_t stamp; /* of all ops (op_stamp.h); 0: none */
+    _Atomic bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* by realm */
 };

@@ -121,6 +121,27 @@ python3 "$here/send_forged.py" "$work/one" harmless | head -c -1 | must_refuse "
 gabion2 receive /copy --abort >/dev/null
 must_be_equal "$data/.snapshots/one" "$copy"
 
+echo "other writers during an unfinished transfer"
+head -c -1 "$work/two" | must_refuse "is truncated"
+echo precious >>"$copy/large"
+must_refuse "/copy/large has changed since" <"$work/two"
+gabion2 receive /copy --abort >/dev/null
+kept=$(basename "$copy"/.snapshots/before-receive-*)
+[ "$(tail -c 9 "$copy/.snapshots/$kept/large")" = precious ] || fail "an abort has lost a write"
+gabion2 snapshot delete "/copy@$kept" >/dev/null
+for command in "rm sparse" "chmod 600 c/3"; do
+    {
+        head -c -1 "$work/two"
+        wait_until 90 test -d "$copy/c"
+        # shellcheck disable=SC2086
+        env -C "$copy" $command
+        tail -c 1 "$work/two"
+    } | must_refuse "during the transfer"
+    [ "$(ls "$copy/.snapshots")" = one ] || fail "a snapshot contains: $command"
+    gabion2 receive /copy --abort >/dev/null
+done
+gabion2 snapshot delete "/copy@$(basename "$copy"/.snapshots/before-receive-*)" >/dev/null
+
 echo "a target that has changed"
 gabion2 receive /copy <"$work/two" >/dev/null
 echo local >"$copy/c/1"

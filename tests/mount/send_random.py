@@ -59,6 +59,14 @@ def transfer(arguments, fault):
             process.wait()
 
 
+def abort_at_the_end(arguments):
+    stream = subprocess.check_output([GABION, "send", *arguments], timeout=300)
+    said = subprocess.run([GABION, "receive", COPY], input=stream[:-1], capture_output=True,
+                          timeout=300).stderr
+    assert b"is truncated" in said, said
+    output(GABION, "receive", COPY, "--abort")
+
+
 def add_large_file():
     """Makes the stream longer than the pipe, so that the sender can be killed in its middle."""
     fd = os.open(f"{SOURCE}/large{rng.randrange(1 << 30)}", os.O_WRONLY | os.O_CREAT)
@@ -87,6 +95,8 @@ def main():
             add_large_file()
         output(GABION, "snapshot", "create", SOURCE, name)
         arguments = [f"{SOURCE}@{name}", *since]
+        if number % 4 == 3:
+            abort_at_the_end(arguments)
         said = transfer(arguments, fault)
         print(name, os.path.basename(fault), said, flush=True)
         assert fault or "received" in said

@@ -1,5 +1,6 @@
 transfer_sources += files(
   'receive.c',
+  'receive_audit.c',
   'receive_base.c',
   'receive_batch.c',
   'receive_contents.c',

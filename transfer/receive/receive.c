@@ -2,8 +2,7 @@
  *
  *   none                  it is the user's, and must equal the stream's base
  *   without a numbering   its names are in any state: roll back first
- *   with a numbering      it has the goal's names, and the contents before
- * `next`
+ *   with a numbering      it has the goal's names, and the contents up to it
  *
  * Nothing is changed until the whole plan has been read and checked. */
 #include <errno.h>
@@ -40,6 +39,7 @@ static int close_receiver(struct receiver *receiver, int rc)
     fs_whole_unlock(receiver->mutex);
     snapshot_list_free(receiver->list);
     free(receiver->inodes);
+    free(receiver->foreign);
     return rc == -EINVAL ? -EIO : rc;
 }
 
@@ -110,22 +110,27 @@ static int check_snapshots(struct receiver *receiver,
     return 0;
 }
 
-static int check_unchanged(const struct receiver *receiver, bool *ret_differs)
+static int check_unchanged(struct receiver *receiver, uint64_t base_origin)
 {
     const struct receive_config *config = receiver->config;
-    int rc = receive_compare(receiver, ret_differs);
+    int rc = receive_compare(receiver, base_origin);
+    struct errmsg why;
 
-    if (rc != 0 || !*ret_differs || config->is_forced) {
+    if (rc != 0 || receiver->foreign == NULL || config->is_forced) {
         return rc;
     }
+    if (receiver->base != NULL) {
+        errmsg_set(&why, "has changed since the stream's base, the snapshot %s",
+                   receiver->base->name);
+    } else if (receiver->totals->token.origin != 0) {
+        errmsg_set(&why, "has changed since the transfer began");
+    } else {
+        errmsg_set(&why, "is not empty, and this is a full stream");
+    }
     errmsg_set(receiver->msg,
-               "%s %s%s: --force replaces its contents, and keeps them in a "
-               "snapshot",
-               config->path,
-               receiver->base != NULL
-                   ? "has changed since the stream's base, the snapshot "
-                   : "is not empty, and this is a full stream",
-               receiver->base != NULL ? receiver->base->name : "");
+               "%s %s: --force replaces the contents of %s, and keeps them in "
+               "a snapshot",
+               receiver->foreign, why.text, config->path);
     return -ENOTEMPTY;
 }
 
@@ -168,7 +173,7 @@ static bool is_after(struct stream_position a, struct stream_position b)
 }
 
 /* Continue the unfinished transfer. Errors: also -EUCLEAN it is another one, or
- * its names have been changed */
+ * another client has interfered */
 static int resume(struct receiver *receiver, const struct stream_header *header)
 {
     struct stream_token token = receiver->totals->token;
@@ -180,7 +185,8 @@ static int resume(struct receiver *receiver, const struct stream_header *header)
         is_after(header->start, token.next)) {
         return -EUCLEAN;
     }
-    rc = receive_find(receiver, STREAM_GOAL);
+    rc = receiver->foreign == NULL ? receive_find(receiver, STREAM_GOAL)
+                                   : -EUCLEAN;
     if (rc != -EUCLEAN) {
         return rc;
     }
@@ -191,12 +197,11 @@ static int resume(struct receiver *receiver, const struct stream_header *header)
     return rc != 0 ? rc : -EUCLEAN;
 }
 
-static int begin(struct receiver *receiver,
-                 const struct stream_header *header,
-                 bool differs)
+static int begin(struct receiver *receiver, const struct stream_header *header)
 {
     struct stream_token token = { .origin = header->origin,
                                   .base_origin = header->base_origin };
+    bool differs = receiver->foreign != NULL;
     bool must_roll_back = differs || receiver->totals->token.origin != 0;
     int rc;
 
@@ -238,7 +243,6 @@ int receive_stream(const struct receive_config *config,
 {
     const struct stream_header *header = stream_reader_header(reader);
     struct receiver receiver = new_receiver(config, ret_totals, msg);
-    bool differs = false;
     int rc = take_over(&receiver);
 
     receiver.first = header->start;
@@ -249,9 +253,9 @@ int receive_stream(const struct receive_config *config,
     if (rc == 0) {
         rc = check_snapshots(&receiver, header);
     }
-    if (rc == 0 && (ret_totals->token.origin == 0 ||
-                    ret_totals->token.base_origin != header->base_origin)) {
-        rc = check_unchanged(&receiver, &differs);
+    if (rc == 0) {
+        receive_stamp(&receiver, header->base_origin, RECEIVE_TRANSFER);
+        rc = check_unchanged(&receiver, header->base_origin);
     }
     if (rc == 0) {
         rc = stream_reader_plan(reader, &receiver.feed.plan);
@@ -260,7 +264,7 @@ int receive_stream(const struct receive_config *config,
         rc = check_encryption(&receiver);
     }
     if (rc == 0 && (rc = resume(&receiver, header)) == -EUCLEAN) {
-        rc = begin(&receiver, header, differs);
+        rc = begin(&receiver, header);
     }
     if (rc == 0) {
         rc = receive_contents(&receiver);
@@ -327,7 +331,14 @@ static int discard(struct receiver *receiver)
                    receiver->config->path);
         return -ENOENT;
     }
-    rc = receive_store_token(receiver, token);
+    rc = receive_compare(receiver, receiver->totals->token.base_origin);
+    if (rc == 0 && receiver->foreign != NULL) {
+        rc = receive_keep_state(receiver);
+    }
+    if (rc == 0) {
+        receive_stamp(receiver, token.base_origin, RECEIVE_ABORT);
+        rc = receive_store_token(receiver, token);
+    }
     if (rc == 0) {
         rc = receive_roll_back(receiver);
     }
@@ -335,13 +346,14 @@ static int discard(struct receiver *receiver)
                    : receive_store_token(receiver, (struct stream_token){ 0 });
 }
 
-int receive_abort(const struct receive_config *config, struct errmsg *msg)
+int receive_abort(const struct receive_config *config,
+                  struct receive_totals *ret_totals,
+                  struct errmsg *msg)
 {
-    struct receive_totals totals;
-    struct receiver receiver = new_receiver(config, &totals, msg);
+    struct receiver receiver = new_receiver(config, ret_totals, msg);
     int rc = take_over(&receiver);
 
-    if (rc == 0 && totals.token.origin != 0) {
+    if (rc == 0 && ret_totals->token.origin != 0) {
         rc = discard(&receiver);
     }
     return close_receiver(&receiver, rc);

@@ -43,9 +43,9 @@ struct receive_totals {
 /* `reader` has returned no record yet, and has the same `msg`.
  *
  * Errors, described in `msg`: -EALREADY the directory has this snapshot;
- * -EEXIST it has another of that name; -ENOENT it lacks the base; -ENOTEMPTY it
- * differs from the base; -ESTALE a resumed stream does not fit; -EBUSY another
- * receiver is at work; -ENOKEY; those of the reader and of changes */
+ * -EEXIST it has another of that name; -ENOENT it lacks the base; -ENOTEMPTY
+ * another client has changed it; -ESTALE a resumed stream does not fit; -EBUSY
+ * another receiver is at work; -ENOKEY; those of the reader and of changes */
 MUST_CHECK int receive_stream(const struct receive_config *config,
                               struct stream_reader *reader,
                               struct receive_totals *ret_totals,
@@ -56,9 +56,11 @@ MUST_CHECK int receive_stream(const struct receive_config *config,
 MUST_CHECK int receive_get_token(const struct receive_config *config,
                                  struct stream_token *ret_token);
 
-/* Roll an unfinished transfer, if there is one, back to its base.
+/* Roll an unfinished transfer, if there is one, back to its base. Changes of
+ * other clients are kept as with `is_forced`.
  * Errors: as for receive_stream() */
 MUST_CHECK int receive_abort(const struct receive_config *config,
+                             struct receive_totals *ret_totals,
                              struct errmsg *msg);
 
 /* Records from another producer than a reader. The nodes may come in any order,

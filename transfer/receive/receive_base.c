@@ -2,6 +2,7 @@
  * Both take a temporary snapshot, which includes what mounts have deferred. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/snapshot/snapshot_rules.h"
@@ -96,51 +97,110 @@ int receive_keep_state(const struct receiver *receiver)
     return rc;
 }
 
-/* Find the way from the present state to the base. The caller closes the zeroed
- * `diff`. Applying it reads only the base. */
-static int diff_to_base(const struct receiver *receiver, struct diff *diff)
+/* The caller closes the zeroed `diff`. */
+static int diff_to_base(const struct receiver *receiver,
+                        const Gabion__Snapshot *present,
+                        struct diff *diff)
 {
     const struct receive_config *config = receiver->config;
-    struct diff_root roots[DIFF_SIDES] = { 0 };
+    struct diff_root roots[DIFF_SIDES] = {
+        [DIFF_SOURCE] = { present->number, config->root, S_IFDIR },
+    };
+
+    if (receiver->base != NULL) {
+        roots[DIFF_GOAL] =
+            (struct diff_root){ receiver->base->number, config->root, S_IFDIR };
+    }
+    return diff_init(diff, config->client->meta, roots, config->progress);
+}
+
+/* The way from the live directory to the base. Zeroed at first. */
+struct comparison {
+    Gabion__Snapshot *present; /* owned; temporary */
+    struct diff diff;
+};
+
+static int begin_comparison(const struct receiver *receiver,
+                            struct comparison *comparison)
+{
     Gabion__ChangeSnapshotRequest request;
-    Gabion__Snapshot *now;
     char name[48];
-    int delete_rc;
     int rc;
 
     (void)snprintf(name, sizeof name, TEMPORARY_NAME "-%08" PRIx32,
                    (uint32_t)snapshot_new_id());
     gabion__change_snapshot_request__init(&request);
     request.name = name;
-    rc = receive_create_snapshot(receiver, &request, &now);
-    if (rc != 0) {
-        return rc;
-    }
-    roots[DIFF_SOURCE] =
-        (struct diff_root){ now->number, config->root, S_IFDIR };
-    if (receiver->base != NULL) {
-        roots[DIFF_GOAL] =
-            (struct diff_root){ receiver->base->number, config->root, S_IFDIR };
-    }
-    rc = diff_init(diff, config->client->meta, roots, config->progress);
-    delete_rc = delete_snapshot(receiver, now);
-    gabion__snapshot__free_unpacked(now, NULL);
+    rc = receive_create_snapshot(receiver, &request, &comparison->present);
+    return rc != 0
+               ? rc
+               : diff_to_base(receiver, comparison->present, &comparison->diff);
+}
+
+/* Returns `rc` if that is an error. */
+static int end_comparison(const struct receiver *receiver,
+                          struct comparison *comparison,
+                          int rc)
+{
+    int delete_rc = comparison->present != NULL
+                        ? delete_snapshot(receiver, comparison->present)
+                        : 0;
+
+    gabion__snapshot__free_unpacked(comparison->present, NULL);
+    diff_close(&comparison->diff);
     return rc != 0 ? rc : delete_rc;
 }
 
-int receive_compare(const struct receiver *receiver, bool *ret_differs)
+static int compare_with_nothing(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
-    Gabion__Attr root = GABION__ATTR__INIT;
-    struct diff diff = { 0 };
-    int rc = receiver->base != NULL ? diff_to_base(receiver, &diff)
-                                    : meta_client_get_attr(config->client->meta,
-                                                           config->root, &root);
+    Gabion__Attr root;
+    int rc = meta_client_get_attr(config->client->meta, config->root, &root);
 
-    *ret_differs =
-        root.size > 0 || diff.inodes.n_entries >
-                             (diff_find(&diff, config->root) != NULL ? 1u : 0u);
+    if (rc == 0 && root.size > 0) {
+        receiver->foreign = strdup(config->path);
+        rc = receiver->foreign != NULL ? 0 : -ENOMEM;
+    }
+    return rc;
+}
+
+int receive_compare(struct receiver *receiver, uint64_t base_origin)
+{
+    struct comparison comparison = { 0 };
+    int rc;
+
+    if (receiver->base == NULL && receiver->totals->token.origin == 0) {
+        return compare_with_nothing(receiver);
+    }
+    rc = begin_comparison(receiver, &comparison);
+    if (rc == 0) {
+        rc = receive_audit(receiver, &comparison.diff, base_origin, NULL);
+    }
+    return end_comparison(receiver, &comparison, rc);
+}
+
+int receive_confirm(struct receiver *receiver, const Gabion__Snapshot *snapshot)
+{
+    struct diff diff = { 0 };
+    int rc = diff_to_base(receiver, snapshot, &diff);
+
+    free(receiver->foreign);
+    receiver->foreign = NULL;
+    if (rc == 0) {
+        rc = receive_audit(receiver, &diff, receiver->totals->token.base_origin,
+                           receiver->feed.plan);
+    }
     diff_close(&diff);
+    if (rc == 0 && receiver->foreign != NULL) {
+        errmsg_set(receiver->msg,
+                   "another client has changed %s during the transfer: stop "
+                   "it, and repeat the transfer with --force",
+                   receiver->foreign);
+        rc = -ENOTEMPTY;
+    }
+    if (rc != 0) {
+        (void)delete_snapshot(receiver, snapshot);
+    }
     return rc;
 }
 
@@ -167,12 +227,11 @@ int receive_apply_diff(const struct receiver *receiver,
 
 int receive_roll_back(const struct receiver *receiver)
 {
-    struct diff diff = { 0 };
-    int rc = diff_to_base(receiver, &diff);
+    struct comparison comparison = { 0 };
+    int rc = begin_comparison(receiver, &comparison);
 
     if (rc == 0) {
-        rc = receive_apply_diff(receiver, &diff, NULL);
+        rc = receive_apply_diff(receiver, &comparison.diff, NULL);
     }
-    diff_close(&diff);
-    return rc;
+    return end_comparison(receiver, &comparison, rc);
 }

@@ -32,6 +32,7 @@ struct receiver {
     Gabion__ListSnapshotsReply *list; /* owned */
     const Gabion__Snapshot *base;     /* borrowed from `list`; NULL: none */
     struct stream_position first;     /* of the feed's records */
+    char *foreign; /* owned: a path that another client has changed, or NULL */
     bool can_encrypt;
 };
 
@@ -48,7 +49,8 @@ const Gabion__Snapshot *receive_find_origin(const struct receiver *receiver,
 MUST_CHECK int receive_store_token(struct receiver *receiver,
                                    struct stream_token token);
 
-/* Replace the token with the stream's snapshot. */
+/* Replace the token with the stream's snapshot.
+ * Errors: also -ENOTEMPTY another client has changed the directory */
 MUST_CHECK int receive_take_snapshot(struct receiver *receiver,
                                      const struct stream_header *header);
 
@@ -67,16 +69,41 @@ MUST_CHECK int receive_apply_diff(const struct receiver *receiver,
 /* Delete the temporary snapshot of a receiver that was killed. */
 MUST_CHECK int receive_clean_up(const struct receiver *receiver);
 
-/* Whether the directory differs from the base, in more than the properties of
- * its root, which each stream replaces. */
-MUST_CHECK int receive_compare(const struct receiver *receiver,
-                               bool *ret_differs);
+/* receive_audit() of the live directory. */
+MUST_CHECK int receive_compare(struct receiver *receiver, uint64_t base_origin);
+
+/* Keep the stream's new snapshot only if it passes receive_audit().
+ * Errors: also -ENOTEMPTY it does not */
+MUST_CHECK int receive_confirm(struct receiver *receiver,
+                               const Gabion__Snapshot *snapshot);
 
 /* Take the snapshot of receive_config.is_forced. */
 MUST_CHECK int receive_keep_state(const struct receiver *receiver);
 
 /* Make the directory equal to the base. Its token stays. */
 MUST_CHECK int receive_roll_back(const struct receiver *receiver);
+
+/* --------------------------------------------------------- receive_audit.c */
+
+enum receive_work {
+    RECEIVE_TRANSFER, /* leads away from the base */
+    RECEIVE_ABORT,    /* leaves the directory equal to the base */
+};
+
+/* Stamp the client's further changes as this work. */
+void receive_stamp(const struct receiver *receiver,
+                   uint64_t base_origin,
+                   enum receive_work work);
+
+/* Whether the shards refuse the changes of other clients. */
+bool receive_is_exclusive(const struct receiver *receiver);
+
+/* Set `foreign` unless aborts and the unfinished transfer explain `diff`, which
+ * leads to the base. `plan` is NULL, or has been applied completely. */
+MUST_CHECK int receive_audit(struct receiver *receiver,
+                             const struct diff *diff,
+                             uint64_t base_origin,
+                             const struct stream_plan *plan);
 
 /* ---------------------------------------------------------- receive_find.c */
 

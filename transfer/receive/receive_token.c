@@ -109,6 +109,7 @@ int receive_load(struct receiver *receiver)
     if (token->origin == 0 &&
         receive_find_origin(receiver, parked.origin) == NULL) {
         *token = parked;
+        receive_stamp(receiver, parked.base_origin, RECEIVE_TRANSFER);
         rc =
             receiver->mutex != NULL ? receive_store_token(receiver, parked) : 0;
     }
@@ -128,8 +129,9 @@ int receive_store_token(struct receiver *receiver, struct stream_token token)
     return rc;
 }
 
-static int take(const struct receiver *receiver, struct stream_header header)
+static int take(struct receiver *receiver, struct stream_header header)
 {
+    Gabion__Snapshot *snapshot = NULL;
     Gabion__ChangeSnapshotRequest request;
     int rc;
 
@@ -137,7 +139,11 @@ static int take(const struct receiver *receiver, struct stream_header header)
     request.name = header.name;
     request.origin = header.origin;
     request.origin_ms = header.created_ms;
-    rc = receive_create_snapshot(receiver, &request, NULL);
+    rc = receive_create_snapshot(receiver, &request, &snapshot);
+    if (rc == 0 && !receive_is_exclusive(receiver)) {
+        rc = receive_confirm(receiver, snapshot);
+    }
+    gabion__snapshot__free_unpacked(snapshot, NULL);
     receiver->totals->snapshot_id = rc == 0 ? request.id : 0;
     return rc;
 }
@@ -158,6 +164,9 @@ int receive_take_snapshot(struct receiver *receiver,
     }
     if (rc == 0) {
         *token = (struct stream_token){ 0 };
+    } else if (rc == -ENOTEMPTY) {
+        *token = (struct stream_token){ .origin = token->origin,
+                                        .base_origin = token->base_origin };
     }
     if (rc == 0 || put(receiver, own_place(receiver), token) == 0) {
         (void)put(receiver, parking_place(receiver), NULL);
