@@ -142,6 +142,18 @@ for command in "rm sparse" "chmod 600 c/3"; do
 done
 gabion2 snapshot delete "/copy@$(basename "$copy"/.snapshots/before-receive-*)" >/dev/null
 
+echo "an abort rewrites only what had changed"
+gabion2 snapshot create /copy aborted >/dev/null
+gabion2 send /copy@aborted --since one >"$work/aborted"
+must_be_below aborted 65536
+head -c -1 "$work/two" | must_refuse "is truncated"
+fallocate -p -o 1M -l 5000 "$copy/large"
+truncate -s 7000001 "$copy/large"
+dd if=/dev/urandom of="$copy/scattered" bs=5000 seek=9 count=3 conv=notrunc status=none
+gabion2 receive /copy --abort >/dev/null
+must_be_equal "$data/.snapshots/one" "$copy"
+gabion2 snapshot delete "/copy@$(basename "$copy"/.snapshots/before-receive-*)" >/dev/null
+
 echo "a target that has changed"
 gabion2 receive /copy <"$work/two" >/dev/null
 echo local >"$copy/c/1"

@@ -37,6 +37,6 @@ struct apply_totals {
 
 /* A change that a shard refuses, because a file is retained or another client
  * has interfered, is a *problem*. It is printed, and the work continues.
- * Errors: -ESTALE the goal has been deleted; those of session_submit() */
+ * Errors: -ESTALE a snapshot has been deleted; those of session_submit() */
 MUST_CHECK int apply_diff(const struct apply_config *config,
                           struct apply_totals *ret_totals);

@@ -9,10 +9,18 @@
 
 #include "client/fs_snapshot.h"
 #include "client/meta/borrow.h"
+#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/inspect.h"
+#include "transfer/diff/changes.h"
 
 #define COPY_SIZE ((size_t)1 << 20)
+
+/* A larger file that is kept gets back only the ranges that have changed, since
+ * the next incremental stream contains all that is cloned. Each range takes two
+ * requests, so after RANGES_MAX the rest of the file counts as one. */
+#define WHOLE_SIZE_MAX (UINT64_C(1) << 20)
+#define RANGES_MAX     1024u
 
 /* ----------------------------------------------------------------- cloning */
 
@@ -48,16 +56,17 @@ static int clone_by_pages(const struct apply *apply,
     struct inspection page = { .snapshot = apply->goal->snapshot,
                                .n_extents = LOAN_OBJECTS_MAX,
                                .n = 1,
-                               .inos = { body.source } };
-    uint64_t size = body.length;
-    uint64_t length_max = size;
+                               .inos = { body.source },
+                               .offsets = { body.offset } };
+    uint64_t end = body.offset + body.length;
+    uint64_t length_max = end;
     unsigned n_failures = 0;
     int rc = op_queue_finish(queue, 0);
 
-    while (rc == 0 && page.offsets[0] < size) {
+    while (rc == 0 && page.offsets[0] < end) {
         body.offset = page.offsets[0];
         body.source_offset = page.offsets[0];
-        body.length = MIN(length_max, size - page.offsets[0]);
+        body.length = MIN(length_max, end - page.offsets[0]);
         rc = inspect_all(apply->goal->meta, &page);
         if (rc == 0) {
             rc = op_queue_finish(queue, add_clone(queue, page.infos[0], &body));
@@ -65,14 +74,61 @@ static int clone_by_pages(const struct apply *apply,
         inspect_clear(&page);
         if (rc == 0) {
             page.offsets[0] += body.length;
-            length_max = MIN(length_max * 2, size);
+            length_max = MIN(length_max * 2, end);
             n_failures = 0;
-        } else if (rc == -ETIME && ++n_failures <= 8 * sizeof size) {
+        } else if (rc == -ETIME && ++n_failures <= 8 * sizeof end) {
             length_max = (body.length + 1) / 2;
             rc = 0;
         }
     }
     return rc;
+}
+
+/* The return of a kept file to the goal. All pointers are borrowed. */
+struct reversal {
+    const struct apply *apply;
+    struct op_queue *queue;
+    Gabion__Clone body;
+    uint64_t tail; /* from here on, everything is cloned */
+    unsigned n_ranges;
+};
+
+/* A changes_range_cb. */
+static int revert_range(void *context, const Gabion__ChangedRange *range)
+{
+    struct reversal *reversal = context;
+    Gabion__Clone body = reversal->body;
+
+    if (range->offset >= reversal->tail || reversal->n_ranges++ == RANGES_MAX) {
+        reversal->tail = MIN(reversal->tail, range->offset);
+        return 0;
+    }
+    body.offset = range->offset;
+    body.length = MIN(range->length, reversal->tail - range->offset);
+    return clone_by_pages(reversal->apply, reversal->queue, body);
+}
+
+static int clone_changes(const struct apply *apply,
+                         struct op_queue *queue,
+                         Gabion__Clone body)
+{
+    const struct changes_file file = {
+        .ino = body.ino,
+        .older = apply->goal->snapshot,
+        .newer = apply->config->diff->trees[DIFF_SOURCE].snapshot,
+    };
+    struct snapshot_inode source = { file.newer, { .ino = file.ino } };
+    struct reversal reversal = { .apply = apply, .queue = queue, .body = body };
+    int rc = snapshot_find_attr(apply->goal->meta, &source);
+
+    if (rc == 0) {
+        reversal.tail = MIN(source.attr.size, body.length);
+        rc = changes_visit_ranges(apply->goal->meta, file, revert_range,
+                                  &reversal);
+    }
+    body.offset = reversal.tail;
+    body.length -= reversal.tail;
+    return rc != 0 ? rc : clone_by_pages(apply, queue, body);
 }
 
 /* ----------------------------------------------------------------- copying */
@@ -171,6 +227,9 @@ int apply_data(struct apply *apply,
     body.source = goal->attr->ino;
     body.ino = target;
     body.length = goal->attr->size;
+    if (body.source == target && body.length > WHOLE_SIZE_MAX) {
+        return clone_changes(apply, queue, body);
+    }
     return goal->layout != NULL && goal->layout->end
                ? add_clone(queue, goal, &body)
                : clone_by_pages(apply, queue, body);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "proto/slot_set.h"
@@ -111,4 +112,53 @@ void changes_clear(struct changes *changes)
     }
     free(changes->pages);
     *changes = (struct changes){ 0 };
+}
+
+/* The page begins at `offset`. */
+static int visit_page(const Gabion__ChangedRangesReply *page,
+                      uint64_t offset,
+                      changes_range_cb *visit,
+                      void *context)
+{
+    uint64_t end = page->next != 0 ? MIN(page->next, INT64_MAX) : INT64_MAX;
+    int rc = end > offset ? 0 : -EPROTO;
+
+    for (size_t i = 0; rc == 0 && i < page->n_range; i++) {
+        const Gabion__ChangedRange *range = page->range[i];
+
+        if (range->offset < offset || range->offset >= end ||
+            range->length == 0 || range->length > end - range->offset) {
+            return -EPROTO;
+        }
+        offset = range->offset + range->length;
+        rc = visit(context, range);
+    }
+    return rc;
+}
+
+int changes_visit_ranges(struct meta_client *meta,
+                         struct changes_file file,
+                         changes_range_cb *visit,
+                         void *context)
+{
+    Gabion__ChangedRangesRequest request = GABION__CHANGED_RANGES_REQUEST__INIT;
+    int rc;
+
+    request.older = file.older;
+    request.newer = file.newer;
+    request.ino = file.ino;
+    request.limit = INSPECT_EXTENTS_MAX;
+    do {
+        Gabion__ChangedRangesReply *page;
+
+        rc = meta_client_read(meta, request.ino, "/gabion.Meta/ChangedRanges",
+                              &request.base,
+                              &gabion__changed_ranges_reply__descriptor, &page);
+        if (rc == 0) {
+            rc = visit_page(page, request.offset, visit, context);
+            request.offset = page->next;
+            gabion__changed_ranges_reply__free_unpacked(page, NULL);
+        }
+    } while (rc == 0 && request.offset != 0);
+    return rc;
 }

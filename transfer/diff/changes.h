@@ -18,3 +18,18 @@ MUST_CHECK int changes_fetch(struct meta_client *meta,
                              uint64_t newer,
                              struct changes *changes);
 void changes_clear(struct changes *changes);
+
+/* A regular file in two snapshots, as in ChangedRangesRequest. */
+struct changes_file {
+    uint64_t ino;
+    uint64_t older;
+    uint64_t newer;
+};
+
+/* Pass the file's changed ranges to `visit`, in ascending order.
+ * Errors: those of `visit` and of changes_fetch() */
+typedef int changes_range_cb(void *context, const Gabion__ChangedRange *range);
+MUST_CHECK int changes_visit_ranges(struct meta_client *meta,
+                                    struct changes_file file,
+                                    changes_range_cb *visit,
+                                    void *context);

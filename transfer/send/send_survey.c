@@ -6,11 +6,11 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "proto/changes.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/inspect.h"
+#include "transfer/diff/changes.h"
 #include "transfer/send/send_impl.h"
 
 /* Sending so much costs less than a request for the changed ranges. */
@@ -94,54 +94,31 @@ static int read_attrs(void *context, size_t first, size_t n)
     return rc;
 }
 
-/* Add a page that begins at `offset`. */
-static int add_ranges(struct send_inode *inode,
-                      const Gabion__ChangedRangesReply *page,
-                      uint64_t offset)
+/* A changes_range_cb for a `struct send_inode`. */
+static int add_range(void *context, const Gabion__ChangedRange *range)
 {
-    uint64_t end = page->next != 0 ? MIN(page->next, INT64_MAX) : INT64_MAX;
-    int rc = end > offset ? 0 : -EPROTO;
+    struct send_inode *inode = context;
+    int rc = ARRAY_GROW(&inode->ranges, inode->n_ranges);
 
-    for (size_t i = 0; rc == 0 && i < page->n_range; i++) {
-        const Gabion__ChangedRange *range = page->range[i];
-
-        if (range->offset < offset || range->offset >= end ||
-            range->length == 0 || range->length > end - range->offset) {
-            return -EPROTO;
-        }
-        offset = range->offset + range->length;
-        rc = ARRAY_GROW(&inode->ranges, inode->n_ranges);
-        if (rc == 0) {
-            inode->ranges[inode->n_ranges++] =
-                (struct send_range){ range->offset, offset, range->is_hole };
-        }
+    if (rc == 0) {
+        inode->ranges[inode->n_ranges++] =
+            (struct send_range){ range->offset, range->offset + range->length,
+                                 range->is_hole };
     }
     return rc;
 }
 
 static int read_ranges(const struct sender *sender, size_t node)
 {
-    Gabion__ChangedRangesRequest request = GABION__CHANGED_RANGES_REQUEST__INIT;
     const struct send_config *config = sender->config;
-    int rc;
+    const struct changes_file file = {
+        .ino = sender->inodes[node].ino,
+        .older = sender->plan.nodes[node].is_new ? 0 : config->base->number,
+        .newer = config->snapshot->number,
+    };
 
-    request.older = sender->plan.nodes[node].is_new ? 0 : config->base->number;
-    request.newer = config->snapshot->number;
-    request.ino = sender->inodes[node].ino;
-    request.limit = INSPECT_EXTENTS_MAX;
-    do {
-        Gabion__ChangedRangesReply *page;
-
-        rc = meta_client_read(config->client->meta, request.ino,
-                              "/gabion.Meta/ChangedRanges", &request.base,
-                              &gabion__changed_ranges_reply__descriptor, &page);
-        if (rc == 0) {
-            rc = add_ranges(&sender->inodes[node], page, request.offset);
-            request.offset = page->next;
-            gabion__changed_ranges_reply__free_unpacked(page, NULL);
-        }
-    } while (rc == 0 && request.offset != 0);
-    return rc;
+    return changes_visit_ranges(config->client->meta, file, add_range,
+                                &sender->inodes[node]);
 }
 
 static int read_target(struct survey *survey, size_t node)
