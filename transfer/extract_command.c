@@ -1,6 +1,7 @@
 /* gabion receive with --from, --local or --path. */
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/terminal/path_print.h"
@@ -13,6 +14,9 @@
 #include "transfer/stream/stream_file.h"
 #include "transfer/stream_command.h"
 
+/* A chain may have more backups than a volume can have snapshots. */
+#define SNAPSHOTS_KEPT 100u
+
 struct retrieval {
     const struct command_run *run; /* borrowed */
     struct command_archive source;
@@ -20,6 +24,9 @@ struct retrieval {
     struct stream_file input;
     struct stream_reader *stream;       /* owned: of `input` */
     struct command_receiving receiving; /* zeroed with --local */
+
+    Gabion__ListSnapshotsReply *list; /* owned: from before the first change */
+    uint64_t snapshot_id;             /* of the last backup that was received */
 
     struct meter_amount contents;
     size_t n_received;
@@ -86,26 +93,61 @@ static int extract(struct retrieval *work)
     return extract_close(&extraction, rc);
 }
 
-/* Find how much of the chain the directory has received before. */
-static int count_received(const struct retrieval *work, size_t *ret_n)
+/* How much of the chain the directory has received before. */
+static size_t count_received(const struct retrieval *work)
 {
     uint64_t root = work->receiving.config.root;
-    Gabion__ListSnapshotsReply *list = NULL;
-    int rc =
-        snapshot_client_list(&work->run->cluster, false, &list, work->run->msg);
 
-    *ret_n = 0;
-    for (const struct backup *backup = work->backup;
-         rc == 0 && backup != NULL && *ret_n == 0; backup = backup->base) {
-        for (size_t i = 0; i < list->n_snapshot; i++) {
-            if (send_origin(list->snapshot[i], root) ==
+    for (const struct backup *backup = work->backup; backup != NULL;
+         backup = backup->base) {
+        for (size_t i = 0; i < work->list->n_snapshot; i++) {
+            if (send_origin(work->list->snapshot[i], root) ==
                 backup->manifest.origin) {
-                *ret_n = backup->chain_length;
+                return backup->chain_length;
             }
         }
     }
-    snapshot_list_free(list);
-    return rc;
+    return 0;
+}
+
+/* Whether a later backup or an existing snapshot has the backup's name. */
+static bool is_name_taken(const struct retrieval *work,
+                          const struct backup *backup)
+{
+    const char *name = backup->manifest.name;
+
+    for (const struct backup *later = work->backup; later != backup;
+         later = later->base) {
+        if (strcmp(later->manifest.name, name) == 0) {
+            return true;
+        }
+    }
+    return snapshot_list_find(work->list, work->receiving.config.root, NULL,
+                              name) != NULL;
+}
+
+static int receive_named(const struct retrieval *work,
+                         const struct backup *backup,
+                         struct receive_totals *ret_totals)
+{
+    struct receive_config config = work->receiving.config;
+    char name[NAME_MAX + 1];
+
+    (void)snprintf(name, sizeof name, "%.240s-%08" PRIx32,
+                   backup->manifest.name, backup->manifest.id.random);
+    config.name = is_name_taken(work, backup) ? name : NULL;
+    return receive_stream(&config, work->source.reader.stream, ret_totals,
+                          work->run->msg);
+}
+
+static int delete_snapshot(const struct command_run *run, uint64_t id)
+{
+    Gabion__ChangeSnapshotRequest request;
+
+    gabion__change_snapshot_request__init(&request);
+    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
+    request.id = id;
+    return snapshot_client_change(&run->cluster, &request, NULL, run->msg);
 }
 
 /* A backup whose start is refused leaves no directory behind. */
@@ -124,9 +166,14 @@ static int receive_backup(struct retrieval *work, const struct backup *backup)
         rc = command_create_target(work->run, &work->receiving);
     }
     if (rc == 0) {
-        rc = receive_stream(&work->receiving.config, reader->stream, &totals,
-                            msg);
+        rc = receive_named(work, backup, &totals);
     }
+    if (rc == 0 && work->snapshot_id != 0 &&
+        backup->chain_length - 1 + SNAPSHOTS_KEPT <=
+            work->backup->chain_length) {
+        rc = delete_snapshot(work->run, work->snapshot_id);
+    }
+    work->snapshot_id = totals.snapshot_id;
     if (totals.token.origin != 0) {
         (void)fputs("gabion: the transfer is unfinished; run the command again "
                     "to continue it\n",
@@ -142,8 +189,9 @@ static int receive_backup(struct retrieval *work, const struct backup *backup)
 
 static int receive_chain(struct retrieval *work)
 {
-    size_t next;
-    int rc = count_received(work, &next);
+    int rc = snapshot_client_list(&work->run->cluster, false, &work->list,
+                                  work->run->msg);
+    size_t next = rc == 0 ? count_received(work) : 0;
 
     if (rc == 0 && next == work->backup->chain_length &&
         work->receiving.config.is_forced) {
@@ -221,6 +269,7 @@ int command_receive_from(const struct command_run *run)
         rc = -EPERM;
     }
     command_close_receive(&work.receiving);
+    snapshot_list_free(work.list);
     stream_reader_free(work.stream);
     command_archive_close(&work.source);
     return rc;

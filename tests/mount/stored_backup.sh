@@ -179,6 +179,20 @@ rm "$store"/00000008-*/*
 back_up s9 --keep 1
 expect_stored "full s9"
 
+echo "a chain that repeats the names of its snapshots"
+n_days=$(sized 3 103)
+mkdir "$mnt/daily"
+for i in $(seq "$n_days"); do
+    echo "$i" >"$mnt/daily/file"
+    [ "$i" -le 2 ] || gabion snapshot delete "/daily@day$((i % 2))"
+    gabion snapshot create /daily "day$((i % 2))"
+    gabion send "/daily@day$((i % 2))" --to "$work/daily"
+done >/dev/null
+gabion receive /days --from "$work/daily"
+same "$mnt/daily" "$mnt/days/.snapshots/day1"
+restored=("$mnt"/days/.snapshots/*)
+[ ${#restored[@]} = $((n_days < 100 ? n_days : 100)) ] || fail "${#restored[@]} snapshots were restored"
+
 echo "random changes"
 python3 "$here/stored_random.py" "$build/ctl/gabion" "$seed" "$(sized 4 40)" "$mnt" "$work"
 check_metadata

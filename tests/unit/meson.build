@@ -300,7 +300,7 @@ fake_session = ['session_flush_all', 'session_last_deferred', 'session_last_defe
 
 # Functions of the product that a test looks in on.
 wrapped = {
-  'archive': ['fsync', 'renameat', 'unlinkat'],
+  'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
   'local_target': ['syncfs'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
   'disk_monitor': ['fdatasync'],

@@ -16,7 +16,7 @@ static int fetch_part(void *context, struct errmsg *msg)
         manifest_part_name(reader->manifest, reader->n_taken).text,
         2 * (size_t)PART_SIZE_MAX, &reader->next, msg);
 
-    return rc == -ENOENT || rc == -EFBIG ? -EIO : rc;
+    return rc == -ENOENT || rc == -EFBIG || rc == -EBADMSG ? -EIO : rc;
 }
 
 static int take_part(struct part_reader *reader, struct errmsg *msg)

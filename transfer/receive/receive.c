@@ -241,10 +241,14 @@ int receive_stream(const struct receive_config *config,
                    struct receive_totals *ret_totals,
                    struct errmsg *msg)
 {
-    const struct stream_header *header = stream_reader_header(reader);
+    struct stream_header named = *stream_reader_header(reader);
+    const struct stream_header *header = &named;
     struct receiver receiver = new_receiver(config, ret_totals, msg);
     int rc = take_over(&receiver);
 
+    if (config->name != NULL) {
+        (void)snprintf(named.name, sizeof named.name, "%s", config->name);
+    }
     receiver.first = header->start;
     receiver.feed =
         (struct receive_feed){ .next = next_record,

@@ -18,6 +18,7 @@ struct receive_config {
     const struct snapshot_client *cluster;
     uint64_t root; /* an existing directory */
     const char *path;
+    const char *name; /* of the new snapshot; NULL: as in the stream */
     /* If the directory differs from the stream's base, keep that state as a
      * snapshot "before-receive-TIME", and roll back. */
     bool is_forced;

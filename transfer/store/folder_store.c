@@ -160,7 +160,9 @@ static int get_file(struct store *store,
         (void)close(fd);
     }
     (void)close(dir);
-    return describe(store, "read", name, rc, msg);
+    (void)describe(store, "read", name, rc, msg);
+    /* A bad sector damages one file, and the others stay usable. */
+    return rc == -EIO || rc == -EUCLEAN || rc == -EINVAL ? -EBADMSG : rc;
 }
 
 /* Returns NULL at the end with errno 0, and after an error. */

@@ -2,7 +2,8 @@
  * is "FILE" or "FOLDER/FILE". One thread at a time uses a store.
  *
  * Errors, described in `msg`: -EHOSTUNREACH the server does not reply; -EACCES;
- * -EINTR; -EIO; -ENOMEM; those of system calls */
+ * -EBADMSG the disk cannot read a file; -EINTR; -EIO; -ENOMEM; those of system
+ * calls */
 #pragma once
 
 #include <stdbool.h>

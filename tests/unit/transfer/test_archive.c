@@ -21,6 +21,20 @@ int __wrap_renameat(int from, const char *old, int to, const char *name);
 int __real_unlinkat(int dir, const char *name, int flags);
 int __wrap_unlinkat(int dir, const char *name, int flags);
 int __wrap_fsync(int fd);
+ssize_t __real_fd_read_all(int fd, void *data, size_t size);
+ssize_t __wrap_fd_read_all(int fd, void *data, size_t size);
+
+static bool fails_next_read;
+
+ssize_t __wrap_fd_read_all(int fd, void *data, size_t size)
+{
+    bool fails = fails_next_read;
+
+    if (fails) {
+        fails_next_read = false;
+    }
+    return fails ? -EIO : __real_fd_read_all(fd, data, size);
+}
 
 static bool admit(char kind)
 {
@@ -182,6 +196,18 @@ START_TEST(a_lost_manifest_is_damage_and_its_parts_are_kept)
 }
 END_TEST
 
+START_TEST(an_unreadable_manifest_damages_only_its_chain)
+{
+    add("FiFi");
+    fails_next_read = true;
+    archive_fixture_reload();
+    ck_assert_int_eq(archive_check_chain(&archive, &archive.backups[1], &msg),
+                     -EBADMSG);
+    ck_assert_int_eq(archive_check_chain(&archive, &archive.backups[3], &msg),
+                     0);
+}
+END_TEST
+
 START_TEST(a_manifest_survives_any_name_and_no_change)
 {
     struct manifest manifest = { .id = { 2, 1 }, .name = "a %\n\xff+" };
@@ -218,6 +244,7 @@ int main(void)
                    a_failure_at_any_step_damages_nothing_and_is_cleaned_up);
     tcase_add_loop_test(tests, a_lost_manifest_is_damage_and_its_parts_are_kept,
                         0, 3);
+    tcase_add_test(tests, an_unreadable_manifest_damages_only_its_chain);
     tcase_add_test(tests, a_manifest_survives_any_name_and_no_change);
     suite_add_tcase(suite, tests);
     return run_suite(suite);
