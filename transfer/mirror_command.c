@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/config.h"
 #include "common/feature.h"
@@ -16,6 +17,7 @@
 #include "proto/ino.h"
 #include "proto/snapshot/snapshot_rules.h"
 
+#include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
 #include "transfer/mirror/mirror_service.h"
 #include "transfer/stream_command.h"
@@ -180,10 +182,30 @@ static int parse_source(const struct tree_call *call,
     return 0;
 }
 
-static int parse(const struct tree_call *call,
+/* The mirror replaces the directory's schedule, and expires its snapshots. So
+ * by default it keeps at least what that schedule has kept. */
+static void set_default_retention(const struct work *work,
+                                  Gabion__SnapshotSchedule *schedule)
+{
+    Gabion__SnapshotSchedule old = { .last = 0 };
+
+    for (size_t i = 0; i < work->schedules->n_schedule; i++) {
+        if (work->schedules->schedule[i]->directory == work->directory.ino) {
+            old = *work->schedules->schedule[i];
+        }
+    }
+    schedule->last = MAX(old.last, 12);
+    schedule->hourly = MAX(old.hourly, 24);
+    schedule->daily = MAX(old.daily, 30);
+    schedule->weekly = old.weekly;
+    schedule->monthly = old.monthly;
+}
+
+static int parse(const struct work *work,
                  struct settings *settings,
                  struct errmsg *msg)
 {
+    const struct tree_call *call = &work->run->arguments->tree;
     const char *rate = tree_call_option(call, "bandwidth");
     Gabion__SnapshotSchedule *schedule = &settings->schedule;
     Gabion__Mirror *mirror = &settings->mirror;
@@ -205,9 +227,7 @@ static int parse(const struct tree_call *call,
     if (schedule->last + schedule->hourly + schedule->daily + schedule->weekly +
             schedule->monthly ==
         0) {
-        schedule->last = 12;
-        schedule->hourly = 24;
-        schedule->daily = 30;
+        set_default_retention(work, schedule);
     }
     mirror->max_age_s = mirror->max_age_s != 0 ? mirror->max_age_s : MAX_AGE_S;
     mirror->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
@@ -268,6 +288,70 @@ static int check_overlap(const struct work *work)
         }
     }
     return 0;
+}
+
+static bool has_history(const struct work *work)
+{
+    for (size_t i = 0; i < work->target.list->n_snapshot; i++) {
+        if (work->target.list->snapshot[i]->directory == work->directory.ino) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < work->schedules->n_schedule; i++) {
+        if (work->schedules->schedule[i]->directory == work->directory.ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int remove_directory(struct work *work, uint64_t parent)
+{
+    struct tree_path old = work->directory;
+    int rc = site_connect(&work->target, work->run->msg);
+
+    if (rc == 0) {
+        rc = fs_rmdir(work->target.client, parent, strrchr(old.path, '/') + 1);
+    }
+    site_disconnect(&work->target);
+    return rc != 0 ? rc
+                   : tree_path_find(work->target.cluster.rpc, work->target.map,
+                                    old.path, &work->directory, work->run->msg);
+}
+
+/* Only a volume can refuse writers, so an empty directory makes way for one.
+ * Its storage policy is returned in `*ret_policy`, which is otherwise kept. */
+static int remove_if_unused(struct work *work, uint32_t *ret_policy)
+{
+    uint64_t ino = work->directory.ino;
+    Gabion__Attr attr;
+    int rc;
+
+    if (ino <= CLUSTER_ROOT_INO || !S_ISDIR(work->directory.type) ||
+        is_volume(work->target.map, ino) || has_history(work)) {
+        return 0;
+    }
+    rc = meta_client_get_attr(work->run->meta, ino, &attr);
+    if (rc != 0 || attr.size > 0) {
+        return rc;
+    }
+    *ret_policy = attr.policy;
+    return remove_directory(work, attr.parent);
+}
+
+static int set_policy(struct work *work, uint32_t policy)
+{
+    int rc = site_connect(&work->target, work->run->msg);
+    struct op_queue queue = { .client = work->target.client };
+
+    if (rc == 0) {
+        rc = properties_set_attr(&queue, work->directory.ino,
+                                 &(struct stream_inode){ .policy = policy },
+                                 PROPERTIES_SET_POLICY);
+    }
+    rc = op_queue_finish(&queue, rc);
+    site_disconnect(&work->target);
+    return rc;
 }
 
 /* Create the directory, or check that its contents may be replaced. */
@@ -351,10 +435,10 @@ static void print_added(const struct work *work, bool is_read_only)
 static int add(struct work *work)
 {
     const struct command_run *run = work->run;
-    bool is_read_only = work->directory.ino == 0 ||
-                        is_volume(work->target.map, work->directory.ino);
+    uint32_t policy = 0;
+    bool is_read_only;
     struct settings settings = { .identity = "" };
-    int rc = parse(&run->arguments->tree, &settings, run->msg);
+    int rc = parse(work, &settings, run->msg);
 
     if (rc == 0) {
         rc = check_overlap(work);
@@ -368,7 +452,15 @@ static int add(struct work *work)
         rc = check_source(work);
     }
     if (rc == 0) {
+        rc = remove_if_unused(work, &policy);
+    }
+    is_read_only = work->directory.ino == 0 ||
+                   is_volume(work->target.map, work->directory.ino);
+    if (rc == 0) {
         rc = prepare_target(work, &settings.mirror);
+    }
+    if (rc == 0 && policy != 0) {
+        rc = set_policy(work, policy);
     }
     if (rc == 0) {
         rc = store(work, &settings);

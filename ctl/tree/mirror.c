@@ -38,7 +38,7 @@ static const char help[] =
     "  --max-age TIME   warn if the recovery point is older (default: 2h)\n"
     "  --last N, --hourly N, --daily N, --weekly N, --monthly N\n"
     "                   the snapshots to keep, as in a schedule (default: the last\n"
-    "                   12, 24 hourly, 30 daily)\n"
+    "                   12, 24 hourly, 30 daily, and what DIR has kept so far)\n"
     "  --plaintext      store encrypted files even if this cluster has no key\n"
     "  --force          replace an unrelated DIR, and keep its files in a snapshot\n"
     "  --once           run: exit when the newest snapshot has arrived\n"
@@ -100,6 +100,11 @@ static json_t *to_json(const struct row *row)
              json_boolean(snapshot_mirror_is_late(row->schedule, row->now_ms)));
     json_put(&object, "max_age_s", json_uint(mirror->max_age_s));
     json_put(&object, "bandwidth", json_uint(mirror->bytes_per_s));
+    json_put(&object, "last", json_uint(row->schedule->last));
+    json_put(&object, "hourly", json_uint(row->schedule->hourly));
+    json_put(&object, "daily", json_uint(row->schedule->daily));
+    json_put(&object, "weekly", json_uint(row->schedule->weekly));
+    json_put(&object, "monthly", json_uint(row->schedule->monthly));
     json_put(&object, "data_bytes", json_uint(row->report->data_size));
     json_put(&object, "transfer_ms", json_uint(row->report->transfer_ms));
     return object;

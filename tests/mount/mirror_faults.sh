@@ -26,7 +26,8 @@ is_reported_late() {
 
 up_and_mount
 up_and_mount2 --nodes 1 --shards 3
-mkdir -p "$data/dir" "$mnt2/used/dir"
+mkdir -p "$data/dir" "$mnt2/used/dir" "$copy"
+"$build/ctl/gabion" policy "$copy" default,zstd
 head -c 2M /dev/urandom >"$data/file"
 
 echo "refusals"
@@ -50,6 +51,7 @@ for command in "touch new" "mkdir dir/new" "rm file" "mv file dir" "chmod 600 fi
     # shellcheck disable=SC2086
     expect_error "Read-only file system" env -C "$copy" $command </dev/null
 done
+"$build/ctl/gabion" policy "$copy/file" | grep zstd
 echo elsewhere >"$mnt2/used/file"
 
 echo "each site has its own retention"
@@ -95,7 +97,9 @@ echo "failback keeps what the first site had not sent"
 echo unsent >"$data/unsent"
 echo promoted >>"$copy/file"
 gabion2 snapshot create /copy promoted
+gabion snapshot schedule /data --monthly 7
 gabion mirror add "127.0.0.1:$((port + 17)):/copy" /data
+gabion mirror status --json | grep '"monthly": *7' || fail "the mirror expires what the schedule has kept"
 gabion mirror run --once
 must_be_equal "$copy" "$data"
 grep unsent "$data"/.snapshots/before-receive-*/unsent
