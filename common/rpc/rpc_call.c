@@ -50,6 +50,7 @@ struct rpc_call_impl {
     struct rpc_queue *queue; /* borrowed */
     struct rpc_peer *peer;   /* borrowed */
     struct rpc_peer *relay;  /* borrowed; NULL: the call is direct */
+    size_t lane;             /* the index of its link */
     const ProtobufCMessageDescriptor *request_type; /* static */
     LIST_ENTRY(rpc_call_impl) link;                 /* in queue->in_flight */
     struct rpc_exchange exchange;
@@ -147,7 +148,18 @@ static struct rpc_link *link_of(const struct rpc_call_impl *impl)
 {
     struct rpc_peer *first = impl->relay != NULL ? impl->relay : impl->peer;
 
-    return &first->links[impl->call->lane];
+    return &first->links[impl->lane];
+}
+
+static size_t choose_lane(const struct rpc_queue *queue,
+                          const struct rpc_call_impl *impl)
+{
+    size_t n = impl->call->lane == RPC_DATA
+                   ? rpc_client_n_data_links(queue->client)
+                   : 1;
+    size_t turn = n > 1 ? impl->peer->n_spread++ % n : 0;
+
+    return turn > 0 ? RPC_RELAY_LANE + turn : (size_t)impl->call->lane;
 }
 
 /* See common/rpc/path/relay.c. */
@@ -201,6 +213,7 @@ static int enter_queue(struct rpc_queue *queue, struct rpc_call_impl *impl)
 {
     int rc;
 
+    impl->lane = choose_lane(queue, impl);
     (void)pthread_mutex_lock(&queue->lock);
     rc = rpc_link_begin(link_of(impl), &impl->exchange);
     if (rc == 0 || rc == -EINPROGRESS) {

@@ -38,6 +38,7 @@ struct rpc_client {
                        how often it was entered (high half) */
     uint64_t last_waits;           /* `waits` at the poller's previous step */
     int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
+    _Atomic bool spreads_data;
 
     pthread_mutex_t lock;            /* guards what follows */
     struct identity *identity;       /* counted; NULL: plain text */
@@ -344,4 +345,14 @@ struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client)
         queue = NULL;
     }
     return queue;
+}
+
+void rpc_client_spread_data(struct rpc_client *client)
+{
+    client->spreads_data = true;
+}
+
+size_t rpc_client_n_data_links(const struct rpc_client *client)
+{
+    return client->spreads_data ? RPC_SPREAD_LINKS : 1;
 }

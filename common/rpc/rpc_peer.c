@@ -42,7 +42,8 @@ int rpc_peer_new(struct rpc_timers *timers,
         route.target[0] = '\0'; /* the links resolve names, not gRPC */
     }
     for (size_t i = 0; i < RPC_N_LANES; i++) {
-        route.args = i == RPC_DATA ? &rpc_args_data : &rpc_args_control;
+        route.args = i == RPC_DATA || i > RPC_RELAY_LANE ? &rpc_args_data
+                                                         : &rpc_args_control;
         route.credentials = rpc_credentials_channel(identity, node);
         rpc_link_init(&peer->links[i], &route, peer->address,
                       node == RPC_ANY_NODE || i == RPC_RELAY_LANE);

@@ -7,10 +7,12 @@
 
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_link.h"
+#include "common/rpc/rpc_spread.h"
 
-/* After those of enum rpc_lane comes one for calls that a node forwards. */
+/* After those of enum rpc_lane comes one for calls that a node forwards, and
+ * then the further ones of rpc_spread.h. */
 #define RPC_RELAY_LANE 2
-#define RPC_N_LANES    3
+#define RPC_N_LANES    (RPC_RELAY_LANE + RPC_SPREAD_LINKS)
 
 /* Reasons to examine the network path to a peer; bits. */
 #define RPC_SYMPTOM_SLOW       1u /* a call took as long as a retransmission */
@@ -31,6 +33,7 @@ struct rpc_peer {
     unsigned symptoms;
     bool is_avoided;
 
+    _Atomic size_t n_spread;            /* calls so far */
     struct rpc_link links[RPC_N_LANES]; /* by enum rpc_lane */
 };
 

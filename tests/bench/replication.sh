@@ -7,7 +7,7 @@
 #   MIB        of the large files (256)
 #   FILES      in the tree for 100 changes, and for the memory (10000)
 #   HUGE-MIB   of the file in which 4 KiB change; it consists of clones (1024)
-#   ROWS='large tree delay many huge recovery'   what to measure; delay repeats the first two
+#   ROWS='large tree delay many huge slow recovery'   what to measure; delay repeats the first two
 #   TREE=/usr/include   the ordinary tree
 #   NODES=6 SHARDS=16   of each cluster
 #   on_disk=1           the nodes keep their data on the disk, not in memory
@@ -24,7 +24,7 @@ ip link set lo up
 # shellcheck source=tests/bench/far_host.sh
 . "$top/tests/bench/far_host.sh"
 mib=${2:-256} n_files=${3:-10000} huge_mib=${4:-1024}
-rows=${ROWS:-large tree delay many huge recovery}
+rows=${ROWS:-large tree delay many huge slow recovery}
 N_NODES=${NODES:-6} N_SHARDS=${SHARDS:-16} MOUNT_OPTIONS=dir_placement=auto
 sender=("$build/ctl/gabion" send --cluster "127.0.0.1:$((port + 1))")
 receiver=("$build/ctl/gabion" receive --cluster "127.0.0.1:$((port + 17))")
@@ -62,6 +62,15 @@ os.execvp("cat", ["cat"])' "$port" &
     remote timeout 3600 bash -c "until exec 3</dev/tcp/127.0.0.1/$port; do sleep 0.01; done 2>/dev/null; cat <&3" |
         "${receiver[@]}" "$2"
     wait $!
+}
+
+# Likewise, with a TCP send buffer that suffices for the link.
+by_wide_stream() {
+    local usual
+    usual=$(sysctl -n net.ipv4.tcp_wmem)
+    sysctl -qw net.ipv4.tcp_wmem="4096 16384 $((64 << 20))"
+    by_stream "$@"
+    sysctl -qw net.ipv4.tcp_wmem="$usual"
 }
 
 # The sender's requests cross the link, as those of a mirror do.
@@ -109,7 +118,7 @@ with_delay() {
     must_be_equal "$mnt/$1" "$mnt2/$1"
     discard "$1"
     [[ $rows == *delay* ]] || return 0
-    for way in stream requests; do
+    for way in stream wide_stream requests; do
         for delay in 0 50; do
             near=$seconds
             link_up $delay
@@ -117,7 +126,7 @@ with_delay() {
             link_down
             discard "$1"
         done
-        row "50 ms for the $way" "$seconds" "no delay" "$near"
+        row "50 ms for the ${way/_/ }" "$seconds" "no delay" "$near"
     done
 }
 
@@ -166,6 +175,21 @@ while size < int(sys.argv[2]) << 20: size += os.copy_file_range(fd, fd, 16 << 20
     gabion snapshot create /huge a >/dev/null
     dd if=/dev/urandom of="$mnt/huge/file" bs=4k seek=$((huge_mib * 100 + 1)) count=1 conv=notrunc status=none
     stream_size "overwriting 4 KiB of $huge_mib MiB" huge a b
+}
+
+# A link of 10 Mbit/s, and a mirror's own limit.
+measure_slow() {
+    head -c 50M /dev/urandom >"$mnt/slow/file"
+    gabion snapshot create /slow a >/dev/null
+    link_up 50
+    tc qdisc add dev near root tbf rate 10mbit burst 128k latency 100ms
+    timed by_requests slow /slow
+    link_down
+    row "50 MiB over 10 Mbit/s" "$seconds" "that rate" 41.94
+    gabion2 mirror add "127.0.0.1:$((port + 1)):/slow" /limited --bandwidth 5M >/dev/null
+    timed gabion2 mirror run --once
+    gabion2 mirror remove /limited >/dev/null
+    row "50 MiB with --bandwidth 5M" "$seconds" "that rate" 10
 }
 
 # The greatest age of a mirror's recovery point, while 1 MiB is written each second.

@@ -74,6 +74,8 @@ head -c 12M /dev/urandom >"$data/slow"
 gabion snapshot create /data slow
 start_mirror $((port + 17))
 await_mirror gabion2 'state == "receiving" and " of " in detail'
+n_read=$(ss -HtinpO | sed -nE "s/.*pid=$mirror_pid,.*bytes_received:([0-9]+).*/\1/p" | paste -sd+)
+((n_read > 0 && n_read < 9 << 20)) || fail "the mirror has read $((n_read)) bytes despite its limit"
 kill -9 "$mirror_pid"
 wait "$mirror_pid" || true
 start_mirror $((port + 17))

@@ -117,6 +117,7 @@ static void *run_sender(void *context)
         .key = &transfer->key,
         .resume = can_resume(transfer) ? &transfer->token : NULL,
         .pace = pace,
+        .bytes_per_s = pull->schedule->mirror->bytes_per_s,
     };
     struct errmsg msg = { "" };
     struct send_totals unused;

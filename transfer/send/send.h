@@ -26,6 +26,7 @@ struct send_config {
     /* Called with the sink's context after each piece of the contents. Further
      * reads wait for it. */
     void (*pace)(void *context, const struct meter *meter);
+    uint64_t bytes_per_s; /* that `pace` allows; 0: no limit */
 };
 
 struct send_totals {

@@ -6,14 +6,21 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
+#include "common/rpc/rpc_spread.h"
 #include "common/thread/thread_pool.h"
 
 #include "transfer/send/send_impl.h"
 
-/* A job takes two round trips, so at 50 ms this allows 480 MiB/s, or 30,000
+/* A job takes two round trips, so at 50 ms this allows 800 MiB/s, or 30,000
  * small files per second. */
-#define WINDOW_JOBS 48u
-#define WINDOW_SIZE (UINT64_C(48) << 20)
+#define WINDOW_JOBS     48u
+#define WINDOW_SIZE_MAX (UINT64_C(80) << 20)
+
+/* The window holds only what passes in this time. All its reads share the link,
+ * so on a slow one they would otherwise time out together. */
+#define WINDOW_MS         2000u
+#define WINDOW_SIZE_FIRST (UINT64_C(8) << 20)
 
 #define JOB_PARTS_MAX 256u
 
@@ -24,7 +31,9 @@ struct job {
     size_t n_parts;
     struct meter_amount amount;
     struct stream_position next;
-    sem_t done; /* posted with the results below */
+    int64_t start_ms;
+    uint64_t queued_size; /* of the window, when this job had joined it */
+    sem_t done;           /* posted with the results below */
     struct stream_frame frame;
     size_t n_read; /* parts */
     int rc;
@@ -44,6 +53,7 @@ struct window {
     size_t n_started;
     size_t n_ended;
     uint64_t size;
+    uint64_t limit; /* at this size, no further job starts */
     atomic_bool has_failed;
 };
 
@@ -158,6 +168,34 @@ static int write_job(struct sender *sender, struct job *job)
                    : stream_writer_put(sender->writer, &job->frame, &job->next);
 }
 
+/* With a limit on the rate, this also keeps bursts to half a second's data. */
+static void set_limit(struct window *window, uint64_t size)
+{
+    uint64_t rate = window->sender->config->bytes_per_s;
+
+    size = MIN(size, rate != 0 ? rate / 2 : UINT64_MAX);
+    window->limit = MIN(MAX(size, SEND_SLICE_SIZE), WINDOW_SIZE_MAX);
+}
+
+static int end_job(struct window *window, struct job *job)
+{
+    struct sender *sender = window->sender;
+    int64_t took_ms;
+    int rc;
+
+    while (sem_wait(&job->done) != 0) {
+    }
+    took_ms = clock_mono_ms() - job->start_ms;
+    set_limit(window, job->queued_size * WINDOW_MS / (uint64_t)MAX(took_ms, 1));
+    rc = write_job(sender, job);
+    window->size -= job->amount.size;
+    meter_add(&sender->meter, job->amount);
+    if (rc == 0 && sender->config->pace != NULL) {
+        sender->config->pace(sender->config->sink.context, &sender->meter);
+    }
+    return rc;
+}
+
 static int run_window(struct window *window, struct thread_pool *pool)
 {
     int rc = 0;
@@ -166,25 +204,18 @@ static int run_window(struct window *window, struct thread_pool *pool)
         struct job *job = &window->jobs[window->n_started % WINDOW_JOBS];
 
         if (window->n_started - window->n_ended < WINDOW_JOBS &&
-            window->size < WINDOW_SIZE && cut_job(window, job)) {
+            window->size < window->limit && cut_job(window, job)) {
             window->n_started++;
             window->size += job->amount.size;
+            job->start_ms = clock_mono_ms();
+            job->queued_size = window->size;
             thread_pool_submit(pool, &job->base);
             continue;
         }
         if (window->n_ended == window->n_started) {
             break;
         }
-        job = &window->jobs[window->n_ended++ % WINDOW_JOBS];
-        while (sem_wait(&job->done) != 0) {
-        }
-        rc = write_job(window->sender, job);
-        window->size -= job->amount.size;
-        meter_add(&window->sender->meter, job->amount);
-        if (rc == 0 && window->sender->config->pace != NULL) {
-            window->sender->config->pace(window->sender->config->sink.context,
-                                         &window->sender->meter);
-        }
+        rc = end_job(window, &window->jobs[window->n_ended++ % WINDOW_JOBS]);
     }
     window->has_failed = rc != 0;
     return rc;
@@ -200,6 +231,10 @@ int send_contents(struct sender *sender)
         return -ENOMEM;
     }
     window->sender = sender;
+    set_limit(window, WINDOW_SIZE_FIRST);
+    if (sender->plan.data_size > WINDOW_SIZE_MAX) {
+        rpc_client_spread_data(sender->config->client->rpc);
+    }
     window->cursor.position = sender->start;
     window->cursor.is_in_node =
         sender->config->mark != NULL && sender->start.offset > 0;

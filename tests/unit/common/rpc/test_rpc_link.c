@@ -15,6 +15,7 @@
 
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_peer.h"
 #include "tests/lib/cut_links.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/rpc_world.h"
@@ -268,6 +269,23 @@ START_TEST(known_addresses_outlast_the_resolver)
 }
 END_TEST
 
+START_TEST(data_uses_several_connections_only_on_request)
+{
+    size_t n_connected = 0;
+
+    if (_i == 1) {
+        rpc_client_spread_data(client);
+    }
+    for (size_t i = 0; i < RPC_N_LANES; i++) {
+        ck_assert_int_eq(rpc_get(peer, RPC_DATA, 4096), 0);
+    }
+    for (size_t i = RPC_DATA; i < RPC_N_LANES; i++) {
+        n_connected += rpc_link_is_connected(&peer->links[i]);
+    }
+    ck_assert_uint_eq(n_connected, _i == 1 ? RPC_SPREAD_LINKS : 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rpc_link");
@@ -286,6 +304,8 @@ int main(void)
                         0, 2);
     tcase_add_test(tcase, a_slow_look_up_delays_only_the_calls_that_need_it);
     tcase_add_test(tcase, known_addresses_outlast_the_resolver);
+    tcase_add_loop_test(tcase, data_uses_several_connections_only_on_request, 0,
+                        2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
