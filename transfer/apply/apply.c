@@ -29,12 +29,20 @@ uint64_t apply_target(const struct apply *apply, uint64_t ino)
     return inode != NULL && inode->is_new ? inode->copy : ino;
 }
 
+static const char *problem_text(int rc)
+{
+    if (rc == -EXDEV) {
+        return "it comes from another volume, so use a new directory as the "
+               "target";
+    }
+    return rc == -EUCLEAN ? "another client has changed it" : err_text(rc);
+}
+
 int apply_failed(void *context, const void *subject, int rc)
 {
     struct apply *apply = context;
     FILE *file = apply->config->problems;
-    const char *why =
-        rc == -EUCLEAN ? "another client has changed it" : err_text(rc);
+    const char *why = problem_text(rc);
     char *path;
 
     if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&

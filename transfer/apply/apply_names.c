@@ -1,5 +1,6 @@
 /* The steps that change names. A new inode is empty and belongs to root until
  * PHASE_INODES, so that no user sees it with the wrong permissions. */
+#include <errno.h>
 #include <stdio.h>
 
 #include "proto/ino.h"
@@ -141,12 +142,29 @@ static int change_name(const struct apply *apply,
                       : add_unlink(queue, step->inode, place);
 }
 
+/* The sender of a stream may lack a volume that the live tree has. */
+static bool crosses_volumes(const struct apply *apply,
+                            const struct apply_step *step)
+{
+    const struct tree_name *from = step->name->in[DIFF_SOURCE];
+    const struct tree_name *to = step->name->in[DIFF_GOAL];
+
+    return to != NULL && step->phase != PHASE_DETACH &&
+           (from != NULL || step->phase == PHASE_LINKS) &&
+           ino_realm(from != NULL ? from->parent->ino
+                                  : apply_target(apply, step->inode->ino)) !=
+               ino_realm(goal_place(apply, to).parent);
+}
+
 int apply_name(struct apply *apply,
                struct op_queue *queue,
                const struct apply_step *step)
 {
     const struct tree_name *to = step->name->in[DIFF_GOAL];
 
+    if (crosses_volumes(apply, step)) {
+        return apply_failed(apply, to, -EXDEV);
+    }
     if (step->name->in[DIFF_SOURCE] != NULL) {
         queue->subject = step->name->in[DIFF_SOURCE];
         return change_name(apply, queue, step);
