@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
+#include "common/thread/thread_pool.h"
 #include "proto/cluster_client.h"
 #include "proto/time/agreed_time.h"
 
@@ -95,6 +96,9 @@ static int open_metadata(struct client *client)
         };
 
         rc = name_cache_new(&names, &client->names);
+    }
+    if (rc == 0) {
+        rc = thread_pool_new("listings", 1, &client->listings);
     }
     if (rc == 0) {
         rc = inspect_queue_new(client->meta, &client->inspections);
@@ -573,6 +577,7 @@ int fs_disconnect(struct client *client)
     }
     inode_pages_join(client->inodes);
     layout_cache_stop(client->file_meta.ahead);
+    thread_pool_free(client->listings);
     quotas_free(client->quotas);
     atime_writer_free(client->atimes);
     if (client->renewer != NULL) {

@@ -53,6 +53,7 @@ struct client {
     struct file_store *files;
     struct inode_table *inodes;
     struct name_cache *names;
+    struct thread_pool *listings; /* fetches pages ahead */
     struct rename_guard *renames;
     struct dir_placement *placement;
     struct inspect_queue *inspections;

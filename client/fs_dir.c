@@ -17,6 +17,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
+#include "common/thread/thread_pool.h"
+
 #include "client/fs_impl.h"
 
 #define OFFSET_DOT    1u
@@ -28,24 +31,56 @@
 #define PAGE_ENTRIES_MIN 128u
 #define PAGE_GROWTH      4u
 
+/* About as many names as a program can examine while the kernel keeps them. */
+#define EXAMINED_MAX (NAME_PAGE_FIRST + NAME_PAGE_MAX)
+
+/* After this wait, a reader sends its own request, which signals can end. */
+#define AHEAD_PATIENCE_MS 2000
+
+/* The next page of a long listing, which another thread fetches. */
+struct page_ahead {
+    struct pool_job job;      /* first, so that it can be cast */
+    struct name_cache *names; /* borrowed */
+    uint64_t ino;
+    uint64_t after;
+    pthread_mutex_t lock;       /* held during the fetch; guards the next two */
+    bool is_claimed;            /* by the reader */
+    Gabion__ReadDirReply *page; /* owned; NULL: not fetched */
+    _Atomic unsigned n_users;
+};
+
 struct fs_dir {
     struct client *client; /* borrowed */
     struct inode *inode;   /* held by inode_open() */
     uint64_t parent;       /* inode number of ".." */
     uint64_t error_seq;    /* for leases_sync() */
     bool is_cached;        /* the front end caches what it reads */
+    bool is_small;         /* up to EXAMINED_MAX names */
     pthread_mutex_t lock;
     /* Guarded by lock. */
     Gabion__ReadDirReply *page; /* owned; NULL: none yet */
     uint64_t after;             /* cookie before its first entry */
     size_t next;                /* index of the next entry in it */
     inode_stamp started;        /* with a page: when the first was requested */
-    uint64_t end; /* first cookie assigned since then; 0: unknown */
+    uint64_t end;             /* first cookie assigned since then; 0: unknown */
+    struct page_ahead *ahead; /* counted, or NULL */
+    uint64_t n_lookups;       /* in the directory, when the listing began */
 };
+
+static void release_ahead(struct page_ahead *ahead)
+{
+    if (ahead != NULL && --ahead->n_users == 0) {
+        gabion__read_dir_reply__free_unpacked(ahead->page, NULL);
+        (void)pthread_mutex_destroy(&ahead->lock);
+        free(ahead);
+    }
+}
 
 static void drop_page(struct fs_dir *dir)
 {
     gabion__read_dir_reply__free_unpacked(dir->page, NULL);
+    release_ahead(dir->ahead);
+    dir->ahead = NULL;
     dir->page = NULL;
     dir->next = 0;
 }
@@ -83,6 +118,7 @@ int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
         return rc != 0 ? fs_stale_if_missing(rc) : -ENOTDIR;
     }
     dir->parent = ino != client->root && attr.parent != 0 ? attr.parent : ino;
+    dir->is_small = attr.size <= EXAMINED_MAX;
     *ret_dir = dir;
     return 0;
 }
@@ -125,13 +161,60 @@ static uint32_t page_limit(const struct fs_dir *dir, uint64_t after)
                          NAME_PAGE_MAX);
 }
 
+static void fetch_page_ahead(struct pool_job *job)
+{
+    struct page_ahead *ahead = (struct page_ahead *)job;
+    inode_stamp stamp;
+
+    (void)pthread_mutex_lock(&ahead->lock);
+    if (ahead->is_claimed ||
+        name_fetch_page(ahead->names, ahead->ino, ahead->after, NAME_PAGE_MAX,
+                        &ahead->page, &stamp) != 0) {
+        ahead->page = NULL;
+    }
+    (void)pthread_mutex_unlock(&ahead->lock);
+    release_ahead(ahead);
+}
+
+/* A page that overlaps a change by this client does not enter the cache (N3).
+ */
+static void begin_ahead(struct fs_dir *dir)
+{
+    uint64_t ino = inode_number(dir->inode);
+
+    if (dir->page->n_entry == NAME_PAGE_MAX && !dir->page->end &&
+        inode_is_untouched(dir->client->inodes, ino, dir->started) &&
+        (dir->ahead = malloc(sizeof *dir->ahead)) != NULL) {
+        *dir->ahead = (struct page_ahead){
+            .job.run = fetch_page_ahead,
+            .names = dir->client->names,
+            .ino = ino,
+            .after = dir->page->entry[NAME_PAGE_MAX - 1]->cookie,
+            .lock = PTHREAD_MUTEX_INITIALIZER,
+            .n_users = 2,
+        };
+        thread_pool_submit(dir->client->listings, &dir->ahead->job);
+    }
+}
+
 static int load_page(struct fs_dir *dir, uint64_t after)
 {
-    Gabion__ReadDirReply *page;
-    inode_stamp stamp;
-    int rc = name_fetch_page(dir->client->names, inode_number(dir->inode),
-                             after, page_limit(dir, after), &page, &stamp);
+    struct page_ahead *ahead = dir->ahead;
+    Gabion__ReadDirReply *page = NULL;
+    inode_stamp stamp = 0;
+    int rc = 0;
 
+    if (ahead != NULL && ahead->after == after &&
+        clock_mutex_lock(&ahead->lock, clock_mono_ms() + AHEAD_PATIENCE_MS)) {
+        page = ahead->page;
+        ahead->page = NULL;
+        ahead->is_claimed = true;
+        (void)pthread_mutex_unlock(&ahead->lock);
+    }
+    if (page == NULL) {
+        rc = name_fetch_page(dir->client->names, inode_number(dir->inode),
+                             after, page_limit(dir, after), &page, &stamp);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -142,6 +225,7 @@ static int load_page(struct fs_dir *dir, uint64_t after)
     drop_page(dir);
     dir->page = page;
     dir->after = after;
+    begin_ahead(dir);
     return 0;
 }
 
@@ -192,6 +276,7 @@ static int next_entry(struct fs_dir *dir,
 struct listing {
     struct fs_dir *dir; /* borrowed */
     bool with_attr;
+    bool is_first; /* call of the listing */
     fs_dirent_cb *add;
     void *context;
     bool has_entries;
@@ -237,6 +322,18 @@ static bool add_with_attr(struct listing *listing,
     return true;
 }
 
+/* Attributes save a lookup, but slow a listing of names alone. They come with
+ * its first part, with a small directory that it has had to fetch, and for a
+ * program that looks up names while it lists. */
+static bool wants_attr(struct listing *listing, const struct name_query *query)
+{
+    struct fs_dir *dir = listing->dir;
+
+    dir->n_lookups = listing->is_first ? query->n_lookups : dir->n_lookups;
+    return listing->is_first || query->n_lookups != dir->n_lookups ||
+           (dir->is_small && query->attr_stamp >= dir->started);
+}
+
 static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
 {
     struct client *client = listing->dir->client;
@@ -254,7 +351,7 @@ static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
     memcpy(name, entry->name.data, entry->name.len);
     name[entry->name.len] = '\0';
     if (listing->with_attr && name_cache_find(client->names, &query) == 0 &&
-        query.target.ino == entry->ino &&
+        query.target.ino == entry->ino && wants_attr(listing, &query) &&
         inode_get(client->inodes, entry->ino, &inode) == 0) {
         bool is_added = add_with_attr(listing, dirent, &query, inode);
 
@@ -322,9 +419,11 @@ int fs_readdir(struct fs_dir *dir,
                fs_dirent_cb *add,
                void *context)
 {
-    struct listing listing = {
-        .dir = dir, .with_attr = with_attr, .add = add, .context = context
-    };
+    struct listing listing = { .dir = dir,
+                               .with_attr = with_attr,
+                               .is_first = offset == 0,
+                               .add = add,
+                               .context = context };
     int rc;
 
     (void)pthread_mutex_lock(&dir->lock);

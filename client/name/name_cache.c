@@ -74,6 +74,7 @@ static int find_locked(struct name_cache *cache,
     if (!name_entry_is_live(entry)) {
         return is_absent(cache, dir, query->name) ? -ENOENT : -EREMOTE;
     }
+    query->n_lookups = dir->usage.n_lookups += !query->is_listing;
     query->target = entry->target;
     query->is_shared = dir->cover == NAME_SHARED;
     query->stamp =

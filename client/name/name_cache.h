@@ -53,6 +53,7 @@ struct name_query {
     bool is_shared;         /* under a shared lease of the directory */
     inode_stamp attr_stamp; /* of the request for `attr`; 0: there is none */
     Gabion__Attr attr;
+    uint64_t n_lookups; /* of existing names in the directory, so far */
 };
 
 /* Errors: -ENOENT no such name; -EREMOTE not known */

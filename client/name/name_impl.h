@@ -50,6 +50,7 @@ enum name_cover {
 struct name_usage {
     int64_t fetched_ms; /* of the first page; clock_mono_ms() */
     uint64_t position;  /* cookie that the lookups have reached */
+    uint64_t n_lookups; /* see struct name_query */
     uint64_t n_misses;  /* lookups at the shard since the last page */
     uint64_t n_probes; /* under leases, all that a full scan would have saved */
     uint64_t n_hits;   /* first uses of entries since the last prefetch */

@@ -224,7 +224,7 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     want(conn, FUSE_CAP_DONT_MASK);
     want(conn, FUSE_CAP_AUTO_INVAL_DATA);
     want(conn, FUSE_CAP_READDIRPLUS);
-    want(conn, FUSE_CAP_READDIRPLUS_AUTO);
+    conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* fs_dir.c decides */
     want(conn, FUSE_CAP_ASYNC_DIO);
     want(conn, FUSE_CAP_PARALLEL_DIROPS);
     want(conn, FUSE_CAP_POSIX_ACL);

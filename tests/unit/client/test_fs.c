@@ -279,6 +279,36 @@ START_TEST(a_resumed_listing_fetches_a_short_page_first)
 }
 END_TEST
 
+/* The third page is fetched ahead. It is used, rewound over, or left behind. */
+START_TEST(a_long_listing_is_whole_and_may_end_anywhere)
+{
+    const unsigned n_names = 512 + 2048 + 10;
+    struct fs_entry entry;
+    struct fs_dir *listing;
+    struct part part;
+
+    (void)begin(_i);
+    for (unsigned i = 0; i < n_names; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "%u", i);
+        OK(fs_mknod(&a, dir, name, S_IFREG | 0644, 0, &entry));
+    }
+    OK(fs_opendir(b.client, dir, &listing));
+    for (unsigned round = 0; round < 4; round++) {
+        part = read_part(listing, 0, n_names);
+        part = read_part(listing, part.offset, n_names);
+        ck_assert_uint_eq(part.n, 2048);
+        if (round % 2 == 0) {
+            part = read_part(listing, part.offset, n_names);
+            ck_assert_uint_eq(part.n, 10);
+            ck_assert_uint_eq(read_part(listing, part.offset, n_names).n, 0);
+        }
+    }
+    fs_closedir(listing);
+}
+END_TEST
+
 /* ------------------------------------------------------------------ client */
 
 START_TEST(a_client_may_start_in_a_subdirectory)
@@ -318,6 +348,7 @@ int main(void)
         rename_obeys_its_flags,
         a_listing_in_parts_has_each_name_once,
         a_resumed_listing_fetches_a_short_page_first,
+        a_long_listing_is_whole_and_may_end_anywhere,
         a_client_may_start_in_a_subdirectory,
         NULL,
     };
