@@ -235,6 +235,9 @@ static int rename_locked(struct leases *leases, Gabion__Op op)
                              (char *)rename->new_name.data, ends.victim);
         return rc;
     }
+    if (rename->parent != rename->new_parent) { /* a sync tends to follow */
+        leases->busy_until_ms = clock_mono_ms() + leases->config.writeback_ms;
+    }
     end_victim(&victim, now_ns);
     (void)name_cache_put(leases->config.names, rename->parent,
                          (char *)rename->name.data, NAME_REMOVED);

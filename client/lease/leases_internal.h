@@ -56,7 +56,7 @@ struct leases {
     pthread_mutex_t change_lock;
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
-    int64_t busy_until_ms;  /* for `writeback`: it has just sent many ops */
+    _Atomic int64_t busy_until_ms; /* until then, `writeback` starts early */
     bool was_clean;         /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
