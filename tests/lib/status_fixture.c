@@ -27,7 +27,7 @@ static void answer_node(struct rpc_request *request, void *context)
     reply.node = fake->id;
     reply.total = 1000000;
     reply.available = (uint64_t)3 << 29;
-    reply.used = 2048 * fake->id;
+    reply.used = UINT64_C(2048) * fake->id;
     reply.n_blocks = 10 + fake->id;
     reply.block_bytes = 77;
     reply.n_held_orphans = fake->n_held_orphans;
@@ -90,7 +90,7 @@ static void start_fake(struct fake *fake, uint32_t id)
                            .leads = id == 2,
                            .term = 7,
                            .applied = 4999,
-                           .certificate_left_s = 100 * 86400 };
+                           .certificate_left_s = INT64_C(100) * 86400 };
     ck_assert_msg(
         rpc_server_new("127.0.0.1:0", methods, 2, 1, &fake->server, &msg) == 0,
         "%s", msg.text);

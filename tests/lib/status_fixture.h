@@ -16,20 +16,20 @@ struct fake {
     bool no_shard;      /* its replica is not at work */
     bool leads;
     bool is_catching_up;
+    bool is_looking;      /* for blocks: what it knows is of an older map */
     unsigned n_unelected; /* answers before it says that it does */
     uint64_t term;
     uint64_t applied;
-    bool is_looking;   /* for blocks: what it knows is of an older map */
     uint64_t n_repair; /* objects */
     uint64_t n_lost;   /* of these */
     int margin;        /* of these */
+    uint32_t policy;   /* of some object; 0: of none */
     uint64_t instance; /* of its life, as the next one */
     uint64_t put_bytes;
     Gabion__ServedCalls syncs;
     uint64_t verified[5]; /* instances */
     size_t n_verified;    /* 0: an older version, which does not verify */
     uint64_t n_held_orphans;
-    uint32_t policy; /* of some object; 0: of none */
     int64_t ahead_s; /* its clock */
     int64_t certificate_left_s;
 };
