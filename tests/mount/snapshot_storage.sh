@@ -46,6 +46,7 @@ wait_healthy "at the start"
 mkdir -p "$tree/plain" "$tree/secret"
 "$build/ctl/gabion" policy "$tree/secret" ec:2+1,encrypted
 for round in one two three four; do change "$round"; done
+rm "$tree"/*/small-b* # their bytes stay in place
 check_all "at first"
 
 echo "packing and a new policy"
