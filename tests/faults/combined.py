@@ -27,10 +27,11 @@ N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
 EARLIER_RELEASES = ("0.2", "0.1")  # in the order of --earlier-mount
-# Earlier mounts lose refused or late changes, have no relays or agreed time, and those of 92a8e1c
-# keep slots from moving.
+# Earlier mounts lose refused or late changes, and have no relays or agreed time. Those of 0.1 keep
+# slots from moving, and commit an overwrite whose blocks a power failure has taken.
 BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
-                         "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots")
+                         "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots",
+                         "power_cut")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
 # A run with fewer faults than a full round has the smaller number of snapshots.
