@@ -141,6 +141,9 @@ static Gabion__OpResult *open_session(uint32_t shard, const Gabion__Op *op)
     if (op->session == 0) {
         assert(service.n_sessions < SESSIONS_MAX);
         result = apply(&copy);
+        if (result->error == EEXIST) {
+            return result; /* a repetition, which gets the same number */
+        }
         assert(result->error == 0);
         known = &service.sessions[service.n_sessions++];
         *known = (struct known_session){ .number = result->ino, .sequence = 1 };
