@@ -20,6 +20,10 @@
 #define NAME_MS      50
 #define CONTENDED_MS 10000
 
+/* After a recall that must wait, it is 0 in all directories for this long. The
+ * other mount would otherwise wait again at each level of its path. */
+#define NO_NAMES_MS 1000
+
 static const struct inode_term *term_of(const struct inode_table *table,
                                         uint64_t ino)
 {
@@ -183,6 +187,7 @@ int64_t inode_export_name(struct inode *named,
     struct inode *inode = inode_find_locked(table, directory);
 
     if (inode != NULL && clock_mono_ms() >= inode->contended_until_ms &&
+        clock_mono_ms() >= table->no_names_until_ms &&
         (is_shared
              ? inode_has_lease_locked(inode, request_stamp)
              : inode_is_owned_locked(inode) && inode->owned <= request_stamp)) {
@@ -273,6 +278,9 @@ void inode_recall(struct inode_table *table, uint64_t ino)
             inode->uncontended_version = inode->attr.data_version;
         }
         inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
+        if (clock_mono_ms() < inode->names_until_ms) {
+            table->no_names_until_ms = clock_mono_ms() + NO_NAMES_MS;
+        }
     } else {
         inode_history_locked(table, ino)->recalled = ++table->clock;
     }

@@ -329,6 +329,28 @@ START_TEST(names_that_the_kernel_has_are_waited_out)
 }
 END_TEST
 
+START_TEST(waits_for_the_names_of_a_path_overlap)
+{
+    struct inode *below;
+
+    ck_assert_int_eq(inode_get(table, 8, &below), 0);
+    inode_recall(table, 8); /* the kernel has none of its names */
+    inode_put(below);
+    ck_assert_int_eq(inode_get(table, 9, &below), 0);
+
+    int64_t before_ms = clock_mono_ms();
+    int64_t ms = inode_export_name(below, 7, inode_table_now(table), true);
+
+    ck_assert_int_gt(ms, 0);
+    inode_recall(table, 7);
+    /* After a stall, the recall may have had nothing to wait for. */
+    ck_assert(inode_export_name(below, 9, inode_table_now(table), true) == 0 ||
+              clock_mono_ms() > before_ms + ms);
+    inode_put(below);
+    inode_put(inode);
+}
+END_TEST
+
 START_TEST(xattrs_are_kept_with_fresh_attributes)
 {
     Gabion__Attr attr = some_attr(1);
@@ -530,6 +552,7 @@ int main(void)
     tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);
     tcase_add_test(tcase, a_file_is_contended_when_a_recall_was_for_its_bytes);
     tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
+    tcase_add_test(tcase, waits_for_the_names_of_a_path_overlap);
     tcase_add_test(tcase, xattrs_are_kept_with_fresh_attributes);
     tcase_add_test(tcase, an_answer_does_not_hide_a_later_commit);
     tcase_add_test(tcase, a_commit_does_not_hide_a_later_chmod);
