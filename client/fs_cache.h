@@ -8,7 +8,7 @@
  * if no page is stale, and otherwise on another thread. Thread-safe. */
 #pragma once
 
-#include "client/data/read_view.h"
+#include "client/file/read_view.h"
 #include "client/fs.h"
 
 struct fs_cache_hooks {

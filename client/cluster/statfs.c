@@ -4,7 +4,6 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -75,20 +74,18 @@ static int query_nodes(struct statfs_cache *cache,
         return rc;
     }
     cluster_space_sum(&cache->space, &map->policy, &total, &available);
-    memset(ret_stat, 0, sizeof *ret_stat);
-    ret_stat->f_bsize = FRAGMENT;
-    ret_stat->f_frsize = FRAGMENT;
-    ret_stat->f_blocks = total / FRAGMENT;
-    ret_stat->f_bfree = available / FRAGMENT;
-    ret_stat->f_bavail = ret_stat->f_bfree;
-    ret_stat->f_namemax = NAME_LENGTH_MAX;
-    ret_stat->f_ffree = INODES_FREE;
-    ret_stat->f_favail = INODES_FREE;
-    ret_stat->f_files = INODES_FREE;
     if (meta_client_count_inodes(cache->meta, &n_inodes) != 0) {
         log_debug("inode count is incomplete, a metadata shard did not reply");
     }
-    ret_stat->f_files += n_inodes;
+    *ret_stat = (struct statvfs){ .f_bsize = FRAGMENT,
+                                  .f_frsize = FRAGMENT,
+                                  .f_blocks = total / FRAGMENT,
+                                  .f_bfree = available / FRAGMENT,
+                                  .f_bavail = available / FRAGMENT,
+                                  .f_files = INODES_FREE + n_inodes,
+                                  .f_ffree = INODES_FREE,
+                                  .f_favail = INODES_FREE,
+                                  .f_namemax = NAME_LENGTH_MAX };
     return 0;
 }
 

@@ -95,24 +95,19 @@ static struct group group_at(const struct fetch *fetch, size_t index)
 static int read_piece(const struct fetch_env *env,
                       const struct fetch_piece *piece)
 {
+    struct read_chunk *chunk;
+    uint8_t *data;
+
     if (piece->use_cache &&
-        read_cache_read(env->cache, &piece->object, piece->offset,
-                        piece->length, piece->target) == 0) {
+        read_cache_pin(env->cache, &piece->object, piece->offset, piece->length,
+                       &chunk, &data) == 0) {
+        memcpy(piece->target, data, piece->length);
+        read_cache_unpin(chunk);
         return 0;
     }
     /* The chunk may be unreadable only outside the requested range. */
     return objio_read(env->objio, &piece->object, piece->offset, piece->length,
                       piece->target);
-}
-
-static int read_each(const struct fetch_env *env, const struct group *group)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < group->n && rc == 0; i++) {
-        rc = read_piece(env, &group->pieces[i]);
-    }
-    return rc;
 }
 
 /* Read the range that covers all pieces of the group, and distribute it. */
@@ -137,14 +132,16 @@ static int read_merged(const struct fetch_env *env, const struct group *group)
 
 static int read_group(const struct fetch_env *env, const struct group *group)
 {
-    int rc;
+    int rc = group->n > 1 && !group->pieces->use_cache ? read_merged(env, group)
+                                                       : -EIO;
 
-    if (group->n == 1 || group->pieces->use_cache) {
-        return read_each(env, group);
+    if (rc == -EIO) { /* damage may be confined to a gap between the pieces */
+        rc = 0;
+        for (size_t i = 0; i < group->n && rc == 0; i++) {
+            rc = read_piece(env, &group->pieces[i]);
+        }
     }
-    rc = read_merged(env, group);
-    /* The damage may be confined to a gap between the pieces. */
-    return rc == -EIO ? read_each(env, group) : rc;
+    return rc;
 }
 
 /* Read groups until none is left to start. */

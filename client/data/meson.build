@@ -8,7 +8,6 @@ client_sources += files(
   'log_outage.c',
   'pending.c',
   'read_cache.c',
-  'read_view.c',
   'readahead.c',
   'source.c',
   'stripe_log.c',

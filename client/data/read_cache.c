@@ -5,7 +5,6 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
 
@@ -69,13 +68,10 @@ struct read_cache {
     uint64_t limit;           /* bytes */
     pthread_mutex_t lock;     /* guards all below and the entries */
     pthread_cond_t done;      /* an entry is no longer LOADING */
-    uint64_t used;            /* bytes allocated in entries */
-    uint64_t ahead;           /* bytes of entries not yet used */
-    int64_t credit;           /* bytes that guesses may load */
-    uint64_t last_touched;    /* hash of a chunk */
-    uint64_t hits;            /* see read_cache_stats, as the next ones */
-    uint64_t misses;
-    uint64_t bytes;
+    struct read_cache_stats stats;
+    uint64_t ahead;                    /* bytes of entries not yet used */
+    int64_t credit;                    /* bytes that guesses may load */
+    uint64_t last_touched;             /* hash of a chunk */
     TAILQ_HEAD(, read_chunk) lru;      /* owned, least recently used first */
     struct touched touched[N_TOUCHED]; /* by hash */
     struct hash_table entries;         /* by object and index */
@@ -140,7 +136,7 @@ static void unlink_entry(struct read_cache *cache, struct read_chunk *entry)
 {
     hash_table_remove(&cache->entries, &entry->link);
     TAILQ_REMOVE(&cache->lru, entry, lru_link);
-    cache->used -= entry->allocated;
+    cache->stats.used -= entry->allocated;
     if (!entry->is_used) {
         cache->ahead -= entry->allocated;
     }
@@ -178,7 +174,7 @@ static uint8_t *evict(struct read_cache *cache, size_t size)
     struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
     uint8_t *reuse = NULL;
 
-    while (entry != NULL && cache->used + size > cache->limit) {
+    while (entry != NULL && cache->stats.used + size > cache->limit) {
         struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0) {
@@ -228,7 +224,7 @@ static struct read_chunk *add(struct read_cache *cache,
     hash_table_insert(&cache->entries, &entry->link,
                       hash_of(&object->id, index));
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
-    cache->used += entry->allocated;
+    cache->stats.used += entry->allocated;
     cache->ahead += entry->allocated;
     return entry;
 }
@@ -242,14 +238,14 @@ static void unpin(struct read_chunk *entry)
     }
 }
 
-/* Read the pinned entry, whose state is LOADING. The lock is dropped
- * meanwhile. */
+/* Read the pinned and queued entry. The lock is dropped meanwhile. */
 static void load(struct read_cache *cache, struct read_chunk *entry)
 {
     uint64_t chunk = read_cache_chunk_size(&entry->object);
     struct io_sample sample;
     int rc;
 
+    entry->state = ENTRY_LOADING;
     (void)pthread_mutex_unlock(&cache->lock);
     sample = io_window_begin(cache->window, clock_mono_ns());
     rc = objio_read(cache->objio, &entry->object, entry->index * chunk,
@@ -346,7 +342,6 @@ static void run_ahead(struct pool_job *job)
 
     LOCK_GUARD(&cache->lock);
     if (entry->state == ENTRY_QUEUED) {
-        entry->state = ENTRY_LOADING;
         load(cache, entry);
     }
     unpin(entry);
@@ -377,12 +372,11 @@ int read_cache_pin(struct read_cache *cache,
         cache->ahead -= entry->allocated;
     }
     if (entry->state == ENTRY_QUEUED || entry->state == ENTRY_LOADING) {
-        cache->misses++;
+        cache->stats.misses++;
     } else {
-        cache->hits++;
+        cache->stats.hits++;
     }
     if (entry->state == ENTRY_QUEUED) {
-        entry->state = ENTRY_LOADING;
         load(cache, entry);
     }
     while (entry->state == ENTRY_LOADING) {
@@ -391,7 +385,7 @@ int read_cache_pin(struct read_cache *cache,
     rc = entry->rc;
     if (rc == 0) {
         assert(offset - index * chunk + length <= entry->size);
-        cache->bytes += length;
+        cache->stats.bytes += length;
         *ret_chunk = entry;
         *ret_data = entry->data + (offset - index * chunk);
     } else {
@@ -406,23 +400,6 @@ void read_cache_unpin(struct read_chunk *chunk)
 
     LOCK_GUARD(&cache->lock);
     unpin(chunk);
-}
-
-int read_cache_read(struct read_cache *cache,
-                    const struct object_info *object,
-                    uint64_t offset,
-                    size_t length,
-                    uint8_t *target)
-{
-    struct read_chunk *chunk;
-    uint8_t *data;
-    int rc = read_cache_pin(cache, object, offset, length, &chunk, &data);
-
-    if (rc == 0) {
-        memcpy(target, data, length);
-        read_cache_unpin(chunk);
-    }
-    return rc;
 }
 
 uint64_t read_cache_ahead_max(struct read_cache *cache)
@@ -440,16 +417,13 @@ void read_cache_prefetch(struct read_cache *cache,
     uint64_t index = offset / read_cache_chunk_size(object);
     struct read_chunk *entry = NULL;
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     if (find(cache, &object->id, index) == NULL &&
         cache->ahead < cache->limit / 2) {
         entry = add(cache, object, index, is_guess);
     }
     if (entry != NULL) {
         entry->pins++;
-    }
-    (void)pthread_mutex_unlock(&cache->lock);
-    if (entry != NULL) {
         entry->job.run = run_ahead;
         io_window_submit(cache->window, &entry->job);
     }
@@ -459,8 +433,5 @@ void read_cache_get_stats(struct read_cache *cache,
                           struct read_cache_stats *ret_stats)
 {
     LOCK_GUARD(&cache->lock);
-    *ret_stats = (struct read_cache_stats){ .used = cache->used,
-                                            .hits = cache->hits,
-                                            .misses = cache->misses,
-                                            .bytes = cache->bytes };
+    *ret_stats = cache->stats;
 }

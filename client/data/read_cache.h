@@ -59,16 +59,9 @@ bool read_cache_admit(struct read_cache *cache,
                       size_t length,
                       enum read_hint hint);
 
-/* Copy `length` bytes at `offset`, reading the chunk unless it is cached. The
- * range must be within one chunk. Errors: those of objio_read() */
-MUST_CHECK int read_cache_read(struct read_cache *cache,
-                               const struct object_info *object,
-                               uint64_t offset,
-                               size_t length,
-                               uint8_t *target);
-
-/* As read_cache_read(), but instead of a copy `*ret_data` points to the bytes.
- * They stay valid until the caller unpins `*ret_chunk`. */
+/* Point `*ret_data` to `length` bytes at `offset`, which must be within one
+ * chunk. The chunk is read unless it is cached. The bytes stay valid until the
+ * caller unpins `*ret_chunk`. Errors: those of objio_read() */
 MUST_CHECK int read_cache_pin(struct read_cache *cache,
                               const struct object_info *object,
                               uint64_t offset,

@@ -59,7 +59,7 @@ static enum read_hint choose_hint_locked(const struct read *read,
     uint64_t size = file_size_locked(read->file);
 
     if (range->run >= RUN_MIN) {
-        return READ_SEQUENTIAL;
+        return read->advice.is_sequential ? READ_SEQUENTIAL : READ_ISOLATED;
     }
     return read->offset == 0 && (read->length == size || size < RUN_MIN)
                ? READ_SMALL_FILE
@@ -75,8 +75,7 @@ static int want_object(struct read *read,
 {
     enum read_hint hint = choose_hint_locked(read, range);
     struct object_info info;
-    bool may_cache = get_info(range->source, &info) &&
-                     (hint != READ_SEQUENTIAL || read->advice.is_sequential);
+    bool may_cache = get_info(range->source, &info);
     uint64_t chunk = read_cache_chunk_size(&info);
 
     info.may_be_deleted = !read->is_current;
@@ -301,6 +300,25 @@ void file_store_guess(struct file_store *store,
     }
 }
 
+/* Extend the view to `length` bytes with those at `data`. */
+static void extend_view(struct read_view *view, void *data, size_t length)
+{
+    if (length > view->length) {
+        assert(view->n_iov < sizeof view->iov / sizeof *view->iov);
+        view->iov[view->n_iov++] =
+            (struct iovec){ data, length - view->length };
+        view->length = length;
+    }
+}
+
+void read_view_close(struct read_view *view)
+{
+    for (size_t i = 0; i < view->n_chunks; i++) {
+        read_cache_unpin(view->chunks[i]);
+    }
+    view->n_iov = view->length = view->n_chunks = 0;
+}
+
 /* Add the piece to the view if the cache has its chunk or is loading it. */
 static bool lend(struct read *read, struct fetch_piece *piece)
 {
@@ -318,9 +336,10 @@ static bool lend(struct read *read, struct fetch_piece *piece)
         piece->use_cache = false; /* do not wait for the chunk a second time */
         return false;
     }
-    read_view_extend(read->view, read->target,
-                     (size_t)(piece->target - read->target));
-    read_view_add(read->view, chunk, data, piece->length);
+    extend_view(read->view, read->target + read->view->length,
+                (size_t)(piece->target - read->target));
+    extend_view(read->view, data, read->view->length + piece->length);
+    read->view->chunks[read->view->n_chunks++] = chunk;
     return true;
 }
 
@@ -340,7 +359,8 @@ static int fetch(struct read *read)
     }
     rc = file_store_fetch(store, read->pieces, n_left);
     if (read->view != NULL && rc == 0) {
-        read_view_extend(read->view, read->target, read->length);
+        extend_view(read->view, read->target + read->view->length,
+                    read->length);
     } else if (read->view != NULL) {
         read_view_close(read->view);
     }

@@ -1,8 +1,8 @@
 /* Reading a file without copying what the read cache has. */
 #pragma once
 
-#include "client/data/read_view.h"
 #include "client/file/file.h"
+#include "client/file/read_view.h"
 
 /* As file_read(), but the result is in `view`, which must be empty. Only some
  * of `buffer` may be written to. The caller closes the view soon, because its
