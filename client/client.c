@@ -247,13 +247,10 @@ static void mark_session(struct client *client)
 /* layout_cache_config.near */
 static size_t list_near(void *names,
                         uint64_t ino,
-                        bool is_tree,
                         size_t max,
                         uint64_t *ret_inos)
 {
-    return name_cache_near(names, ino,
-                           is_tree ? NAME_NEAR_TREE_DATA : NAME_NEAR_DATA, max,
-                           ret_inos);
+    return name_cache_near(names, ino, NAME_NEAR_DATA, max, ret_inos);
 }
 
 static int open_files(struct client *client)

@@ -98,7 +98,7 @@ int fs_attr_get(struct client *client,
     if (fs_attr_cached(inode, ret_attr)) {
         return 0;
     }
-    if (S_ISDIR(inode_info(inode).mode)) {
+    if (inode == client->root_inode || S_ISDIR(inode_info(inode).mode)) {
         struct name_query query = { .target = { inode_number(inode),
                                                 S_IFDIR } };
         int rc = name_fetch_attr(client->names, &query);

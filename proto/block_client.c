@@ -10,6 +10,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
@@ -23,6 +24,9 @@
  * SILENT_DOWN_MS_MAX. */
 #define SILENCE_MS         1500
 #define SILENT_DOWN_MS_MAX 15000
+
+/* In a larger cluster, a client may never need most of the nodes. */
+#define PREPARED_NODES_MAX 32u
 
 /* The health of a peer. */
 struct block_node {
@@ -41,6 +45,7 @@ struct block_client {
     bool is_background;        /* no application waits for its transfers */
     struct job_local key;      /* the thread's block_queue */
     pthread_mutex_t lock;      /* guards what follows, and the queues' links */
+    bool is_prepared;          /* see block_client_prepare() */
     struct cluster_map *map;   /* counted */
     struct block_node **nodes; /* owned: as map->nodes, each from all */
     /* Owned: of all maps so far, which transfers in flight may still use. */
@@ -615,6 +620,18 @@ int block_client_new(struct rpc_client *rpc,
     }
     *ret_client = client;
     return 0;
+}
+
+void block_client_prepare(struct block_client *client)
+{
+    (void)pthread_mutex_lock(&client->lock);
+    if (!client->is_prepared && client->map->n_nodes <= PREPARED_NODES_MAX) {
+        client->is_prepared = true;
+        for (size_t i = 0; i < client->map->n_nodes; i++) {
+            rpc_peer_prepare(client->nodes[i]->peer);
+        }
+    }
+    (void)pthread_mutex_unlock(&client->lock);
 }
 
 void block_client_set_background(struct block_client *client)

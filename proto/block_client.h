@@ -26,6 +26,10 @@ MUST_CHECK int block_client_set_map(struct block_client *client,
  * before the first transfer. */
 void block_client_set_background(struct block_client *client);
 
+/* Start connecting to all nodes, unless there are more than 32. Only the first
+ * call has an effect. */
+void block_client_prepare(struct block_client *client);
+
 /* Free the client. No transfer may be in flight. */
 void block_client_free(struct block_client *client);
 

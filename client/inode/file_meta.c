@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
@@ -102,22 +103,21 @@ static int add_extent(struct key_ring *keys,
     return rc;
 }
 
-/* An extent may continue in the next chunk of its object. */
+/* Of a large file only the start. An extent may continue in the next chunk. */
 void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout)
 {
-    size_t n = layout->attr->size <= READ_CHUNK_MAX ? layout->n_extent : 0;
-
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < layout->n_extent; i++) {
         const Gabion__Extent *extent = layout->extent[i];
 
-        if (extent->object != 0) {
+        if (extent->object != 0 && extent->offset < READ_CHUNK_MAX) {
             struct object_info object =
                 decode_object(layout->object[extent->object - 1]);
 
             object.may_be_deleted = true;
             file_store_guess(files, &object, extent->object_offset);
             file_store_guess(files, &object,
-                             extent->object_offset + extent->length - 1);
+                             extent->object_offset +
+                                 MIN(extent->length, READ_CHUNK_MAX) - 1);
         }
     }
 }

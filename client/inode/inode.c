@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "proto/attr_copy.h"
 #include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
@@ -299,9 +300,7 @@ void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
          inode->attr.ctime_ns != attr->ctime_ns)) {
         inode_drop_xattrs_locked(inode);
     }
-    inode->attr = *attr;
-    inode->attr.base.n_unknown_fields = 0;
-    inode->attr.base.unknown_fields = NULL;
+    inode->attr = attr_copy(attr);
     state_move(&inode_attr_machine, &inode->attr_state, ATTR_CURRENT);
 }
 

@@ -3,29 +3,38 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
 
+#include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
+#include "common/thread/thread_pool.h"
 #include "proto/validate.h"
 
-/* Approximate memory of a layout besides its encoded size. */
-#define LAYOUT_SIZE 640u
+/* Approximate memory of a layout besides its encoded size, and of one that has
+ * not arrived yet. */
+#define LAYOUT_SIZE    640u
+#define REQUESTED_SIZE 8192u
 
-/* Enough for eight programs. */
-#define TAKEN_MAX ((size_t)8 * LAYOUTS_ALSO_MAX)
+/* For how long after its request a reader waits for a prefetched layout. */
+#define AWAIT_MS 500
+
+/* Slots for the files that have left the cache. */
+#define TAKEN_MAX 1024u
 
 /* A prefetched layout costs one credit. One that is used earns CREDIT_USED.
  * While the cache has room, an unused one may still be used later, so each
  * request also earns CREDIT_REQUEST. That many layouts hardly slow a request.
- */
-#define CREDIT_MAX     TAKEN_MAX
+ * Each millisecond of the round trip adds as much to the initial credit. */
+#define CREDIT_MAX     512u
 #define CREDIT_USED    3u
 #define CREDIT_REQUEST 16u
 
 /* The files of a tree that one request considers. */
 #define CANDIDATES_MAX 512u
+#define BATCHES_MAX    (CANDIDATES_MAX / LAYOUTS_ALSO_MAX)
 
 /* A use within one reply's length of the previous one raises the *streak*, and
  * anything else halves it. From STREAK_MIN on, the order counts as predicted.
@@ -34,59 +43,64 @@
 #define STREAK_MAX 32u
 
 /* How far the data is then read ahead: in files, and in their bytes. */
-#define EXPECTED_MAX      192u
+#define EXPECTED_MAX      320u
 #define EXPECTED_SIZE_MAX ((uint64_t)32 << 20)
 
 struct entry {
     struct hash_link link;
-    TAILQ_ENTRY(entry) by_age;      /* in `unused` or `taken` */
-    Gabion__GetLayoutReply *layout; /* owned; NULL: requested, or taken */
+    TAILQ_ENTRY(entry) by_age;
+    Gabion__GetLayoutReply *layout; /* owned; NULL: it has not arrived yet */
     size_t size;                    /* of `layout` */
+    int64_t due_ms;                 /* readers wait for it until then */
     uint64_t serial;                /* in the order of the requests */
     bool is_expected;               /* has been passed to config.expected */
 };
 
-TAILQ_HEAD(entry_list, entry);
-
 struct layout_cache {
     struct layout_cache_config config;
-    struct worker prefetcher;
-    pthread_mutex_t lock; /* guards what follows */
-    size_t credit;
-    struct hash_table by_ino; /* the entries of both lists */
-    struct entry_list unused; /* owned; the oldest first */
-    struct entry_list taken;  /* owned: files not to prefetch again yet */
-    size_t size;              /* of `unused` */
-    size_t n_taken;
+    struct thread_pool *pool; /* owned: runs batches */
+    pthread_mutex_t lock;     /* guards what follows */
+    pthread_cond_t arrived;   /* a batch has ended */
+    _Atomic size_t credit;
+    struct hash_table by_ino;
+    TAILQ_HEAD(, entry) unused; /* owned; the oldest first */
+    size_t size;                /* of `unused` */
+    uint64_t taken[TAKEN_MAX];  /* by hash: files not to prefetch again yet */
     uint64_t n_requested;
     uint64_t last_serial; /* of the last layout that was used */
-    uint64_t last_ino;    /* where the prefetcher continues; 0: nowhere */
     unsigned streak;
-    uint64_t n_predicted; /* uses since the streak reached STREAK_MIN */
+    unsigned n_until_batches; /* uses before the next background requests */
 };
 
-static void drop_oldest_locked(struct layout_cache *ahead,
-                               struct entry_list *list)
-{
-    struct entry *entry = TAILQ_FIRST(list);
+/* One request, with the layouts that it prefetches. */
+struct batch {
+    struct pool_job job;        /* first, so that run() can cast it */
+    struct layout_cache *ahead; /* borrowed */
+    Gabion__GetLayoutRequest request;
+    uint64_t also[LAYOUTS_ALSO_MAX];
+};
 
-    TAILQ_REMOVE(list, entry, by_age);
-    hash_table_remove(&ahead->by_ino, &entry->link);
-    ahead->size -= entry->size;
-    ahead->n_taken -= entry->layout == NULL;
-    gabion__get_layout_reply__free_unpacked(entry->layout, NULL);
-    free(entry);
+/* Free the entry, which may be NULL, and hand over its layout, if any. */
+static Gabion__GetLayoutReply *remove_locked(struct layout_cache *ahead,
+                                             struct entry *entry)
+{
+    Gabion__GetLayoutReply *layout = NULL;
+
+    if (entry != NULL) {
+        layout = entry->layout;
+        TAILQ_REMOVE(&ahead->unused, entry, by_age);
+        hash_table_remove(&ahead->by_ino, &entry->link);
+        ahead->size -= entry->size;
+        free(entry);
+    }
+    return layout;
 }
 
-static void shrink_locked(struct layout_cache *ahead,
-                          size_t size,
-                          size_t n_taken)
+static void shrink_locked(struct layout_cache *ahead, size_t size)
 {
     while (ahead->size > size) {
-        drop_oldest_locked(ahead, &ahead->unused);
-    }
-    while (ahead->n_taken > n_taken) {
-        drop_oldest_locked(ahead, &ahead->taken);
+        gabion__get_layout_reply__free_unpacked(
+            remove_locked(ahead, TAILQ_FIRST(&ahead->unused)), NULL);
     }
 }
 
@@ -94,6 +108,22 @@ static struct entry *find_locked(const struct layout_cache *ahead, uint64_t ino)
 {
     return HASH_ENTRY(hash_table_find(&ahead->by_ino, hash_u64(ino)),
                       struct entry, link);
+}
+
+/* The file's entry if its layout has been requested and has not arrived. */
+static struct entry *find_requested_locked(const struct layout_cache *ahead,
+                                           uint64_t ino)
+{
+    struct entry *entry = find_locked(ahead, ino);
+
+    return entry != NULL && entry->layout == NULL ? entry : NULL;
+}
+
+static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
+                                           uint64_t ino)
+{
+    ahead->taken[hash_u64(ino) % TAKEN_MAX] = ino;
+    return remove_locked(ahead, find_locked(ahead, ino));
 }
 
 static bool is_current(const struct layout_cache *ahead,
@@ -119,21 +149,16 @@ static void follow_locked(struct layout_cache *ahead, struct entry *entry)
     ahead->streak =
         is_near ? MIN(ahead->streak + 1, STREAK_MAX) : ahead->streak / 2;
     ahead->last_serial = entry->serial;
-    if (ahead->streak < STREAK_MIN) {
-        ahead->last_ino = ahead->n_predicted = 0;
-        return;
-    }
-    ahead->last_ino = entry->layout->attr->ino;
-    if (++ahead->n_predicted % LAYOUTS_ALSO_MAX == LAYOUTS_ALSO_MAX / 4) {
-        worker_wake(&ahead->prefetcher);
-    }
-    for (size_t i = 0;
-         entry != NULL && i < EXPECTED_MAX && size < EXPECTED_SIZE_MAX; i++) {
-        if (!entry->is_expected) {
+    ahead->n_until_batches -= ahead->n_until_batches > 0;
+    ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
+    for (size_t i = 0; ahead->streak >= STREAK_MIN && entry != NULL &&
+                       i < EXPECTED_MAX && size < EXPECTED_SIZE_MAX;
+         i++) {
+        if (entry->layout != NULL && !entry->is_expected) {
             entry->is_expected = true;
             ahead->config.expected(ahead->config.context, entry->layout);
         }
-        size += entry->layout->attr->size;
+        size += entry->layout != NULL ? entry->layout->attr->size : 0;
         entry = TAILQ_NEXT(entry, by_age);
     }
 }
@@ -141,24 +166,23 @@ static void follow_locked(struct layout_cache *ahead, struct entry *entry)
 static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
                                            uint64_t ino)
 {
-    LOCK_GUARD(&ahead->lock);
-    struct entry *entry = find_locked(ahead, ino);
-    Gabion__GetLayoutReply *layout = entry != NULL ? entry->layout : NULL;
+    struct entry *entry;
 
-    if (layout == NULL) {
-        ahead->streak /= 2;
-        return NULL;
+    LOCK_GUARD(&ahead->lock);
+    while ((entry = find_requested_locked(ahead, ino)) != NULL &&
+           clock_cond_wait(&ahead->arrived, &ahead->lock, entry->due_ms)) {
     }
-    follow_locked(ahead, entry);
-    TAILQ_REMOVE(&ahead->unused, entry, by_age);
-    TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
-    ahead->size -= entry->size;
-    ahead->n_taken++;
-    entry->layout = NULL;
-    entry->size = 0;
-    ahead->credit = MIN(ahead->credit + CREDIT_USED, CREDIT_MAX);
-    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
-    return layout;
+    entry = find_locked(ahead, ino);
+    if (entry != NULL && entry->layout != NULL) {
+        follow_locked(ahead, entry);
+    } else {
+        ahead->streak /= 2;
+        ahead->n_until_batches = 0;
+    }
+    if (ahead->taken[hash_u64(ino) % TAKEN_MAX] == ino) {
+        memset(ahead->taken, 0, sizeof ahead->taken); /* another pass begins */
+    }
+    return take_locked(ahead, ino);
 }
 
 /* If one layout is outdated, its neighbours probably are, and they would keep
@@ -172,67 +196,73 @@ static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
     }
     gabion__get_layout_reply__free_unpacked(layout, NULL);
     LOCK_GUARD(&ahead->lock);
-    shrink_locked(ahead, 0, TAKEN_MAX);
+    shrink_locked(ahead, 0);
     return NULL;
 }
 
-/* Leave out of `inos` those that have been opened before, unless they are
- * leased: a write needs the layout of a small file whatever the kernel has
- * cached. Returns how many are left. */
-static size_t drop_opened(const struct layout_cache *ahead,
-                          uint64_t *inos,
-                          size_t n)
-{
-    size_t n_left = 0;
+/* The files that may be read next. */
+struct candidates {
+    size_t n;
+    size_t next;
+    uint64_t inos[CANDIDATES_MAX];
+};
 
+/* Files that have been opened before are left out, unless they are leased: a
+ * write needs the layout of a small file whatever the kernel has cached. */
+static void list_candidates(const struct layout_cache *ahead,
+                            uint64_t ino,
+                            struct candidates *ret_near)
+{
+    size_t n = ahead->config.near(
+        ahead->config.names, ino,
+        ahead->credit >= LAYOUTS_ALSO_MAX ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX,
+        ret_near->inos);
+
+    ret_near->n = ret_near->next = 0;
     for (size_t i = 0; i < n; i++) {
-        struct inode_info info = inode_info_of(ahead->config.inodes, inos[i]);
+        struct inode_info info =
+            inode_info_of(ahead->config.inodes, ret_near->inos[i]);
 
         if (!info.was_opened || info.has_file_lease) {
-            inos[n_left++] = inos[i];
+            ret_near->inos[ret_near->n++] = ret_near->inos[i];
         }
     }
-    return n_left;
 }
 
-/* At least one layout is always prefetched, to detect when that pays off
- * again. */
-static size_t choose(struct layout_cache *ahead,
-                     uint64_t ino,
-                     uint64_t ret_inos[LAYOUTS_ALSO_MAX])
+/* Fill a batch from the next candidates. At least one layout is always
+ * prefetched, to detect when that pays off again. */
+static void choose(struct layout_cache *ahead,
+                   struct candidates *near,
+                   struct batch *batch)
 {
-    uint64_t near[CANDIDATES_MAX];
-    size_t n_chosen = 0;
-    bool is_tree;
-    size_t n;
-
-    (void)pthread_mutex_lock(&ahead->lock);
-    is_tree = ahead->credit > LAYOUTS_ALSO_MAX;
-    (void)pthread_mutex_unlock(&ahead->lock);
-    n = ahead->config.near(ahead->config.names, ino, is_tree,
-                           is_tree ? CANDIDATES_MAX : LAYOUTS_ALSO_MAX, near);
-    n = drop_opened(ahead, near, n);
     LOCK_GUARD(&ahead->lock);
+    if (ahead->n_requested == 0) {
+        ahead->credit =
+            LAYOUTS_ALSO_MAX +
+            CREDIT_REQUEST * meta_client_round_trip_ms(ahead->config.meta);
+    }
     ahead->credit =
         MAX(ahead->credit,
             ahead->size < ahead->config.size_max / 4 * 3 ? CREDIT_REQUEST : 1);
-    for (size_t i = 0;
-         i < n && n_chosen < LAYOUTS_ALSO_MAX && ahead->credit > 0; i++) {
-        struct entry *entry = find_locked(ahead, near[i]) == NULL
-                                  ? calloc(1, sizeof *entry)
-                                  : NULL;
+    batch->request.also = batch->also;
+    while (near->next < near->n && batch->request.n_also < LAYOUTS_ALSO_MAX &&
+           ahead->credit > 0) {
+        uint64_t ino = near->inos[near->next++];
+        bool is_new = ahead->taken[hash_u64(ino) % TAKEN_MAX] != ino &&
+                      find_locked(ahead, ino) == NULL;
+        struct entry *entry = is_new ? calloc(1, sizeof *entry) : NULL;
 
         if (entry != NULL) {
             entry->serial = ++ahead->n_requested;
-            hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(near[i]));
-            TAILQ_INSERT_TAIL(&ahead->taken, entry, by_age);
-            ahead->n_taken++;
-            ret_inos[n_chosen++] = near[i];
+            entry->size = REQUESTED_SIZE;
+            entry->due_ms = clock_mono_ms() + AWAIT_MS;
+            hash_table_insert(&ahead->by_ino, &entry->link, hash_u64(ino));
+            TAILQ_INSERT_TAIL(&ahead->unused, entry, by_age);
+            ahead->size += entry->size;
+            batch->also[batch->request.n_also++] = ino;
             ahead->credit--;
         }
     }
-    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
-    return n_chosen;
 }
 
 /* Cache a prefetched layout, if it is valid and complete. */
@@ -243,34 +273,87 @@ static void keep(struct layout_cache *ahead, ProtobufCBinaryData encoded)
     bool is_valid = layout != NULL && layout->error == 0 &&
                     layout->attr != NULL && layout->attr->size <= INT64_MAX &&
                     layout->end && validate_layout_reply(layout, NULL) == 0;
-    struct entry *entry;
+    LOCK_GUARD(&ahead->lock);
+    struct entry *entry =
+        is_valid ? find_requested_locked(ahead, layout->attr->ino) : NULL;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    shrink_locked(ahead, ahead->config.size_max, TAKEN_MAX);
-    entry = is_valid ? find_locked(ahead, layout->attr->ino) : NULL;
-    if (entry != NULL && entry->layout == NULL) {
-        TAILQ_REMOVE(&ahead->taken, entry, by_age);
-        TAILQ_INSERT_TAIL(&ahead->unused, entry, by_age);
+    if (entry != NULL) {
         entry->layout = layout;
         entry->size = LAYOUT_SIZE + encoded.len;
-        ahead->n_taken--;
-        ahead->size += entry->size;
-        layout = NULL;
+        ahead->size = ahead->size - REQUESTED_SIZE + entry->size;
+    } else {
+        gabion__get_layout_reply__free_unpacked(layout, NULL);
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
-    gabion__get_layout_reply__free_unpacked(layout, NULL);
 }
 
-static int fetch(struct layout_cache *ahead,
-                 const Gabion__GetLayoutRequest *request,
-                 Gabion__GetLayoutReply **ret_reply)
+static int fetch(const struct batch *batch, Gabion__GetLayoutReply **ret_reply)
 {
-    int rc = meta_client_get_layout(ahead->config.meta, request, ret_reply);
+    struct layout_cache *ahead = batch->ahead;
+    int rc =
+        meta_client_get_layout(ahead->config.meta, &batch->request, ret_reply);
 
     for (size_t i = 0; rc == 0 && i < (*ret_reply)->n_also; i++) {
         keep(ahead, (*ret_reply)->also[i]);
     }
+    LOCK_GUARD(&ahead->lock);
+    for (size_t i = 0; i < batch->request.n_also; i++) {
+        struct entry *entry = find_requested_locked(ahead, batch->also[i]);
+
+        /* After a failure, the files may be requested again. */
+        (void)(entry != NULL && rc == 0 ? take_locked(ahead, batch->also[i])
+                                        : remove_locked(ahead, entry));
+    }
+    shrink_locked(ahead, ahead->config.size_max);
+    (void)pthread_cond_broadcast(&ahead->arrived);
     return rc;
+}
+
+static void run_batch(struct pool_job *job)
+{
+    struct batch *batch = (struct batch *)job;
+    Gabion__GetLayoutReply *reply;
+
+    if (batch->request.n_also > 0 && fetch(batch, &reply) == 0) {
+        gabion__get_layout_reply__free_unpacked(reply, NULL);
+    }
+    free(batch);
+}
+
+/* Whether to start a batch in the background, or with `is_next` another one. */
+static bool claim_batch(struct layout_cache *ahead, bool is_next)
+{
+    LOCK_GUARD(&ahead->lock);
+    bool is_due = (is_next || ahead->n_until_batches == 0) &&
+                  ahead->streak >= STREAK_MIN &&
+                  ahead->credit >= LAYOUTS_ALSO_MAX &&
+                  ahead->size < ahead->config.size_max / 2;
+
+    ahead->n_until_batches = is_due ? LAYOUTS_ALSO_MAX : ahead->n_until_batches;
+    return is_due;
+}
+
+/* A request recalls the lease of its own file and flushes its changes, so that
+ * is the file which is being read. */
+static void start_batches(struct layout_cache *ahead, uint64_t ino)
+{
+    struct candidates near;
+    struct batch *batch;
+
+    if (!claim_batch(ahead, false) ||
+        inode_info_of(ahead->config.inodes, ino).has_file_lease) {
+        return;
+    }
+    list_candidates(ahead, ino, &near);
+    while (near.next < near.n && claim_batch(ahead, true) &&
+           (batch = malloc(sizeof *batch)) != NULL) {
+        *batch = (struct batch){ .job.run = run_batch,
+                                 .ahead = ahead,
+                                 .request = GABION__GET_LAYOUT_REQUEST__INIT };
+        batch->request.ino = ino;
+        batch->request.limit = 1;
+        choose(ahead, &near, batch);
+        thread_pool_submit(ahead->pool, &batch->job);
+    }
 }
 
 int layout_cache_get(struct layout_cache *ahead,
@@ -279,55 +362,32 @@ int layout_cache_get(struct layout_cache *ahead,
                      uint32_t limit,
                      Gabion__GetLayoutReply **ret_reply)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
-    inode_stamp stamp = inode_table_now(ahead->config.inodes);
-    uint64_t also[LAYOUTS_ALSO_MAX];
+    struct batch batch = { .ahead = ahead,
+                           .request = GABION__GET_LAYOUT_REQUEST__INIT };
+    struct candidates near;
+    inode_stamp stamp;
     int rc;
 
-    *ret_reply = offset == 0 ? take(ahead, ino) : NULL;
-    if (*ret_reply != NULL) {
-        return 0;
+    if (offset == 0) {
+        *ret_reply = take(ahead, ino);
+        if (*ret_reply == NULL) {
+            list_candidates(ahead, ino, &near);
+            choose(ahead, &near, &batch);
+        }
+        start_batches(ahead, ino);
+        if (*ret_reply != NULL) {
+            return 0;
+        }
     }
-    request.ino = ino;
-    request.offset = offset;
-    request.limit = limit;
-    request.also = also;
-    request.n_also = offset == 0 ? choose(ahead, ino, also) : 0;
-    rc = fetch(ahead, &request, ret_reply);
+    batch.request.ino = ino;
+    batch.request.offset = offset;
+    batch.request.limit = limit;
+    stamp = inode_table_now(ahead->config.inodes);
+    rc = fetch(&batch, ret_reply);
     if (rc == 0) {
         inode_table_cache_attr(ahead->config.inodes, stamp, (*ret_reply)->attr);
     }
     return rc;
-}
-
-/* A worker_step. A request recalls the lease of its own file, so that is the
- * one which has just been read. No reader waits for the reply: one that catches
- * up sends its own request, which prefetches the files after these. */
-static int64_t prefetch(void *context)
-{
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
-    struct layout_cache *ahead = context;
-    uint64_t also[LAYOUTS_ALSO_MAX];
-    Gabion__GetLayoutReply *reply;
-
-    (void)pthread_mutex_lock(&ahead->lock);
-    if (ahead->credit >= LAYOUTS_ALSO_MAX &&
-        ahead->size < ahead->config.size_max / 2) {
-        request.ino = ahead->last_ino;
-    }
-    (void)pthread_mutex_unlock(&ahead->lock);
-    if (request.ino == 0 ||
-        inode_info_of(ahead->config.inodes, request.ino).has_file_lease) {
-        return WORKER_NO_TIMER; /* the request would flush the file's changes */
-    }
-    request.limit = 1;
-    request.also = also;
-    request.n_also = choose(ahead, request.ino, also);
-    if (request.n_also == 0 || fetch(ahead, &request, &reply) != 0) {
-        return WORKER_NO_TIMER;
-    }
-    gabion__get_layout_reply__free_unpacked(reply, NULL);
-    return request.n_also == LAYOUTS_ALSO_MAX ? 0 : WORKER_NO_TIMER;
 }
 
 int layout_cache_new(const struct layout_cache_config *config,
@@ -342,13 +402,14 @@ int layout_cache_new(const struct layout_cache_config *config,
     ahead->config = *config;
     ahead->credit = LAYOUTS_ALSO_MAX;
     TAILQ_INIT(&ahead->unused);
-    TAILQ_INIT(&ahead->taken);
     (void)pthread_mutex_init(&ahead->lock, NULL);
-    rc = worker_start(&ahead->prefetcher, "layouts", prefetch, ahead, 0);
+    clock_cond_init(&ahead->arrived);
+    rc = thread_pool_new_resizable("layouts", BATCHES_MAX, &ahead->pool);
     if (rc != 0) {
         layout_cache_free(ahead);
         return rc;
     }
+    thread_pool_resize(ahead->pool, BATCHES_MAX);
     *ret_ahead = ahead;
     return 0;
 }
@@ -356,7 +417,8 @@ int layout_cache_new(const struct layout_cache_config *config,
 void layout_cache_stop(struct layout_cache *ahead)
 {
     if (ahead != NULL) {
-        worker_stop(&ahead->prefetcher);
+        thread_pool_free(ahead->pool);
+        ahead->pool = NULL;
     }
 }
 
@@ -365,8 +427,9 @@ void layout_cache_free(struct layout_cache *ahead)
     if (ahead == NULL) {
         return;
     }
-    shrink_locked(ahead, 0, 0);
+    shrink_locked(ahead, 0);
     hash_table_close(&ahead->by_ino);
+    (void)pthread_cond_destroy(&ahead->arrived);
     (void)pthread_mutex_destroy(&ahead->lock);
     free(ahead);
 }

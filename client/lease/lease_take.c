@@ -120,9 +120,7 @@ static bool is_granted(const Gabion__SubmitReply *reply,
         result->attr[0]->ino != ino) {
         return false;
     }
-    grant->attr = *result->attr[0];
-    grant->attr.base.n_unknown_fields = 0;
-    grant->attr.base.unknown_fields = NULL;
+    grant->attr = attr_copy(result->attr[0]);
     return true;
 }
 
@@ -218,14 +216,21 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
     return rc;
 }
 
-/* Errors: those of meta_client_await_turn() and try_take() */
+/* Errors: -EBUSY work without the lease; those of the RPC and try_take() */
 static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
 {
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__AttrReply *reply;
     int rc = 0;
 
+    request.ino = wish->ino;
+    request.awaits_turn = true;
     if (!lease_table_await_return(leases->table, wish->ino,
                                   clock_mono_ms() + SETTLE_MS)) {
-        rc = meta_client_await_turn(leases->config.meta, wish->ino);
+        rc = meta_client_read(leases->config.meta, wish->ino,
+                              "/gabion.Meta/GetAttr", &request.base,
+                              &gabion__attr_reply__descriptor, &reply);
+        gabion__attr_reply__free_unpacked(reply, NULL);
     }
     return rc != 0 ? rc : try_take(leases, wish);
 }

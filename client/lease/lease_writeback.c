@@ -16,8 +16,8 @@
 /* Number of deferred ops that triggers a round before
  * leases_config.writeback_ms has passed. They fill two messages, which the
  * shard applies while the program goes on, so its next flush has little to wait
- * for. A short burst is faster without a round, so the first needs OPS_BURST.
- */
+ * for. A short burst is faster without a round, so the first needs OPS_BURST,
+ * unless the nodes are far. */
 #define OPS_MANY  512u
 #define OPS_BURST 2048u
 
@@ -39,8 +39,11 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     struct flush_state *flush_state = &leases->flush_state;
     size_t n = session_n_deferred(leases->config.session);
     int64_t now_ms = clock_mono_ms();
+    bool is_eager =
+        now_ms < leases->busy_until_ms ||
+        meta_client_round_trip_ms(leases->config.meta) >= META_FAR_MS;
     bool is_due =
-        n >= (now_ms < leases->busy_until_ms ? OPS_MANY : OPS_BURST) ||
+        n >= (is_eager ? OPS_MANY : OPS_BURST) ||
         (n > 0 && now_ms - leases->flushed_ms >= leases->config.writeback_ms);
     bool begins;
 

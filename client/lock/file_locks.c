@@ -307,6 +307,8 @@ int file_locks_query(struct file_locks *locks,
                      Gabion__LockFile *ret_found,
                      bool *ret_is_watched)
 {
+    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
+    Gabion__LockFile wanted = *lock;
     Gabion__FindLockReply *reply;
     int rc;
 
@@ -315,7 +317,10 @@ int file_locks_query(struct file_locks *locks,
     if (find_own(locks, lock, ret_found) == 0) {
         return 0;
     }
-    rc = meta_client_find_lock(locks->config.meta, lock, &reply);
+    request.lock = &wanted;
+    rc = meta_client_read(locks->config.meta, lock->ino,
+                          "/gabion.Meta/FindLock", &request.base,
+                          &gabion__find_lock_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }

@@ -11,11 +11,12 @@
 
 /* Timeout of one attempt, so that an interrupted request does not block its
  * process for the whole timeout. */
-#define ATTEMPT_MS    5000
-#define SLICE_MS      50  /* polling interval during an attempt */
-#define HELD_SLICE_MS 250 /* the same with meta_call.is_held */
-#define PAUSE_MIN_MS  10
-#define PAUSE_MAX_MS  200
+#define ATTEMPT_MS     5000
+#define SLICE_MS       50  /* polling interval during an attempt */
+#define HELD_SLICE_MS  250 /* the same with meta_call.is_held */
+#define PAUSE_MIN_MS   10
+#define PAUSE_MAX_MS   200
+#define FASTEST_MAX_MS 200
 
 /* Number of leader hints that are followed even when retries are disabled. */
 #define HINTS_MAX 4u
@@ -38,9 +39,6 @@ bool meta_call_is_unresponsive(int rc, const struct shard_target *target)
             clock_mono_ms() - target->picked_ms >= META_PATIENCE_MS);
 }
 
-/* Take the result of the finished call, and update the leader cache. -EREMCHG:
- * the target is not the leader; `*ret_at_once` indicates whether to try another
- * replica immediately. */
 static bool is_transient(int rc)
 {
     return rc == -EREMCHG || rc == -EHOSTUNREACH || rc == -ETIMEDOUT ||
@@ -128,6 +126,12 @@ static bool run_round(struct meta_caller *caller,
     }
     for (size_t i = 0; i < n; i++) {
         at_once |= !shots[i].is_done && conclude(caller->routes, &shots[i]);
+    }
+    if (shots->rc == 0) {
+        int64_t ms = 1 + clock_mono_ms() - shots->target.picked_ms;
+        int64_t best_ms = caller->fastest_ms;
+
+        caller->fastest_ms = MIN(ms, best_ms != 0 ? best_ms : FASTEST_MAX_MS);
     }
     return at_once;
 }

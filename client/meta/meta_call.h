@@ -32,6 +32,7 @@
 struct meta_caller {
     struct rpc_client *rpc;      /* borrowed */
     struct shard_routes *routes; /* owned by the creator of this struct */
+    _Atomic int64_t fastest_ms;  /* 1 + the fastest call so far; 0: none */
     int64_t timeout_ms;
     bool hard;
     _Atomic bool stopping; /* no more retries */

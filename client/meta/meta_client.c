@@ -108,6 +108,12 @@ int64_t meta_client_deadline_ms(const struct meta_client *client)
                                : clock_mono_ms() + client->caller.timeout_ms;
 }
 
+size_t meta_client_round_trip_ms(const struct meta_client *client)
+{
+    return (size_t)(client->caller.fastest_ms -
+                    (client->caller.fastest_ms > 0));
+}
+
 bool meta_client_is_interrupted(const struct meta_client *client)
 {
     return client->caller.is_interrupted != NULL &&
@@ -449,13 +455,6 @@ int meta_client_call(struct meta_client *client,
 
 /* ------------------------------------------------------------- attributes */
 
-static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
-{
-    *ret_attr = *attr;
-    ret_attr->base.n_unknown_fields = 0;
-    ret_attr->base.unknown_fields = NULL;
-}
-
 int meta_client_find_name(struct meta_client *client,
                           uint64_t parent,
                           const char *name,
@@ -470,13 +469,12 @@ int meta_client_find_name(struct meta_client *client,
     request.name = wire_text(name);
     rc = meta_client_read(client, parent, "/gabion.Meta/Lookup", &request.base,
                           &gabion__attr_reply__descriptor, &reply);
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        *ret_attr = attr_copy(reply->attr);
+        *ret_shared = reply->is_shared;
     }
-    copy_attr(reply->attr, ret_attr);
-    *ret_shared = reply->is_shared;
     gabion__attr_reply__free_unpacked(reply, NULL);
-    return 0;
+    return rc;
 }
 
 int meta_client_peek_name(struct meta_client *client,
@@ -500,7 +498,7 @@ int meta_client_peek_name(struct meta_client *client,
         return rc;
     }
     if (reply->attr != NULL) {
-        copy_attr(reply->attr, ret_attr);
+        *ret_attr = attr_copy(reply->attr);
     } else {
         (void)snprintf(
             ret_next, NAME_LENGTH_MAX + 1, "%.*s", (int)reply->next_name.len,
@@ -567,7 +565,7 @@ int meta_client_get_attr(struct meta_client *client,
     int rc = meta_client_get_attrs(client, ino, NULL, 0, &reply);
 
     if (rc == 0) {
-        copy_attr(reply->attr, ret_attr);
+        *ret_attr = attr_copy(reply->attr);
         gabion__attr_reply__free_unpacked(reply, NULL);
     }
     return rc;
@@ -605,19 +603,6 @@ int meta_client_read_link(struct meta_client *client,
     }
     gabion__read_link_reply__free_unpacked(reply, NULL);
     return rc;
-}
-
-int meta_client_find_lock(struct meta_client *client,
-                          const Gabion__LockFile *lock,
-                          Gabion__FindLockReply **ret_reply)
-{
-    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
-    Gabion__LockFile wanted = *lock;
-
-    request.lock = &wanted;
-    return meta_client_read(client, lock->ino, "/gabion.Meta/FindLock",
-                            &request.base, &gabion__find_lock_reply__descriptor,
-                            ret_reply);
 }
 
 int meta_client_get_xattr(struct meta_client *client,
@@ -660,20 +645,6 @@ int meta_client_inspect(struct meta_client *client,
     return n > 1 ? read_once(client, ino, call, &request.base, ret_reply)
                  : meta_client_read(client, ino, call.method, &request.base,
                                     call.reply_type, ret_reply);
-}
-
-int meta_client_await_turn(struct meta_client *client, uint64_t ino)
-{
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    void *reply;
-    int rc;
-
-    request.ino = ino;
-    request.awaits_turn = true;
-    rc = meta_client_read(client, ino, "/gabion.Meta/GetAttr", &request.base,
-                          &gabion__attr_reply__descriptor, &reply);
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc;
 }
 
 int meta_client_renew_leases(struct meta_client *client,

@@ -21,6 +21,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
+#include "proto/attr_copy.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
@@ -81,6 +82,10 @@ void meta_client_refuse_calls(struct meta_client *client);
 int64_t meta_client_deadline_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
+/* The duration of the fastest call so far, but at most 200 ms. */
+size_t meta_client_round_trip_ms(const struct meta_client *client);
+#define META_FAR_MS 4u /* from this round trip on, the nodes count as far */
+
 /* Shards are numbered from 0. A newer map may add shards, and may assign a slot
  * and its inodes to another one. `slot` must be less than METADATA_SLOTS. */
 size_t meta_client_n_shards(const struct meta_client *client);
@@ -105,7 +110,8 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
 /* Send any read to the shard of an inode, or to a given shard, which may fail
  * with -EBADSLT. They set the request's cluster, shard and session. `ret_reply`
  * is the address of a pointer to the reply's type. The caller validates the
- * reply, unless the method is ListByName or one that a function below sends. */
+ * reply, unless the method is ListByName, FindLock or one that a function below
+ * sends. */
 MUST_CHECK int meta_client_read(struct meta_client *client,
                                 uint64_t ino,
                                 const char *method,
@@ -190,17 +196,6 @@ MUST_CHECK int meta_client_inspect(struct meta_client *client,
                                    Gabion__InodeQuery **queries,
                                    size_t n,
                                    Gabion__InspectReply **ret_reply);
-
-/* Find a lock that conflicts with `lock` and belongs to an owner other than
- * this session's `lock->owner`. The reply has no lock if there is no
- * conflict. */
-MUST_CHECK int meta_client_find_lock(struct meta_client *client,
-                                     const Gabion__LockFile *lock,
-                                     Gabion__FindLockReply **ret_reply);
-
-/* Wait until it is this session's turn to lease the inode.
- * Additional error: -EBUSY work without the lease */
-MUST_CHECK int meta_client_await_turn(struct meta_client *client, uint64_t ino);
 
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
  * out after SHARED_LEASE_TERM_MS. */

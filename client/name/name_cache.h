@@ -83,8 +83,7 @@ void name_cache_note(struct name_cache *cache,
 /* The inodes that a program which has reached one inode probably needs next. */
 enum name_near {
     NAME_NEAR_SIBLINGS,    /* the non-directories beside it */
-    NAME_NEAR_DATA,        /* the non-empty files beside it */
-    NAME_NEAR_TREE_DATA,   /* those of the whole tree, in the order of a walk */
+    NAME_NEAR_DATA,        /* the non-empty files of the tree being read */
     NAME_NEAR_DIRECTORIES, /* below it, and in ancestors that are in use */
 };
 

@@ -108,7 +108,6 @@ static int read_dir(struct name_cache *cache,
 {
     Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
     uint64_t also[DIRS_ALSO_MAX];
-    int64_t began_ms = clock_mono_ms();
     int rc = cache->config.flush(cache->config.context, ino);
 
     if (rc != 0) {
@@ -123,10 +122,7 @@ static int read_dir(struct name_cache *cache,
     *ret_stamp = prepare(cache, &request);
     rc = meta_client_read_dir(cache->config.meta, &request, ret_reply);
     if (rc == 0) {
-        int64_t ms = 1 + clock_mono_ms() - began_ms;
-
         (void)pthread_mutex_lock(&cache->lock);
-        cache->rpc_ms = cache->rpc_ms != 0 ? MIN(cache->rpc_ms, ms) : ms;
         merge_subtree_locked(cache, meta_client_shard(cache->config.meta, ino),
                              *ret_reply, *ret_stamp);
         name_cache_merge(cache, &request, *ret_reply, *ret_stamp);
@@ -143,8 +139,7 @@ static void set_attr(struct name_query *query,
                      inode_stamp stamp)
 {
     if (query != NULL && attr != NULL) {
-        query->attr = *attr;
-        query->attr.base.n_unknown_fields = 0;
+        query->attr = attr_copy(attr);
         query->attr_stamp = stamp;
     }
 }
@@ -439,6 +434,8 @@ int name_fetch_attr(struct name_cache *cache, struct name_query *query)
     } else if (dir != NULL && !is_current && query->name != NULL) {
         dir->name_hash = inode_name_hash(query->parent, query->name);
         plan = plan_first(cache, dir);
+    } else if (dir != NULL && !is_current && cache->dirs.n_entries == 1) {
+        plan = plan_first(cache, dir); /* the mounted directory */
     }
     name_cache_unlock(cache);
     return is_current && query->name != NULL
@@ -548,6 +545,7 @@ int name_fetch_page(struct name_cache *cache,
     dir = name_dir_find(cache, ino);
     if (dir != NULL) {
         dir->usage.is_used = true;
+        dir->usage.walked_until_ms = clock_mono_ms() + NAME_WALK_MS;
         name_walk_earn(cache, dir, page->n_entry);
     }
     name_cache_unlock(cache);

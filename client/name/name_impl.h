@@ -12,7 +12,8 @@
 /* The cookie after all entries. */
 #define NAME_COOKIE_END ((uint64_t)INT64_MAX)
 
-#define NAME_GAPS 16u
+#define NAME_GAPS    16u
+#define NAME_WALK_MS 2000 /* a pause of this length ends a walk */
 
 /* Attributes from a reply, and any bytes that came with them. */
 struct name_attr {
@@ -54,11 +55,13 @@ struct name_usage {
     uint64_t n_misses;  /* lookups at the shard since the last page */
     uint64_t n_probes; /* under leases, all that a full scan would have saved */
     uint64_t n_hits;   /* first uses of entries since the last prefetch */
-    uint64_t last_stat;     /* the last inode whose attributes were missing */
-    uint64_t last_child;    /* the last subdirectory to want leases ahead */
-    int64_t child_until_ms; /* for how long that counts */
-    bool is_used;           /* since the last reply */
-    bool is_unpaid;         /* its next use earns credit */
+    uint64_t last_stat;      /* the last inode whose attributes were missing */
+    uint64_t last_child;     /* the last subdirectory to want leases ahead */
+    int64_t child_until_ms;  /* for how long that counts */
+    uint64_t last_read;      /* the child in which a file was last read */
+    int64_t walked_until_ms; /* until then, all of it is likely to be read */
+    bool is_used;            /* since the last reply */
+    bool is_unpaid;          /* its next use earns credit */
 };
 
 struct name_dir {
@@ -112,7 +115,6 @@ struct name_cache {
     size_t n_gaps;     /* ever added */
     unsigned debt;     /* first pages that were prefetched in vain */
     size_t budget;     /* entries of subtrees that may be prefetched */
-    int64_t rpc_ms;    /* 1 + the duration of the fastest ReadDir; 0: none */
     int64_t earned_ms; /* when `budget` last rose; clock_mono_ms() */
 };
 

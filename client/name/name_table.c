@@ -143,8 +143,7 @@ static struct name_attr *copy_attr(const Gabion__Attr *attr,
     struct name_attr *copy = malloc(sizeof *copy + bytes.len);
 
     if (copy != NULL) {
-        *copy = (struct name_attr){ stamp, *attr, bytes.len };
-        copy->attr.base.n_unknown_fields = 0;
+        *copy = (struct name_attr){ stamp, attr_copy(attr), bytes.len };
         if (bytes.len > 0) {
             memcpy(copy->bytes, bytes.data, bytes.len);
         }

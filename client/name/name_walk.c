@@ -12,7 +12,6 @@
 #define EARNED_PER_ENTRY 4u
 #define EARNED_PER_MS    32u
 #define BUDGET_MIN       128u
-#define BUDGET_MS        2000
 
 /* The limits of one search. */
 #define STEPS_MAX 4096u
@@ -124,9 +123,32 @@ static bool is_in_use(const struct name_cache *cache,
                    clock_mono_ms() < dir->usage.child_until_ms;
 
     dir->usage.last_child = child;
-    dir->usage.child_until_ms = clock_mono_ms() + BUDGET_MS;
+    dir->usage.child_until_ms = clock_mono_ms() + NAME_WALK_MS;
     return dir->cover == NAME_LEASED || is_next ||
            inode_info_of(cache->config.inodes, dir->ino).n_open > 0;
+}
+
+/* The number of levels above a file that its reader walks: up to the highest
+ * directory that was listed, or in which it has gone from one child to another.
+ */
+static unsigned count_walked(const struct name_cache *cache, uint64_t ino)
+{
+    const struct name_entry *entry = find_start(cache, ino);
+    int64_t now_ms = clock_mono_ms();
+    unsigned n = 1;
+
+    for (unsigned i = 1; i <= DEPTH_MAX && entry != NULL; i++) {
+        struct name_usage *usage = &entry->dir->usage;
+
+        if (now_ms < usage->walked_until_ms ||
+            (usage->last_read != 0 && usage->last_read != entry->target.ino)) {
+            usage->walked_until_ms = now_ms + NAME_WALK_MS;
+            n = i;
+        }
+        usage->last_read = entry->target.ino;
+        entry = find_start(cache, entry->dir->ino);
+    }
+    return n;
 }
 
 /* Visit the siblings of the inode, and for a tree those of its ancestors. The
@@ -135,9 +157,12 @@ static void search_around(struct search *search, uint64_t ino)
 {
     bool is_for_leases =
         search->kind == NAME_NEAR_DIRECTORIES && !search->is_for_listing;
-    bool is_tree = search->kind >= NAME_NEAR_TREE_DATA;
+    bool is_tree = search->kind != NAME_NEAR_SIBLINGS;
+    unsigned n_levels = search->kind == NAME_NEAR_DATA
+                            ? count_walked(search->cache, ino)
+                            : DEPTH_MAX;
 
-    for (unsigned i = 0; i < (is_tree ? DEPTH_MAX : 1); i++) {
+    for (unsigned i = 0; i < (is_tree ? n_levels : 1); i++) {
         const struct name_entry *start = find_start(search->cache, ino);
         const struct name_entry *entry = start;
         size_t n_left;
@@ -177,7 +202,8 @@ size_t name_cache_near(struct name_cache *cache,
 
 static size_t get_budget(const struct name_cache *cache)
 {
-    return clock_mono_ms() - cache->earned_ms < BUDGET_MS ? cache->budget : 0;
+    return clock_mono_ms() - cache->earned_ms < NAME_WALK_MS ? cache->budget
+                                                             : 0;
 }
 
 void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n)
@@ -187,7 +213,8 @@ void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n)
     if (dir->usage.is_unpaid) {
         dir->usage.is_unpaid = false;
         cache->debt -= MIN(cache->debt, 2);
-        budget += EARNED_PER_MS * (size_t)cache->rpc_ms;
+        budget +=
+            EARNED_PER_MS * (1 + meta_client_round_trip_ms(cache->config.meta));
     }
     cache->budget = MIN(budget, SUBTREE_ENTRIES_MAX);
     cache->earned_ms = clock_mono_ms();

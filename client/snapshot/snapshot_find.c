@@ -70,8 +70,7 @@ static int read_attr(struct meta_client *meta,
                               &gabion__attr_reply__descriptor, &reply);
 
     if (rc == 0) {
-        *attr = *reply->attr;
-        attr->base.n_unknown_fields = 0;
+        *attr = attr_copy(reply->attr);
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;

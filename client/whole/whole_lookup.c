@@ -104,8 +104,7 @@ static int copy_attr(void *context, const Gabion__InodeInfo *from)
 {
     Gabion__Attr *to = context;
 
-    *to = *from->attr;
-    to->base.n_unknown_fields = 0;
+    *to = attr_copy(from->attr);
     return 0;
 }
 

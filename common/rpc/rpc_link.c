@@ -75,6 +75,7 @@ static void end_pending_locked(const struct rpc_link *link,
 {
     if (link->route.target[0] != '\0') {
         rpc_channel_open(channel);
+        (void)rpc_channel_state(channel, true); /* it may have no call yet */
     } else if (link->lookup == NULL ||
                now_ms >= link->attempt_ms + ATTEMPT_MS) {
         rpc_channel_close(channel, "cannot resolve the host name");
@@ -217,6 +218,20 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     }
     (void)pthread_mutex_unlock(&link->lock);
     return rc;
+}
+
+void rpc_link_prepare(struct rpc_link *link)
+{
+    (void)pthread_mutex_lock(&link->lock);
+    if (link->current == NULL) {
+        link->used_ms = clock_mono_ms();
+        link->current = add_channel_locked(link, link->used_ms);
+        link->is_outdated = false;
+    }
+    if (link->current != NULL) {
+        (void)rpc_channel_state(link->current, true);
+    }
+    (void)pthread_mutex_unlock(&link->lock);
 }
 
 void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange)

@@ -71,3 +71,6 @@ void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange);
 grpc_status_code rpc_link_end(struct rpc_link *link,
                               struct rpc_exchange *exchange,
                               grpc_status_code status);
+
+/* Start connecting without an exchange, unless the link is connected. */
+void rpc_link_prepare(struct rpc_link *link);

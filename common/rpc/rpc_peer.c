@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_credentials.h"
+#include "common/rpc/rpc_prepare.h"
 #include "common/rpc_address.h"
 
 /* How long a peer counts as down after a failure to reach it. */
@@ -130,4 +131,10 @@ void rpc_peer_route(struct rpc_peer *peer,
 {
     __atomic_store_n(&peer->is_avoided, is_avoided, __ATOMIC_RELAXED);
     __atomic_store_n(&peer->relay, relay, __ATOMIC_RELEASE);
+}
+
+void rpc_peer_prepare(struct rpc_peer *peer)
+{
+    rpc_link_prepare(&peer->links[RPC_CONTROL]);
+    rpc_link_prepare(&peer->links[RPC_DATA]);
 }

@@ -58,8 +58,7 @@ cold() {
     python3 "$here/cold.py" "$1" "$mnt/$2" "$n_dirs" "$n_files" "$3"
 }
 
-cluster up >/dev/null
-cluster mount "$mnt" "$MOUNT_OPTIONS" >/dev/null
+up_and_mount
 mkdir "$mnt/tree" "$mnt/larger" "$work/copy"
 cold make tree 4096
 cold make larger 24576
@@ -102,6 +101,14 @@ remount
 ls -l "$mnt/flat" >"$work/out"
 cat "$mnt"/flat/{1..160} >"$work/out"
 wait_until 30 has_prefetched || fail "no layouts are fetched in the background"
+
+# It stays within the tree that is being read, also if it knows the names beside that.
+mkdir -p "$mnt"/x/y/z/both/{read,unread}/{1..3}
+echo data | tee "$mnt"/x/y/z/both/read/{1..3}/{1..60} >/dev/null
+head -c 100000 /dev/zero | tee "$mnt"/x/y/z/both/unread/{1..3}/{1..5} >/dev/null
+remount
+stat "$mnt"/x/y/z/both/{read,unread}/{1..3}/1 >"$work/out"
+questions=GetBlock count "read one of two trees" 0 cat "$mnt"/x/y/z/both/read/{1..3}/{1..60}
 
 # What is changed goes to the shards in few messages, each of them a commit.
 remount

@@ -308,7 +308,7 @@ wrapped = {
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted', 'meta_client_shard',
                  'session_feature_level', 'leases_note_locking', 'leases_abandon_locks',
-                 'meta_client_find_lock', 'leases_acquire_locks', 'leases_release_locks'],
+                 'meta_client_read', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
   'io_window': ['thread_pool_resize'],
@@ -340,7 +340,7 @@ wrapped = {
 wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',
-  'meta_client_peek_name', 'meta_client_read_dir', 'meta_client_shard'] }
+  'meta_client_peek_name', 'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_turns': wrapped['mount_order'] }

@@ -52,9 +52,7 @@ void __wrap_leases_release_locks(struct leases *leases, uint64_t ino);
 void __wrap_leases_abandon_locks(struct leases *leases, uint64_t ino);
 int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
-int __wrap_meta_client_find_lock(struct meta_client *client,
-                                 const Gabion__LockFile *wanted,
-                                 Gabion__FindLockReply **ret_reply);
+__typeof__(meta_client_read) __wrap_meta_client_read;
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino);
 uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
 void __wrap_leases_note_locking(struct leases *leases, uint64_t ino);
@@ -175,13 +173,20 @@ bool __wrap_meta_client_is_interrupted(const struct meta_client *client)
     return false;
 }
 
-int __wrap_meta_client_find_lock(struct meta_client *client,
-                                 const Gabion__LockFile *wanted,
-                                 Gabion__FindLockReply **ret_reply)
+int __wrap_meta_client_read(struct meta_client *client,
+                            uint64_t ino,
+                            const char *method,
+                            ProtobufCMessage *request,
+                            const ProtobufCMessageDescriptor *reply_type,
+                            void *ret_reply)
 {
+    const Gabion__LockFile *wanted = ((Gabion__FindLockRequest *)request)->lock;
     Gabion__FindLockReply *reply = malloc(sizeof *reply);
 
     (void)client;
+    ck_assert_uint_eq(ino, wanted->ino);
+    ck_assert_str_eq(method, "/gabion.Meta/FindLock");
+    ck_assert_ptr_eq(reply_type, &gabion__find_lock_reply__descriptor);
     gabion__find_lock_reply__init(reply);
     (void)pthread_mutex_lock(&lock);
     if (owner != 0 && owner != wanted->owner) {
@@ -194,7 +199,7 @@ int __wrap_meta_client_find_lock(struct meta_client *client,
     reply->is_watched = is_watching;
     (void)__atomic_add_fetch(&n_queries, 1, __ATOMIC_SEQ_CST);
     (void)pthread_mutex_unlock(&lock);
-    *ret_reply = reply;
+    *(Gabion__FindLockReply **)ret_reply = reply;
     return 0;
 }
 

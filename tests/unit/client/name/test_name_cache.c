@@ -33,6 +33,13 @@ __typeof__(meta_client_peek_name) __wrap_meta_client_peek_name;
 __typeof__(meta_client_get_attrs) __wrap_meta_client_get_attrs;
 __typeof__(meta_client_shard) __wrap_meta_client_shard;
 __typeof__(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
+__typeof__(meta_client_round_trip_ms) __wrap_meta_client_round_trip_ms;
+
+size_t __wrap_meta_client_round_trip_ms(const struct meta_client *client)
+{
+    (void)client;
+    return 0;
+}
 
 static void count_rpc(void)
 {
