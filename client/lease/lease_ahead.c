@@ -20,7 +20,8 @@
  * listing's, as `mv *` does, uses few of them soon. */
 #define PER_CREDIT_LEASED 8u
 
-/* A walk must reach the directories before their leases are idle. */
+/* A walk must reach the directories before their leases are idle. Where the
+ * nodes are far, a round trip costs more than a message of wasted leases. */
 #define DIRECTORIES_MAX 64
 
 /* An rmdir is a sign of a recursive removal. */
@@ -83,9 +84,11 @@ size_t lease_ahead_choose(struct leases *leases,
                           struct lease *ret_leases[LEASE_REQUEST_MAX - 1])
 {
     uint64_t parent = inode_info_of(leases->config.inodes, wish->ino).found_in;
-    size_t per_credit = wish->kind == LEASE_FILE && leases_has(leases, parent)
-                            ? PER_CREDIT_LEASED
-                            : 1;
+    bool is_far = meta_client_round_trip_ms(leases->config.meta) >= META_FAR_MS;
+    size_t per_credit =
+        (wish->kind == LEASE_FILE ? leases_has(leases, parent) : is_far)
+            ? PER_CREDIT_LEASED
+            : 1;
     size_t n;
 
     if (wish->is_alone || lease_is_contended(leases, wish->ino)) {
