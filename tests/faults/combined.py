@@ -111,9 +111,11 @@ class CombinedTest:
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        # The fsync of an earlier mount waits for two nodes that have failed after its writes.
-        n_together = 1 if self._options.earlier_mount else M
-        lasting = plan_lasting(kinds, n_faults - min(n_faults, len(kinds)), n_together, random)
+        # Earlier mounts wait for a leader that only they cannot reach, and for two nodes that have
+        # failed after their writes.
+        is_mixed = bool(self._options.earlier_mount)
+        lasting = plan_lasting([kind for kind in kinds if kind != "partition" or not is_mixed],
+                               n_faults - min(n_faults, len(kinds)), 1 if is_mixed else M, random)
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)

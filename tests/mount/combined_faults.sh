@@ -26,6 +26,8 @@ if ! losetup --find >/dev/null 2>"$work/why"; then
 fi
 [ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
 
+# Earlier mounts fail an fsync whose blocks have been collected as orphans.
+orphan_after=${EARLIER_MOUNTS:+60}
 for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
     # shellcheck source=tests/mount/previous.bash
     . "$here/previous.bash" "$release"
@@ -34,7 +36,7 @@ done
 
 make_faulty_network
 make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
-    "scrub_period = 30" "rewrite_after = 3" "orphan_after = 5"
+    "scrub_period = 30" "rewrite_after = 3" "orphan_after = ${orphan_after:-5}"
 for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
