@@ -22,6 +22,9 @@
 /* Bytes of ops after which no more are added to a message. */
 #define MESSAGE_BYTES ((size_t)2 << 20)
 
+/* Far nodes get longer runs of unlinks. Other calls need room in the window. */
+#define UNLINKS_MAX (SEQUENCE_WINDOW_SIZE - 16)
+
 /* Interval at which a waiting thread checks for an interruption. */
 #define SLICE_MS 50
 
@@ -152,9 +155,11 @@ static bool begin_one_locked(struct session *session,
 static size_t begin_ops(struct session *session,
                         struct session_shard *shard,
                         size_t limit,
-                        Gabion__Op *ops[SESSION_MESSAGE_OPS],
+                        Gabion__Op *ops[UNLINKS_MAX],
                         struct given_up *space)
 {
+    bool is_long =
+        meta_client_round_trip_ms(session->config.meta) >= META_FAR_MS;
     size_t size = 0;
     size_t n = 0;
     LOCK_GUARD(&session->lock);
@@ -162,11 +167,13 @@ static size_t begin_ops(struct session *session,
 
     assert(limit > 0 && limit <= shard->n_deferred);
     limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
-    while (n < MIN(limit, SESSION_MESSAGE_OPS) && size < MESSAGE_BYTES &&
-           !is_cancelled_locked(session, next) &&
+    while (n < MIN(limit, is_long ? UNLINKS_MAX : SESSION_MESSAGE_OPS) &&
+           size < MESSAGE_BYTES && !is_cancelled_locked(session, next) &&
            begin_one_locked(session, shard, next, n == 0)) {
         next->op->acked = sequence_window_acked(&shard->window);
         next->op->depends_on = n > 0 ? ops[n - 1]->sequence : 0;
+        is_long = is_long && next->op->body_case == GABION__OP__BODY_UNLINK &&
+                  next->op->cross_shard == NULL;
         ops[n++] = next->op;
         size += next->size;
         next = TAILQ_NEXT(next, link);
@@ -278,7 +285,7 @@ static int send_front(struct session *session,
                       size_t *ret_done)
 {
     struct session_shard *shard = &session->shards[index];
-    Gabion__Op *ops[SESSION_MESSAGE_OPS];
+    Gabion__Op *ops[UNLINKS_MAX];
     struct meta_submission submission = { .shard = index,
                                           .ops = ops,
                                           .deadline_ms = deadline_ms };
