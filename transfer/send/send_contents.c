@@ -13,9 +13,10 @@
 #include "transfer/send/send_impl.h"
 
 /* A job takes two round trips, so at 50 ms this allows 800 MiB/s, or 30,000
- * small files per second. */
-#define WINDOW_JOBS     48u
-#define WINDOW_SIZE_MAX (UINT64_C(80) << 20)
+ * small files per second. Near the nodes, so much only costs memory. */
+#define WINDOW_JOBS      48u
+#define WINDOW_SIZE_MAX  (UINT64_C(80) << 20)
+#define WINDOW_SIZE_NEAR (UINT64_C(32) << 20)
 
 /* The window holds only what passes in this time. All its reads share the link,
  * so on a slow one they would otherwise time out together. */
@@ -174,7 +175,9 @@ static void set_limit(struct window *window, uint64_t size)
     uint64_t rate = window->sender->config->bytes_per_s;
 
     size = MIN(size, rate != 0 ? rate / 2 : UINT64_MAX);
-    window->limit = MIN(MAX(size, SEND_SLICE_SIZE), WINDOW_SIZE_MAX);
+    window->limit =
+        MIN(MAX(size, SEND_SLICE_SIZE),
+            window->sender->is_near ? WINDOW_SIZE_NEAR : WINDOW_SIZE_MAX);
 }
 
 static int end_job(struct window *window, struct job *job)
@@ -232,7 +235,7 @@ int send_contents(struct sender *sender)
     }
     window->sender = sender;
     set_limit(window, WINDOW_SIZE_FIRST);
-    if (sender->plan.data_size > WINDOW_SIZE_MAX) {
+    if (!sender->is_near && sender->plan.data_size > WINDOW_SIZE_MAX) {
         rpc_client_spread_data(sender->config->client->rpc);
     }
     window->cursor.position = sender->start;

@@ -31,6 +31,7 @@ struct sender {
     size_t n_inodes;
     struct stream_position start;
     struct meter meter;
+    bool is_near; /* the survey has seen a short round trip */
 };
 
 /* send_plan.c: compare the snapshots, and make the nodes and names. */

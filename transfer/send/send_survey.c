@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_find.h"
@@ -15,6 +16,8 @@
 
 /* Sending so much costs less than a request for the changed ranges. */
 #define SMALL_FILE_SIZE 16384u
+
+#define NEAR_MS 15
 
 struct survey {
     struct sender *sender; /* borrowed */
@@ -68,6 +71,7 @@ static int read_attrs(void *context, size_t first, size_t n)
     const struct send_config *config = sender->config;
     struct inspection inspection = { .snapshot = config->snapshot->number };
     size_t nodes[PARALLEL_CHUNK_MAX] = { 0 };
+    int64_t start_ms = clock_mono_ms();
     int rc;
 
     for (size_t i = first; i < first + n; i++) {
@@ -84,6 +88,8 @@ static int read_attrs(void *context, size_t first, size_t n)
         rc = info->error != 0 ? -info->error
                               : note_attr_locked(survey, nodes[i], info->attr);
     }
+    survey->sender->is_near |=
+        inspection.n > 0 && clock_mono_ms() - start_ms < NEAR_MS;
     survey->n_done += n;
     if (config->progress != NULL) {
         progress_show(config->progress, survey->n_done, sender->n_inodes,
