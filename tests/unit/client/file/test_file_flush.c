@@ -569,11 +569,17 @@ START_TEST(writes_fail_when_memory_is_full_of_what_cannot_be_stored)
 }
 END_TEST
 
+/* The file that fails is never read before, because read-ahead might cache it.
+ */
 START_TEST(an_unreadable_range_is_an_error_never_zeros)
 {
     struct file *file = create_file(INO);
     size_t got;
 
+    ck_assert_int_eq(write_at(file, 0, MIB), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_put(file);
+    file = create_file(INO + 1);
     ck_assert_int_eq(write_at(file, 0, MIB), 0);
     ck_assert_int_eq(file_flush(file), 0);
     for (uint32_t node = 1; node <= 3; node++) {
