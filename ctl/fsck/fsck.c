@@ -147,7 +147,7 @@ static enum fsck_result result_of(const struct outcome *outcome)
 /* -------------------------------------------------------------- each shard */
 
 /* Have a replica check its database: the preferred leader's, or the next one
- * that is reachable. `*ret_node`: which one that was. */
+ * that is reachable and has its database open. `*ret_node`: which one. */
 static int check_any(struct rpc_client *rpc,
                      const struct cluster_map *map,
                      const struct cluster_shard *shard,
@@ -162,8 +162,8 @@ static int check_any(struct rpc_client *rpc,
         *ret_node = shard->replicas[i];
         rc = check_shard(rpc, map, shard, cluster_map_node(map, *ret_node),
                          &reply);
-        if (rc == 0 &&
-            (reply->error != EREMCHG || i + 1 == shard->n_replicas)) {
+        if (rc == 0 && ((reply->error != EREMCHG && reply->error != EAGAIN) ||
+                        i + 1 == shard->n_replicas)) {
             *ret_reply = reply;
             return 0;
         }
