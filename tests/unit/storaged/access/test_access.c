@@ -128,8 +128,13 @@ static void be_refused(struct rpc_client *rpc,
                        const char *words)
 {
     struct errmsg msg = { "" };
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+    int rc;
 
-    ck_assert_int_eq(ask(rpc, seed, 1000, &msg), -EHOSTUNREACH);
+    do { /* the handshake may take longer than one query */
+        rc = ask(rpc, seed, 1000, &msg);
+    } while (rc == -ETIMEDOUT && clock_mono_ms() < end_ms);
+    ck_assert_int_eq(rc, -EHOSTUNREACH);
     ck_assert_msg(strstr(msg.text, words) != NULL, "%s", msg.text);
     rpc_client_free(rpc);
 }
