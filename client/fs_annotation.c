@@ -6,9 +6,6 @@
 #include "client/annotation/portable.h"
 #include "client/fs_impl.h"
 
-/* Its annotation holds secrets of the whole cluster. */
-#define CLUSTER_ROOT_INO 1u
-
 /* An inode whose changes by this mount have reached its shard. */
 struct subject {
     struct inode *inode;         /* counted */
@@ -17,10 +14,11 @@ struct subject {
     struct portable_inode state; /* borrows from `info` */
 };
 
+/* The root's annotation holds secrets of the whole cluster. */
 static bool may_access(const struct fs_caller *caller, uint64_t ino)
 {
     return fs_is_privileged(caller) && !caller->client->is_squashed &&
-           ino != CLUSTER_ROOT_INO;
+           ino != FILESYSTEM_ROOT;
 }
 
 bool fs_shows_annotation(const struct fs_caller *caller,

@@ -9,9 +9,6 @@
 /* Attempts at a lookup whose inode disappears before its attributes arrive. */
 #define ATTEMPTS_MAX 10u
 
-/* The inode number of the root of the whole filesystem. */
-#define FILESYSTEM_ROOT 1u
-
 /* One lookup, and its result. */
 struct lookup {
     struct client *client; /* borrowed */

@@ -7,9 +7,6 @@
 
 #define REFUSAL_XATTR "gabion.policy.refusal"
 
-/* metadata.proto's SetAttr.valid */
-#define VALID_POLICY 64u
-
 bool fs_is_policy_xattr(const char *name)
 {
     return strcmp(name, FS_XATTR_POLICY) == 0 ||
@@ -27,7 +24,7 @@ int fs_submit_policy(struct client *client,
     int rc;
 
     body.ino = inode_number(inode);
-    body.valid = VALID_POLICY;
+    body.valid = SET_ATTR_POLICY;
     body.policy = policy;
     op.manages_retention = client->config.manages_retention;
     rc = fs_submit_change(client, inode, &op, &attr);

@@ -5,7 +5,7 @@
 
 #include "common/tls/identity.h"
 
-#define ROOT_INO UINT64_C(1)
+#include "client/meta/meta_client.h"
 
 /* Find this client's entry in the map; `*ret_own` is NULL if it has none. */
 static int find_own(const char *identity_path,
@@ -70,8 +70,8 @@ int restrictions_find(const struct client_config *settings,
     const struct cluster_restrictions *own;
     int rc = find_own(settings->identity, map, &client, msg);
 
-    *ret_restrictions =
-        (struct restrictions){ .ino = ROOT_INO, .rest = settings->subdir };
+    *ret_restrictions = (struct restrictions){ .ino = FILESYSTEM_ROOT,
+                                               .rest = settings->subdir };
     if (rc != 0 || client == NULL || client->confines.number == 0) {
         return rc;
     }

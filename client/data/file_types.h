@@ -9,6 +9,7 @@
 #include "common/object/objio.h"
 
 #include "client/data/extent_map.h"
+#include "client/meta/set_attr.h"
 
 #define FILE_INLINE_MAX 16384u
 
@@ -34,16 +35,9 @@ struct file_attr {
     bool is_nameless;
 };
 
-/* Bits of metadata.proto's SetAttr.valid. */
-#define FILE_SET_MODE  1u
-#define FILE_SET_UID   2u
-#define FILE_SET_GID   4u
-#define FILE_SET_ATIME 16u
-#define FILE_SET_MTIME 32u
-
 /* Attributes set by applications, to be committed with the data. */
 struct file_set {
-    uint32_t valid; /* FILE_SET_* */
+    uint32_t valid; /* SET_ATTR_* */
     uint32_t mode;  /* permissions only */
     uint32_t uid;
     uint32_t gid;

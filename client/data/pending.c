@@ -240,11 +240,11 @@ static void take_set(struct file_set *set,
                      uint32_t valid)
 {
     set->valid |= valid;
-    set->mode = (valid & FILE_SET_MODE) != 0 ? from->mode : set->mode;
-    set->uid = (valid & FILE_SET_UID) != 0 ? from->uid : set->uid;
-    set->gid = (valid & FILE_SET_GID) != 0 ? from->gid : set->gid;
+    set->mode = (valid & SET_ATTR_MODE) != 0 ? from->mode : set->mode;
+    set->uid = (valid & SET_ATTR_UID) != 0 ? from->uid : set->uid;
+    set->gid = (valid & SET_ATTR_GID) != 0 ? from->gid : set->gid;
     set->atime_ns =
-        (valid & FILE_SET_ATIME) != 0 ? from->atime_ns : set->atime_ns;
+        (valid & SET_ATTR_ATIME) != 0 ? from->atime_ns : set->atime_ns;
 }
 
 static void raise_ctime(struct pending *pending,
@@ -270,7 +270,7 @@ void pending_set(struct pending *pending,
 {
     take_set(&pending->set, set, set->valid);
     raise_ctime(pending, set->ctime_ns, known_ns);
-    if ((set->valid & FILE_SET_MTIME) != 0) {
+    if ((set->valid & SET_ATTR_MTIME) != 0) {
         pending->mtime_ns = set->mtime_ns;
     }
 }

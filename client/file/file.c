@@ -338,7 +338,7 @@ bool file_defer_attr(struct file *file,
 
 bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
 {
-    const struct file_set set = { .valid = FILE_SET_MTIME,
+    const struct file_set set = { .valid = SET_ATTR_MTIME,
                                   .mtime_ns = mtime_ns,
                                   .ctime_ns = ctime_ns };
     LOCK_GUARD(&file->lock);
@@ -356,8 +356,8 @@ bool file_stop_deferring_attr(struct file *file)
 {
     LOCK_GUARD(&file->lock);
     file->has_attr_ops = true;
-    file->active.set.valid &= FILE_SET_MTIME;
-    return (file->flushing.set.valid & ~FILE_SET_MTIME) == 0;
+    file->active.set.valid &= SET_ATTR_MTIME;
+    return (file->flushing.set.valid & ~SET_ATTR_MTIME) == 0;
 }
 
 void file_deferred_attr(struct file *file, struct file_set *ret_set)

@@ -81,7 +81,7 @@ static void drop_cuts(struct pending *pending)
 {
     extent_map_clear(&pending->holes);
     pending->sets_size = false;
-    pending->set.valid &= ~(uint32_t)FILE_SET_MTIME;
+    pending->set.valid &= ~(uint32_t)SET_ATTR_MTIME;
 }
 
 int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
@@ -257,7 +257,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
         active->sets_size = true;
     }
     pending_touch(active, file_ctime_locked(file));
-    active->set.valid |= FILE_SET_MTIME;
+    active->set.valid |= SET_ATTR_MTIME;
     file_set_dirty_locked(file);
     file_note_change_locked(file, cut->from);
     file_mark_closed_dirty_locked(file);

@@ -92,7 +92,7 @@ static enum commit_outcome infer_locked(const struct file *file,
         return COMMIT_NOT_APPLIED;
     }
     if (last->is_own ||
-        (last->data_version != 0 && (sent->set.valid & FILE_SET_MTIME) != 0)) {
+        (last->data_version != 0 && (sent->set.valid & SET_ATTR_MTIME) != 0)) {
         return last->is_own ? COMMIT_APPLIED : COMMIT_FORGOTTEN;
     }
     return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns

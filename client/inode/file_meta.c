@@ -13,10 +13,6 @@
 #include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"
 
-/* SetAttr.valid */
-#define VALID_SIZE  8u
-#define VALID_MTIME 32u
-
 static struct file_meta_rpc *of(struct file_meta *meta)
 {
     return (struct file_meta_rpc *)meta;
@@ -208,7 +204,7 @@ static int set_size(struct file_meta *base,
     Gabion__Op op = session_op(&body.base);
 
     body.ino = ino;
-    body.valid = VALID_SIZE | VALID_MTIME;
+    body.valid = SET_ATTR_SIZE | SET_ATTR_MTIME;
     body.size = size;
     body.mtime_ns = mtime_ns;
     return submit_change(of(base), ino, &op, NULL, ret_attr);

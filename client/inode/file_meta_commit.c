@@ -101,7 +101,7 @@ Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set)
     Gabion__SetAttr to = GABION__SET_ATTR__INIT;
 
     to.ino = ino;
-    to.valid = set->valid & ~FILE_SET_MTIME;
+    to.valid = set->valid & ~SET_ATTR_MTIME;
     to.mode = set->mode;
     to.uid = set->uid;
     to.gid = set->gid;
@@ -306,13 +306,13 @@ static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
     for (size_t i = 0; i < write->n_extents; i++) {
         attr->allocated += write->extents[i].length;
     }
-    if ((set->valid & FILE_SET_MODE) != 0) {
+    if ((set->valid & SET_ATTR_MODE) != 0) {
         attr->mode = (attr->mode & S_IFMT) | set->mode;
     }
-    attr->uid = (set->valid & FILE_SET_UID) != 0 ? set->uid : attr->uid;
-    attr->gid = (set->valid & FILE_SET_GID) != 0 ? set->gid : attr->gid;
+    attr->uid = (set->valid & SET_ATTR_UID) != 0 ? set->uid : attr->uid;
+    attr->gid = (set->valid & SET_ATTR_GID) != 0 ? set->gid : attr->gid;
     attr->atime_ns =
-        (set->valid & FILE_SET_ATIME) != 0 ? set->atime_ns : attr->atime_ns;
+        (set->valid & SET_ATTR_ATIME) != 0 ? set->atime_ns : attr->atime_ns;
     attr->mtime_ns = write->mtime_ns != 0 ? write->mtime_ns : attr->mtime_ns;
     attr->ctime_ns = MAX(attr->ctime_ns, set->ctime_ns);
 }

@@ -312,13 +312,6 @@ bool inode_may_cache_listing(struct inode *inode, bool *ret_valid);
 void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms);
 bool inode_table_ownership_is_valid(struct inode_table *table);
 
-/* SetAttr.valid */
-#define INODE_SET_MODE  1u
-#define INODE_SET_UID   2u
-#define INODE_SET_GID   4u
-#define INODE_SET_ATIME 16u
-#define INODE_SET_MTIME 32u
-
 /* The effect of a deferred op on the attributes of one inode. */
 struct inode_edit {
     int64_t ctime_ns;

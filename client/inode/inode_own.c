@@ -149,19 +149,19 @@ void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr)
 {
     const Gabion__SetAttr *set = &edit->set;
 
-    if ((set->valid & INODE_SET_MODE) != 0) {
+    if ((set->valid & SET_ATTR_MODE) != 0) {
         attr->mode = (attr->mode & S_IFMT) | (set->mode & 07777u);
     }
-    if ((set->valid & INODE_SET_UID) != 0) {
+    if ((set->valid & SET_ATTR_UID) != 0) {
         attr->uid = set->uid;
     }
-    if ((set->valid & INODE_SET_GID) != 0) {
+    if ((set->valid & SET_ATTR_GID) != 0) {
         attr->gid = set->gid;
     }
-    if ((set->valid & INODE_SET_ATIME) != 0) {
+    if ((set->valid & SET_ATTR_ATIME) != 0) {
         attr->atime_ns = set->atime_ns;
     }
-    if ((set->valid & INODE_SET_MTIME) != 0) {
+    if ((set->valid & SET_ATTR_MTIME) != 0) {
         attr->mtime_ns = set->mtime_ns;
     }
     attr->ctime_ns = edit->ctime_ns;

@@ -124,7 +124,7 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op)
     }
     if (rc == 0) {
         const struct inode_edit edit = { .ctime_ns = op.now_ns,
-                                         .set = { .valid = INODE_SET_MODE,
+                                         .set = { .valid = SET_ATTR_MODE,
                                                   .mode = change.mode } };
 
         inode_edit_xattr(inode, change.name, change.value,

@@ -187,7 +187,7 @@ void lease_count_entry(const struct leases *leases,
 {
     const struct inode_edit edit = {
         .ctime_ns = now_ns,
-        .set = { .valid = INODE_SET_MTIME, .mtime_ns = now_ns },
+        .set = { .valid = SET_ATTR_MTIME, .mtime_ns = now_ns },
         .n_links = S_ISDIR(type) ? change : 0,
         .n_names = change,
     };

@@ -6,8 +6,6 @@
 
 #include "client/meta/session_impl.h"
 
-#define VALID_POLICY 64u /* in SetAttr.valid */
-
 /* ------------------------------------------------- while the session lasts */
 
 enum ticket_state {
@@ -238,7 +236,7 @@ static enum repetition repetition_of(const Gabion__Op *op)
                            op->remove->condition->kind !=
                                GABION__CONDITION_KIND__CONDITION_ANY);
     case GABION__OP__BODY_SET_ATTR:
-        return harmless_if(op->set_attr->valid == VALID_POLICY);
+        return harmless_if(op->set_attr->valid == SET_ATTR_POLICY);
     case GABION__OP__BODY_SET_RETENTION: /* without one, it pins a directory */
         return harmless_if(op->set_retention->retention == NULL);
     default:

@@ -26,6 +26,9 @@
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
 
+/* The inode number of the root of the whole filesystem. */
+#define FILESYSTEM_ROOT 1u
+
 struct meta_client;
 
 struct meta_client_config {

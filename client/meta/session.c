@@ -31,8 +31,6 @@
 /* Timeout of session_set_idle(), whose reply may wait for a lease term. */
 #define IDLENESS_MS 5000
 
-#define VALID_SIZE 8u /* in SetAttr.valid */
-
 /* --------------------------------------------------------------- submitting */
 
 Gabion__Op session_op(ProtobufCMessage *body)
@@ -574,7 +572,7 @@ int session_set_idle(struct session *session,
 static bool needs_flush(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_SET_ATTR
-               ? (op->set_attr->valid & VALID_SIZE) == 0
+               ? (op->set_attr->valid & SET_ATTR_SIZE) == 0
                : op->body_case != GABION__OP__BODY_ALLOCATE &&
                      op->body_case != GABION__OP__BODY_CLONE &&
                      op->body_case != GABION__OP__BODY_LEND_OBJECTS;

@@ -23,6 +23,7 @@
 #include "proto/validate.h"
 
 #include "client/meta/meta_client.h"
+#include "client/meta/set_attr.h"
 
 struct session;
 

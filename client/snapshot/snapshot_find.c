@@ -7,8 +7,6 @@
 #include "proto/ino.h"
 #include "proto/wire.h"
 
-#define ROOT_INO 1u
-
 /* A depth that no valid tree reaches. */
 #define DEPTH_MAX 1000000u
 
@@ -111,7 +109,7 @@ int snapshot_find_depth(struct meta_client *meta,
     for (*ret_depth = 0; directory != snapshot->directory; ++*ret_depth) {
         struct snapshot_inode inode = { snapshot->number,
                                         { .ino = directory } };
-        int rc = directory != ROOT_INO && *ret_depth < DEPTH_MAX
+        int rc = directory != FILESYSTEM_ROOT && *ret_depth < DEPTH_MAX
                      ? snapshot_find_attr(meta, &inode)
                      : -ENOENT;
 

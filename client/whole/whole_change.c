@@ -9,10 +9,6 @@
 #include "client/inode/dir_slot.h"
 #include "client/whole/whole_impl.h"
 
-_Static_assert(FS_SET_MODE == FILE_SET_MODE && FS_SET_UID == FILE_SET_UID &&
-                   FS_SET_GID == FILE_SET_GID,
-               "the bits of SetAttr.valid");
-
 Gabion__Condition whole_encode_condition(struct fs_condition condition)
 {
     Gabion__Condition encoded = GABION__CONDITION__INIT;

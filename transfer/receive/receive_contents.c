@@ -153,8 +153,8 @@ static int add_cut(struct writing *writing, uint64_t offset, uint64_t length)
 static bool defer_attr(struct file *file, const struct stream_inode *wanted)
 {
     const struct file_set set = {
-        .valid = FILE_SET_MODE | FILE_SET_UID | FILE_SET_GID | FILE_SET_ATIME |
-                 FILE_SET_MTIME,
+        .valid = SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_ATIME |
+                 SET_ATTR_MTIME,
         .mode = wanted->mode,
         .uid = wanted->uid,
         .gid = wanted->gid,

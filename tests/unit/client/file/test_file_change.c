@@ -199,14 +199,14 @@ static struct file_set shard_set(uint64_t ino)
 START_TEST(what_is_set_of_a_new_file_comes_with_its_bytes)
 {
     struct file *file = create_file(1);
-    struct file_set set = { .valid = FILE_SET_MODE | FILE_SET_MTIME,
+    struct file_set set = { .valid = SET_ATTR_MODE | SET_ATTR_MTIME,
                             .mode = 0640,
                             .mtime_ns = 22,
                             .ctime_ns = 1 };
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
     ck_assert(file_defer_attr(file, &set, false));
-    set = (struct file_set){ .valid = FILE_SET_UID, .uid = 7, .ctime_ns = 2 };
+    set = (struct file_set){ .valid = SET_ATTR_UID, .uid = 7, .ctime_ns = 2 };
     ck_assert(file_defer_attr(file, &set, false));
     ck_assert_uint_eq(counts_now().n_commits, 0);
     file_deferred_attr(file, &set);
@@ -229,7 +229,7 @@ END_TEST
 START_TEST(a_write_after_utimes_moves_the_time)
 {
     struct file *file = create_file(1);
-    const struct file_set set = { .valid = FILE_SET_MTIME, .mtime_ns = 22 };
+    const struct file_set set = { .valid = SET_ATTR_MTIME, .mtime_ns = 22 };
 
     ck_assert(file_defer_attr(file, &set, false));
     ck_assert_int_eq(write_at(file, 0, 100), 0);
@@ -242,7 +242,7 @@ END_TEST
 START_TEST(what_is_set_of_an_empty_file_is_committed)
 {
     struct file *file = create_file(1);
-    const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0604 };
+    const struct file_set set = { .valid = SET_ATTR_MODE, .mode = 0604 };
     uint64_t lost;
 
     ck_assert(file_defer_attr(file, &set, false));
@@ -256,7 +256,7 @@ END_TEST
 START_TEST(a_close_ends_the_making_of_an_empty_file)
 {
     struct file *file = create_file(1);
-    const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0600 };
+    const struct file_set set = { .valid = SET_ATTR_MODE, .mode = 0600 };
 
     ck_assert_int_eq(file_flush(file), 0);
     ck_assert(!file_defer_attr(file, &set, false));
@@ -268,7 +268,7 @@ END_TEST
 START_TEST(what_is_set_survives_a_failed_commit)
 {
     struct file *file = create_file(1);
-    struct file_set set = { .valid = FILE_SET_MODE | FILE_SET_GID,
+    struct file_set set = { .valid = SET_ATTR_MODE | SET_ATTR_GID,
                             .mode = 0640,
                             .gid = 3 };
 
@@ -277,7 +277,7 @@ START_TEST(what_is_set_survives_a_failed_commit)
     file_fake_fail_commits(fake, 1, -EIO, false);
     ck_assert_int_eq(file_commit_deferred_attr(file), -EIO);
     file_deferred_attr(file, &set);
-    ck_assert_uint_eq(set.valid, FILE_SET_MODE | FILE_SET_GID);
+    ck_assert_uint_eq(set.valid, SET_ATTR_MODE | SET_ATTR_GID);
     ck_assert_int_eq(file_commit_deferred_attr(file), 0);
     ck_assert_uint_eq(shard_set(1).gid, 3);
     ck_assert_int_eq(file_commit_deferred_attr(file), 0);
@@ -290,7 +290,7 @@ START_TEST(who_shares_extents_is_no_longer_in_the_making)
 {
     struct file *source = create_file(1);
     struct file *file = create_file(2);
-    const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0600 };
+    const struct file_set set = { .valid = SET_ATTR_MODE, .mode = 0600 };
     uint64_t length;
 
     ck_assert_int_eq(write_at(source, 0, MIB), 0);

@@ -52,7 +52,7 @@ END_TEST
 START_TEST(a_close_that_leaves_bytes_pending_does_not_end_the_making)
 {
     struct file *file = create_file(INO);
-    const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0640 };
+    const struct file_set set = { .valid = SET_ATTR_MODE, .mode = 0640 };
     struct file_set at_shard;
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
