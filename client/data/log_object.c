@@ -79,16 +79,6 @@ int log_object_new(const struct log_env *env,
     return 0;
 }
 
-struct source *log_object_source(struct log_object *object)
-{
-    return &object->source;
-}
-
-const struct log_env *log_object_env(const struct log_object *object)
-{
-    return object->env;
-}
-
 struct log_object *log_object_ref(struct log_object *object)
 {
     (void)source_ref(&object->source);
@@ -294,22 +284,7 @@ bool log_object_is_short(struct log_object *object,
     return stripe != NULL;
 }
 
-void log_object_set_tag(struct log_object *object, uint32_t tag)
-{
-    object->tag = tag;
-}
-
-uint32_t log_object_tag(const struct log_object *object)
-{
-    return object->tag;
-}
-
 /* ------------------------------------------------------ committing, reading */
-
-void log_object_set_committed(struct log_object *object)
-{
-    object->committed = true;
-}
 
 /* The location of the blocks. A concurrent sync may change it. */
 static void describe(const struct object_writer *writer,
@@ -342,7 +317,7 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
     int rc = 0;
 
     (void)pthread_mutex_lock(&object->sync_lock);
-    if (!log_object_is_synced(object)) {
+    if (!object->is_synced) {
         rc = wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
                                    : object_writer_try_sync(object->writer);
         object->needs_copy = rc != 0;
@@ -356,21 +331,6 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
     (void)pthread_mutex_unlock(&object->sync_lock);
     object_writer_free(done);
     return rc;
-}
-
-bool log_object_is_synced(struct log_object *object)
-{
-    return object->is_synced;
-}
-
-bool log_object_needs_copy(struct log_object *object)
-{
-    return object->needs_copy;
-}
-
-void log_object_set_refused(struct log_object *object)
-{
-    object->needs_copy = true;
 }
 
 bool log_object_pin(struct log_object *object)

@@ -13,6 +13,7 @@
  * its own lock. The other functions are thread-safe. */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -47,7 +48,37 @@ struct log_env {
     uint64_t object_size_max;    /* whole stripes */
 };
 
-struct log_object;
+/* Whether stored stripes stay in memory. */
+enum log_keeping {
+    LOG_KEPT,   /* while the object is small and memory is not scarce */
+    LOG_PINNED, /* while the object is small */
+    LOG_RELEASED,
+};
+
+struct log_object {
+    struct source source;      /* its refs are the object's */
+    const struct log_env *env; /* borrowed until synced */
+    _Atomic bool is_synced;    /* all that is stored is durable */
+    _Atomic bool committed;    /* set by the flush: the shard knows it */
+    /* It can be committed only as a copy (log_copy.h): its last sync has
+     * failed, or the flush has found that the shard refuses its id. */
+    _Atomic bool needs_copy;
+    uint32_t tag;            /* for the flushing thread */
+    struct log_object *copy; /* counted, or NULL; for the flushing thread */
+
+    /* Private to the files that include log_impl.h. */
+    pthread_mutex_t sync_lock;    /* one sync at a time; before `lock` */
+    pthread_mutex_t lock;         /* guards all below */
+    pthread_cond_t stored;        /* a stripe is no longer QUEUED */
+    struct object_writer *writer; /* owned; NULL once synced */
+    struct stripe **stripes;      /* owned, each owned */
+    size_t n_stripes;             /* the last ones may be empty */
+    uint64_t size;                /* bytes appended */
+    size_t n_queued;              /* stripes QUEUED */
+    size_t n_unstored;            /* stripes not STORED */
+    enum log_keeping keeping;
+    _Atomic int *put_error; /* see log_object_new() */
+};
 
 /* ---------------------------------------------------------------- objects */
 
@@ -61,10 +92,6 @@ MUST_CHECK int log_object_new(const struct log_env *env,
                               _Atomic int *put_error,
                               struct log_object **ret_object);
 
-struct source *log_object_source(struct log_object *object);
-
-/* The environment that the object was created with. Borrowed. */
-const struct log_env *log_object_env(const struct log_object *object);
 struct log_object *log_object_ref(struct log_object *object);
 void log_object_unref(struct log_object *object);
 
@@ -99,25 +126,9 @@ bool log_object_is_short(struct log_object *object,
 /* Whether any stripe of the object has been queued for the nodes. */
 bool log_object_was_sent(struct log_object *object);
 
-/* A value for use by the flushing thread, guarded by the lock that serializes
- * flushes. */
-void log_object_set_tag(struct log_object *object, uint32_t tag);
-uint32_t log_object_tag(const struct log_object *object);
-
-/* Record that the shard has committed the object. */
-void log_object_set_committed(struct log_object *object);
-
 /* Make the object durable; repeating the call costs nothing. All its stripes
  * must be stored. Errors: those of object_writer_sync() */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
-bool log_object_is_synced(struct log_object *object);
-
-/* Whether the object can be committed only as a copy (log_copy.h): its last
- * log_object_sync() has failed, or log_object_set_refused() was called. */
-bool log_object_needs_copy(struct log_object *object);
-
-/* Record that the shard no longer accepts the object's id. */
-void log_object_set_refused(struct log_object *object);
 
 /* Keep an object of up to LOG_KEPT_MAX bytes in memory until
  * log_object_retire(). Returns false if some have been released. */

@@ -159,7 +159,7 @@ static int sync_one(struct unsynced *list,
                     const struct entry *entry,
                     enum log_wait wait)
 {
-    const struct object_id *id = &log_object_source(entry->object)->info.id;
+    const struct object_id *id = &entry->object->source.info.id;
     int rc;
 
     do {
@@ -182,7 +182,7 @@ static void conclude_locked(struct unsynced *list,
 
         next = TAILQ_NEXT(e, link);
         if ((is_tried && rc == 0) ||
-            (e->object == tried->object && log_object_is_synced(e->object))) {
+            (e->object == tried->object && e->object->is_synced)) {
             remove_locked(list, e);
         } else if (is_tried && rc == -EIO && wait == LOG_WAIT_FULL) {
             e->tries = TRIES_REPORTED;

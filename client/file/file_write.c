@@ -98,7 +98,7 @@ static int append(struct file *file,
 
         stripe_log_append(&file->log, data, length, &range);
         extent.length = range.length;
-        extent.source = log_object_source(range.object);
+        extent.source = &range.object->source;
         extent.source_offset = range.offset;
         /* Register the object first: a flush waits only for registered
          * objects. */

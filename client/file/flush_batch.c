@@ -25,7 +25,7 @@ int flush_add_object(struct flush *flush,
         flush->objects[flush->n_objects] = (struct flush_object){
             .log = log, .item = item, .info_index = NO_INDEX
         };
-        log_object_set_tag(log, (uint32_t)flush->n_objects++);
+        log->tag = (uint32_t)flush->n_objects++;
     }
     return rc;
 }
@@ -34,7 +34,7 @@ int flush_add_object(struct flush *flush,
 static struct flush_object *object_of(struct flush *flush,
                                       const struct source *source)
 {
-    uint32_t index = log_object_tag(source->log);
+    uint32_t index = source->log->tag;
 
     assert(flush->objects != NULL && index < flush->n_objects);
     return &flush->objects[index];
@@ -91,7 +91,7 @@ static bool choose_inline_locked(const struct flush *flush, struct file *file)
 
 bool flush_is_in_pool(const struct flush_object *object)
 {
-    return object_id_pool(&log_object_source(object->log)->info.id) ==
+    return object_id_pool(&object->log->source.info.id) ==
            file_pool(object->item->file);
 }
 
@@ -195,7 +195,7 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
         object = &flush->objects[flush->pack_index];
     }
     extent.object = name_object(flush, object);
-    extent.source = log_object_source(object->log);
+    extent.source = &object->log->source;
     return emit(flush, &extent);
 }
 
@@ -310,8 +310,8 @@ static void objects_committed(struct flush *flush)
             object = &flush->objects[flush->pack_index];
         }
         if (object->info_index != NO_INDEX) {
-            log_object_set_committed(object->log);
-            if (!log_object_is_synced(object->log)) {
+            object->log->committed = true;
+            if (!object->log->is_synced) {
                 note_unsynced(flush, item->file, object->log);
             }
         }
@@ -402,7 +402,7 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
         return true;
     }
     for (size_t i = 0; i < flush->n_objects; i++) {
-        log_object_set_refused(flush->objects[i].log);
+        flush->objects[i].log->needs_copy = true;
     }
     item->was_refused = flush->n_infos > 0;
     return item->was_refused;

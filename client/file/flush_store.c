@@ -13,12 +13,12 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     const uint8_t *data;
     size_t length;
     uint64_t size;
-    const struct log_env *env = log_object_env(object->log);
+    const struct log_env *env = object->log->env;
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
         length > PACK_OBJECT_MAX ||
-        (flush->pack != NULL && log_object_env(flush->pack) != env)) {
+        (flush->pack != NULL && flush->pack->env != env)) {
         return 0;
     }
     if (flush->pack == NULL) {
@@ -133,8 +133,7 @@ static void move_objects(struct flush *flush)
 static int make_durable(const struct flush *flush, struct flush_object *object)
 {
     struct log_object *log = object->log;
-    int rc =
-        log_object_needs_copy(log) ? -EIO : log_object_sync(log, flush->wait);
+    int rc = log->needs_copy ? -EIO : log_object_sync(log, flush->wait);
 
     return rc == -EIO ? log_copy_get(object->log, file_pool(object->item->file),
                                      flush->wait, &object->log)
