@@ -135,7 +135,7 @@ static int release(struct client *client,
     int rc;
 
     lock->lock.type = FILE_LOCK_NONE;
-    rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder);
+    rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder, NULL);
     if (rc == -EREMOTE) {
         rc = commit(lock->file);
     }

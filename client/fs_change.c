@@ -215,16 +215,6 @@ int fs_submit_change(struct client *client,
 
 /* -------------------------------------------------------------------- data */
 
-/* A new file is either owned already, or in a directory that others use. */
-void fs_note_data_change(struct fs_file *handle)
-{
-    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED) &&
-        !handle->is_new && (handle->flags & O_TRUNC) == 0) {
-        (void)leases_acquire_inode(handle->client->leases,
-                                   inode_number(handle->inode));
-    }
-}
-
 void fs_end_owned(struct inode *inode, struct file *file)
 {
     if (!inode_info(inode).is_owned) {
@@ -316,22 +306,6 @@ int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
     return fs_submit_change(client, inode, &op, &attr);
 }
 
-/* The removal is never deferred, so that no data precedes it. */
-static int remove_capability(struct client *client, struct inode *inode)
-{
-    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
-    Gabion__Op op = session_op(&body.base);
-    Gabion__Attr attr;
-    int rc = fs_find_xattr(client, inode, FS_XATTR_CAPABILITY);
-
-    body.ino = inode_number(inode);
-    body.name = wire_text(FS_XATTR_CAPABILITY);
-    if (rc == 0) {
-        rc = fs_submit_change(client, inode, &op, &attr);
-    }
-    return rc == -ENODATA ? 0 : rc;
-}
-
 /* For a set-group-ID file that is not group-executable. */
 static bool must_drop_sgid(const struct fs_caller *caller, struct inode *inode)
 {
@@ -365,5 +339,6 @@ int fs_drop_privileges(const struct fs_caller *caller,
         /* After a direct write the kernel would keep the old mode. */
         fs_cache_invalidate_attr(client, inode_number(inode));
     }
-    return inode_info(inode).has_xattrs ? remove_capability(client, inode) : 0;
+    return inode_info(inode).has_xattrs ? fs_remove_capability(client, inode)
+                                        : 0;
 }

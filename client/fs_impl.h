@@ -19,7 +19,7 @@ struct fs_file {
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version; /* when it was opened, unless it is new */
     bool is_new;           /* opened by fs_create() */
-    bool has_changed;      /* atomic: see fs_note_data_change() */
+    bool has_changed;      /* atomic: see fs_io.c */
     bool has_valid_pages;  /* when it was opened */
     bool has_cache;        /* fs_cache_open() was called */
     bool bypasses_cache;
@@ -177,9 +177,6 @@ MUST_CHECK int fs_submit_change(struct client *client,
                                 Gabion__Op *op,
                                 Gabion__Attr *ret_attr);
 
-/* Call before the handle writes. Its first write may take the file's lease. */
-void fs_note_data_change(struct fs_file *handle);
-
 /* inode_end_owned() after a change of the file's data, which may have waited
  * for nodes until its lease has ended. */
 void fs_end_owned(struct inode *inode, struct file *file);
@@ -229,10 +226,9 @@ MUST_CHECK int fs_chmod(const struct fs_caller *caller,
 /* Whether listxattr(2) shows a stored name to the caller. */
 bool fs_lists_xattr(const struct fs_caller *caller, const char *name);
 
-/* Errors: -ENODATA the inode has no such extended attribute */
-MUST_CHECK int fs_find_xattr(struct client *client,
-                             struct inode *inode,
-                             const char *name);
+/* Remove the file capabilities, if any. That is never deferred, so that no data
+ * precedes it. */
+MUST_CHECK int fs_remove_capability(struct client *client, struct inode *inode);
 
 /* --------------------------------------------------------------- fs_name.c */
 
@@ -356,12 +352,6 @@ MUST_CHECK int fs_submit_policy(struct client *client,
                                 struct inode *inode,
                                 uint32_t policy);
 
-/* Give the inode the encrypted variant of `policy`, its present one.
- * Errors: those of policies_admit() and fs_submit_change() */
-MUST_CHECK int fs_encrypt(struct client *client,
-                          struct inode *inode,
-                          uint32_t policy);
-
 /* --------------------------------------------------------- fs_annotation.c */
 
 #define FS_XATTR_ANNOTATION "trusted.gabion.s3"
@@ -382,7 +372,7 @@ MUST_CHECK int fs_export_annotation(const Gabion__InodeInfo *info,
 
 /* Set it, with the flags of setxattr(2). Errors: -EPERM the caller is not root,
  * or the inode is retained; -EINVAL, -EEXIST, -ENODATA; -EAGAIN a gateway has
- * changed the annotation meanwhile; those of fs_encrypt() */
+ * changed the annotation meanwhile; those of policies_admit() */
 MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
                                  uint64_t ino,
                                  ProtobufCBinaryData value,

@@ -56,6 +56,17 @@ int fs_cache_read(struct fs_file *file,
 
 /* ------------------------------------------------------------------- write */
 
+/* The handle's first write may take the file's lease. A new file is either
+ * owned already, or in a directory that others use. */
+static void note_data_change(struct fs_file *handle)
+{
+    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED) &&
+        !handle->is_new && (handle->flags & O_TRUNC) == 0) {
+        (void)leases_acquire_inode(handle->client->leases,
+                                   inode_number(handle->inode));
+    }
+}
+
 static int write_data(const struct fs_caller *caller,
                       struct fs_file *handle,
                       const struct fs_io *io,
@@ -64,7 +75,7 @@ static int write_data(const struct fs_caller *caller,
     int rc = fs_check_locks(handle);
 
     if (rc == 0 && !io->is_writeback) {
-        fs_note_data_change(handle);
+        note_data_change(handle);
     }
     if (rc == 0) {
         rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);

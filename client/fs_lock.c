@@ -186,7 +186,7 @@ static int try_lock(struct fs_file *handle,
     int rc = fs_wal_check_lock(handle, lock);
 
     if (rc == 0) {
-        rc = file_locks_set_leased(locks, lock, &handle->locks);
+        rc = file_locks_set_leased(locks, lock, &handle->locks, NULL);
     }
     if (rc != -EREMOTE) {
         return rc;
@@ -245,7 +245,7 @@ int fs_getlk(struct fs_file *file,
                                  [FILE_LOCK_EXCLUSIVE] = F_WRLCK };
     const Gabion__LockFile wire = encode(file, lock);
     Gabion__LockFile found;
-    int rc = file_locks_find(file->client->locks, &wire, &found);
+    int rc = file_locks_find(file->client->locks, &wire, &found, NULL);
 
     if (rc == 0 && fs_wal_is_presence(file, &wire)) {
         rc = fs_wal_check_holder(file, &found);

@@ -42,7 +42,7 @@ static int look_up_once(struct lookup *lookup)
     int rc;
 
     query->stamp = query->began = inode_table_now(client->inodes);
-    leases_note_lookup(client->leases, query->parent);
+    leases_note_use(client->leases, query->parent, false);
     rc = name_fetch(client->names, query);
     if (rc == 0) {
         rc = inode_get(client->inodes, query->target.ino, &lookup->inode);

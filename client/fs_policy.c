@@ -36,15 +36,6 @@ int fs_submit_policy(struct client *client,
     return rc;
 }
 
-int fs_encrypt(struct client *client, struct inode *inode, uint32_t policy)
-{
-    uint32_t encrypted = policies_encrypt(client->policies, policy);
-    struct errmsg unused;
-    int rc = policies_admit(client->policies, encrypted, &unused);
-
-    return rc != 0 ? rc : fs_submit_policy(client, inode, encrypted);
-}
-
 /* As with chmod(2), only the owner and the superuser may change the policy. */
 static int set_policy(const struct fs_caller *caller,
                       struct inode *inode,

@@ -52,7 +52,7 @@ static int check_alone(struct fs_file *handle, Gabion__LockFile lock)
     int rc;
 
     lock.type = FILE_LOCK_EXCLUSIVE;
-    rc = file_locks_find(handle->client->locks, &lock, &found);
+    rc = file_locks_find(handle->client->locks, &lock, &found, NULL);
     if (rc == 0) {
         rc = fs_wal_check_holder(handle, &found);
     }

@@ -379,11 +379,20 @@ static int get_value(struct client *client,
     return rc;
 }
 
-int fs_find_xattr(struct client *client, struct inode *inode, const char *name)
+int fs_remove_capability(struct client *client, struct inode *inode)
 {
-    struct output output = { .size = 0 };
+    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct output none = { .size = 0 };
+    Gabion__Attr attr;
+    int rc = get_value(client, inode, FS_XATTR_CAPABILITY, &none);
 
-    return get_value(client, inode, name, &output);
+    body.ino = inode_number(inode);
+    body.name = wire_text(FS_XATTR_CAPABILITY);
+    if (rc == 0) {
+        rc = fs_submit_change(client, inode, &op, &attr);
+    }
+    return rc == -ENODATA ? 0 : rc;
 }
 
 int fs_getxattr(const struct fs_caller *caller,

@@ -330,7 +330,7 @@ static int queue_commit(const struct file_meta_rpc *meta,
         return rc;
     }
     op->commit_writes->file[0]->is_late = true;
-    rc = session_defer_at(meta->session, op, ino, 1, op_position, NULL);
+    rc = session_defer(meta->session, op, ino, 1, op_position, NULL);
     if (rc != 0) {
         inode_deferred_done(meta->inodes, ino, 1);
         return rc;

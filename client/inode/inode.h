@@ -207,17 +207,12 @@ bool inode_table_suspend_term(struct inode_table *table,
 void inode_table_list(struct inode_table *table, struct coarse_set *set);
 
 /* Whether the reply to the request of `request_stamp`, which granted a shared
- * lease on the inode, is still valid. The inode need not be in the table. */
+ * lease on the inode, is still valid. Ignores the changes by this mount that
+ * had ended at `own_stamp`. The inode need not be in the table. */
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp request_stamp);
-
-/* Like inode_is_unchanged(), but ignores the changes by this mount that had
- * ended at `own_stamp`. */
-bool inode_is_unchanged_after(struct inode_table *table,
-                              uint64_t ino,
-                              inode_stamp request_stamp,
-                              inode_stamp own_stamp);
+                        inode_stamp request_stamp,
+                        inode_stamp own_stamp);
 
 /* Callback that invalidates the kernel's cached attributes of an inode, without
  * waiting for any kernel request. Errors: -ENOENT the kernel does not know the

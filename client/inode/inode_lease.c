@@ -102,15 +102,8 @@ bool inode_has_lease_locked(const struct inode *inode,
 
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp request_stamp)
-{
-    return inode_is_unchanged_after(table, ino, request_stamp, request_stamp);
-}
-
-bool inode_is_unchanged_after(struct inode_table *table,
-                              uint64_t ino,
-                              inode_stamp request_stamp,
-                              inode_stamp own_stamp)
+                        inode_stamp request_stamp,
+                        inode_stamp own_stamp)
 {
     LOCK_GUARD(&table->lock);
     const struct inode *inode = inode_find_locked(table, ino);

@@ -80,7 +80,7 @@ static int add_name(const struct leases *leases,
 }
 
 /* Defer a Link, Unlink or Rename. Errors: -EREMOTE; those of
- * session_defer_at() */
+ * session_defer() */
 static int defer_across(const struct leases *leases,
                         const Gabion__Op *op,
                         const uint64_t *inos,
@@ -105,8 +105,8 @@ static int defer_across(const struct leases *leases,
     }
     copy.cross_shard = &cross;
     file_store_dirty_since(leases->config.files, SHARDS_MAX, dirty_since);
-    return session_defer_at(leases->config.session, &copy, inos, n_inos,
-                            UINT64_MAX, dirty_since);
+    return session_defer(leases->config.session, &copy, inos, n_inos,
+                         UINT64_MAX, dirty_since);
 }
 
 static int enqueue(const struct leases *leases,
@@ -122,7 +122,8 @@ static int enqueue(const struct leases *leases,
         return rc;
     }
     rc = lease_is_in_one_shard(leases, inos, n_inos)
-             ? session_defer(leases->config.session, op, inos, n_inos)
+             ? session_defer(leases->config.session, op, inos, n_inos,
+                             UINT64_MAX, NULL)
              : defer_across(leases, op, inos, n_inos);
     if (rc != 0) {
         inode_deferred_done(leases->config.inodes, inos, n_inos);

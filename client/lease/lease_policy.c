@@ -294,8 +294,3 @@ void leases_acquire_locks(struct leases *leases,
         (void)take(leases, &wish, get_contention(leases, LOCKS_OF(ino), true));
     }
 }
-
-void leases_note_locking(struct leases *leases, uint64_t ino)
-{
-    (void)lease_table_use(leases->table, ino, true);
-}

@@ -138,7 +138,7 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     return rc;
 }
 
-static void end_locks(struct leases *leases, uint64_t ino, bool is_flushed)
+void leases_release_locks(struct leases *leases, uint64_t ino, bool is_flushed)
 {
     struct lease *lease = lease_table_begin_return(leases->table, ino);
 
@@ -153,16 +153,6 @@ static void end_locks(struct leases *leases, uint64_t ino, bool is_flushed)
         lease->has_locks = false;
         lease_settle(leases, lease);
     }
-}
-
-void leases_release_locks(struct leases *leases, uint64_t ino)
-{
-    end_locks(leases, ino, true);
-}
-
-void leases_abandon_locks(struct leases *leases, uint64_t ino)
-{
-    end_locks(leases, ino, false);
 }
 
 /* ------------------------------------------------------------------ recalls */
@@ -228,16 +218,13 @@ bool leases_any_from(struct leases *leases, uint32_t shard)
 
 /* ----------------------------------------------------------------- trimming */
 
-/* A worker_step. */
-static int64_t trim(void *context)
+int64_t lease_trim_step(void *context)
 {
     struct leases *leases = context;
+    bool needs_room = name_cache_is_overpinned(leases->config.names);
     struct lease_batch batch;
-    bool needs_room;
-    bool has_more;
+    bool has_more = lease_table_collect_idle(leases->table, needs_room, &batch);
 
-    needs_room = name_cache_is_overpinned(leases->config.names);
-    has_more = lease_table_collect_idle(leases->table, needs_room, &batch);
     if (batch.n > 0 && release(leases, &batch) == 0) {
         return 0;
     }
@@ -247,9 +234,4 @@ static int64_t trim(void *context)
 void lease_trim_schedule(struct leases *leases)
 {
     worker_wake_in(&leases->trimmer, TRIM_MS);
-}
-
-int lease_trim_start(struct leases *leases)
-{
-    return worker_start(&leases->trimmer, "lease-trim", trim, leases, 0);
 }

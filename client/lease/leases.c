@@ -240,10 +240,10 @@ int leases_find(struct leases *leases,
     return rc;
 }
 
-void leases_note_lookup(struct leases *leases, uint64_t directory)
+void leases_note_use(struct leases *leases, uint64_t ino, bool is_change)
 {
     if (leases != NULL) {
-        (void)lease_table_use(leases->table, directory, false);
+        (void)lease_table_use(leases->table, ino, is_change);
     }
 }
 
@@ -417,7 +417,8 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     (void)pthread_mutex_init(&leases->change_lock, NULL);
     rc = lease_table_new(config->root, &leases->table);
     if (rc == 0) {
-        rc = lease_trim_start(leases);
+        rc = worker_start(&leases->trimmer, "lease-trim", lease_trim_step,
+                          leases, 0);
     }
     if (rc == 0) {
         rc = lease_writeback_start(leases);

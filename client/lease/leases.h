@@ -102,16 +102,10 @@ void leases_acquire_locks(struct leases *leases,
                           leases_lock_acquired *taken,
                           void *context);
 
-/* Call for each lock that is granted under that lease. */
-void leases_note_locking(struct leases *leases, uint64_t ino);
-
 /* Release the lease on the file's locks. A failure is retried in the
- * background. */
-void leases_release_locks(struct leases *leases, uint64_t ino);
-
-/* The same for a file that may have unwritten data. The lease is returned after
- * a flush, once it is idle or recalled. */
-void leases_abandon_locks(struct leases *leases, uint64_t ino);
+ * background. Unless `is_flushed`, the file may have unwritten data, and the
+ * lease is returned after a flush, once it is idle or recalled. */
+void leases_release_locks(struct leases *leases, uint64_t ino, bool is_flushed);
 
 /* The callbacks of lease_renewer_config. */
 void leases_recall(struct leases *leases,
@@ -150,8 +144,9 @@ MUST_CHECK int leases_find(struct leases *leases,
                            const char *name,
                            uint64_t *ret_ino);
 
-/* Record a lookup in the directory, which is a use of its lease. */
-void leases_note_lookup(struct leases *leases, uint64_t directory);
+/* Record a use of the inode's lease: a lookup in a directory, or a lock that is
+ * granted under the lease, which counts as a change. */
+void leases_note_use(struct leases *leases, uint64_t ino, bool is_change);
 
 /* Call before changing a name: lease its directory if that is likely to pay
  * off, and resolve the name.

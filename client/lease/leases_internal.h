@@ -209,8 +209,8 @@ size_t lease_ahead_add_credit(struct leases *leases,
 /* lease_table_settle(), and schedule the lease's return. */
 void lease_settle(struct leases *leases, struct lease *lease);
 
-/* Errors: -EAGAIN no thread */
-MUST_CHECK int lease_trim_start(struct leases *leases);
+/* The worker_step of `trimmer`; its context is the struct leases. */
+int64_t lease_trim_step(void *context);
 
 /* Call after adding names or a lease. The caller may hold any lock. */
 void lease_trim_schedule(struct leases *leases);

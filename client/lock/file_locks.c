@@ -124,8 +124,9 @@ void file_locks_close(struct file_locks *locks,
     }
     LOCK_GUARD(&locks->lock);
     file = drop_own_locked(locks, ino, holder);
-    if (file != NULL && is_last && file->ranges == NULL) {
-        leased_locks_release_locked(locks, file);
+    if (file != NULL && is_last && file->ranges == NULL &&
+        file->state == LOCKS_LEASED) {
+        leased_locks_release_locked(locks, file, true);
     }
     while ((held = find_by_holder_locked(locks, ino, holder)) != NULL) {
         held->holder = NULL;
@@ -222,10 +223,10 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     return rc;
 }
 
-static int set_leased(struct file_locks *locks,
-                      const Gabion__LockFile *lock,
-                      struct file_lock_holder *holder,
-                      struct file_lock_grant *ret_view)
+int file_locks_set_leased(struct file_locks *locks,
+                          const Gabion__LockFile *lock,
+                          struct file_lock_holder *holder,
+                          struct file_lock_grant *ret_view)
 {
     int rc = confirm_session(locks, lock->ino);
 
@@ -237,13 +238,6 @@ static int set_leased(struct file_locks *locks,
                    : leased_locks_set_locked(locks, lock, holder, ret_view);
 }
 
-int file_locks_set_leased(struct file_locks *locks,
-                          const Gabion__LockFile *lock,
-                          struct file_lock_holder *holder)
-{
-    return set_leased(locks, lock, holder, NULL);
-}
-
 int file_locks_set(struct file_locks *locks,
                    const Gabion__LockFile *lock,
                    struct file_lock_holder *holder,
@@ -253,7 +247,7 @@ int file_locks_set(struct file_locks *locks,
 
     ret_view->attr.ino = 0;
     do {
-        rc = set_leased(locks, lock, holder, ret_view);
+        rc = file_locks_set_leased(locks, lock, holder, ret_view);
         if (rc == -EREMOTE && lock->type == FILE_LOCK_NONE) {
             rc = give(locks, lock);
         } else if (rc == -EREMOTE && !leased_locks_acquire(locks, lock)) {
@@ -295,23 +289,16 @@ static int find_own(struct file_locks *locks,
 
 int file_locks_find(struct file_locks *locks,
                     const Gabion__LockFile *lock,
-                    Gabion__LockFile *ret_found)
-{
-    bool unused;
-
-    return file_locks_query(locks, lock, ret_found, &unused);
-}
-
-int file_locks_query(struct file_locks *locks,
-                     const Gabion__LockFile *lock,
-                     Gabion__LockFile *ret_found,
-                     bool *ret_is_watched)
+                    Gabion__LockFile *ret_found,
+                    bool *ret_is_watched)
 {
     Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
     Gabion__LockFile wanted = *lock;
     Gabion__FindLockReply *reply;
+    bool unused;
     int rc;
 
+    ret_is_watched = ret_is_watched != NULL ? ret_is_watched : &unused;
     gabion__lock_file__init(ret_found);
     *ret_is_watched = true;
     if (find_own(locks, lock, ret_found) == 0) {

@@ -74,17 +74,21 @@ MUST_CHECK int file_locks_set(struct file_locks *locks,
 
 /* As file_locks_set(), but only if this mount has leased the file's locks. No
  * other mount then gets a lock before it can see everything written here.
- * Additional error: -EREMOTE nothing was done; call file_locks_set() */
+ * Additional error: -EREMOTE nothing was done, also if there is a view to
+ * return and `ret_view` is NULL; call file_locks_set() */
 MUST_CHECK int file_locks_set_leased(struct file_locks *locks,
                                      const Gabion__LockFile *lock,
-                                     struct file_lock_holder *holder);
+                                     struct file_lock_holder *holder,
+                                     struct file_lock_grant *ret_view);
 
 /* Find a lock that conflicts with `lock`. `ret_found->type` is FILE_LOCK_NONE
  * if there is none. `pid` and `owner` are 0 for processes on other mounts.
- * Errors: see meta_client.h */
+ * `*ret_is_watched`, unless NULL: see FindLockReply; the waits for leased locks
+ * are always woken. Errors: see meta_client.h */
 MUST_CHECK int file_locks_find(struct file_locks *locks,
                                const Gabion__LockFile *lock,
-                               Gabion__LockFile *ret_found);
+                               Gabion__LockFile *ret_found,
+                               bool *ret_is_watched);
 
 /* A blocked lock request. */
 struct file_lock_wait {

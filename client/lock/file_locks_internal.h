@@ -73,13 +73,6 @@ struct file_locks {
     _Atomic size_t n_lost;
 };
 
-/* file_locks_find(). `*ret_is_watched`: see FindLockReply; the waits for leased
- * locks are always woken. */
-MUST_CHECK int file_locks_query(struct file_locks *locks,
-                                const Gabion__LockFile *lock,
-                                Gabion__LockFile *ret_found,
-                                bool *ret_is_watched);
-
 /* lost_locks.c ---------------------------------------------------------------
  */
 
@@ -196,9 +189,10 @@ void leased_locks_extend_run_locked(struct file_locks *locks,
                                     uint64_t ino,
                                     bool has_waited);
 
-/* Release the lease after the file's last close. */
+/* Release a lease that no recall is releasing: see leases_release_locks(). */
 void leased_locks_release_locked(struct file_locks *locks,
-                                 struct leased_file *file);
+                                 struct leased_file *file,
+                                 bool is_flushed);
 
 /* Drop all leased locks because the session is lost. */
 void leased_locks_session_lost_locked(struct file_locks *locks);

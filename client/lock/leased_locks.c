@@ -3,6 +3,7 @@
  *
  * When another mount requests a lock, the shard recalls the lease. This mount
  * then registers the current locks at the shard and releases the lease. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -101,7 +102,7 @@ int leased_locks_set_locked(struct file_locks *locks,
             *ret_view = file->view;
             file->view.attr.ino = 0;
         }
-        leases_note_locking(locks->config.leases, lock->ino);
+        leases_note_use(locks->config.leases, lock->ino, true);
     }
     file->used_ms = clock_mono_ms();
     holder->has_locks = true;
@@ -147,6 +148,18 @@ static bool may_lease_locked(struct file_locks *locks,
     return !run->has_waited;
 }
 
+void leased_locks_release_locked(struct file_locks *locks,
+                                 struct leased_file *file,
+                                 bool is_flushed)
+{
+    assert(file->state == LOCKS_LEASED);
+    state_move(&machine, &file->state, LOCKS_CHANGING);
+    (void)pthread_mutex_unlock(&locks->lock);
+    leases_release_locks(locks->config.leases, file->ino, is_flushed);
+    (void)pthread_mutex_lock(&locks->lock);
+    remove_locked(locks, file);
+}
+
 /* Give up the lease of any file that has had no lock after `until_ms`. Returns
  * whether there was one. */
 static bool abandon_one_locked(struct file_locks *locks, int64_t until_ms)
@@ -156,11 +169,7 @@ static bool abandon_one_locked(struct file_locks *locks, int64_t until_ms)
 
         if (file->ranges == NULL && file->state == LOCKS_LEASED &&
             file->used_ms <= until_ms) {
-            state_move(&machine, &file->state, LOCKS_CHANGING);
-            (void)pthread_mutex_unlock(&locks->lock);
-            leases_abandon_locks(locks->config.leases, file->ino);
-            (void)pthread_mutex_lock(&locks->lock);
-            remove_locked(locks, file);
+            leased_locks_release_locked(locks, file, false);
             return true;
         }
     }
@@ -336,21 +345,6 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
         lock_waits_wake_locked(locks, ino);
     }
     return rc;
-}
-
-void leased_locks_release_locked(struct file_locks *locks,
-                                 struct leased_file *file)
-{
-    uint64_t ino = file->ino;
-
-    if (file->state != LOCKS_LEASED) {
-        return; /* a recall releases it */
-    }
-    state_move(&machine, &file->state, LOCKS_CHANGING);
-    (void)pthread_mutex_unlock(&locks->lock);
-    leases_release_locks(locks->config.leases, ino);
-    (void)pthread_mutex_lock(&locks->lock);
-    remove_locked(locks, file);
 }
 
 /* --------------------------------------------------------------------- end */

@@ -97,7 +97,7 @@ static bool is_deadlock(struct file_locks *locks,
         Gabion__LockFile found;
 
         if (other == NULL ||
-            file_locks_find(locks, &other->lock, &found) != 0) {
+            file_locks_find(locks, &other->lock, &found, NULL) != 0) {
             return false;
         }
         owner = found.owner;
@@ -126,7 +126,7 @@ static int try_for(struct file_locks *locks,
     if (rc != -EBUSY) {
         return rc;
     }
-    rc = file_locks_query(locks, &wait->lock, &found, &is_watched);
+    rc = file_locks_find(locks, &wait->lock, &found, &is_watched);
     if (rc != 0 || found.type == FILE_LOCK_NONE) {
         return rc != 0
                    ? rc
@@ -143,11 +143,10 @@ static int serve_locked(struct file_locks *locks,
                         struct file_lock_grant *ret_view)
 {
     bool is_queued = wait->is_queued;
-    bool is_due =
-        clock_mono_ms() >= wait->due_ms ||
-        (is_queued && wait->watched != 0 &&
-         !inode_is_unchanged_after(locks->config.inodes, wait->lock.ino,
-                                   wait->watched, UINT64_MAX));
+    bool is_due = clock_mono_ms() >= wait->due_ms ||
+                  (is_queued && wait->watched != 0 &&
+                   !inode_is_unchanged(locks->config.inodes, wait->lock.ino,
+                                       wait->watched, UINT64_MAX));
     int rc = -EBUSY;
 
     if (is_due) {

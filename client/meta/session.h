@@ -225,34 +225,26 @@ uint64_t session_last_deferred_on(struct session *session,
                                   uint64_t last);
 
 /* Queue the op for session_flush(), which submits ops in call order. The op is
- * copied and stamped with the current time. It must involve only one shard.
- * `inos` lists the affected inodes; the first one selects the shard. Does not
- * block.
- * Errors: -EAGAIN the queue is full, the op cannot be promised
- *         (session_promise.h), or the shard is diverted
- *         (session_defer_at()): submit the op directly instead; -ENOMEM */
-MUST_CHECK int session_defer(struct session *session,
-                             const Gabion__Op *op,
-                             const uint64_t *inos,
-                             size_t n_inos);
-
-/* As session_defer(). Unless `last` is UINT64_MAX, the op counts as deferred at
- * that earlier position (session_last_deferred()), so it precedes the ops
- * deferred since.
+ * copied and stamped with the current time. `inos` lists the affected inodes;
+ * the first one selects the shard. Unless `last` is UINT64_MAX, the op counts
+ * as deferred at that earlier position (session_last_deferred()), so it
+ * precedes the ops deferred since. Does not block.
  *
  * `dirty_since` is NULL unless the op has Op.cross_shard. Such an op joins the
  * queue of one shard, the *carrier*, to which its other shards are diverted
  * meanwhile. `dirty_since` has, by shard, the position of the oldest
  * uncommitted data, or UINT64_MAX if there is none.
  *
- * Additional causes of -EAGAIN: the ops after `last` may be in flight; `last`
- * is 0; more than one of the shards has pending work. */
-MUST_CHECK int session_defer_at(struct session *session,
-                                const Gabion__Op *op,
-                                const uint64_t *inos,
-                                size_t n_inos,
-                                uint64_t last,
-                                const uint64_t *dirty_since);
+ * Errors: -EAGAIN submit the op directly instead: the queue is full; the op
+ * cannot be promised (session_promise.h); the shard is diverted; the ops after
+ * `last` may be in flight, or it is 0; more than one of the shards has pending
+ * work. -ENOMEM */
+MUST_CHECK int session_defer(struct session *session,
+                             const Gabion__Op *op,
+                             const uint64_t *inos,
+                             size_t n_inos,
+                             uint64_t last,
+                             const uint64_t *dirty_since);
 
 /* The latest op that has diverted the shard, and in `*ret_carrier` its queue;
  * 0 if there was none. The carrier's older data belongs to that op. */

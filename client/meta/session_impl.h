@@ -374,7 +374,7 @@ bool session_rename_conflict(struct session *session,
 bool session_divert_excludes_locked(struct session_shard *shard);
 
 /* Choose the queue of an op that involves several shards. `*index` is
- * the preferred one on entry. `dirty_since`: as in session_defer_at().
+ * the preferred one on entry. `dirty_since`: as in session_defer().
  * Errors: -EAGAIN no queue may take the op */
 MUST_CHECK int session_divert_choose_locked(const struct session *session,
                                             const struct deferred *deferred,

@@ -234,7 +234,7 @@ static size_t deferred_max(const struct session *session)
 }
 
 /* Queue the op before those that were deferred after `last`.
- * Errors: -EAGAIN as in session_defer_at() */
+ * Errors: -EAGAIN as in session_defer() */
 static int enqueue_locked(struct session *session,
                           struct session_shard *shard,
                           struct deferred *deferred,
@@ -258,12 +258,12 @@ static int enqueue_locked(struct session *session,
     return 0;
 }
 
-int session_defer_at(struct session *session,
-                     const Gabion__Op *op,
-                     const uint64_t *inos,
-                     size_t n_inos,
-                     uint64_t last,
-                     const uint64_t *dirty_since)
+int session_defer(struct session *session,
+                  const Gabion__Op *op,
+                  const uint64_t *inos,
+                  size_t n_inos,
+                  uint64_t last,
+                  const uint64_t *dirty_since)
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct deferred *deferred = copy_op(op, inos, n_inos);
@@ -289,14 +289,6 @@ int session_defer_at(struct session *session,
         session_deferred_free(deferred);
     }
     return rc;
-}
-
-int session_defer(struct session *session,
-                  const Gabion__Op *op,
-                  const uint64_t *inos,
-                  size_t n_inos)
-{
-    return session_defer_at(session, op, inos, n_inos, UINT64_MAX, NULL);
 }
 
 /* ------------------------------------------------------------------ places */

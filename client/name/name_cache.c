@@ -25,8 +25,7 @@ bool name_dir_is_current(const struct name_cache *cache,
         return inode_is_untouched(inodes, dir->ino, dir->own_stamp);
     }
     return dir->cover == NAME_SHARED &&
-           inode_is_unchanged_after(inodes, dir->ino, dir->synced,
-                                    dir->own_stamp);
+           inode_is_unchanged(inodes, dir->ino, dir->synced, dir->own_stamp);
 }
 
 static void raise_fence(const struct name_cache *cache, struct name_dir *dir)

@@ -179,7 +179,7 @@ bool name_attr_is_valid(const struct name_cache *cache,
                         const struct name_attr *attr)
 {
     return attr != NULL && attr->attr.is_shared &&
-           inode_is_unchanged(cache->config.inodes, attr->attr.ino,
+           inode_is_unchanged(cache->config.inodes, attr->attr.ino, attr->stamp,
                               attr->stamp);
 }
 

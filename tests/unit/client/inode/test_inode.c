@@ -263,13 +263,13 @@ START_TEST(a_recall_may_overtake_the_answer_that_it_is_about)
 
     inode_put(inode);
     inode_recall(table, 7);
-    ck_assert(!inode_is_unchanged(table, 7, request_stamp));
-    ck_assert(inode_is_unchanged(table, 8, request_stamp));
+    ck_assert(!inode_is_unchanged(table, 7, request_stamp, request_stamp));
+    ck_assert(inode_is_unchanged(table, 8, request_stamp, request_stamp));
     ck_assert_int_eq(inode_get(table, 7, &inode), 0);
     ck_assert(inode_cache_attr(inode, request_stamp, &attr));
     ck_assert(!is_fresh(&version));
     inode_recall_all(table, 0);
-    ck_assert(!inode_is_unchanged(table, 8, request_stamp));
+    ck_assert(!inode_is_unchanged(table, 8, request_stamp, request_stamp));
     inode_put(inode);
 }
 END_TEST

@@ -436,9 +436,9 @@ START_TEST(a_lease_is_returned_again_after_an_error)
     if (_i == 0) {
         leases_recall(leases, 0, OTHER, 0);
     } else if (_i == 1) {
-        leases_release_locks(leases, OTHER);
+        leases_release_locks(leases, OTHER, true);
     } else if (_i == 3) {
-        leases_abandon_locks(leases, OTHER);
+        leases_release_locks(leases, OTHER, false);
     }
     while (leases_any_from(leases, 0)) {
         ck_assert_int_lt(clock_mono_ms(), end_ms);

@@ -48,14 +48,17 @@ void __wrap_leases_acquire_locks(struct leases *leases,
                                  uint64_t ino,
                                  leases_lock_acquired *taken,
                                  void *context);
-void __wrap_leases_release_locks(struct leases *leases, uint64_t ino);
-void __wrap_leases_abandon_locks(struct leases *leases, uint64_t ino);
+void __wrap_leases_release_locks(struct leases *leases,
+                                 uint64_t ino,
+                                 bool is_flushed);
 int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
 __typeof__(meta_client_read) __wrap_meta_client_read;
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino);
 uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
-void __wrap_leases_note_locking(struct leases *leases, uint64_t ino);
+void __wrap_leases_note_use(struct leases *leases,
+                            uint64_t ino,
+                            bool is_change);
 
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino)
 {
@@ -71,8 +74,9 @@ uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard)
     return FEATURE_LEVEL_LOCK_QUEUE;
 }
 
-void __wrap_leases_note_locking(struct leases *leases, uint64_t ino)
+void __wrap_leases_note_use(struct leases *leases, uint64_t ino, bool is_change)
 {
+    (void)is_change;
     (void)leases;
     ck_assert_uint_eq(ino, INO);
 }
@@ -143,16 +147,14 @@ void __wrap_leases_acquire_locks(struct leases *leases,
     }
 }
 
-void __wrap_leases_release_locks(struct leases *leases, uint64_t ino)
+void __wrap_leases_release_locks(struct leases *leases,
+                                 uint64_t ino,
+                                 bool is_flushed)
 {
+    (void)is_flushed;
     (void)leases;
     ck_assert_uint_eq(ino, INO);
     is_leased = false;
-}
-
-void __wrap_leases_abandon_locks(struct leases *leases, uint64_t ino)
-{
-    __wrap_leases_release_locks(leases, ino);
 }
 
 uint64_t __wrap_session_number(struct session *session)
@@ -549,7 +551,7 @@ START_TEST(leased_locks_are_no_business_of_the_shard)
     can_lease = true;
     ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &first), 0);
     ck_assert_int_eq(set(2, FILE_LOCK_EXCLUSIVE, &second), -EBUSY);
-    ck_assert_int_eq(file_locks_find(locks, &wanted, &found), 0);
+    ck_assert_int_eq(file_locks_find(locks, &wanted, &found, NULL), 0);
     ck_assert_uint_eq(found.type, FILE_LOCK_EXCLUSIVE);
     start_wait(&waiter, 2);
     ck_assert_int_eq(set(1, FILE_LOCK_NONE, &first), 0);
@@ -644,13 +646,13 @@ START_TEST(processes_of_other_mounts_have_no_number)
     const Gabion__LockFile wanted = lock_of(1, FILE_LOCK_SHARED);
     Gabion__LockFile found;
 
-    ck_assert_int_eq(file_locks_find(locks, &wanted, &found), 0);
+    ck_assert_int_eq(file_locks_find(locks, &wanted, &found, NULL), 0);
     ck_assert_uint_eq(found.type, FILE_LOCK_NONE);
     owner = 2;
-    ck_assert_int_eq(file_locks_find(locks, &wanted, &found), 0);
+    ck_assert_int_eq(file_locks_find(locks, &wanted, &found, NULL), 0);
     ck_assert_uint_eq(found.pid, 99);
     owner = 100;
-    ck_assert_int_eq(file_locks_find(locks, &wanted, &found), 0);
+    ck_assert_int_eq(file_locks_find(locks, &wanted, &found, NULL), 0);
     ck_assert_uint_eq(found.type, FILE_LOCK_EXCLUSIVE);
     ck_assert_uint_eq(found.pid, 0);
 }

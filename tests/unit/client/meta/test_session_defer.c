@@ -121,7 +121,7 @@ static int defer(uint64_t ino)
     body.ino = ino;
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    return session_defer(session, &op, &ino, 1);
+    return session_defer(session, &op, &ino, 1, UINT64_MAX, NULL);
 }
 
 static int submit(uint64_t ino)
@@ -460,7 +460,7 @@ static int defer_set_attr(uint64_t ino)
     body.ino = ino;
     op.body_case = GABION__OP__BODY_SET_ATTR;
     op.set_attr = &body;
-    return session_defer(session, &op, &ino, 1);
+    return session_defer(session, &op, &ino, 1, UINT64_MAX, NULL);
 }
 
 /* A file that has been removed, and closed before its attributes arrive. */
@@ -576,7 +576,7 @@ static int defer_name(Gabion__Op__BodyCase which, uint64_t ino)
     } else {
         op.link = &link;
     }
-    return session_defer(session, &op, &ino, 1);
+    return session_defer(session, &op, &ino, 1, UINT64_MAX, NULL);
 }
 
 static const Gabion__Op__BodyCase names[] = { GABION__OP__BODY_CREATE,
