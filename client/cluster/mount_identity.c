@@ -94,9 +94,7 @@ void mount_identity_close(struct mount_identity *own)
 void mount_identity_refresh(struct mount_identity *own,
                             const struct cluster_map *map)
 {
-    if (own->path != NULL) {
-        reload_file(own);
-    }
+    reload_file(own);
     if (own->identity != NULL) {
         struct identity *previous =
             renewal_revert(&own->renewal, own->identity);

@@ -8,7 +8,7 @@
 #include "proto/renewal.h"
 
 struct mount_identity {
-    const char *path;            /* borrowed: the file; NULL: no identity */
+    const char *path;            /* borrowed: the file */
     struct identity *identity;   /* counted: current; initially NULL */
     struct identity_stamp stamp; /* of the file at the last check */
     struct renewal renewal;
@@ -19,7 +19,7 @@ struct mount_identity {
 };
 
 /* Start with the identity in the file, which `rpc` already uses. All arguments
- * are borrowed; `path` may be NULL. */
+ * are borrowed; `path` may be NULL if it is never refreshed. */
 void mount_identity_init(struct mount_identity *own,
                          const char *path,
                          struct rpc_client *rpc,

@@ -9,6 +9,8 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/data/io_window.h"
+
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
 
@@ -37,7 +39,6 @@ struct write_memory {
 
 int write_memory_new(uint64_t limit,
                      size_t stripe_size,
-                     unsigned window,
                      struct write_memory **ret_memory)
 {
     struct write_memory *memory = calloc(1, sizeof *memory);
@@ -49,7 +50,7 @@ int write_memory_new(uint64_t limit,
     clock_cond_init(&memory->changed);
     memory->limit = limit;
     memory->stripe_size = stripe_size;
-    memory->unsent_max = window + BACKLOG_MAX;
+    memory->unsent_max = IO_WINDOW_MIN + BACKLOG_MAX;
     memory->refs = 1;
     memory->free_max = MIN(limit / 3 / stripe_size, FREE_MAX);
     *ret_memory = memory;

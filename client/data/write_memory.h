@@ -17,12 +17,9 @@
 struct write_memory;
 
 /* Create a pool of at most `limit` bytes, and a third of that for free buffers
- * of `stripe_size` that await reuse. `window` is as for
- * write_memory_set_window().
- * Errors: -ENOMEM */
+ * of `stripe_size` that await reuse. Errors: -ENOMEM */
 MUST_CHECK int write_memory_new(uint64_t limit,
                                 size_t stripe_size,
-                                unsigned window,
                                 struct write_memory **ret_memory);
 
 /* The pool is freed once its last buffer is released. NULL is allowed. */

@@ -101,8 +101,8 @@ void file_set_dirty_locked(struct file *file)
     struct file_store *store = file->store;
 
     if (file->active_since == OP_POSITION_NONE) {
-        file->active_since = session_last_deferred(store->session);
-        file->active.n_losses = session_n_data_losses(store->session);
+        file->active_since = session_last_deferred(store->config.session);
+        file->active.n_losses = session_n_data_losses(store->config.session);
     }
     if (file->is_dirty) {
         return;

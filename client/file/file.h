@@ -70,12 +70,9 @@ MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
  * failing, only promised bytes count. */
 bool file_store_has_closed(struct file_store *store);
 
-/* For each of the first `n_shards` shards, which must include all that have
- * files, the op position (session_last_deferred()) of its oldest pending data,
- * or UINT64_MAX if it has none. */
-void file_store_dirty_since(struct file_store *store,
-                            size_t n_shards,
-                            uint64_t *ret_since);
+/* For each of SHARDS_MAX shards, the op position (session_last_deferred()) of
+ * its oldest pending data, or UINT64_MAX if it has none. */
+void file_store_dirty_since(struct file_store *store, uint64_t *ret_since);
 
 /* The error with which a shard refuses promised data that is still pending, or
  * 0. */

@@ -74,7 +74,7 @@ static int prepare_change_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     has_cuts = pending_has_cuts(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
-    return rc == 0 && has_cuts ? file_flush_held(file, FLUSH_COMMIT) : rc;
+    return rc == 0 && has_cuts ? file_flush_held(file) : rc;
 }
 
 static void drop_cuts(struct pending *pending)
@@ -89,8 +89,9 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
     bool is_replacing;
-    int rc = size <= FILE_SIZE_MAX ? session_flush_all(file->store->session)
-                                   : -EFBIG;
+    int rc = size <= FILE_SIZE_MAX
+                 ? session_flush_all(file->store->config.session)
+                 : -EFBIG;
 
     if (rc != 0) {
         return rc;
@@ -134,7 +135,7 @@ int file_allocate(struct file *file,
     int rc = check_allocate(offset, length, how);
 
     if (rc == 0) {
-        rc = session_flush_all(file->store->session);
+        rc = session_flush_all(file->store->config.session);
     }
     if (rc != 0) {
         return rc;
@@ -190,7 +191,7 @@ static bool must_flush_first(struct file *file, const struct cut *cut)
     LOCK_GUARD(&file->lock);
     return file->is_dirty && hides_more_locked(file, cut) &&
            !file->store->is_failing &&
-           (file->since < session_last_deferred(file->store->session) ||
+           (file->since < session_last_deferred(file->store->config.session) ||
             file->active.holes.count >= HOLES_MAX);
 }
 
@@ -214,7 +215,7 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
 
     if (file->flushing.basis.is_late ||
         (file->active.basis.is_late && !drops_all) ||
-        !session_promise(file->store->session, file_shard(file), 0,
+        !session_promise(file->store->config.session, file_shard(file), 0,
                          hides_more_locked(file, cut) &&
                              file->attr.allocated > 0)) {
         return false;
@@ -337,7 +338,7 @@ static int copy_bytes(struct file *source,
 static int flush_first(struct file *file)
 {
     LOCK_GUARD(&file->flush_lock);
-    return file_flush_held(file, FLUSH_COMMIT);
+    return file_flush_held(file);
 }
 
 static bool replaces(struct file *file, uint64_t offset)
@@ -365,7 +366,7 @@ static int share_extents(struct file *source,
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc = session_flush_all(file->store->session);
+    int rc = session_flush_all(file->store->config.session);
 
     if (rc == 0) {
         rc = flush_first(source);
@@ -377,7 +378,7 @@ static int share_extents(struct file *source,
         return rc;
     }
     LOCK_GUARD(&file->flush_lock);
-    rc = file_flush_held(file, FLUSH_COMMIT);
+    rc = file_flush_held(file);
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
         rc = unsynced_add_clone(file->store->unsynced, source->ino, file->ino);

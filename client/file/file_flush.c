@@ -122,9 +122,9 @@ static int flush_one(struct file *file, enum flush_how how, enum log_wait wait)
     return item.rc;
 }
 
-int file_flush_held(struct file *file, enum flush_how how)
+int file_flush_held(struct file *file)
 {
-    return user_error(flush_one(file, how, LOG_WAIT_FULL));
+    return user_error(flush_one(file, FLUSH_COMMIT, LOG_WAIT_FULL));
 }
 
 /* Record the error for the file's next caller. */
@@ -224,8 +224,8 @@ static void choose(struct choice *choice, struct file *file)
     uint64_t since = file->since;
 
     if (since < choice->oldest) {
-        uint64_t limit =
-            session_message_limit(file->store->session, file->ino, since);
+        uint64_t limit = session_message_limit(file->store->config.session,
+                                               file->ino, since);
 
         choice->oldest = since;
         choice->limit = MIN(choice->limit, limit);

@@ -156,21 +156,19 @@ struct policy_env {
 
 struct file_store {
     struct file_store_config config;
-    struct log_env env;           /* of the configured policy */
-    struct session *session;      /* that of `config` */
-    struct log_outage outage;     /* for env */
-    struct io_window *writes;     /* owned */
-    struct io_window *reads;      /* owned */
-    struct write_memory *memory;  /* owned */
-    struct read_cache *cache;     /* owned */
-    struct unsynced *unsynced;    /* owned */
-    int64_t retry_ms;             /* when writeback next retries a stuck file */
-    _Atomic bool is_failing;      /* the last commit attempt failed */
-    _Atomic uint64_t n_dirtied;   /* the last dirty_number */
-    _Atomic int refusal_rc;       /* see file_store_refusal() */
-    _Atomic size_t n_refused;     /* files with is_refused set */
-    _Atomic uint64_t promised;    /* the sum over the files */
-    _Atomic size_t n_left;        /* files with is_closed_dirty set */
+    struct log_env env;          /* of the configured policy; owns its window */
+    struct log_outage outage;    /* for env */
+    struct io_window *reads;     /* owned */
+    struct write_memory *memory; /* owned */
+    struct read_cache *cache;    /* owned */
+    struct unsynced *unsynced;   /* owned */
+    int64_t retry_ms;            /* when writeback next retries a stuck file */
+    _Atomic bool is_failing;     /* the last commit attempt failed */
+    _Atomic uint64_t n_dirtied;  /* the last dirty_number */
+    _Atomic int refusal_rc;      /* see file_store_refusal() */
+    _Atomic size_t n_refused;    /* files with is_refused set */
+    _Atomic uint64_t promised;   /* the sum over the files */
+    _Atomic size_t n_left;       /* files with is_closed_dirty set */
     _Atomic uint64_t short_bytes; /* buffers held by short objects */
     _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched;
@@ -369,8 +367,8 @@ int file_flush_combine(int first_rc, int rc);
 /* As file_flush_many() for one file, but wait for the nodes. */
 MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);
 
-/* Flush one file whose flush_lock is held. */
-MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
+/* Commit one file whose flush_lock is held. */
+MUST_CHECK int file_flush_held(struct file *file);
 
 /* file_inline.c
  * ---------------------------------------------------------------

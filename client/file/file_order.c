@@ -80,11 +80,9 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
     return since;
 }
 
-void file_store_dirty_since(struct file_store *store,
-                            size_t n_shards,
-                            uint64_t *ret_since)
+void file_store_dirty_since(struct file_store *store, uint64_t *ret_since)
 {
-    for (size_t i = 0; i < n_shards; i++) {
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
         ret_since[i] = OP_POSITION_NONE;
     }
     LOCK_GUARD(&store->lock);
@@ -100,7 +98,7 @@ uint64_t file_order_position(const struct flush_item *items,
                              size_t n,
                              uint64_t now)
 {
-    struct session *session = items[0].file->store->session;
+    struct session *session = items[0].file->store->config.session;
     uint64_t behind = find_left_behind(items, n);
     uint64_t oldest = now;
     uint64_t op_position;

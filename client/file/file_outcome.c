@@ -25,7 +25,8 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
               file->ino, size, reason);
     file->n_losses++;
     if (file->promised > 0) {
-        session_promise_broken(file->store->session, file->since, -EIO, true);
+        session_promise_broken(file->store->config.session, file->since, -EIO,
+                               true);
     }
     if (meta->discarded != NULL) {
         meta->discarded(meta, file->ino);

@@ -59,7 +59,7 @@ bool file_promise_locked(struct file *file)
         file->promise_shard = file_shard(file);
     }
     if (!is_certain_locked(file) ||
-        !session_promise(file->store->session, file->promise_shard, more,
+        !session_promise(file->store->config.session, file->promise_shard, more,
                          file_destroys_locked(file, &file->active))) {
         return false;
     }
@@ -83,7 +83,7 @@ void file_trim_promise_locked(struct file *file)
 
     assert(left <= file->promised);
     if (left < file->promised) {
-        session_promise_end(file->store->session, file->promise_shard,
+        session_promise_end(file->store->config.session, file->promise_shard,
                             file->promised - left);
         file->store->promised -= file->promised - left;
         file->promised = left;
@@ -100,7 +100,8 @@ void file_promise_refused(struct file *file, int rc)
 {
     LOCK_GUARD(&file->lock);
     if (file->promised > 0) {
-        session_promise_broken(file->store->session, file->since, rc, false);
+        session_promise_broken(file->store->config.session, file->since, rc,
+                               false);
         file->store->refusal_rc = rc;
         file->store->n_refused += !file->is_refused;
         file->is_refused = true;
@@ -134,7 +135,8 @@ int file_check_destroy_locked(const struct file *file)
     struct file_store *store = file->store;
     int rc = 0;
 
-    if (session_n_data_losses(store->session) > file->flushing.n_losses) {
+    if (session_n_data_losses(store->config.session) >
+        file->flushing.n_losses) {
         return -ECANCELED;
     }
     if (store->n_refused == 0 && !file->flushing.basis.is_late) {

@@ -171,8 +171,8 @@ int file_store_commit_older(struct file *file)
     int rc;
 
     if (file->since != OP_POSITION_NONE) {
-        wanted.before = session_last_deferred_on(store->session, file->ino,
-                                                 OP_POSITION_NONE);
+        wanted.before = session_last_deferred_on(store->config.session,
+                                                 file->ino, OP_POSITION_NONE);
     }
     (void)pthread_mutex_lock(&file->lock);
     if (store->promised > file->promised &&
@@ -367,13 +367,11 @@ static int init_parts(struct file_store *store)
     env->meta = config->meta;
     env->outage = &store->outage;
     set_policy(env, &config->policy);
-    rc = write_memory_new(write_limit, env->stripe_buf_size, IO_WINDOW_MIN,
-                          &store->memory);
+    rc = write_memory_new(write_limit, env->stripe_buf_size, &store->memory);
     env->memory = store->memory;
     if (rc == 0) {
         rc = io_window_new("io-write", write_limit / env->stripe_buf_size,
-                           &store->writes);
-        env->window = store->writes;
+                           &env->window);
     }
     if (rc == 0) {
         rc = io_window_new("io-read", cache_limit / 2 / READ_CHUNK_MAX,
@@ -400,7 +398,7 @@ void file_store_free(struct file_store *store)
         free(HASH_ENTRY(link, struct policy_env, link));
     }
     hash_table_close(&store->policies);
-    io_window_free(store->writes);
+    io_window_free(store->env.window);
     io_window_free(store->reads);
     read_cache_free(store->cache);
     unsynced_free(store->unsynced);
@@ -425,7 +423,6 @@ int file_store_new(const struct file_store_config *config,
         return -ENOMEM;
     }
     store->config = *config;
-    store->session = config->session;
     (void)pthread_mutex_init(&store->lock, NULL);
     TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
@@ -455,7 +452,7 @@ void file_store_get_stats(struct file_store *store,
         .misses = cache.misses,
         .copied_bytes = cache.bytes,
         .n_extents_fetched = store->n_extents_fetched,
-        .write_window = io_window_size(store->writes),
+        .write_window = io_window_size(store->env.window),
         .read_window = io_window_size(store->reads),
     };
 }
@@ -543,7 +540,7 @@ static void drop_pending(struct file *file)
 
 void file_store_discard(struct file_store *store, uint64_t ino)
 {
-    uint64_t now = session_last_deferred(store->session);
+    uint64_t now = session_last_deferred(store->config.session);
     struct file *file = file_find(store, ino);
     bool is_next;  /* the removal is the first change after the bytes */
     bool was_sent; /* then only a flush can free its blocks */

@@ -411,8 +411,9 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
 static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
 {
     bool is_restart =
-        rc == -ESTALE ? recover_stale(flush, item)
-                      : session_number(flush->store->session) != flush->session;
+        rc == -ESTALE
+            ? recover_stale(flush, item)
+            : session_number(flush->store->config.session) != flush->session;
 
     if (rc == -EBADSLT ||
         (rc == -EINVAL && has_object_of_lost_session(flush))) {
@@ -588,10 +589,10 @@ void flush_batch_run(struct file_store *store,
     assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
     resolve(items, n);
-    now = session_last_deferred(store->session);
+    now = session_last_deferred(store->config.session);
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
-    flush->session = session_number(store->session);
+    flush->session = session_number(store->config.session);
     for (size_t i = 0; i < flush->n_items; i++) {
         take(flush, &items[i]);
         is_any_taken = is_any_taken || items[i].is_taken;

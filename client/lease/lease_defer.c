@@ -104,7 +104,7 @@ static int defer_across(const struct leases *leases,
         return rc;
     }
     copy.cross_shard = &cross;
-    file_store_dirty_since(leases->config.files, SHARDS_MAX, dirty_since);
+    file_store_dirty_since(leases->config.files, dirty_since);
     return session_defer(leases->config.session, &copy, inos, n_inos,
                          UINT64_MAX, dirty_since);
 }

@@ -34,7 +34,7 @@ static int flush_diversion(struct leases *leases, uint32_t shard)
         return 0;
     }
     /* Commit the carrier's data, if some is older than the diverted op. */
-    file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
+    file_store_dirty_since(leases->config.files, since);
     if (since[carrier] < diverted) {
         rc = file_store_commit(leases->config.files, carrier);
     }
@@ -58,7 +58,7 @@ static int flush_diversions_before_data(struct leases *leases)
             continue;
         }
         if (!has_since) {
-            file_store_dirty_since(leases->config.files, SHARDS_MAX, since);
+            file_store_dirty_since(leases->config.files, since);
             has_since = true;
         }
         rc = since[i] != UINT64_MAX ? flush_diversion(leases, i) : 0;

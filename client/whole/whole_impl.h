@@ -99,7 +99,7 @@ struct whole_batch {
     struct session_result result;        /* private */
 };
 
-/* Add an op, of which the caller sets the body. The batch starts zeroed. */
+/* Add an op, which the caller initializes. The batch starts zeroed. */
 Gabion__Op *whole_batch_add(struct whole_batch *batch);
 
 /* Send as many of the ops as the session has room for. They all change the

@@ -116,12 +116,8 @@ int whole_submit_creation(struct client *client,
 
 Gabion__Op *whole_batch_add(struct whole_batch *batch)
 {
-    Gabion__Op *op;
-
     assert(batch->n_ops < WHOLE_BATCH_MAX);
-    op = &batch->ops[++batch->n_ops];
-    gabion__op__init(op);
-    return op;
+    return &batch->ops[++batch->n_ops];
 }
 
 /* Submit an op of the batch again, alone, because its slot has moved. Its new
