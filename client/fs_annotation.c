@@ -60,7 +60,7 @@ static int inspect(struct client *client, struct subject *subject)
 static int commit_file(struct subject *subject)
 {
     struct file *file;
-    int rc = inode_open(subject->inode, true, &file);
+    int rc = inode_open(subject->inode, &file);
 
     if (rc != 0) {
         return rc;

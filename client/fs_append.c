@@ -70,14 +70,6 @@ struct fs_appends {
 
 /* --------------------------------------------------------- the append lock */
 
-static bool is_wait_cancelled(const void *caller, bool is_over)
-{
-    if (is_over) {
-        fs_wait_end(caller);
-    }
-    return !is_over && fs_wait_is_interrupted(caller);
-}
-
 /* Take the lock, and find the end of the file once no other client can append.
  * Pending writes are committed first, because the commit also returns the
  * attributes. */
@@ -87,7 +79,7 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
     struct file_lock_grant view = { .attr.ino = 0 };
     Gabion__Attr unused;
     int rc = file_locks_acquire(client->locks, &lock->lock, &lock->holder,
-                                is_wait_cancelled, caller, &view);
+                                fs_wait_is_cancelled, caller, &view);
 
     if (rc != 0) {
         return rc;
@@ -106,7 +98,7 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 static int new_lock(struct inode *inode, struct append_lock **ret_lock)
 {
     struct append_lock *lock = calloc(1, sizeof *lock);
-    int rc = lock != NULL ? inode_open(inode, true, &lock->file) : -ENOMEM;
+    int rc = lock != NULL ? inode_open(inode, &lock->file) : -ENOMEM;
 
     if (rc != 0) {
         free(lock);

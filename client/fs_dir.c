@@ -96,15 +96,10 @@ void fs_closedir(struct fs_dir *dir)
 int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
 {
     struct fs_dir *dir = calloc(1, sizeof *dir);
-    struct file *none;
     Gabion__Attr attr;
-    int rc =
-        dir != NULL ? inode_get(client->inodes, ino, &dir->inode) : -ENOMEM;
+    int rc = dir != NULL ? inode_hold(client->inodes, ino, NULL, &dir->inode)
+                         : -ENOMEM;
 
-    if (rc == 0) {
-        rc = inode_open(dir->inode, false, &none);
-        inode_put(dir->inode);
-    }
     if (rc != 0) {
         free(dir);
         return rc;

@@ -53,7 +53,7 @@ static int new_handle(struct client *client,
     handle->inode = inode;
     handle->flags = flags;
     handle->error_seq = leases_error_seq(client->leases);
-    rc = inode_open(inode, true, &handle->file);
+    rc = inode_open(inode, &handle->file);
     if (rc != 0) {
         free(handle);
         return rc;

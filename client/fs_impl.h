@@ -223,8 +223,20 @@ MUST_CHECK int fs_chmod(const struct fs_caller *caller,
 
 /* -------------------------------------------------------------- fs_xattr.c */
 
-/* Whether listxattr(2) shows a stored name to the caller. */
-bool fs_lists_xattr(const struct fs_caller *caller, const char *name);
+/* The buffer of getxattr(2) or listxattr(2). */
+struct xattr_output {
+    const struct fs_caller *caller; /* borrowed; only for names */
+    char *data;                     /* borrowed: `size` bytes */
+    size_t size;
+    size_t length; /* also counts the bytes that do not fit */
+};
+
+void fs_xattr_add(struct xattr_output *output, const void *data, size_t length);
+
+/* Add those of `n` stored names that listxattr(2) shows to the caller. */
+void fs_xattr_add_names(struct xattr_output *output,
+                        const ProtobufCBinaryData *names,
+                        size_t n);
 
 /* Remove the file capabilities, if any. That is never deferred, so that no data
  * precedes it. */
@@ -303,10 +315,9 @@ void fs_append_release(const struct fs_file *handle);
 
 /* --------------------------------------------------------------- fs_lock.c */
 
-/* For the thread that retries a lock on behalf of `caller`: bind the thread to
- * the call and return whether that was interrupted; unbind it. */
-bool fs_wait_is_interrupted(const struct fs_caller *caller);
-void fs_wait_end(const struct fs_caller *caller);
+/* The callback of file_locks_acquire() for a struct fs_caller: bind the thread
+ * to the call and return whether that was interrupted, or else unbind it. */
+bool fs_wait_is_cancelled(const void *context, bool is_over);
 
 /* ---------------------------------------------------------------- fs_wal.c */
 

@@ -96,27 +96,22 @@ static void complete(struct inode *inode,
 /* ----------------------------------------------------------------- waiting */
 
 /* The thread stays bound, so an interrupt also ends its RPCs for this wait. */
-bool fs_wait_is_interrupted(const struct fs_caller *caller)
+bool fs_wait_is_cancelled(const void *context, bool is_over)
 {
+    const struct fs_caller *caller = context;
     const struct client *client = caller->client;
 
     if (caller->bind_thread != NULL) {
-        caller->bind_thread(caller->context);
+        caller->bind_thread(is_over ? NULL : caller->context);
     }
-    return client->is_interrupted != NULL && client->is_interrupted();
-}
-
-void fs_wait_end(const struct fs_caller *caller)
-{
-    if (caller->bind_thread != NULL) {
-        caller->bind_thread(NULL);
-    }
+    return !is_over && client->is_interrupted != NULL &&
+           client->is_interrupted();
 }
 
 static bool is_wait_cancelled(struct file_lock_wait *wait)
 {
-    return fs_wait_is_interrupted(
-        &CONTAINER_OF(wait, struct waiter, wait)->caller);
+    return fs_wait_is_cancelled(
+        &CONTAINER_OF(wait, struct waiter, wait)->caller, false);
 }
 
 static void wait_done(struct file_lock_wait *wait,
@@ -126,7 +121,7 @@ static void wait_done(struct file_lock_wait *wait,
     struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
 
     rc = admit(waiter->handle, &wait->lock, rc);
-    fs_wait_end(&waiter->caller);
+    (void)fs_wait_is_cancelled(&waiter->caller, true);
     complete(waiter->handle->inode, rc, view,
              (struct completion){ waiter->done, waiter->caller.context });
     free(waiter);

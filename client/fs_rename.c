@@ -155,10 +155,7 @@ static int sync_source(struct client *client,
     int rc = ret_version == NULL ? leases_flush_inode(client->leases, ino) : 0;
 
     if (rc == 0) {
-        rc = inode_get(client->inodes, ino, &inode);
-    }
-    if (rc == 0) {
-        rc = inode_open(inode, true, &file);
+        rc = inode_hold(client->inodes, ino, &file, &inode);
     }
     if (rc == 0) {
         Gabion__Attr attr;
@@ -169,7 +166,6 @@ static int sync_source(struct client *client,
         file_compact(file, true);
         inode_close(inode);
     }
-    inode_put(inode);
     return rc;
 }
 

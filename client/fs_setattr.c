@@ -37,7 +37,7 @@ static int truncate_file(const struct fs_caller *caller,
     int rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
 
     if (rc == 0) {
-        rc = inode_open(inode, true, &file);
+        rc = inode_open(inode, &file);
     }
     if (rc == 0) {
         rc = fs_truncate_data(caller->client, inode, file, set->size);

@@ -316,15 +316,7 @@ int fs_removexattr(const struct fs_caller *caller,
 
 /* --------------------------------------------------------------- get, list */
 
-/* The caller's buffer. `length` counts all bytes, also those that do not fit.
- */
-struct output {
-    char *data; /* borrowed: `size` bytes */
-    size_t size;
-    size_t length;
-};
-
-static void output_add(struct output *output, const void *data, size_t length)
+void fs_xattr_add(struct xattr_output *output, const void *data, size_t length)
 {
     if (length > 0 && output->length + length <= output->size) {
         memcpy(output->data + output->length, data, length);
@@ -332,7 +324,7 @@ static void output_add(struct output *output, const void *data, size_t length)
     output->length += length;
 }
 
-static int output_finish(const struct output *output, size_t *ret_length)
+static int output_finish(const struct xattr_output *output, size_t *ret_length)
 {
     *ret_length = output->length;
     return output->size == 0 || output->length <= output->size ? 0 : -ERANGE;
@@ -341,7 +333,7 @@ static int output_finish(const struct output *output, size_t *ret_length)
 static int get_value(struct client *client,
                      struct inode *inode,
                      const char *name,
-                     struct output *output)
+                     struct xattr_output *output)
 {
     uint8_t value[INODE_XATTR_VALUE_MAX];
     size_t length;
@@ -360,13 +352,13 @@ static int get_value(struct client *client,
         rc = inode_xattr(inode, name, value, &length);
     }
     if (rc == 0) {
-        output_add(output, value, length);
+        fs_xattr_add(output, value, length);
     } else if (rc == -EAGAIN) {
         Gabion__GetXattrReply *reply;
 
         rc = inode_fetch_xattr(inode, client->meta, name, &reply);
         if (rc == 0) {
-            output_add(output, reply->value.data, reply->value.len);
+            fs_xattr_add(output, reply->value.data, reply->value.len);
             gabion__get_xattr_reply__free_unpacked(reply, NULL);
         }
     }
@@ -383,7 +375,7 @@ int fs_remove_capability(struct client *client, struct inode *inode)
 {
     Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
     Gabion__Op op = session_op(&body.base);
-    struct output none = { .size = 0 };
+    struct xattr_output none = { .size = 0 };
     Gabion__Attr attr;
     int rc = get_value(client, inode, FS_XATTR_CAPABILITY, &none);
 
@@ -402,19 +394,19 @@ int fs_getxattr(const struct fs_caller *caller,
                 size_t size,
                 size_t *ret_length)
 {
-    struct output output = { .data = value, .size = size };
+    struct xattr_output output = { .data = value, .size = size };
     int rc;
 
     if (fs_is_policy_xattr(name)) {
         struct errmsg text = { "" };
 
         rc = fs_get_policy_xattr(caller, ino, name, &text);
-        output_add(&output, text.text, strlen(text.text));
+        fs_xattr_add(&output, text.text, strlen(text.text));
     } else if (is_annotation(name)) {
         ProtobufCBinaryData portable = { 0 };
 
         rc = fs_get_annotation(caller, ino, &portable);
-        output_add(&output, portable.data, portable.len);
+        fs_xattr_add(&output, portable.data, portable.len);
         free(portable.data);
     } else {
         struct inode *inode;
@@ -429,25 +421,27 @@ int fs_getxattr(const struct fs_caller *caller,
     return rc != 0 ? rc : output_finish(&output, ret_length);
 }
 
-struct listing {
-    const struct fs_caller *caller; /* borrowed */
-    struct output *output;          /* borrowed */
-};
-
 /* Only the superuser sees "trusted." names. An older mount may have stored the
  * annotation's name as that of an ordinary xattr. */
-bool fs_lists_xattr(const struct fs_caller *caller, const char *name)
-{
-    return !has_prefix(name, "trusted.") ||
-           (fs_is_privileged(caller) && !is_annotation(name));
-}
-
 static void add_name(void *context, const char *name)
 {
-    const struct listing *listing = context;
+    struct xattr_output *output = context;
 
-    if (fs_lists_xattr(listing->caller, name)) {
-        output_add(listing->output, name, strlen(name) + 1);
+    if (!has_prefix(name, "trusted.") ||
+        (fs_is_privileged(output->caller) && !is_annotation(name))) {
+        fs_xattr_add(output, name, strlen(name) + 1);
+    }
+}
+
+void fs_xattr_add_names(struct xattr_output *output,
+                        const ProtobufCBinaryData *names,
+                        size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        char name[NAME_LENGTH_MAX + 1] = "";
+
+        memcpy(name, names[i].data, MIN(names[i].len, NAME_LENGTH_MAX));
+        add_name(output, name);
     }
 }
 
@@ -457,28 +451,23 @@ int fs_listxattr(const struct fs_caller *caller,
                  size_t size,
                  size_t *ret_length)
 {
-    struct output output = { .data = list, .size = size };
-    struct listing listing = { caller, &output };
+    struct xattr_output output = { caller, list, size, 0 };
     Gabion__GetXattrReply *reply = NULL;
     struct inode *inode;
     Gabion__Attr attr;
     int rc = fs_get_inode(caller->client, ino, &inode, &attr);
 
     if (rc == 0 && fs_shows_annotation(caller, &attr)) {
-        output_add(&output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
+        fs_xattr_add(&output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
     }
     if (rc == 0 && attr.has_xattrs) {
         rc = prefetch_xattrs(caller->client, inode);
-        if (rc == 0 && !inode_list_xattrs(inode, add_name, &listing)) {
+        if (rc == 0 && !inode_list_xattrs(inode, add_name, &output)) {
             rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
         }
     }
-    for (size_t i = 0; reply != NULL && i < reply->n_name; i++) {
-        char name[NAME_LENGTH_MAX + 1] = "";
-
-        memcpy(name, reply->name[i].data,
-               MIN(reply->name[i].len, NAME_LENGTH_MAX));
-        add_name(&listing, name);
+    if (reply != NULL) {
+        fs_xattr_add_names(&output, reply->name, reply->n_name);
     }
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
     inode_put(inode);

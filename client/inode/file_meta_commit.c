@@ -298,7 +298,10 @@ static int submit_commit(struct file_meta_rpc *meta,
  */
 static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
 {
-    const struct file_set *set = &write->set;
+    const struct inode_edit edit = {
+        .ctime_ns = MAX(attr->ctime_ns, write->set.ctime_ns),
+        .set = file_meta_encode_set(write->ino, &write->set)
+    };
 
     attr->data_version += write->n_extents > 0 || write->end > attr->size ||
                           write->sets_size || count_holes(write) > 0;
@@ -306,15 +309,8 @@ static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
     for (size_t i = 0; i < write->n_extents; i++) {
         attr->allocated += write->extents[i].length;
     }
-    if ((set->valid & SET_ATTR_MODE) != 0) {
-        attr->mode = (attr->mode & S_IFMT) | set->mode;
-    }
-    attr->uid = (set->valid & SET_ATTR_UID) != 0 ? set->uid : attr->uid;
-    attr->gid = (set->valid & SET_ATTR_GID) != 0 ? set->gid : attr->gid;
-    attr->atime_ns =
-        (set->valid & SET_ATTR_ATIME) != 0 ? set->atime_ns : attr->atime_ns;
+    inode_edit_apply(&edit, attr);
     attr->mtime_ns = write->mtime_ns != 0 ? write->mtime_ns : attr->mtime_ns;
-    attr->ctime_ns = MAX(attr->ctime_ns, set->ctime_ns);
 }
 
 /* Queue the commit like a namespace change. It is late from the start, because

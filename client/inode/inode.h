@@ -410,13 +410,18 @@ void inode_edit_xattr(struct inode *inode,
 
 /* ------------------------------------------------------------- open files */
 
-/* Add an open handle, after waiting for any removal of a name to finish.
- * `*ret_file` is the file of a regular inode (`with_file`), otherwise NULL. The
- * handle borrows it until inode_close(). Errors: those of file_get() */
-MUST_CHECK int inode_open(struct inode *inode,
-                          bool with_file,
-                          struct file **ret_file);
+/* Add an open handle, after waiting for any removal of a name to finish. It
+ * keeps the inode, also at its shard, and borrows `*ret_file` until
+ * inode_close(). `ret_file` is NULL if no file is needed, as for a directory.
+ * Errors: those of file_get() */
+MUST_CHECK int inode_open(struct inode *inode, struct file **ret_file);
 void inode_close(struct inode *inode);
+
+/* inode_open() by number. After an error `*ret_inode` is NULL. */
+MUST_CHECK int inode_hold(struct inode_table *table,
+                          uint64_t ino,
+                          struct file **ret_file,
+                          struct inode **ret_inode);
 
 /* Return the inode's file for file_put(), or NULL if the store has none. */
 struct file *inode_find_file(struct inode *inode);

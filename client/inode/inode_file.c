@@ -52,7 +52,7 @@ struct file *inode_retire_file_locked(struct inode *inode)
 
 /* -------------------------------------------------------------- open files */
 
-int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
+int inode_open(struct inode *inode, struct file **ret_file)
 {
     struct inode_table *table = inode->table;
     struct file *file;
@@ -67,8 +67,10 @@ int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
     idle_remove_locked(inode);
     file = inode->file;
     (void)pthread_mutex_unlock(&table->lock);
-    *ret_file = file;
-    if (file != NULL || !with_file) {
+    if (ret_file != NULL) {
+        *ret_file = file;
+    }
+    if (file != NULL || ret_file == NULL) {
         return 0;
     }
     rc = file_get(table->store, inode->ino, &file);
@@ -87,6 +89,22 @@ int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
     (void)pthread_mutex_unlock(&table->lock);
     file_put(surplus);
     return 0;
+}
+
+int inode_hold(struct inode_table *table,
+               uint64_t ino,
+               struct file **ret_file,
+               struct inode **ret_inode)
+{
+    struct inode *inode;
+    int rc = inode_get(table, ino, &inode);
+
+    if (rc == 0) {
+        rc = inode_open(inode, ret_file);
+        inode_put(inode);
+    }
+    *ret_inode = rc == 0 ? inode : NULL;
+    return rc;
 }
 
 void inode_close(struct inode *inode)

@@ -332,12 +332,6 @@ static uint64_t subject_of(const Gabion__Op *op, uint64_t *directory)
     case GABION__OP__BODY_LINK:
         *directory = op->link->parent;
         return op->link->ino;
-    case GABION__OP__BODY_SET_ATTR:
-        return op->set_attr->ino;
-    case GABION__OP__BODY_SET_XATTR:
-        return op->set_xattr->ino;
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return op->remove_xattr->ino;
     case GABION__OP__BODY_UNLINK:
         *directory = op->unlink->parent;
         return op->unlink->ino;
@@ -347,7 +341,7 @@ static uint64_t subject_of(const Gabion__Op *op, uint64_t *directory)
     case GABION__OP__BODY_COMMIT_WRITES:
         return op->commit_writes->file[0]->ino;
     default:
-        return 0;
+        return session_op_changed_ino(op);
     }
 }
 

@@ -4,8 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define TYPE_NONE      0u
-#define TYPE_EXCLUSIVE 2u
+#include "client/lock/file_locks.h"
 
 static bool is_same_owner(const Gabion__LockFile *a, const Gabion__LockFile *b)
 {
@@ -22,7 +21,8 @@ static bool conflicts(const Gabion__LockFile *other,
 {
     return other->whole == lock->whole && other->owner != lock->owner &&
            overlap(other, lock) &&
-           (other->type == TYPE_EXCLUSIVE || lock->type == TYPE_EXCLUSIVE);
+           (other->type == FILE_LOCK_EXCLUSIVE ||
+            lock->type == FILE_LOCK_EXCLUSIVE);
 }
 
 const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
@@ -94,7 +94,7 @@ int lock_ranges_set(struct lock_range **ranges,
             place = &(*place)->next;
         }
     }
-    if (rc == 0 && lock->type != TYPE_NONE) {
+    if (rc == 0 && lock->type != FILE_LOCK_NONE) {
         *fresh = (struct lock_range){ *ranges, merged, holder };
         *ranges = fresh;
     } else {

@@ -134,28 +134,9 @@ int file_locks_check_change(struct file_locks *locks,
     return is_fenced ? -EIO : 0;
 }
 
-/* The file that a synchronous op changes, or 0. */
-static uint64_t changed_ino(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_SET_ATTR:
-        return op->set_attr->ino;
-    case GABION__OP__BODY_SET_XATTR:
-        return op->set_xattr->ino;
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return op->remove_xattr->ino;
-    case GABION__OP__BODY_ALLOCATE:
-        return op->allocate->ino;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->ino;
-    default:
-        return 0;
-    }
-}
-
 bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
 {
-    uint64_t ino = changed_ino(op);
+    uint64_t ino = session_op_changed_ino(op);
     struct file *file = ino != 0 ? file_locks_find_file(locks, ino) : NULL;
     bool is_fenced = file != NULL && file_is_fenced(file);
 

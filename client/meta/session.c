@@ -49,6 +49,24 @@ Gabion__Op session_op(ProtobufCMessage *body)
     return op;
 }
 
+uint64_t session_op_changed_ino(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_SET_ATTR:
+        return op->set_attr->ino;
+    case GABION__OP__BODY_SET_XATTR:
+        return op->set_xattr->ino;
+    case GABION__OP__BODY_REMOVE_XATTR:
+        return op->remove_xattr->ino;
+    case GABION__OP__BODY_ALLOCATE:
+        return op->allocate->ino;
+    case GABION__OP__BODY_CLONE:
+        return op->clone->ino;
+    default:
+        return 0;
+    }
+}
+
 void session_result_clear(struct session_result *result)
 {
     gabion__submit_reply__free_unpacked(result->reply, NULL);

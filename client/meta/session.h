@@ -145,6 +145,9 @@ bool session_has_quotas(struct session *session);
 /* An op that borrows this initialized body. */
 Gabion__Op session_op(ProtobufCMessage *body);
 
+/* The inode of an op that changes its attributes or a range; otherwise 0. */
+uint64_t session_op_changed_ino(const Gabion__Op *op);
+
 /* The result of an op. */
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */

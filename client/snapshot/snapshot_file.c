@@ -50,46 +50,33 @@ int fs_snapshot_readlink(struct client *client,
 
 /* ------------------------------------------------------------------ xattrs */
 
-/* One call of fs_snapshot_getxattr(). All is borrowed. */
-struct query {
-    const struct fs_caller *caller;
-    const char *name;
-    char *value;
-    size_t length; /* also counts the bytes that do not fit */
-};
-
-static void add_bytes(struct query *query, ProtobufCBinaryData bytes)
-{
-    if (bytes.len > 0 && query->length + bytes.len <= XATTR_SIZE_MAX) {
-        memcpy(query->value + query->length, bytes.data, bytes.len);
-    }
-    query->length += bytes.len;
-}
-
-/* Add the requested one of `n` xattrs, or the names of all. */
-static int add_xattrs(struct query *query,
+/* Add the value of `name` among `n` xattrs; if that is NULL, all names. */
+static int add_xattrs(struct xattr_output *output,
+                      const char *name,
                       const ProtobufCBinaryData *names,
                       const ProtobufCBinaryData *values,
                       size_t n)
 {
+    if (name == NULL) {
+        fs_xattr_add_names(output, names, n);
+        return 0;
+    }
     for (size_t i = 0; i < n; i++) {
-        char name[NAME_LENGTH_MAX + 1] = "";
-
-        memcpy(name, names[i].data, names[i].len);
-        if (query->name == NULL && fs_lists_xattr(query->caller, name)) {
-            add_bytes(query, wire_bytes(name, names[i].len + 1));
-        } else if (query->name != NULL && strcmp(name, query->name) == 0) {
-            add_bytes(query, values[i]);
+        if (names[i].len == strlen(name) &&
+            memcmp(names[i].data, name, names[i].len) == 0) {
+            fs_xattr_add(output, values[i].data, values[i].len);
             return 0;
         }
     }
-    return query->name == NULL ? 0 : -ENODATA;
+    return -ENODATA;
 }
 
-static int get_stored(struct query *query, const struct snapshot_inode *inode)
+static int get_stored(struct xattr_output *output,
+                      const char *name,
+                      const struct snapshot_inode *inode)
 {
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
-    struct client *client = query->caller->client;
+    struct client *client = output->caller->client;
     Gabion__GetXattrReply *reply;
     Gabion__InodeXattrs *all;
     int rc = snapshot_cache_xattrs(&client->snapshots->cache, inode, &all);
@@ -98,31 +85,32 @@ static int get_stored(struct query *query, const struct snapshot_inode *inode)
         return rc;
     }
     if (all != NULL) {
-        rc = add_xattrs(query, all->name, all->value, all->n_name);
+        rc = add_xattrs(output, name, all->name, all->value, all->n_name);
         gabion__inode_xattrs__free_unpacked(all, NULL);
         return rc;
     }
     request.snapshot = inode->snapshot;
     request.ino = inode->attr.ino;
-    request.name = wire_text(query->name != NULL ? query->name : "");
+    request.name = wire_text(name != NULL ? name : "");
     rc = meta_client_get_xattr(client->meta, &request, &reply);
     if (rc == 0) {
-        rc = query->name != NULL
-                 ? add_xattrs(query, &request.name, &reply->value, 1)
-                 : add_xattrs(query, reply->name, reply->name, reply->n_name);
+        rc = name != NULL
+                 ? add_xattrs(output, name, &request.name, &reply->value, 1)
+                 : add_xattrs(output, name, reply->name, reply->name,
+                              reply->n_name);
         gabion__get_xattr_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }
 
-static int get_annotation(struct query *query,
+static int get_annotation(struct xattr_output *output,
                           uint64_t id,
                           const struct snapshot_inode *inode)
 {
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery body = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *bodies[] = { &body };
-    struct client *client = query->caller->client;
+    struct client *client = output->caller->client;
     ProtobufCBinaryData value = { 0 };
     struct file *file;
     Gabion__InspectReply *reply;
@@ -141,7 +129,7 @@ static int get_annotation(struct query *query,
     if (rc == 0) {
         rc = fs_export_annotation(reply->info[0], file, &value);
     }
-    add_bytes(query, value);
+    fs_xattr_add(output, value.data, value.len);
     free(value.data);
     gabion__inspect_reply__free_unpacked(reply, NULL);
     file_put(file);
@@ -154,7 +142,7 @@ int fs_snapshot_getxattr(const struct fs_caller *caller,
                          char ret_value[XATTR_SIZE_MAX],
                          size_t *ret_length)
 {
-    struct query query = { caller, name, ret_value, 0 };
+    struct xattr_output output = { caller, ret_value, XATTR_SIZE_MAX, 0 };
     struct snapshot_node node;
     const Gabion__Attr *attr = &node.inode.attr;
     int rc = snapshot_node_get(caller->client, id, &node);
@@ -164,20 +152,21 @@ int fs_snapshot_getxattr(const struct fs_caller *caller,
     }
     if (name == NULL) {
         if (fs_shows_annotation(caller, attr)) {
-            add_bytes(&query, wire_bytes(FS_XATTR_ANNOTATION,
-                                         sizeof FS_XATTR_ANNOTATION));
+            fs_xattr_add(&output, FS_XATTR_ANNOTATION,
+                         sizeof FS_XATTR_ANNOTATION);
         }
-        rc = attr->has_xattrs ? get_stored(&query, &node.inode) : 0;
+        rc = attr->has_xattrs ? get_stored(&output, name, &node.inode) : 0;
     } else if (strcmp(name, FS_XATTR_ANNOTATION) == 0) {
         rc = fs_shows_annotation(caller, attr)
-                 ? get_annotation(&query, id, &node.inode)
+                 ? get_annotation(&output, id, &node.inode)
                  : -ENODATA;
     } else if (strcmp(name, FS_XATTR_POLICY) == 0) {
         policies_name(caller->client->policies, attr->policy, ret_value);
-        query.length = strlen(ret_value);
+        output.length = strlen(ret_value);
     } else {
-        rc = attr->has_xattrs ? get_stored(&query, &node.inode) : -ENODATA;
+        rc = attr->has_xattrs ? get_stored(&output, name, &node.inode)
+                              : -ENODATA;
     }
-    *ret_length = query.length;
-    return rc == 0 && query.length > XATTR_SIZE_MAX ? -E2BIG : rc;
+    *ret_length = output.length;
+    return rc == 0 && output.length > XATTR_SIZE_MAX ? -E2BIG : rc;
 }

@@ -65,7 +65,8 @@ static int create_inode(struct fs_draft *draft)
                            ino_slot(draft->directory), &body.ino);
 
     if (rc == 0) {
-        rc = whole_hold(draft->client, body.ino, &draft->file, &draft->inode);
+        rc = inode_hold(draft->client->inodes, body.ino, &draft->file,
+                        &draft->inode);
     }
     if (rc != 0) {
         return rc;

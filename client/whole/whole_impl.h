@@ -48,13 +48,6 @@ struct fs_info whole_info(const struct client *client,
 
 /* ---------------------------------------------------------- whole_submit.c */
 
-/* Keep the shard from freeing the inode when it loses its last name, until
- * inode_close(). `ret_file` may be NULL. Errors: -ENOMEM */
-MUST_CHECK int whole_hold(struct client *client,
-                          uint64_t ino,
-                          struct file **ret_file,
-                          struct inode **ret_inode);
-
 /* Allocate an inode number in the slot, and in the realm of `directory`. */
 MUST_CHECK int whole_new_ino(struct client *client,
                              uint64_t directory,

@@ -97,7 +97,8 @@ static int open_once(struct client *client,
 
         rc = take_page(reader, info, query->offset);
         if (rc == 0 && !has_all) {
-            rc = whole_hold(client, reader->info.ino, NULL, &reader->inode);
+            rc = inode_hold(client->inodes, reader->info.ino, NULL,
+                            &reader->inode);
         }
     }
     gabion__inode_info__free_unpacked(info, NULL);

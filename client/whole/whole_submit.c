@@ -5,24 +5,6 @@
 
 #include "client/whole/whole_impl.h"
 
-int whole_hold(struct client *client,
-               uint64_t ino,
-               struct file **ret_file,
-               struct inode **ret_inode)
-{
-    struct inode *inode;
-    struct file *unused;
-    int rc = inode_get(client->inodes, ino, &inode);
-
-    if (rc == 0) {
-        rc = inode_open(inode, ret_file != NULL,
-                        ret_file != NULL ? ret_file : &unused);
-        inode_put(inode);
-    }
-    *ret_inode = rc == 0 ? inode : NULL;
-    return rc;
-}
-
 int whole_new_ino(struct client *client,
                   uint64_t directory,
                   unsigned slot,
@@ -93,7 +75,7 @@ int whole_submit_creation(struct client *client,
     Gabion__Attr attr = { .ino = created };
     const Gabion__InodeInfo info = { .attr = &attr };
     struct inode *inode;
-    int rc = whole_hold(client, created, NULL, &inode);
+    int rc = inode_hold(client->inodes, created, NULL, &inode);
 
     if (rc != 0) {
         return rc;

@@ -429,11 +429,10 @@ END_TEST
 
 START_TEST(opens_are_counted)
 {
-    struct file *file;
 
     ck_assert(!inode_orphaned(table, 7));
-    ck_assert_int_eq(inode_open(inode, false, &file), 0);
-    ck_assert_int_eq(inode_open(inode, false, &file), 0);
+    ck_assert_int_eq(inode_open(inode, NULL), 0);
+    ck_assert_int_eq(inode_open(inode, NULL), 0);
     ck_assert_uint_eq(inode_info(inode).n_open, 2);
     ck_assert(inode_orphaned(table, 7));
     inode_close(inode);
@@ -458,9 +457,8 @@ END_TEST
 
 static void *open_it(void *context)
 {
-    struct file *file;
 
-    ck_assert_int_eq(inode_open(inode, false, &file), 0);
+    ck_assert_int_eq(inode_open(inode, NULL), 0);
     __atomic_store_n((bool *)context, true, __ATOMIC_RELEASE);
     return NULL;
 }

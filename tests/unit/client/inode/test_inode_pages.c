@@ -96,10 +96,9 @@ static void read_pages(struct inode *of)
 static struct inode *open_and_read(uint64_t ino)
 {
     struct inode *opened;
-    struct file *file;
 
     ck_assert_int_eq(inode_get(table, ino, &opened), 0);
-    ck_assert_int_eq(inode_open(opened, false, &file), 0);
+    ck_assert_int_eq(inode_open(opened, NULL), 0);
     learn(opened, shard_version);
     inode_pages_open(opened, false);
     read_pages(opened);

@@ -59,7 +59,6 @@ END_TEST
 START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
 {
     struct inode *inode;
-    struct file *none;
 
     know(DIR);
     ck_assert(!leases_acquire_early(leases, DIR + 1));
@@ -75,7 +74,7 @@ START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
     fake.leased_size = 0;
     ck_assert(!leases_acquire_early(leases, DIR + 3));
     ck_assert_int_eq(inode_get(inodes, DIR + 3, &inode), 0);
-    ck_assert_int_eq(inode_open(inode, false, &none), 0);
+    ck_assert_int_eq(inode_open(inode, NULL), 0);
     ck_assert_msg(leases_acquire_early(leases, DIR + 3), "as for rm -r");
 }
 END_TEST
