@@ -9,7 +9,6 @@
 
 #include "client/fs_impl.h"
 #include "client/fs_quota.h"
-#include "client/inode/dir_slot.h"
 
 bool fs_is_dots(const char *name)
 {

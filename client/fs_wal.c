@@ -10,7 +10,6 @@
  * for other holders after taking the lock, so of two mounts at least one finds
  * the other. */
 #include "client/fs_impl.h"
-#include "client/lock/wal_locks.h"
 
 #define LOG_PERIOD_MS 5000
 
@@ -63,12 +62,12 @@ int fs_wal_admit(struct fs_file *handle, const Gabion__LockFile *lock)
 {
     struct file_locks *locks = handle->client->locks;
     int rc = lock->type == FILE_LOCK_EXCLUSIVE ||
-                     wal_locks_has_admitted(locks, lock->ino)
+                     file_locks_has_admitted(locks, lock->ino)
                  ? 0
                  : check_alone(handle, *lock);
 
     if (rc == 0) {
-        wal_locks_admit(locks, lock);
+        file_locks_admit(locks, lock);
     } else {
         file_locks_release_owner(locks, lock->ino, lock->owner);
     }

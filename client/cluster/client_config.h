@@ -16,7 +16,7 @@ enum option_atime {
 /* Which shard gets a new directory. */
 enum option_dir_placement {
     DIR_PLACEMENT_AUTO,   /* by size and load: client/inode/dir_placement.h */
-    DIR_PLACEMENT_SPREAD, /* by depth: client/inode/dir_slot.h */
+    DIR_PLACEMENT_SPREAD, /* by depth: client/inode/dir_placement.h */
 };
 
 struct client_load;

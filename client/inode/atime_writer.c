@@ -10,6 +10,8 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
+#include "client/inode/inode_impl.h"
+
 /* Interval at which access times are sent to the shards. */
 #define SAVE_MS 60000
 
@@ -28,6 +30,54 @@ struct atime_writer {
     struct inode *read[READS_MAX];  /* counted */
     struct inode *taken[READS_MAX]; /* counted: being saved */
 };
+
+#define DAY_NS (INT64_C(86400) * 1000000000)
+
+/* The latest known access time, from any mount. */
+static int64_t atime_locked(const struct inode *inode)
+{
+    bool is_newer = inode->read_ns > inode->attr.ctime_ns &&
+                    inode->read_ns > inode->attr.atime_ns;
+
+    return is_newer ? inode->read_ns : inode->attr.atime_ns;
+}
+
+static bool is_due_locked(const struct inode *inode, int64_t now_ns)
+{
+    int64_t atime_ns = atime_locked(inode);
+
+    return inode->attr_state == ATTR_UNKNOWN ||
+           atime_ns <= inode->attr.mtime_ns ||
+           atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= DAY_NS;
+}
+
+/* Record a read of the inode at `now_ns` (clock_real_ns()). Returns whether it
+ * updates the access time: if `always` is set, or if the inode has not been
+ * read since its last change or for a day. `*ret_unsaved`: an earlier update is
+ * still waiting for take_atime(), which returns the time of the latest
+ * update. */
+static bool touch_atime(struct inode *inode,
+                        int64_t now_ns,
+                        bool always,
+                        bool *ret_unsaved)
+{
+    LOCK_GUARD(&inode->table->lock);
+    bool counts = always || is_due_locked(inode, now_ns);
+
+    *ret_unsaved = inode->is_read_unsaved;
+    if (counts) {
+        inode->read_ns = now_ns;
+        inode->is_read_unsaved = true;
+    }
+    return counts;
+}
+
+static int64_t take_atime(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->is_read_unsaved = false;
+    return inode->read_ns;
+}
 
 /* ------------------------------------------------------------------- saving */
 
@@ -63,7 +113,7 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         inos[i] = inode_number(read[i]);
-        times[i] = inode_take_atime(read[i]);
+        times[i] = take_atime(read[i]);
     }
     body.n_ino = n;
     body.ino = inos;
@@ -123,7 +173,7 @@ static void keep(struct atime_writer *times, struct inode *inode)
     }
     (void)pthread_mutex_unlock(&times->lock);
     if (!is_kept) {
-        (void)inode_take_atime(inode);
+        (void)take_atime(inode);
     }
 }
 
@@ -133,8 +183,8 @@ bool atime_writer_record(struct atime_writer *times, struct inode *inode)
 
     if (times == NULL ||
         (times->config.no_directories && S_ISDIR(inode_info(inode).mode)) ||
-        !inode_touch_atime(inode, clock_real_ns(), times->config.is_strict,
-                           &is_kept)) {
+        !touch_atime(inode, clock_real_ns(), times->config.is_strict,
+                     &is_kept)) {
         return false;
     }
     if (!is_kept) {

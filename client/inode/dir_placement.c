@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
+#include "common/checksum.h"
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
@@ -35,6 +37,39 @@ struct dir_placement {
     uint64_t n_inodes[SHARDS_MAX];
     int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
 };
+
+#define SLOT_BITS 10
+
+_Static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
+
+/* Whether the directory's depth is known and within the limits. The kernel
+ * holds the directories above one that it uses, so they are in the table, with
+ * their parents as last reported by the shard. */
+static bool is_near_root(const struct dir_slot_tree *tree, uint64_t ino)
+{
+    unsigned max = tree->is_leased ? DIR_SLOT_DEPTH_LEASED : DIR_SLOT_DEPTH_MAX;
+    unsigned depth = tree->top_depth;
+
+    while (ino != tree->top && ino != 0 && depth <= max) {
+        ino = inode_info_of(tree->inodes, ino).parent;
+        depth++;
+    }
+    return ino == tree->top && depth <= max;
+}
+
+unsigned dir_slot(const struct dir_slot_tree *tree,
+                  uint64_t parent,
+                  const char *name)
+{
+    uint64_t hash;
+
+    if (tree->n_shards <= 1 || !is_near_root(tree, parent)) {
+        return ino_slot(parent);
+    }
+    hash = parent * 0xff51afd7ed558ccdu ^ checksum_crc32c(name, strlen(name));
+    hash *= 0x9e3779b97f4a7c15u;
+    return (unsigned)(hash >> (64 - SLOT_BITS));
+}
 
 /* ---------------------------------------------------------------- choosing */
 
@@ -187,7 +222,7 @@ unsigned dir_placement_slot(struct dir_placement *placement,
         return ino_slot(parent);
     }
     if (tree->n_shards > 1 && (may_leave(placement, parent, n_created) ||
-                               dir_slot_is_near_root(tree, parent))) {
+                               is_near_root(tree, parent))) {
         chosen = choose_shard(placement, shard, n_created);
     }
     if (chosen == shard && run == 0) {

@@ -13,7 +13,7 @@
 
 #include "common/err.h"
 
-#include "client/inode/dir_slot.h"
+#include "client/inode/inode.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 
@@ -30,6 +30,30 @@
 
 /* After this many new inodes, a mount puts its directories in another slot. */
 #define DIR_PLACEMENT_SLOT_RUN 1024u
+
+/* Maximum depth of a parent whose subdirectories are spread; the root has depth
+ * 0. The limit is lower for a leased parent, where creating in the same shard
+ * is almost free. The first levels are still spread, so that no shard gets
+ * everything. */
+#define DIR_SLOT_DEPTH_MAX    2u
+#define DIR_SLOT_DEPTH_LEASED 1u
+
+/* What is known of the tree. */
+struct dir_slot_tree {
+    struct inode_table *inodes; /* borrowed */
+    uint64_t top;               /* the directory that is mounted */
+    unsigned top_depth;         /* its depth in the filesystem */
+    size_t n_shards;
+    bool is_leased; /* the parent is leased */
+};
+
+/* Choose the slot for a new directory by depth alone: one near the root goes to
+ * a slot that depends on its name, unless there is a single shard, and a deeper
+ * one stays in its parent's. For whole-file clients and DIR_PLACEMENT_SPREAD.
+ */
+unsigned dir_slot(const struct dir_slot_tree *tree,
+                  uint64_t parent,
+                  const char *name);
 
 struct dir_placement;
 

@@ -88,7 +88,7 @@ struct inode_info {
     uint64_t found_in;   /* the directory of the last inode_name_set() */
     uint64_t name_hash;  /* of that name */
     uint64_t append_end; /* see inode_pages_appended() */
-    int64_t read_ns; /* see inode_touch_atime(); void after a later change */
+    int64_t read_ns;     /* see atime_writer.c; void after a later change */
 };
 
 /* All is zero for an inode that is not in the table. */
@@ -342,19 +342,6 @@ void inode_deferred(struct inode_table *table,
 void inode_deferred_done(struct inode_table *table,
                          const uint64_t *inos,
                          size_t n);
-
-/* ------------------------------------------------------------------- reads */
-
-/* Record a read of the inode at `now_ns` (clock_real_ns()). Returns whether it
- * updates the access time: if `always` is set, or if the inode has not been
- * read since its last change or for a day. `*ret_unsaved`: an earlier update is
- * still waiting for inode_take_atime(), which returns the time of the latest
- * update. */
-bool inode_touch_atime(struct inode *inode,
-                       int64_t now_ns,
-                       bool always,
-                       bool *ret_unsaved);
-int64_t inode_take_atime(struct inode *inode);
 
 /* ------------------------------------------------------------------ xattrs */
 

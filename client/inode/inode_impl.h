@@ -120,8 +120,8 @@ struct inode {
     state_id kernel_state;  /* enum inode_kernel_state */
     uint8_t draining_shard; /* whose n_draining counts it */
     bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
-    bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */
-    int64_t read_ns;      /* see inode_touch_atime() */
+    bool is_read_unsaved;   /* read_ns has not been taken by atime_writer.c */
+    int64_t read_ns;        /* see atime_writer.c */
     uint64_t
         unconfirmed_number; /* among unconfirmed orphans, from 1; 0: none */
     Gabion__Attr attr;      /* last known */

@@ -1,6 +1,5 @@
 client_sources += files(
   'dir_placement.c',
-  'dir_slot.c',
   'file_meta.c',
   'file_meta_commit.c',
   'inode.c',
@@ -10,7 +9,6 @@ client_sources += files(
   'inode_orphan.c',
   'inode_own.c',
   'inode_pages.c',
-  'inode_atime.c',
   'inode_lease.c',
   'inode_state.c',
   'inode_xattr.c',

@@ -211,7 +211,7 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     int rc;
 
     (void)pthread_mutex_lock(&locks->lock);
-    wal_locks_mark_locked(locks, lock);
+    held_admit_locked(locks, lock);
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, lock, false, NULL);
     LOCK_GUARD(&locks->lock);

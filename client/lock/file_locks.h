@@ -186,3 +186,17 @@ MUST_CHECK int file_locks_check_change(struct file_locks *locks,
 /* session_config.is_fenced: whether the op changes a file whose lock has
  * expired since the request was admitted. */
 bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op);
+
+/* The locks that SQLite takes on the index of a write-ahead log, the file
+ * NAME-shm (UNIX_SHM_BASE and UNIX_SHM_DMS in its os_unix.c). Transactions lock
+ * the bytes from the first to just before the second. Each process locks the
+ * second for as long as it uses the index. */
+#define WAL_TRANSACTION_BYTE 120u
+#define WAL_PRESENCE_BYTE    128u
+
+/* Record that the owner of `lock`, which covers WAL_PRESENCE_BYTE and has been
+ * granted, is *admitted*: no other mount uses the index. */
+void file_locks_admit(struct file_locks *locks, const Gabion__LockFile *lock);
+
+/* Whether an admitted owner on this mount still holds its lock. */
+bool file_locks_has_admitted(struct file_locks *locks, uint64_t ino);

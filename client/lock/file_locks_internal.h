@@ -25,7 +25,7 @@ struct held {
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
     bool is_releasing;               /* being released */
-    bool is_admitted;                /* see wal_locks_admit() */
+    bool is_admitted;                /* see file_locks_admit() */
     int64_t due_ms;                  /* if closed: next release attempt */
 };
 
@@ -136,6 +136,10 @@ int held_release_locked(struct file_locks *locks,
  * another entry of the same owner needs them. */
 void held_release_closed_locked(struct file_locks *locks, struct held *held);
 
+/* If `lock` covers WAL_PRESENCE_BYTE, admit its owner, or end the admission if
+ * it is an unlock that is about to be sent. */
+void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock);
+
 /* Record that the shard has the lock. Errors: -ENOMEM */
 MUST_CHECK int held_record_locked(struct file_locks *locks,
                                   const Gabion__LockFile *lock,
@@ -202,11 +206,3 @@ void leased_locks_session_lost_locked(struct file_locks *locks);
 int64_t leased_locks_trim_locked(struct file_locks *locks);
 
 void leased_locks_free(struct file_locks *locks);
-
-/* wal_locks.c ---------------------------------------------------------------
- */
-
-/* If `lock` covers WAL_PRESENCE_BYTE, admit its owner, or end the admission if
- * it is an unlock that is about to be sent. */
-void wal_locks_mark_locked(struct file_locks *locks,
-                           const Gabion__LockFile *lock);

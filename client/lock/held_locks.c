@@ -131,7 +131,7 @@ int held_release_locked(struct file_locks *locks,
     lock.owner = owner;
     lock.whole = whole;
     lock.last = INT64_MAX;
-    wal_locks_mark_locked(locks, &lock);
+    held_admit_locked(locks, &lock);
     held_mark_locked(locks, &lock, true, -EINPROGRESS);
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, &lock, false, NULL);
@@ -178,7 +178,7 @@ int held_record_locked(struct file_locks *locks,
 
     if (held != NULL) {
         held->is_held = true;
-        wal_locks_mark_locked(locks, lock); /* granted under the lease */
+        held_admit_locked(locks, lock); /* granted under the lease */
     }
     return held != NULL ? 0 : -ENOMEM;
 }
@@ -198,4 +198,40 @@ int held_release_file_locked(struct file_locks *locks, uint64_t ino)
         }
     }
     return 0;
+}
+
+static bool covers_presence(const Gabion__LockFile *lock)
+{
+    return !lock->whole && lock->first <= WAL_PRESENCE_BYTE &&
+           lock->last >= WAL_PRESENCE_BYTE;
+}
+
+void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    struct held *held =
+        covers_presence(lock) ? held_first(locks, lock->ino) : NULL;
+
+    for (; held != NULL; held = held_next(held)) {
+        if (held_matches(held, lock->owner, false)) {
+            held->is_admitted = lock->type != FILE_LOCK_NONE && held->is_held &&
+                                !held->is_releasing;
+        }
+    }
+}
+
+void file_locks_admit(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    LOCK_GUARD(&locks->lock);
+    held_admit_locked(locks, lock);
+}
+
+bool file_locks_has_admitted(struct file_locks *locks, uint64_t ino)
+{
+    LOCK_GUARD(&locks->lock);
+    const struct held *held = held_first(locks, ino);
+
+    while (held != NULL && !(held->is_admitted && held->is_held)) {
+        held = held_next(held);
+    }
+    return held != NULL;
 }

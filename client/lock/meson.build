@@ -4,6 +4,5 @@ client_sources += files(
   'lock_waits.c',
   'lock_ranges.c',
   'lost_locks.c',
-  'wal_locks.c',
   'leased_locks.c',
 )

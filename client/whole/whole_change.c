@@ -6,7 +6,6 @@
 #include "proto/ino.h"
 #include "proto/wire.h"
 
-#include "client/inode/dir_slot.h"
 #include "client/whole/whole_impl.h"
 
 Gabion__Condition whole_encode_condition(struct fs_condition condition)

@@ -7,7 +7,7 @@
 #include "proto/ino.h"
 #include "tests/run_suite.h"
 
-#include "client/inode/dir_slot.h"
+#include "client/inode/dir_placement.h"
 
 #define ROOT UINT64_C(1)
 
