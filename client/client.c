@@ -16,8 +16,8 @@
 #include "proto/time/agreed_time.h"
 
 #include "client/cluster/restrictions.h"
-#include "client/fs_agreed_time.h"
 #include "client/fs_impl.h"
+#include "client/fs_whole.h"
 #include "client/inode/inode_pages.h"
 #include "client/quota/quotas.h"
 

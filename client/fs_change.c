@@ -5,7 +5,6 @@
 #include "common/clock.h"
 #include "proto/wire.h"
 
-#include "client/file/file_defer.h"
 #include "client/file/file_fence.h"
 #include "client/fs_impl.h"
 

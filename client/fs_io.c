@@ -3,10 +3,9 @@
 #include <unistd.h>
 
 #include "client/file/file_fence.h"
-#include "client/file/file_read.h"
 #include "client/fs_impl.h"
-#include "client/fs_quota.h"
 #include "client/inode/inode_pages.h"
+#include "client/quota/quotas.h"
 
 /* -------------------------------------------------------------------- read */
 

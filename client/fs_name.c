@@ -8,7 +8,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
-#include "client/fs_quota.h"
+#include "client/quota/quotas.h"
 
 bool fs_is_dots(const char *name)
 {

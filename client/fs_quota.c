@@ -1,8 +1,9 @@
-#include "client/fs_quota.h"
-
 #include <sys/param.h>
 
 #include "common/clock.h"
+
+#include "client/fs_impl.h"
+#include "client/quota/quotas.h"
 
 /* The inode itself. st_blocks is rounded up. */
 static struct quota_amount amount_of(const struct stat *stat)

@@ -17,7 +17,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
-#include "client/fs_quota.h"
+#include "client/quota/quotas.h"
 
 _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
                "metadata.proto's Rename.flags has the bits of renameat2(2)");

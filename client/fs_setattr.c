@@ -4,9 +4,8 @@
 
 #include "common/clock.h"
 
-#include "client/file/file_defer.h"
 #include "client/fs_impl.h"
-#include "client/fs_quota.h"
+#include "client/quota/quotas.h"
 
 #define NS_PER_S INT64_C(1000000000)
 

@@ -10,7 +10,7 @@
 
 #include <linux/limits.h>
 
-#include "client/file/file_read.h"
+#include "client/file/file.h"
 #include "client/fs.h"
 #include "client/inode/snapshot_id.h"
 

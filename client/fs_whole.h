@@ -475,3 +475,15 @@ MUST_CHECK int fs_whole_try_lock(struct client *client,
 /* Release and free the mutex. A failed release is retried in the background.
  * NULL is allowed. */
 void fs_whole_unlock(struct fs_mutex *mutex);
+
+/* Get the time on which a majority of the nodes' hosts agree
+ * (proto/time/agreed_time.h), in nanoseconds since the epoch. Whatever deletes
+ * by age must use it. It costs at most one RPC per second, and blocks for about
+ * two seconds if nodes are unresponsive. For a timestamp, use clock_real_ns().
+ *
+ * Errors: -EAGAIN  There is no agreement: delete nothing, and retry later. */
+MUST_CHECK int fs_agreed_time(struct client *client, int64_t *ret_ns);
+
+/* As fs_agreed_time(), but it measures and blocks only if the last periodic
+ * measurement has left no agreed time. For the path of a request. */
+MUST_CHECK int fs_agreed_time_cached(struct client *client, int64_t *ret_ns);

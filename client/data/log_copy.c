@@ -1,4 +1,9 @@
-#include "client/data/log_copy.h"
+/* Sending an uncommitted object again after its sync has failed, its id has
+ * been refused, or its file has moved to another shard.
+ *
+ * Stripes that are no longer in memory are read back from any k blocks. The
+ * copy has the same bytes at the same offsets under a new id, and goes to the
+ * nodes that are up now. */
 
 #include <errno.h>
 #include <stdlib.h>

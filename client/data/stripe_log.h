@@ -60,7 +60,7 @@ struct log_object {
     const struct log_env *env; /* borrowed until synced */
     _Atomic bool is_synced;    /* all that is stored is durable */
     _Atomic bool committed;    /* set by the flush: the shard knows it */
-    /* It can be committed only as a copy (log_copy.h): its last sync has
+    /* It can be committed only as a copy (log_copy_get()): its last sync has
      * failed, or the flush has found that the shard refuses its id. */
     _Atomic bool needs_copy;
     uint32_t tag;            /* for the flushing thread */
@@ -129,6 +129,17 @@ bool log_object_was_sent(struct log_object *object);
 /* Make the object durable; repeating the call costs nothing. All its stripes
  * must be stored. Errors: those of object_writer_sync() */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
+
+/* Make a durable copy of a sealed object whose stripes have all been stored,
+ * for the files of `pool` (common/object_id.h). The object owns the copy, and
+ * the next call continues with it, so retries take no more space.
+ *
+ * Errors: -ESTALE  Too many blocks of the object are lost to read it.
+ *         Those of objio_read(), log_object_wait() and log_object_sync(). */
+MUST_CHECK int log_copy_get(struct log_object *object,
+                            uint32_t pool,
+                            enum log_wait wait,
+                            struct log_object **ret_copy);
 
 /* Keep an object of up to LOG_KEPT_MAX bytes in memory until
  * log_object_retire(). Returns false if some have been released. */

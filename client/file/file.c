@@ -5,7 +5,6 @@
 
 #include "common/clock.h"
 
-#include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
 
 static struct file *new_file(struct file_store *store, uint64_t ino)

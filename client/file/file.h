@@ -26,6 +26,7 @@
 #include "common/object/objio.h"
 
 #include "client/data/file_types.h"
+#include "client/file/read_view.h"
 
 struct file_store_config {
     struct objio *objio;     /* borrowed */
@@ -315,3 +316,37 @@ MUST_CHECK int file_count_holes(struct file *file,
                                 uint64_t offset,
                                 uint64_t length,
                                 uint64_t *ret_size);
+
+/* As file_read(), but the result is in `view`, which must be empty. Only some
+ * of `buffer` may be written to. The caller closes the view soon, because its
+ * chunks cannot be evicted; after an error it is empty. */
+MUST_CHECK int file_read_view(struct file *file,
+                              uint64_t offset,
+                              size_t length,
+                              uint8_t *buffer,
+                              struct read_view *view);
+
+/* Start reading the object's chunk at `offset`, as a guess (read_cache.h). */
+void file_store_guess(struct file_store *store,
+                      const struct object_info *object,
+                      uint64_t offset);
+
+/* The next four are for a file that no other mount can access. Its changes are
+ * pending like written data, and are committed with it. */
+
+/* As file_truncate() and file_allocate(). The shard must have feature level 2.
+ * Errors: -EREMOTE the file's size is not known, the change cannot be promised,
+ * or it should free space at once; -EINVAL; those of file_write() */
+MUST_CHECK int file_defer_truncate(struct file *file, uint64_t size);
+MUST_CHECK int file_defer_allocate(struct file *file,
+                                   uint64_t offset,
+                                   uint64_t length,
+                                   unsigned how);
+
+/* If the file has pending data, whose commit sets the mtime, make it set this
+ * one, which is not 0. Returns whether it has. */
+bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns);
+
+/* Forget what file_defer_attr() has buffered, except the mtime, and buffer no
+ * more. Returns false if a commit in progress has some of it. */
+bool file_stop_deferring_attr(struct file *file);

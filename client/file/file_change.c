@@ -9,7 +9,6 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "client/file/file_defer.h"
 #include "client/file/file_impl.h"
 #include "client/meta/borrow.h"
 

@@ -1,5 +1,4 @@
 /* Reading a file: pending data from memory, committed data from objects. */
-#include "client/file/file_read.h"
 
 #include <assert.h>
 #include <errno.h>

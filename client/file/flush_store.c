@@ -1,7 +1,6 @@
 /* The step of a flush that puts its data on the nodes. */
 #include <errno.h>
 
-#include "client/data/log_copy.h"
 #include "client/file/flush_impl.h"
 
 /* Objects up to this size are packed, up to that many bytes together. */

@@ -8,7 +8,6 @@
 #include "proto/ino.h"
 
 #include "client/data/read_cache.h"
-#include "client/file/file_read.h"
 #include "client/inode/inode_pages.h"
 #include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"

@@ -10,7 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#include "client/fs_agreed_time.h"
+#include "client/fs_whole.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/lifecycle/pass.h"
 #include "gateway/protocol/date.h"

@@ -5,7 +5,7 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
-#include "client/file/file_read.h"
+#include "client/file/file.h"
 
 /* What rsync --sparse leaves of pages that are partly zero. */
 #define PAGE      ((size_t)8 * KIB)
