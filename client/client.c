@@ -223,11 +223,11 @@ static int watch_map(struct client *client)
                        follow_map, client, &client->watch);
     if (rc == 0) {
         policies.watch = client->watch;
-        rc = policies_new(&policies, &client->policies);
+        policies_init(&client->policies, &policies);
+        statfs_cache_init(&client->statfs, client->rpc, client->watch,
+                          client->meta);
     }
-    return rc != 0 ? rc
-                   : statfs_cache_new(client->rpc, client->watch, client->meta,
-                                      &client->statfs);
+    return rc;
 }
 
 /* Record the session, so that the next client on this machine can close it if
@@ -600,8 +600,7 @@ int fs_disconnect(struct client *client)
     fs_snapshots_free(client->snapshots);
     objio_free(client->objio);
     block_client_free(client->blocks);
-    statfs_cache_free(client->statfs);
-    policies_free(client->policies);
+    statfs_cache_close(&client->statfs);
     mount_keys_free(client->keys);
     meta_client_free(client->meta);
     cluster_map_unref(client->map);

@@ -58,9 +58,9 @@ struct client {
     struct dir_placement *placement;
     struct inspect_queue *inspections;
     struct lease_renewer *renewer;
-    struct statfs_cache *statfs;
+    struct statfs_cache statfs;
     struct mount_keys *keys;
-    struct policies *policies;
+    struct policies policies;
     struct fs_snapshots *snapshots;
     uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
     struct quotas *quotas;

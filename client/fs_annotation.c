@@ -158,10 +158,10 @@ static int submit(struct client *client,
              ? fs_submit_change(client, subject->inode, &op, &attr)
              : -E2BIG;
     if (rc == 0 && import->was_encrypted && !policy_is_encrypted(attr.policy)) {
-        uint32_t policy = policies_encrypt(client->policies, attr.policy);
+        uint32_t policy = policies_encrypt(&client->policies, attr.policy);
         struct errmsg unused;
 
-        rc = policies_admit(client->policies, policy, &unused);
+        rc = policies_admit(&client->policies, policy, &unused);
         rc = rc != 0 ? rc : fs_submit_policy(client, subject->inode, policy);
     }
     return rc == -EUCLEAN ? -EAGAIN : rc;

@@ -50,12 +50,12 @@ static int set_policy(const struct fs_caller *caller,
     if (!fs_is_privileged(caller) && caller->uid != owner) {
         return -EPERM;
     }
-    rc = policies_find(client->policies, text, &policy, &msg);
+    rc = policies_find(&client->policies, text, &policy, &msg);
     if (rc == 0) {
-        rc = policies_admit(client->policies, policy, &msg);
+        rc = policies_admit(&client->policies, policy, &msg);
     }
     if (rc != 0) {
-        policies_set_error(client->policies, caller->pid, &msg);
+        policies_set_error(&client->policies, caller->pid, &msg);
         return rc;
     }
     return fs_submit_policy(client, inode, policy);
@@ -98,12 +98,12 @@ int fs_get_policy_xattr(const struct fs_caller *caller,
     int rc;
 
     if (strcmp(name, REFUSAL_XATTR) == 0) {
-        return policies_take_error(client->policies, caller->pid, ret_text);
+        return policies_take_error(&client->policies, caller->pid, ret_text);
     }
     rc = fs_get_inode(client, ino, &inode, &attr);
     inode_put(inode);
     if (rc == 0) {
-        policies_name(client->policies, attr.policy, ret_text->text);
+        policies_name(&client->policies, attr.policy, ret_text->text);
     }
     return rc;
 }

@@ -191,7 +191,7 @@ int fs_charge_rename(struct client *client,
 
 int fs_statfs(struct client *client, uint64_t ino, struct statvfs *ret_stat)
 {
-    int rc = statfs_cache_get(client->statfs, ret_stat);
+    int rc = statfs_cache_get(&client->statfs, ret_stat);
 
     return rc != 0 ? rc : quotas_limit_statfs(client->quotas, ino, ret_stat);
 }

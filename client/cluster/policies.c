@@ -10,34 +10,11 @@
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
-struct policies {
-    struct policies_config config;
-    _Atomic uint32_t n_admitted; /* blocks; the map may not show them yet */
-    pthread_mutex_t lock;        /* guards all below */
-    pid_t refused;               /* whose policy was refused last; 0: none */
-    struct errmsg reason;
-};
-
-int policies_new(const struct policies_config *config,
-                 struct policies **ret_policies)
+void policies_init(struct policies *policies,
+                   const struct policies_config *config)
 {
-    struct policies *policies = calloc(1, sizeof *policies);
-
-    if (policies == NULL) {
-        return -ENOMEM;
-    }
-    policies->config = *config;
-    (void)pthread_mutex_init(&policies->lock, NULL);
-    *ret_policies = policies;
-    return 0;
-}
-
-void policies_free(struct policies *policies)
-{
-    if (policies != NULL) {
-        (void)pthread_mutex_destroy(&policies->lock);
-        free(policies);
-    }
+    *policies = (struct policies){ .config = *config,
+                                   .lock = PTHREAD_MUTEX_INITIALIZER };
 }
 
 /* The cluster's default policy, packed. */

@@ -2,6 +2,7 @@
  * the cluster can place all their blocks. Thread-safe. */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -12,8 +13,6 @@
 #include "common/rpc/rpc_client.h"
 
 #include "client/cluster/map_watch.h"
-
-struct policies;
 
 struct policies_config {
     struct rpc_client *rpc;  /* borrowed */
@@ -26,10 +25,18 @@ struct policies_config {
     bool (*is_interrupted)(void);
 };
 
-/* Errors: -ENOMEM */
-MUST_CHECK int policies_new(const struct policies_config *config,
-                            struct policies **ret_policies);
-void policies_free(struct policies *policies); /* NULL is allowed */
+/* All members are private. */
+struct policies {
+    struct policies_config config;
+    _Atomic uint32_t n_admitted; /* blocks; the map may not show them yet */
+    pthread_mutex_t lock;        /* guards all below */
+    pid_t refused;               /* whose policy was refused last; 0: none */
+    struct errmsg reason;
+};
+
+/* The struct holds no resources, so it needs no closing. */
+void policies_init(struct policies *policies,
+                   const struct policies_config *config);
 
 /* Convert the policy name `text` to its number. "default" gives 0, which
  * follows later changes of the cluster's default. Errors: -EINVAL, with the

@@ -17,48 +17,21 @@
 /* The number of free inodes that statfs(2) reports. */
 #define INODES_FREE (UINT64_C(1) << 40)
 
-struct statfs_cache {
-    struct rpc_client *rpc;     /* borrowed */
-    struct map_watch *watch;    /* borrowed */
-    struct meta_client *meta;   /* borrowed */
-    struct cluster_space space; /* owned; used by the renewing thread */
-    pthread_mutex_t lock;
-    pthread_cond_t renewed;
-    /* Guarded by lock. */
-    struct statvfs stat; /* the last result */
-    int64_t queried_ms;  /* when it was requested; 0: never */
-    int rc;              /* of the last renewal */
-    bool has_stat;
-    bool is_renewing;
-};
-
-int statfs_cache_new(struct rpc_client *rpc,
-                     struct map_watch *watch,
-                     struct meta_client *meta,
-                     struct statfs_cache **ret_cache)
+void statfs_cache_init(struct statfs_cache *cache,
+                       struct rpc_client *rpc,
+                       struct map_watch *watch,
+                       struct meta_client *meta)
 {
-    struct statfs_cache *cache = calloc(1, sizeof *cache);
-
-    if (cache == NULL) {
-        return -ENOMEM;
-    }
-    cache->rpc = rpc;
-    cache->watch = watch;
-    cache->meta = meta;
-    (void)pthread_mutex_init(&cache->lock, NULL);
-    (void)pthread_cond_init(&cache->renewed, NULL);
-    *ret_cache = cache;
-    return 0;
+    *cache = (struct statfs_cache){ .rpc = rpc,
+                                    .watch = watch,
+                                    .meta = meta,
+                                    .lock = PTHREAD_MUTEX_INITIALIZER,
+                                    .renewed = PTHREAD_COND_INITIALIZER };
 }
 
-void statfs_cache_free(struct statfs_cache *cache)
+void statfs_cache_close(struct statfs_cache *cache)
 {
-    if (cache != NULL) {
-        (void)pthread_cond_destroy(&cache->renewed);
-        (void)pthread_mutex_destroy(&cache->lock);
-        cluster_space_clear(&cache->space);
-        free(cache);
-    }
+    cluster_space_clear(&cache->space);
 }
 
 static int query_nodes(struct statfs_cache *cache,

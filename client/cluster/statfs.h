@@ -4,22 +4,38 @@
  * refresh, other callers get the previous result. Thread-safe. */
 #pragma once
 
+#include <pthread.h>
 #include <sys/statvfs.h>
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
+#include "proto/cluster_space.h"
 
 #include "client/cluster/map_watch.h"
 #include "client/meta/meta_client.h"
 
-struct statfs_cache;
+/* All members are private. */
+struct statfs_cache {
+    struct rpc_client *rpc;     /* borrowed */
+    struct map_watch *watch;    /* borrowed */
+    struct meta_client *meta;   /* borrowed */
+    struct cluster_space space; /* owned; used by the renewing thread */
+    pthread_mutex_t lock;
+    pthread_cond_t renewed;
+    /* Guarded by lock. */
+    struct statvfs stat; /* the last result */
+    int64_t queried_ms;  /* when it was requested; 0: never */
+    int rc;              /* of the last renewal */
+    bool has_stat;
+    bool is_renewing;
+};
 
-/* The arguments are borrowed for the life of the cache. Errors: -ENOMEM */
-MUST_CHECK int statfs_cache_new(struct rpc_client *rpc,
-                                struct map_watch *watch,
-                                struct meta_client *meta,
-                                struct statfs_cache **ret_cache);
-void statfs_cache_free(struct statfs_cache *cache); /* NULL is allowed */
+/* The arguments are borrowed for the life of the cache. */
+void statfs_cache_init(struct statfs_cache *cache,
+                       struct rpc_client *rpc,
+                       struct map_watch *watch,
+                       struct meta_client *meta);
+void statfs_cache_close(struct statfs_cache *cache); /* it may be zeroed */
 
 /* Errors: -ETIMEDOUT, -EHOSTUNREACH no node has replied yet */
 MUST_CHECK int statfs_cache_get(struct statfs_cache *cache,

@@ -17,8 +17,8 @@
 /* `tries` of an entry whose loss has been reported. */
 #define TRIES_REPORTED (TRIES_MAX + 1)
 
-struct entry {
-    TAILQ_ENTRY(entry) link;
+struct unsynced_entry {
+    TAILQ_ENTRY(unsynced_entry) link;
     uint64_t number;           /* ascends in the list */
     uint64_t ino;              /* of the file */
     struct log_object *object; /* counted */
@@ -26,33 +26,16 @@ struct entry {
     unsigned tries;            /* background syncs that failed with -EIO */
 };
 
-struct unsynced {
-    struct file_meta *meta;      /* borrowed */
-    struct objio *objio;         /* borrowed */
-    pthread_mutex_t lock;        /* guards all below */
-    TAILQ_HEAD(, entry) entries; /* owned, oldest first */
-    _Atomic size_t count;        /* entries */
-    uint64_t n_added;            /* the number of the last one */
-};
-
-int unsynced_new(struct file_meta *meta,
-                 struct objio *objio,
-                 struct unsynced **ret_list)
+void unsynced_init(struct unsynced *list,
+                   struct file_meta *meta,
+                   struct objio *objio)
 {
-    struct unsynced *list = calloc(1, sizeof *list);
-
-    if (list == NULL) {
-        return -ENOMEM;
-    }
+    *list = (struct unsynced){ .meta = meta, .objio = objio };
     (void)pthread_mutex_init(&list->lock, NULL);
-    list->meta = meta;
-    list->objio = objio;
     TAILQ_INIT(&list->entries);
-    *ret_list = list;
-    return 0;
 }
 
-static void remove_locked(struct unsynced *list, struct entry *entry)
+static void remove_locked(struct unsynced *list, struct unsynced_entry *entry)
 {
     TAILQ_REMOVE(&list->entries, entry, link);
     list->count--;
@@ -60,19 +43,16 @@ static void remove_locked(struct unsynced *list, struct entry *entry)
     free(entry);
 }
 
-void unsynced_free(struct unsynced *list)
+void unsynced_close(struct unsynced *list)
 {
-    struct entry *next;
+    struct unsynced_entry *next;
 
-    if (list == NULL) {
-        return;
-    }
-    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL; e = next) {
+    for (struct unsynced_entry *e = TAILQ_FIRST(&list->entries); e != NULL;
+         e = next) {
         next = TAILQ_NEXT(e, link);
         remove_locked(list, e);
     }
     (void)pthread_mutex_destroy(&list->lock);
-    free(list);
 }
 
 static int add_locked(struct unsynced *list,
@@ -80,7 +60,7 @@ static int add_locked(struct unsynced *list,
                       struct log_object *object,
                       int64_t since_ms)
 {
-    struct entry *entry = calloc(1, sizeof *entry);
+    struct unsynced_entry *entry = calloc(1, sizeof *entry);
 
     if (entry == NULL) {
         return -ENOMEM;
@@ -107,11 +87,11 @@ bool unsynced_is_empty(struct unsynced *list)
     return list->count == 0;
 }
 
-static struct entry *find_locked(struct unsynced *list,
-                                 uint64_t ino,
-                                 const struct log_object *object)
+static struct unsynced_entry *find_locked(struct unsynced *list,
+                                          uint64_t ino,
+                                          const struct log_object *object)
 {
-    struct entry *entry = TAILQ_FIRST(&list->entries);
+    struct unsynced_entry *entry = TAILQ_FIRST(&list->entries);
 
     while (entry != NULL && (entry->object != object || entry->ino != ino)) {
         entry = TAILQ_NEXT(entry, link);
@@ -124,8 +104,8 @@ int unsynced_add_clone(struct unsynced *list, uint64_t source, uint64_t ino)
     int rc = 0;
 
     LOCK_GUARD(&list->lock);
-    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL && rc == 0;
-         e = TAILQ_NEXT(e, link)) {
+    for (struct unsynced_entry *e = TAILQ_FIRST(&list->entries);
+         e != NULL && rc == 0; e = TAILQ_NEXT(e, link)) {
         if (e->ino == source && find_locked(list, ino, e->object) == NULL) {
             rc = add_locked(list, ino, e->object, e->since_ms);
         }
@@ -156,7 +136,7 @@ static int check_unused(struct file_meta *meta,
 
 /* Returns 0 if the object is durable or the file no longer refers to it. */
 static int sync_one(struct unsynced *list,
-                    const struct entry *entry,
+                    const struct unsynced_entry *entry,
                     enum log_wait wait)
 {
     const struct object_id *id = &entry->object->source.info.id;
@@ -171,13 +151,14 @@ static int sync_one(struct unsynced *list,
 
 /* Record the result of sync_one(). The files of a pack share its success. */
 static void conclude_locked(struct unsynced *list,
-                            const struct entry *tried,
+                            const struct unsynced_entry *tried,
                             enum log_wait wait,
                             int rc)
 {
-    struct entry *next;
+    struct unsynced_entry *next;
 
-    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL; e = next) {
+    for (struct unsynced_entry *e = TAILQ_FIRST(&list->entries); e != NULL;
+         e = next) {
         bool is_tried = e->number == tried->number;
 
         next = TAILQ_NEXT(e, link);
@@ -204,7 +185,7 @@ static int sync_all(struct unsynced *list,
                     unsigned tries_max,
                     enum log_wait wait)
 {
-    const struct entry *next;
+    const struct unsynced_entry *next;
     uint64_t last;
     int rc = 0;
 
@@ -213,7 +194,7 @@ static int sync_all(struct unsynced *list,
     next = TAILQ_FIRST(&list->entries);
     /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): TAILQ_REMOVE updates it */
     while (rc == 0 && next != NULL && next->number <= last) {
-        const struct entry copy = *next;
+        const struct unsynced_entry copy = *next;
 
         next = TAILQ_NEXT(next, link);
         if ((ino == UNSYNCED_ALL || copy.ino == ino) &&

@@ -5,22 +5,32 @@
  * are keyed by inode number. */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
 
 #include "client/data/file_types.h"
 #include "client/data/stripe_log.h"
 
-struct unsynced;
+/* All members are private. */
+struct unsynced {
+    struct file_meta *meta;               /* borrowed */
+    struct objio *objio;                  /* borrowed */
+    pthread_mutex_t lock;                 /* guards all below */
+    TAILQ_HEAD(, unsynced_entry) entries; /* owned, oldest first */
+    _Atomic size_t count;                 /* entries */
+    uint64_t n_added;                     /* the number of the last one */
+};
 
-/* `meta` and `objio` are borrowed for the life of the list. Errors: -ENOMEM */
-MUST_CHECK int unsynced_new(struct file_meta *meta,
-                            struct objio *objio,
-                            struct unsynced **ret_list);
-void unsynced_free(struct unsynced *list);
+/* `meta` and `objio` are borrowed. */
+void unsynced_init(struct unsynced *list,
+                   struct file_meta *meta,
+                   struct objio *objio);
+void unsynced_close(struct unsynced *list);
 
 /* Keep the object until it is durable. Errors: -ENOMEM */
 MUST_CHECK int unsynced_add(struct unsynced *list,

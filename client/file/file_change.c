@@ -371,7 +371,7 @@ static int share_extents(struct file *source,
         rc = flush_first(source);
     }
     if (rc == 0 && replaces(file, range->offset)) {
-        rc = unsynced_sync_strict(file->store->unsynced, source->ino);
+        rc = unsynced_sync_strict(&file->store->unsynced, source->ino);
     }
     if (rc != 0) {
         return rc;
@@ -380,7 +380,7 @@ static int share_extents(struct file *source,
     rc = file_flush_held(file);
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
-        rc = unsynced_add_clone(file->store->unsynced, source->ino, file->ino);
+        rc = unsynced_add_clone(&file->store->unsynced, source->ino, file->ino);
     }
     if (rc == 0) {
         rc = meta->clone(meta, range, ret_length, &attr);

@@ -479,7 +479,7 @@ int file_fsync(struct file *file)
     }
     file_compact(file, false);
     /* Also sync the blocks that were committed without a sync. */
-    rc = unsynced_sync(file->store->unsynced, file->ino);
+    rc = unsynced_sync(&file->store->unsynced, file->ino);
     if (rc == -EIO) {
         LOCK_GUARD(&file->lock);
         file->n_losses++;
@@ -492,7 +492,7 @@ int file_sync_to_replace(struct file *file)
     int rc = file_fsync(file);
 
     return rc != 0 ? rc
-                   : unsynced_sync_strict(file->store->unsynced, file->ino);
+                   : unsynced_sync_strict(&file->store->unsynced, file->ino);
 }
 
 /* Defer the commit of a new and small file. On success,

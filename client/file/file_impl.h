@@ -161,14 +161,14 @@ struct file_store {
     struct io_window *reads;     /* owned */
     struct write_memory *memory; /* owned */
     struct read_cache *cache;    /* owned */
-    struct unsynced *unsynced;   /* owned */
-    int64_t retry_ms;            /* when writeback next retries a stuck file */
-    _Atomic bool is_failing;     /* the last commit attempt failed */
-    _Atomic uint64_t n_dirtied;  /* the last dirty_number */
-    _Atomic int refusal_rc;      /* see file_store_refusal() */
-    _Atomic size_t n_refused;    /* files with is_refused set */
-    _Atomic uint64_t promised;   /* the sum over the files */
-    _Atomic size_t n_left;       /* files with is_closed_dirty set */
+    struct unsynced unsynced;
+    int64_t retry_ms;             /* when writeback next retries a stuck file */
+    _Atomic bool is_failing;      /* the last commit attempt failed */
+    _Atomic uint64_t n_dirtied;   /* the last dirty_number */
+    _Atomic int refusal_rc;       /* see file_store_refusal() */
+    _Atomic size_t n_refused;     /* files with is_refused set */
+    _Atomic uint64_t promised;    /* the sum over the files */
+    _Atomic size_t n_left;        /* files with is_closed_dirty set */
     _Atomic uint64_t short_bytes; /* buffers held by short objects */
     _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched;

@@ -203,7 +203,7 @@ static void log_failure(struct log_limit *limit, const char *what, int rc)
 bool file_store_has_unsaved(struct file_store *store)
 {
     LOCK_GUARD(&store->lock);
-    return !TAILQ_EMPTY(&store->dirty) || !unsynced_is_empty(store->unsynced);
+    return !TAILQ_EMPTY(&store->dirty) || !unsynced_is_empty(&store->unsynced);
 }
 
 /* The stuck file that has waited longest, with a reference; or NULL. */
@@ -256,7 +256,7 @@ static int64_t write_back(void *context)
         log_failure(&store->flush_limit, "data writeback failed",
                     rc == FLUSH_STALLED ? -EHOSTUNREACH : rc);
     }
-    rc = unsynced_write_back(store->unsynced, now_ms - UNSYNCED_MS_MAX);
+    rc = unsynced_write_back(&store->unsynced, now_ms - UNSYNCED_MS_MAX);
     if (rc != 0) {
         log_failure(&store->sync_limit, "cannot make data durable", rc);
     }
@@ -381,9 +381,6 @@ static int init_parts(struct file_store *store)
         rc = read_cache_new(config->objio, store->reads, cache_limit,
                             &store->cache);
     }
-    if (rc == 0) {
-        rc = unsynced_new(config->meta, config->objio, &store->unsynced);
-    }
     return rc;
 }
 
@@ -401,7 +398,7 @@ void file_store_free(struct file_store *store)
     io_window_free(store->env.window);
     io_window_free(store->reads);
     read_cache_free(store->cache);
-    unsynced_free(store->unsynced);
+    unsynced_close(&store->unsynced);
     write_memory_free(store->memory);
     hash_table_close(&store->files);
     (void)pthread_mutex_destroy(&store->lock);
@@ -425,6 +422,7 @@ int file_store_new(const struct file_store_config *config,
     store->config = *config;
     (void)pthread_mutex_init(&store->lock, NULL);
     TAILQ_INIT(&store->dirty);
+    unsynced_init(&store->unsynced, config->meta, config->objio);
     rc = init_parts(store);
     if (rc == 0) {
         /* The pause lets a caller have a file whose commits keep timing out. */
@@ -564,7 +562,7 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
     int rc =
         flush_list(store, collect(store, all_dirty), FLUSH_SYNC, LOG_WAIT_FULL);
-    int sync_rc = unsynced_sync(store->unsynced, UNSYNCED_ALL);
+    int sync_rc = unsynced_sync(&store->unsynced, UNSYNCED_ALL);
 
     rc = rc != 0 ? rc : sync_rc;
     *ret_lost = rc != 0 ? count_pending(store) : 0;

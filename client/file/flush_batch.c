@@ -283,7 +283,7 @@ static void note_unsynced(struct flush *flush,
                           struct file *file,
                           struct log_object *log)
 {
-    int rc = unsynced_add(flush->store->unsynced, file->ino, log);
+    int rc = unsynced_add(&flush->store->unsynced, file->ino, log);
 
     if (rc != 0) {
         rc = log_object_sync(log, flush->wait);

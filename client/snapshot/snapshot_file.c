@@ -161,7 +161,7 @@ int fs_snapshot_getxattr(const struct fs_caller *caller,
                  ? get_annotation(&output, id, &node.inode)
                  : -ENODATA;
     } else if (strcmp(name, FS_XATTR_POLICY) == 0) {
-        policies_name(caller->client->policies, attr->policy, ret_value);
+        policies_name(&caller->client->policies, attr->policy, ret_value);
         output.length = strlen(ret_value);
     } else {
         rc = attr->has_xattrs ? get_stored(&output, name, &node.inode)

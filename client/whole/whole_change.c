@@ -320,13 +320,13 @@ int fs_whole_admit_encryption(struct client *client, struct errmsg *msg)
 
     cluster_map_unref(map);
     return has_key ? 0
-                   : policies_admit(client->policies,
+                   : policies_admit(&client->policies,
                                     fs_whole_encrypted_policy(client, 0), msg);
 }
 
 uint32_t fs_whole_encrypted_policy(struct client *client, uint32_t policy)
 {
-    return policies_encrypt(client->policies, policy);
+    return policies_encrypt(&client->policies, policy);
 }
 
 int fs_whole_set_policy(struct client *client, uint64_t ino, uint32_t policy)
