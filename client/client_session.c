@@ -100,12 +100,14 @@ static bool is_fenced(void *context, const Gabion__Op *op)
 static Gabion__MountReport *report(void *context, uint64_t number)
 {
     struct client *client = context;
+    struct mount_report *own = &client->report;
 
-    client->report.message.clock_offset_ms =
+    own->message.clock_offset_ms =
         agreed_time_offset_ms(map_watch_time(client->watch));
-    mount_report_set_links(&client->report, client->rpc);
-    return mount_report_update(&client->report, number,
-                               map_watch_expiry(client->watch),
+    link_faults_get(client->rpc, LINK_FAULTS_MOUNT_MAX, &own->faults);
+    own->message.link_fault = own->faults.list;
+    own->message.n_link_fault = own->faults.n;
+    return mount_report_update(own, number, map_watch_expiry(client->watch),
                                clock_mono_ms());
 }
 

@@ -209,23 +209,6 @@ int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
     return rc;
 }
 
-uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
-{
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
-    struct file_set set = { .valid = 0 };
-    Gabion__Attr latest;
-
-    if (file != NULL) {
-        file_deferred_attr(file, &set);
-        file_put(file);
-    }
-    if ((set.valid & FS_SET_MODE) != 0) {
-        return S_IFREG | set.mode;
-    }
-    /* It may have been committed since `attr` was read. */
-    return inode_attr(inode, &latest) ? latest.mode : attr->mode;
-}
-
 void fs_fill_entry(const struct client *client,
                    struct inode *inode,
                    const Gabion__Attr *attr,

@@ -102,9 +102,6 @@ void fs_fill_attr(const struct client *client,
                   const Gabion__Attr *attr,
                   struct fs_attr *ret_attr);
 
-/* The mode of `attr`, with a change that file_defer_attr() has buffered. */
-uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr);
-
 /* As fs_fill_attr(), for a name that a lease covers for `name_ms`. The caller
  * adds the front end's reference with inode_lookup_add(). */
 void fs_fill_entry(const struct client *client,

@@ -459,18 +459,14 @@ MUST_CHECK int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy);
  * without notice. Changes made under it should still have conditions. */
 struct fs_mutex;
 
-/* Acquire the mutex number `slot` of a directory, waiting at most for the
- * client's timeout. The highest bit of `slot` is ignored. Errors: -ENOLCK */
+/* Acquire the mutex number `slot` of a directory. If it `waits`, then at most
+ * for the client's timeout. The highest bit of `slot` is ignored.
+ * Errors: -ENOLCK; -EBUSY without waiting */
 MUST_CHECK int fs_whole_lock(struct client *client,
                              uint64_t directory,
                              uint64_t slot,
+                             bool waits,
                              struct fs_mutex **ret_mutex);
-
-/* As fs_whole_lock(), without waiting. Errors: also -EBUSY */
-MUST_CHECK int fs_whole_try_lock(struct client *client,
-                                 uint64_t directory,
-                                 uint64_t slot,
-                                 struct fs_mutex **ret_mutex);
 
 /* Release and free the mutex. A failed release is retried in the background.
  * NULL is allowed. */

@@ -167,6 +167,24 @@ static bool is_chmod(struct inode *inode, const Gabion__SetXattr *body)
            inode_xattr(inode, ACL_XATTR_ACCESS, value, &size) == -ENODATA;
 }
 
+/* The mode of `attr`, with a change that file_defer_attr() has buffered. */
+static uint32_t current_mode(struct inode *inode, const Gabion__Attr *attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file_set set = { .valid = 0 };
+    Gabion__Attr latest;
+
+    if (file != NULL) {
+        file_deferred_attr(file, &set);
+        file_put(file);
+    }
+    if ((set.valid & FS_SET_MODE) != 0) {
+        return S_IFREG | set.mode;
+    }
+    /* It may have been committed since `attr` was read. */
+    return inode_attr(inode, &latest) ? latest.mode : attr->mode;
+}
+
 static int chmod_by_acl(const struct fs_caller *caller,
                         struct inode *inode,
                         const ProtobufCBinaryData *acl)
@@ -176,7 +194,7 @@ static int chmod_by_acl(const struct fs_caller *caller,
 
     return rc != 0 ? rc
                    : fs_chmod(caller, inode,
-                              (fs_current_mode(inode, &attr) & 07000u) |
+                              (current_mode(inode, &attr) & 07000u) |
                                   acl_mode(acl->data, acl->len));
 }
 
@@ -366,7 +384,7 @@ static int get_value(struct client *client,
     if (rc == 0 && is_access_acl(name) && output->length <= output->size &&
         acl_check((uint8_t *)output->data, output->length) == 0) {
         acl_chmod((uint8_t *)output->data, output->length,
-                  fs_current_mode(inode, &attr));
+                  current_mode(inode, &attr));
     }
     return rc;
 }

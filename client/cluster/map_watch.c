@@ -58,13 +58,6 @@ struct map_watch {
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
 };
 
-static bool is_stopping(void *context)
-{
-    const struct map_watch *watch = context;
-
-    return worker_is_stopping(&watch->worker);
-}
-
 static bool may_wait_long(struct map_watch *watch)
 {
     LOCK_GUARD(&watch->lock);
@@ -77,7 +70,7 @@ static bool should_abort(void *context)
 {
     struct map_watch *watch = context;
 
-    return is_stopping(watch) ||
+    return worker_is_stopping(&watch->worker) ||
            (watch->follow.waits_long && !may_wait_long(watch));
 }
 
@@ -184,7 +177,8 @@ void map_watch_sync(struct map_watch *watch)
     if (now_ms >= watch->confirm_ms) {
         watch->n_waiting++;
         rpc_client_check_long_polls(watch->rpc);
-        while (watch->last_replied <= n_requests && !is_stopping(watch) &&
+        while (watch->last_replied <= n_requests &&
+               !worker_is_stopping(&watch->worker) &&
                clock_cond_wait(&watch->replied, &watch->lock,
                                now_ms + CONFIRM_MS)) {
         }
@@ -261,7 +255,7 @@ int map_watch_new(struct rpc_client *rpc,
     watch->rpc = rpc;
     watch->apply = follow;
     watch->context = context;
-    mount_identity_init(&watch->own, identity, rpc, is_stopping, watch);
+    mount_identity_init(&watch->own, identity, rpc, &watch->worker);
     watch->map = cluster_map_ref(map);
     watch->newest = cluster_map_ref(map);
     watch->follow.rpc = rpc;

@@ -65,14 +65,13 @@ static bool should_abort(void *context)
 {
     const struct mount_identity *own = context;
 
-    return own->should_abort(own->context);
+    return worker_is_stopping(own->worker);
 }
 
 void mount_identity_init(struct mount_identity *own,
                          const char *path,
                          struct rpc_client *rpc,
-                         bool (*is_over_now)(void *context),
-                         void *context)
+                         const struct worker *worker)
 {
     *own = (struct mount_identity){
         .path = path,
@@ -80,8 +79,7 @@ void mount_identity_init(struct mount_identity *own,
                      .should_abort = should_abort,
                      .keep = keep,
                      .context = own },
-        .should_abort = is_over_now,
-        .context = context,
+        .worker = worker,
     };
 }
 

@@ -4,6 +4,7 @@
  * the lifetime of the mount. For use by one thread. */
 #pragma once
 
+#include "common/thread/worker.h"
 #include "common/tls/expiry.h"
 #include "proto/renewal.h"
 
@@ -14,8 +15,7 @@ struct mount_identity {
     struct renewal renewal;
     /* Of the file, which the next mount needs. Any thread may read it. */
     struct expiry expiry;
-    bool (*should_abort)(void *context); /* whether to abort work in progress */
-    void *context;                       /* borrowed, for should_abort */
+    const struct worker *worker; /* borrowed: work ends when it is stopping */
 };
 
 /* Start with the identity in the file, which `rpc` already uses. All arguments
@@ -23,8 +23,7 @@ struct mount_identity {
 void mount_identity_init(struct mount_identity *own,
                          const char *path,
                          struct rpc_client *rpc,
-                         bool (*is_over_now)(void *context),
-                         void *context);
+                         const struct worker *worker);
 
 void mount_identity_close(struct mount_identity *own);
 

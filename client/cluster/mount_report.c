@@ -63,10 +63,3 @@ Gabion__MountReport *mount_report_update(struct mount_report *report,
     message->renewal_fails = expiry->renewal_fails;
     return message;
 }
-
-void mount_report_set_links(struct mount_report *report, struct rpc_client *rpc)
-{
-    link_faults_get(rpc, LINK_FAULTS_MOUNT_MAX, &report->faults);
-    report->message.link_fault = report->faults.list;
-    report->message.n_link_fault = report->faults.n;
-}

@@ -34,7 +34,3 @@ Gabion__MountReport *mount_report_update(struct mount_report *report,
                                          uint64_t session,
                                          const struct expiry *expiry,
                                          int64_t now_ms);
-
-/* Update the faulty paths in the message from those of `rpc`. */
-void mount_report_set_links(struct mount_report *report,
-                            struct rpc_client *rpc);

@@ -385,9 +385,6 @@ bool file_may_inline_locked(const struct file *file);
 uint32_t file_pool(const struct file *file);
 uint32_t file_shard(const struct file *file);
 
-/* Stable sort by `since`. The store's lock must be held. */
-void file_order_sort_locked(struct file **files, size_t n);
-
 struct flush_item;
 
 /* Choose the position up to which deferred namespace changes are sent with the
@@ -416,6 +413,3 @@ MUST_CHECK int file_store_commit_older(struct file *file);
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
-
-/* Make background writeback flush the file immediately. */
-void file_store_expedite(struct file_store *store, struct file *file);

@@ -36,20 +36,6 @@ uint32_t file_shard(const struct file *file)
     return object_pool_shard(file_pool(file));
 }
 
-void file_order_sort_locked(struct file **files, size_t n)
-{
-    /* Insertion sort: only files that were flushed before are out of order. */
-    for (size_t i = 1; i < n; i++) {
-        struct file *file = files[i];
-        size_t at = i;
-
-        for (; at > 0 && files[at - 1]->since > file->since; at--) {
-            files[at] = files[at - 1];
-        }
-        files[at] = file;
-    }
-}
-
 static bool is_taken(const struct file *file,
                      const struct flush_item *items,
                      size_t n)

@@ -17,7 +17,7 @@
 #define RUN_MIN ((size_t)64 << 10)
 
 /* A shorter piece is cheaper to copy than to add to a view. */
-#define LEND_MIN ((size_t)16 << 10)
+#define VIEWED_MIN ((size_t)16 << 10)
 
 /* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
@@ -319,14 +319,14 @@ void read_view_close(struct read_view *view)
 }
 
 /* Add the piece to the view if the cache has its chunk or is loading it. */
-static bool lend(struct read *read, struct fetch_piece *piece)
+static bool add_to_view(struct read *read, struct fetch_piece *piece)
 {
     struct read_cache *cache = read->file->store->cache;
     struct read_chunk *chunk;
     uint8_t *data;
 
     if (read->view == NULL || read->view->n_chunks == READ_VIEW_CHUNKS_MAX ||
-        !piece->use_cache || piece->length < LEND_MIN ||
+        !piece->use_cache || piece->length < VIEWED_MIN ||
         !read_cache_has(cache, &piece->object, piece->offset)) {
         return false;
     }
@@ -352,7 +352,7 @@ static int fetch(struct read *read)
                 read->advice.is_guess);
     read->n_ahead = 0;
     for (size_t i = 0; i < read->n_pieces; i++) {
-        if (!lend(read, &read->pieces[i])) {
+        if (!add_to_view(read, &read->pieces[i])) {
             read->pieces[n_left++] = read->pieces[i];
         }
     }

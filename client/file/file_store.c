@@ -62,6 +62,21 @@ struct file_list {
 static const struct wanted all_dirty = { .shard = UINT32_MAX,
                                          .before = OP_POSITION_NONE };
 
+/* Stable sort by `since`. The store's lock must be held. */
+static void sort_locked(struct file **files, size_t n)
+{
+    /* Insertion sort: only files that were flushed before are out of order. */
+    for (size_t i = 1; i < n; i++) {
+        struct file *file = files[i];
+        size_t at = i;
+
+        for (; at > 0 && files[at - 1]->since > file->since; at--) {
+            files[at] = files[at - 1];
+        }
+        files[at] = file;
+    }
+}
+
 /* List the selected files and all older ones, oldest first. */
 static struct file_list collect(struct file_store *store, struct wanted wanted)
 {
@@ -85,7 +100,7 @@ static struct file_list collect(struct file_store *store, struct wanted wanted)
             list.files[list.n++] = file;
         }
     }
-    file_order_sort_locked(list.files, list.n);
+    sort_locked(list.files, list.n);
     return list;
 }
 
@@ -261,15 +276,6 @@ static int64_t write_back(void *context)
         log_failure(&store->sync_limit, "cannot make data durable", rc);
     }
     return file_store_has_unsaved(store) ? FILE_STORE_TICK_MS : WORKER_NO_TIMER;
-}
-
-void file_store_expedite(struct file_store *store, struct file *file)
-{
-    LOCK_GUARD(&store->lock);
-    if (file->dirty_since_ms != 0) {
-        file->dirty_since_ms = 0;
-        worker_wake(&store->writeback);
-    }
 }
 
 /* ------------------------------------------------------------------- memory */

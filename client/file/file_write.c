@@ -249,13 +249,23 @@ static int try_write(struct file *file, struct request *request, bool append_to)
     return rc;
 }
 
+/* Make background writeback flush the file immediately. */
+static void expedite(struct file *file)
+{
+    LOCK_GUARD(&file->store->lock);
+    if (file->dirty_since_ms != 0) {
+        file->dirty_since_ms = 0;
+        worker_wake(&file->store->writeback);
+    }
+}
+
 /* Keep the number of pending extents in bounds. */
 static void limit_extents(struct file *file, size_t n)
 {
     if (n < EXTENTS_MANY) {
         return;
     }
-    file_store_expedite(file->store, file);
+    expedite(file);
     if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
         int rc = file_flush_waiting(file, FLUSH_COMMIT);
 

@@ -25,11 +25,11 @@ static void free_mutex(struct fs_mutex *mutex)
     free(mutex);
 }
 
-static int acquire(struct client *client,
-                   uint64_t directory,
-                   uint64_t slot,
-                   bool waits,
-                   struct fs_mutex **ret_mutex)
+int fs_whole_lock(struct client *client,
+                  uint64_t directory,
+                  uint64_t slot,
+                  bool waits,
+                  struct fs_mutex **ret_mutex)
 {
     struct fs_mutex *mutex = calloc(1, sizeof *mutex);
     const int64_t deadline_ms = meta_client_deadline_ms(client->meta);
@@ -59,22 +59,6 @@ static int acquire(struct client *client,
     }
     *ret_mutex = mutex;
     return 0;
-}
-
-int fs_whole_lock(struct client *client,
-                  uint64_t directory,
-                  uint64_t slot,
-                  struct fs_mutex **ret_mutex)
-{
-    return acquire(client, directory, slot, true, ret_mutex);
-}
-
-int fs_whole_try_lock(struct client *client,
-                      uint64_t directory,
-                      uint64_t slot,
-                      struct fs_mutex **ret_mutex)
-{
-    return acquire(client, directory, slot, false, ret_mutex);
 }
 
 /* Closing alone would do, but delays the directory's other locks meanwhile. */

@@ -122,7 +122,7 @@ static enum s3_error lock_and_work(struct lifecycle *lifecycle,
     uint64_t ino = pass->bucket->info.ino;
     struct fs_mutex *mutex;
     enum s3_error error;
-    int rc = fs_whole_try_lock(pass->store->client, ino, MUTEX_SLOT, &mutex);
+    int rc = fs_whole_lock(pass->store->client, ino, MUTEX_SLOT, false, &mutex);
 
     if (rc != 0) {
         return rc == -EBUSY || rc == -ENOENT ? S3_OK : s3_error_from_errno(rc);

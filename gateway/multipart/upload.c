@@ -49,7 +49,7 @@ int upload_lock(struct arena *arena,
                 struct upload *upload,
                 struct fs_mutex **ret_mutex)
 {
-    int rc = fs_whole_lock(client, upload->info.ino, 0, ret_mutex);
+    int rc = fs_whole_lock(client, upload->info.ino, 0, true, ret_mutex);
 
     if (rc != 0) {
         return rc;

@@ -106,7 +106,7 @@ static int prepare(struct change *change)
         return rc;
     }
     rc = fs_whole_lock(change->store->client, change->bucket->info.ino,
-                       key_hash(change->key), &change->mutex);
+                       key_hash(change->key), true, &change->mutex);
     if (rc != 0) {
         return rc;
     }

@@ -385,8 +385,8 @@ int archive_send(const struct archive_send_config *config,
                              .result = ret_result,
                              .msg = msg };
     struct fs_mutex *mutex = NULL;
-    int rc = fs_whole_try_lock(send->client, send->root,
-                               FIRST_MUTEX_SLOT + sender.tag, &mutex);
+    int rc = fs_whole_lock(send->client, send->root,
+                           FIRST_MUTEX_SLOT + sender.tag, false, &mutex);
 
     /* A read-only identity or a removed directory has no mutex. A sender that
      * is disturbed by another then fails its final check of the parts. */

@@ -47,7 +47,7 @@ static int close_receiver(struct receiver *receiver, int rc)
 static int lock_directory(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
-    int rc = fs_whole_lock(config->client, config->root, MUTEX_SLOT,
+    int rc = fs_whole_lock(config->client, config->root, MUTEX_SLOT, true,
                            &receiver->mutex);
 
     if (rc == -ETIMEDOUT) {

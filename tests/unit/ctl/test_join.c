@@ -388,12 +388,6 @@ static mode_t mode_of(const char *path)
     return stat_now.st_mode & 0777;
 }
 
-static bool never(void *context)
-{
-    (void)context;
-    return false;
-}
-
 /* Have a mount with the identity in the file look after it once; tells how many
  * days the one that it shows then has left. */
 static int64_t days_left_of(const char *path)
@@ -404,7 +398,7 @@ static int64_t days_left_of(const char *path)
     int64_t expires_s;
 
     ck_assert_msg(cluster_client_new(path, &rpc, &msg) == 0, "%s", msg.text);
-    mount_identity_init(&own, path, rpc, never, NULL);
+    mount_identity_init(&own, path, rpc, &(struct worker){ 0 });
     mount_identity_refresh(&own, map);
     expires_s = identity_expires_s(own.identity);
     mount_identity_close(&own);

@@ -401,7 +401,7 @@ static void *extend_annotation(void *context)
         struct fs_mutex *mutex = NULL;
         struct fs_info info = { .ino = 0 };
 
-        rc = fs_whole_lock(client, dir, UINT64_MAX, &mutex);
+        rc = fs_whole_lock(client, dir, UINT64_MAX, true, &mutex);
         rc = rc != 0 ? rc : fs_whole_stat(client, dir, &info);
         change.expected = info.annotation;
         change.properties.annotation =
@@ -419,7 +419,7 @@ START_TEST(a_mutex_excludes_threads_and_clients)
     struct fs_mutex *other_slot;
     struct fs_info info;
 
-    OK(fs_whole_lock(one, dir, 0, &other_slot));
+    OK(fs_whole_lock(one, dir, 0, true, &other_slot));
     for (unsigned i = 0; i < N_THREADS; i++) {
         OK(pthread_create(&threads[i], NULL, extend_annotation,
                           i % 2 == 0 ? one : two));

@@ -519,8 +519,10 @@ int fs_whole_annotate(struct client *client,
 int fs_whole_lock(struct client *client,
                   uint64_t directory,
                   uint64_t slot,
+                  bool waits,
                   struct fs_mutex **ret_mutex)
 {
+    (void)waits;
     (void)client;
     (void)directory;
     (void)slot;
