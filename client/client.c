@@ -2,13 +2,11 @@
  * their callbacks to each other. */
 #include "client/client.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"

@@ -3,7 +3,6 @@
 #include <assert.h>
 
 #include "common/clock.h"
-#include "proto/wire.h"
 
 #include "client/file/file_fence.h"
 #include "client/fs_impl.h"

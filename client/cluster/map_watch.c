@@ -139,10 +139,9 @@ static int64_t poll_map(void *context)
         delay_ms = 0;
     }
     if (rc == 0 || rc == -EAGAIN) {
-        (void)pthread_mutex_lock(&watch->lock);
+        LOCK_GUARD(&watch->lock);
         watch->last_replied = watch->n_requests;
         (void)pthread_cond_broadcast(&watch->replied);
-        (void)pthread_mutex_unlock(&watch->lock);
     }
     return delay_ms;
 }

@@ -1,8 +1,6 @@
 #include "client/cluster/policies.h"
 
 #include <errno.h>
-#include <pthread.h>
-#include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/feature.h"

@@ -1,14 +1,10 @@
 #include "client/cluster/statfs.h"
 
-#include <errno.h>
-#include <pthread.h>
 #include <stdbool.h>
-#include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
-#include "proto/cluster_space.h"
 #include "proto/validate.h"
 
 #define FRAGMENT 4096u

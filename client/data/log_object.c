@@ -322,10 +322,9 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
                                    : object_writer_try_sync(object->writer);
         object->needs_copy = rc != 0;
         if (rc == 0) {
-            (void)pthread_mutex_lock(&object->lock);
+            LOCK_GUARD(&object->lock);
             object->is_synced = true;
             done = finish_locked(object);
-            (void)pthread_mutex_unlock(&object->lock);
         }
     }
     (void)pthread_mutex_unlock(&object->sync_lock);

@@ -2,9 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <pthread.h>
 #include <stdlib.h>
-#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/log.h"

@@ -4,7 +4,6 @@
  * same change to the pending data, which is committed later as usual. If no
  * other mount can access the file, a truncation or allocation is only recorded
  * in the pending data instead. */
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>

@@ -1,7 +1,6 @@
 #include "client/file/file_fence.h"
 
 #include <assert.h>
-#include <errno.h>
 
 #include "client/file/file_impl.h"
 

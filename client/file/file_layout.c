@@ -1,6 +1,5 @@
 /* The committed extents of a file: applying this mount's commits to them, and
  * finding the data of a range. layout_fetch.c fetches them. */
-#include <errno.h>
 
 #include "client/file/file_impl.h"
 

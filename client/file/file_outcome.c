@@ -9,10 +9,7 @@
  * never sent again unless the first commit is known not to have been applied.
  * Nothing else changes the file at the shard until then. */
 #include <assert.h>
-#include <errno.h>
 #include <inttypes.h>
-
-#include "common/log.h"
 
 #include "client/file/file_impl.h"
 

@@ -6,7 +6,6 @@
  * committed. It can therefore be committed inline if the nodes fail after the
  * close, and under new ids if its objects have been refused. */
 #include <assert.h>
-#include <errno.h>
 #include <sys/param.h>
 
 #include "client/file/file_impl.h"

@@ -1,7 +1,6 @@
 /* Reading a file: pending data from memory, committed data from objects. */
 
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

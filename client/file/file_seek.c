@@ -1,6 +1,5 @@
 /* lseek(2) with SEEK_DATA and SEEK_HOLE. The layout is fetched as the search
  * advances. */
-#include <errno.h>
 #include <sys/param.h>
 #include <unistd.h>
 

@@ -1,11 +1,9 @@
 /* The file store of a mount: setup, background writeback and memory limits. */
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 

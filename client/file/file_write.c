@@ -1,7 +1,6 @@
 /* Writing a file: to the small buffer if the file is small, otherwise to the
  * stripe log. */
 #include <assert.h>
-#include <errno.h>
 #include <sys/param.h>
 
 #include "common/object/policy.h"

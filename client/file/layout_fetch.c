@@ -5,7 +5,6 @@
  * `layout_base` was made by this mount, and has made its bytes known. So a page
  * of any version between these two is right about the bytes that are still
  * unknown, and fills them. A page of a later version replaces the layout. */
-#include <errno.h>
 #include <sys/param.h>
 
 #include "client/file/file_impl.h"

@@ -1,7 +1,6 @@
 #include "client/file/short_object.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <string.h>
 
 #include "client/file/file_impl.h"

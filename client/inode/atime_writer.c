@@ -1,7 +1,6 @@
 #include "client/inode/atime_writer.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -200,9 +200,8 @@ static uint32_t choose_shard(struct dir_placement *placement,
     chosen = choose_shard_locked(placement, shard);
     (void)pthread_mutex_unlock(&placement->lock);
     if (chosen != shard) {
-        (void)pthread_mutex_lock(&placement->history_lock);
+        LOCK_GUARD(&placement->history_lock);
         placement->left_at = n_created;
-        (void)pthread_mutex_unlock(&placement->history_lock);
     }
     return chosen;
 }

@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 
 #include "client/lease/leases_internal.h"
 

@@ -9,7 +9,6 @@
 #include <errno.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 
 #include "client/lease/leases_internal.h"
 

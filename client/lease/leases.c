@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 
 #include "client/lease/leases_internal.h"
 #include "client/meta/session_promise.h"

@@ -258,9 +258,8 @@ bool leased_locks_acquire(struct file_locks *locks,
     }
     leases_acquire_locks(locks->config.leases, lock->ino, taken, &taking);
     if (!taking.is_taken) {
-        (void)pthread_mutex_lock(&locks->lock);
+        LOCK_GUARD(&locks->lock);
         remove_locked(locks, taking.file);
-        (void)pthread_mutex_unlock(&locks->lock);
     }
     return taking.is_taken;
 }

@@ -10,7 +10,6 @@
 #include "common/thread/backoff.h"
 #include "proto/ino.h"
 #include "proto/snapshot/op_stamp.h"
-#include "proto/validate.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client_internal.h"

@@ -9,7 +9,6 @@
  * none to a mount that has not seen the move. Deferred ops therefore meet a
  * move only when they are replayed after a lost session. */
 #include <errno.h>
-#include <string.h>
 
 #include "common/clock.h"
 
