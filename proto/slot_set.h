@@ -21,12 +21,6 @@ static inline void slot_set_add(struct slot_set *set, unsigned slot)
     set->bits[slot / 8] |= (uint8_t)(1u << slot % 8);
 }
 
-/* `slot` must be below METADATA_SLOTS. */
-static inline void slot_set_remove(struct slot_set *set, unsigned slot)
-{
-    set->bits[slot / 8] &= (uint8_t) ~(1u << slot % 8);
-}
-
 /* The lowest member from `slot` on, or METADATA_SLOTS if there is none. */
 static inline unsigned slot_set_next(const struct slot_set *set, unsigned slot)
 {

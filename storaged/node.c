@@ -489,8 +489,8 @@ static int make_server(struct node *node,
         access_wrap_method(&node->access, &node->methods[i],
                            &node->wrappers[i]);
     }
-    return rpc_server_new_guarded(&guard, node->methods, node->n_methods,
-                                  n_pollers(), &node->server, msg);
+    return rpc_server_new(&guard, node->methods, node->n_methods, n_pollers(),
+                          &node->server, msg);
 }
 
 static int make_client(struct node *node)

@@ -314,12 +314,12 @@ static struct rpc_server *alloc_server(unsigned n_pollers)
     return server;
 }
 
-int rpc_server_new_guarded(const struct rpc_guard *guard,
-                           const struct rpc_method *methods,
-                           size_t n_methods,
-                           unsigned n_pollers,
-                           struct rpc_server **ret_server,
-                           struct errmsg *msg)
+int rpc_server_new(const struct rpc_guard *guard,
+                   const struct rpc_method *methods,
+                   size_t n_methods,
+                   unsigned n_pollers,
+                   struct rpc_server **ret_server,
+                   struct errmsg *msg)
 {
     const char *listen = guard->listen;
     struct rpc_server *server;
@@ -365,19 +365,6 @@ int rpc_server_new_guarded(const struct rpc_guard *guard,
     }
     *ret_server = server;
     return 0;
-}
-
-int rpc_server_new(const char *listen,
-                   const struct rpc_method *methods,
-                   size_t n_methods,
-                   unsigned n_pollers,
-                   struct rpc_server **ret_server,
-                   struct errmsg *msg)
-{
-    const struct rpc_guard unguarded = { .listen = listen };
-
-    return rpc_server_new_guarded(&unguarded, methods, n_methods, n_pollers,
-                                  ret_server, msg);
 }
 
 int rpc_server_add_stream(struct rpc_server *server,

@@ -33,25 +33,9 @@ struct rpc_method {
     void *context; /* borrowed, for the handler */
 };
 
-/* Bind `listen` ("host:port", port 0 picks one) and prepare to serve `methods`
- * (copied). Nothing is served before rpc_server_start(). A port in use is an
- * error, described in `msg`. `n_pollers` threads poll and run handlers. One is
- * best up to about two cores; a second adds a wake-up to every small call.
- *
- * This server uses plain text, so it listens on loopback only.
- *
- * Errors: -EADDRINUSE or another bind error, -EINVAL, -EPERM not loopback,
- * -ENOMEM */
-MUST_CHECK int rpc_server_new(const char *listen,
-                              const struct rpc_method *methods,
-                              size_t n_methods,
-                              unsigned n_pollers,
-                              struct rpc_server **ret_server,
-                              struct errmsg *msg);
-
 /* A server's listen address, identity and authorization callback. */
 struct rpc_guard {
-    const char *listen; /* as for rpc_server_new() */
+    const char *listen; /* "host:port"; port 0 picks one */
     /* Borrowed: a node's identity. NULL: plain text, and `admit` is not
      * called. */
     struct identity *identity;
@@ -67,14 +51,23 @@ struct rpc_guard {
     void *context; /* borrowed, for `admit` */
 };
 
-/* Like rpc_server_new(), but with TLS. Serves only callers that have an
- * identity of the same cluster and that the guard admits. */
-MUST_CHECK int rpc_server_new_guarded(const struct rpc_guard *guard,
-                                      const struct rpc_method *methods,
-                                      size_t n_methods,
-                                      unsigned n_pollers,
-                                      struct rpc_server **ret_server,
-                                      struct errmsg *msg);
+/* Bind the guard's address and prepare to serve `methods` (copied). Nothing is
+ * served before rpc_server_start(). A port in use is an error, described in
+ * `msg`. `n_pollers` threads poll and run handlers. One is best up to about two
+ * cores; a second adds a wake-up to every small call.
+ *
+ * With an identity, the server uses TLS, and serves only callers that have an
+ * identity of the same cluster and that the guard admits. Without one it uses
+ * plain text, so it listens on loopback only.
+ *
+ * Errors: -EADDRINUSE or another bind error, -EINVAL, -EPERM not loopback,
+ * -ENOMEM */
+MUST_CHECK int rpc_server_new(const struct rpc_guard *guard,
+                              const struct rpc_method *methods,
+                              size_t n_methods,
+                              unsigned n_pollers,
+                              struct rpc_server **ret_server,
+                              struct errmsg *msg);
 
 /* Callbacks for one-way streams of frames (common/rpc/rpc_stream.h). All
  * callbacks of one stream run in order on one poller thread; different streams

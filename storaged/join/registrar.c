@@ -564,8 +564,8 @@ void registrar_start(struct registrar *registrar)
         .context = registrar,
     };
     struct errmsg msg = { "" };
-    int rc = rpc_server_new_guarded(&unauthenticated, &method, 1, 1,
-                                    &registrar->server, &msg);
+    int rc = rpc_server_new(&unauthenticated, &method, 1, 1, &registrar->server,
+                            &msg);
 
     if (rc == 0) {
         rc = rpc_server_start(registrar->server);

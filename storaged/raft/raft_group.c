@@ -593,11 +593,6 @@ int raft_group_installed(struct raft_group *group,
 /* -------------------------------------------------------------------- status
  */
 
-uint64_t raft_group_term(const struct raft_group *group)
-{
-    return raft_current_term(&group->raft);
-}
-
 bool raft_group_is_leader(const struct raft_group *group)
 {
     return group->failed == 0 && group->raft.state == RAFT_LEADER;

@@ -218,9 +218,6 @@ MUST_CHECK int raft_group_get_match(const struct raft_group *group,
                                     uint64_t replica,
                                     uint64_t *ret_index);
 
-/* Return the current term. The reply to a peer's term check must use this
- * value, read after the request has arrived. */
-uint64_t raft_group_term(const struct raft_group *group);
 bool raft_group_is_leader(const struct raft_group *group);
 
 /* Why the replica has failed; "" if it has not. Borrowed. */

@@ -236,7 +236,8 @@ static void bench_service(struct bench *bench)
 
     if (rc == 0) {
         methods = block_service_methods(service, &n);
-        rc = rpc_server_new("127.0.0.1:0", methods, n, 2, &server, &msg);
+        rc = rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                            methods, n, 2, &server, &msg);
     }
     if (rc == 0) {
         rc = rpc_server_start(server);

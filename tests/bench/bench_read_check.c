@@ -124,7 +124,8 @@ static int serve(uint32_t node, char **addresses)
         }
     }
     methods[1] = *read_check_method(check);
-    if (rpc_server_new("127.0.0.1:0", methods, 2, 1, &server, &msg) != 0 ||
+    if (rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       2, 1, &server, &msg) != 0 ||
         rpc_server_start(server) != 0 || read_check_start(check, server) != 0) {
         abort();
     }

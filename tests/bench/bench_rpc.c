@@ -83,8 +83,8 @@ static int serve(unsigned n_pollers)
 
     block = buf_new(UNIT);
     if (block == NULL ||
-        rpc_server_new("127.0.0.1:0", methods, 3, n_pollers, &server, &msg) !=
-            0 ||
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       3, n_pollers, &server, &msg) != 0 ||
         rpc_server_start(server) != 0) {
         return 1;
     }

@@ -15,6 +15,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/wire_sample.h"
 
@@ -192,7 +193,7 @@ static void address(struct world *world, Gabion__Op *op)
     if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         op->session = fuzz_one_in(30) ? 1 : 2 + fuzz_below(3);
     } else if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
-        op->session = meta_db_next_session(world->db); /* as the shard does */
+        op->session = world->db->counters.next_session; /* as the shard does */
     } else if (fuzz_one_in(30)) {
         op->session = fuzz_below(5);
     }

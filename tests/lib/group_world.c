@@ -203,7 +203,7 @@ void acknowledge(uint64_t from, uint64_t index)
         GABION__RAFT_APPEND_ENTRIES_RESULT__INIT;
 
     body.version = 2;
-    body.term = raft_group_term(group);
+    body.term = status().term;
     body.last_log_index = index;
     message.append_entries_result = &body;
     message.body_case = GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES_RESULT;
@@ -269,7 +269,7 @@ void wait_for_timeout(void)
 void elect(void)
 {
     uint64_t last = SELF + status().members.n / 2;
-    uint64_t term = raft_group_term(group) + 1;
+    uint64_t term = status().term + 1;
 
     wait_for_timeout();
     for (uint64_t from = SELF + 1; from <= last; from++) {

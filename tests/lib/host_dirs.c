@@ -58,7 +58,8 @@ static void find_addresses(size_t n)
 
     for (size_t i = 0; i < n; i++) {
         ck_assert_msg(
-            rpc_server_new("127.0.0.1:0", NULL, 0, 1, &servers[i], &msg) == 0,
+            rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, NULL,
+                           0, 1, &servers[i], &msg) == 0,
             "%s", msg.text);
         (void)snprintf(addresses[i], sizeof addresses[i], "127.0.0.1:%d",
                        rpc_server_port(servers[i]));

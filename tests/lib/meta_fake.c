@@ -529,8 +529,8 @@ void meta_fake_start(struct meta_fake *fake, uint32_t id)
     char listen[64];
 
     (void)snprintf(listen, sizeof listen, "127.0.0.1:%d", node->port);
-    ck_assert_msg(rpc_server_new(listen, methods,
-                                 sizeof methods / sizeof *methods, 1,
+    ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = listen },
+                                 methods, sizeof methods / sizeof *methods, 1,
                                  &node->server, &msg) == 0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(node->server), 0);

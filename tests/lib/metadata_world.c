@@ -149,8 +149,10 @@ void metadata_world_start(struct metadata_world *world, uint32_t node)
     config.rpc = n->rpc;
     need(metadata_new(&config, &n->metadata, &msg), "metadata_new", &msg);
     methods = metadata_methods(n->metadata, &n_methods);
-    need(rpc_server_new(cluster_map_node(world->map, node)->address, methods,
-                        n_methods, 1, &n->server, &msg),
+    need(rpc_server_new(
+             &(struct rpc_guard){
+                 .listen = cluster_map_node(world->map, node)->address },
+             methods, n_methods, 1, &n->server, &msg),
          "server", &msg);
     need(metadata_start(n->metadata, n->server), "metadata_start", NULL);
     need(metadata_open(n->metadata, &bootstrap, &msg), "metadata_open", &msg);

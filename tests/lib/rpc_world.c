@@ -127,7 +127,8 @@ int world_start(struct world *w, const char *listen, struct errmsg *msg)
         { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
           on_sync, w },
     };
-    int rc = rpc_server_new(listen, methods, N(methods), 2, &w->server, msg);
+    int rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, methods,
+                            N(methods), 2, &w->server, msg);
 
     if (rc == 0) {
         rc = rpc_server_start(w->server);

@@ -54,9 +54,10 @@ void fake_start(struct fake_node *fake)
 {
     struct errmsg msg;
 
-    ck_assert_int_eq(rpc_server_new(fake->address, fake->methods,
-                                    fake->n_methods, 1, &fake->server, &msg),
-                     0);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = fake->address },
+                       fake->methods, fake->n_methods, 1, &fake->server, &msg),
+        0);
     (void)snprintf(fake->address, sizeof fake->address, "127.0.0.1:%d",
                    rpc_server_port(fake->server));
     ck_assert_int_eq(rpc_server_start(fake->server), 0);
@@ -190,7 +191,9 @@ void fixture_start(void)
                   msg.text);
     methods = metadata_methods(fixture.metadata, &n);
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", methods, n, 2, &fixture.server, &msg), 0);
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       n, 2, &fixture.server, &msg),
+        0);
     ck_assert_int_eq(metadata_start(fixture.metadata, fixture.server), 0);
     ck_assert_msg(metadata_open(fixture.metadata, &bootstrap, &msg) == 0, "%s",
                   msg.text);

@@ -91,9 +91,9 @@ static void start_fake(struct fake *fake, uint32_t id)
                            .term = 7,
                            .applied = 4999,
                            .certificate_left_s = INT64_C(100) * 86400 };
-    ck_assert_msg(
-        rpc_server_new("127.0.0.1:0", methods, 2, 1, &fake->server, &msg) == 0,
-        "%s", msg.text);
+    ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                                 methods, 2, 1, &fake->server, &msg) == 0,
+                  "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(fake->server), 0);
 }
 

@@ -507,11 +507,6 @@ int meta_db_check(struct meta_db *db)
     return meta_sql_check(&db->writer);
 }
 
-uint64_t meta_db_next_session(const struct meta_db *db)
-{
-    return db->counters.next_session;
-}
-
 int meta_db_connect(struct meta_db *db,
                     unsigned cache_kib,
                     struct meta_sql *ret_sql)

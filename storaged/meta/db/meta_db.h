@@ -99,11 +99,6 @@ bool meta_db_has_snapshots(const struct meta_db *db);
  * damaged; -EIO, -ENOMEM */
 MUST_CHECK int meta_db_check(struct meta_db *db);
 
-/* The number for the next session that does not supply its own. It is higher
- * than that of every session ever opened in this shard. Writer's thread
- * only. */
-uint64_t meta_db_next_session(const struct meta_db *db);
-
 /* Begin and commit the transaction around apply_entry() calls. An error here
  * means the replica must stop. */
 MUST_CHECK int meta_db_begin(struct meta_db *db);

@@ -63,11 +63,6 @@ int slot_table_extent_shift(enum slot_table table)
     return table == SLOT_TABLE_EXTENT ? 0 : -1;
 }
 
-const char *slot_table_name(enum slot_table table)
-{
-    return all_tables[table].name;
-}
-
 size_t slot_table_key_size(enum slot_table table)
 {
     if (all_tables[table].third != NULL) {

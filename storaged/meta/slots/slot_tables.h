@@ -94,8 +94,6 @@ struct slot_tables {
 
 void slot_tables_close(struct slot_tables *tables);
 
-const char *slot_table_name(enum slot_table table);
-
 /* The number of columns in the table's key: 1 to 3. */
 size_t slot_table_key_size(enum slot_table table);
 

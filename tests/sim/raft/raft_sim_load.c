@@ -198,7 +198,10 @@ void sim_question(struct sim_world *world, const struct sim_event *event)
                                 .c = event->c };
 
     if (node->group != NULL && node->disk.replica == event->c) {
-        answer.b = raft_group_term(node->group);
+        struct raft_group_status status;
+
+        raft_group_get_status(node->group, &status);
+        answer.b = status.term;
         sim_send(world, node->number, answer.node, &answer);
     }
 }

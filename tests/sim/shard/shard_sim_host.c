@@ -221,9 +221,11 @@ void sim_host_question(struct sim_node *node, const struct sim_event *event)
     struct sim_event answer = { .kind = EV_TERM,
                                 .node = (uint32_t)event->b,
                                 .a = event->a,
-                                .b = raft_group_term(replica->group),
                                 .c = replica->disk.replica };
+    struct raft_group_status status;
 
+    raft_group_get_status(replica->group, &status);
+    answer.b = status.term;
     sim_send(node->world, node->number, answer.node, &answer);
 }
 

@@ -118,9 +118,10 @@ static void setup(void)
         (struct rpc_method){ "/gabion.Meta/JudgeObjects",
                              &gabion__judge_objects_request__descriptor,
                              object_query, NULL };
-    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", &shards.method, 1, 1,
-                                    &shards.server, &msg),
-                     0);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       &shards.method, 1, 1, &shards.server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(shards.server), 0);
     ck_assert_int_eq(rpc_client_new(false, &rpc), 0);
     map = make_map(1, 0);

@@ -125,7 +125,8 @@ static void setup(void)
         fakes[i].ahead_s = 0;
         fakes[i].agreed_ahead_s = 0;
         ck_assert_int_eq(
-            rpc_server_new(addresses[i], &method, 1, 1, &fakes[i].server, &msg),
+            rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
+                           &method, 1, 1, &fakes[i].server, &msg),
             0);
         ck_assert_int_eq(rpc_server_start(fakes[i].server), 0);
     }

@@ -187,7 +187,9 @@ static void set_up(void)
 
     memset(&f, 0, sizeof f);
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", methods, 3, 1, &f.server, &msg), 0);
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       3, 1, &f.server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(f.server), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",
                    rpc_server_port(f.server));

@@ -81,7 +81,9 @@ static void setup(void)
 
     fake = (struct fake){ .n_captures = 0 };
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", &method, 1, 1, &server, &msg), 0);
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, &method,
+                       1, 1, &server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(server), 0);
     (void)dprintf(fd,
                   "[cluster]\nid=0123456789abcdef\npolicy=copies:1\nshards=2\n"

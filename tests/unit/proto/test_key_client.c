@@ -83,7 +83,8 @@ static int get(const int nodes[NODES], int64_t patience_ms)
         answers[i] = nodes[i];
         if (nodes[i] != SILENT) {
             ck_assert_int_eq(
-                rpc_server_new(addresses[i], &method, 1, 1, &servers[i], &msg),
+                rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
+                               &method, 1, 1, &servers[i], &msg),
                 0);
             ck_assert_int_eq(rpc_server_start(servers[i]), 0);
         }

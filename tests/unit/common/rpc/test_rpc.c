@@ -470,8 +470,10 @@ START_TEST(a_port_in_use_is_told)
     (void)snprintf(expected, sizeof expected,
                    "cannot listen on %s: the port is in use by another program",
                    world.address);
-    ck_assert_int_eq(rpc_server_new(world.address, NULL, 0, 1, &second, &msg),
-                     -EADDRINUSE);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = world.address }, NULL, 0,
+                       1, &second, &msg),
+        -EADDRINUSE);
     ck_assert_str_eq(msg.text, expected);
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
 }
@@ -492,15 +494,20 @@ START_TEST(bad_arguments_are_EINVAL)
     struct rpc_server *server;
     struct errmsg msg = { "" };
 
-    ck_assert_int_eq(rpc_server_new("nonsense", NULL, 0, 1, &server, &msg),
+    ck_assert_int_eq(rpc_server_new(&(struct rpc_guard){ .listen = "nonsense" },
+                                    NULL, 0, 1, &server, &msg),
                      -EINVAL);
     ck_assert_str_eq(
         msg.text,
         "cannot listen on nonsense: invalid address, expected host:port");
-    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", NULL, 0, 0, &server, &msg),
-                     -EINVAL);
-    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", twice, 2, 1, &server, &msg),
-                     -EINVAL);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, NULL, 0,
+                       0, &server, &msg),
+        -EINVAL);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, twice, 2,
+                       1, &server, &msg),
+        -EINVAL);
 }
 END_TEST
 
@@ -508,8 +515,10 @@ START_TEST(a_server_never_started_can_be_freed)
 {
     struct rpc_server *server;
 
-    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", NULL, 0, 2, &server, NULL),
-                     0);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, NULL, 0,
+                       2, &server, NULL),
+        0);
     ck_assert_int_gt(rpc_server_port(server), 0);
     rpc_server_free(server);
     rpc_server_free(NULL);

@@ -71,7 +71,8 @@ static void start_node(struct test_node *node)
     more = relay_methods(node->relay, &n);
     memcpy(methods + 1, more, n * sizeof *more);
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", methods, n + 1, 1, &node->server, &msg),
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       n + 1, 1, &node->server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(node->server), 0);
     (void)snprintf(node->address, sizeof node->address, "127.0.0.1:%d",

@@ -127,7 +127,8 @@ static void start_server(const char *listen)
 
     /* The port may be in use for a moment after the last server. */
     do {
-        rc = rpc_server_new(listen, NULL, 0, 2, &hub.server, &msg);
+        rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, NULL, 0, 2,
+                            &hub.server, &msg);
     } while (rc == -EADDRINUSE && clock_mono_ms() < end);
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(rpc_server_add_stream(hub.server, &method), 0);

@@ -159,8 +159,8 @@ static void setup(void)
 
     n_asked = 0;
     memset(&lists, 0, sizeof lists);
-    ck_assert_msg(rpc_server_new("127.0.0.1:0", methods, 3, 1, &server, &msg) ==
-                      0,
+    ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                                 methods, 3, 1, &server, &msg) == 0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(server), 0);
     load_map(1, 200);

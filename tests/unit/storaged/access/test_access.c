@@ -213,9 +213,8 @@ START_TEST(a_client_cannot_pose_as_a_node)
     struct errmsg msg = { "" };
     char seed[64];
 
-    ck_assert_msg(rpc_server_new_guarded(&guard, NULL, 0, 1, &server, &msg) ==
-                      0,
-                  "%s", msg.text);
+    ck_assert_msg(rpc_server_new(&guard, NULL, 0, 1, &server, &msg) == 0, "%s",
+                  msg.text);
     ck_assert_int_eq(rpc_server_start(server), 0);
     (void)snprintf(seed, sizeof seed, "127.0.0.1:%d", rpc_server_port(server));
     be_refused(connect_as(identity_issue("ours", "admin/ann", DAY_S)), seed,
@@ -234,8 +233,10 @@ START_TEST(plain_text_stays_on_this_machine)
 
     ck_assert_int_eq(ask(rpc, "192.0.2.1:7700", 1000, &msg), -EPERM);
     ck_assert_ptr_nonnull(strstr(msg.text, "needs an identity"));
-    ck_assert_int_eq(rpc_server_new("0.0.0.0:0", NULL, 0, 1, &server, &msg),
-                     -EPERM);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "0.0.0.0:0" }, NULL, 0, 1,
+                       &server, &msg),
+        -EPERM);
     ck_assert_ptr_nonnull(strstr(msg.text, "without an identity"));
     rpc_client_free(rpc);
 }
@@ -635,8 +636,7 @@ START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
     ck_assert_int_eq(path_watch_set_nodes(rpc, 1, &target, 1, false), 0);
     ck_assert_int_eq(relay_new(rpc, &relay), 0);
     list = relay_methods(relay, &n);
-    ck_assert_int_eq(rpc_server_new_guarded(&guard, list, n, 1, &server, &msg),
-                     0);
+    ck_assert_int_eq(rpc_server_new(&guard, list, n, 1, &server, &msg), 0);
     ck_assert_int_eq(rpc_server_start(server), 0);
     check_forwarded_roles(server);
     check_forwarded_restrictions(server);

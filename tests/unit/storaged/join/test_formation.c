@@ -97,9 +97,11 @@ static void start_with(size_t i, struct cluster_map *conf)
                   msg.text);
     methods = formation_methods(host->formation, &n);
     do { /* the port may be in its last moments of the life before */
-        rc = rpc_server_new(addresses[i][0] != '\0' ? addresses[i]
-                                                    : "127.0.0.1:0",
-                            methods, n, 1, &host->server, &msg);
+        rc = rpc_server_new(
+            &(struct rpc_guard){ .listen = addresses[i][0] != '\0'
+                                               ? addresses[i]
+                                               : "127.0.0.1:0" },
+            methods, n, 1, &host->server, &msg);
     } while (rc == -EADDRINUSE && clock_mono_ms() < end_ms);
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(host->server), 0);

@@ -194,7 +194,7 @@ END_TEST
 
 START_TEST(a_deposed_leader_drops_its_batches)
 {
-    uint64_t term = raft_group_term(group);
+    uint64_t term = status().term;
     uint64_t index = submit_stored();
 
     forget_sent();

@@ -174,7 +174,7 @@ START_TEST(last_voter_leads_in_a_new_term)
     persist();
     wait_for_timeout();
     ck_assert(raft_group_is_leader(group));
-    ck_assert_uint_eq(raft_group_term(group), 4);
+    ck_assert_uint_eq(status().term, 4);
 }
 END_TEST
 
@@ -243,7 +243,7 @@ START_TEST(transfer_asks_the_other_to_stand)
     ck_assert(raft_group_is_transferring(group));
     ck_assert(has_sent(GABION__RAFT_MESSAGE__BODY_TIMEOUT_NOW));
     ck_assert_int_eq(submit(&index), -EAGAIN);
-    append(12, (struct append){ raft_group_term(group) + 1, 2, 2, 2 }, "n");
+    append(12, (struct append){ status().term + 1, 2, 2, 2 }, "n");
     ck_assert_uint_eq(status().leader, 12);
     ck_assert_int_eq(got.role, GROUP_FOLLOWER);
 }

@@ -217,7 +217,7 @@ START_TEST(others_mail_is_ignored)
     message.to = SELF;
     message.group++;
     ck_assert_int_eq(raft_group_receive(group, now, &message), 0);
-    ck_assert_uint_eq(raft_group_term(group), 1);
+    ck_assert_uint_eq(status().term, 1);
 }
 END_TEST
 
@@ -427,7 +427,7 @@ END_TEST
 START_TEST(leader_heeds_no_other_in_its_term)
 {
     lead();
-    append(13, (struct append){ raft_group_term(group), 1, 1, 1 }, "oo");
+    append(13, (struct append){ status().term, 1, 1, 1 }, "oo");
     ck_assert(raft_group_is_leader(group));
     ck_assert_uint_eq(status().last, 2);
 }
@@ -457,7 +457,7 @@ START_TEST(lone_voter_leads_in_a_new_term_after_a_restart)
     saved.term = 4;
     start(&saved, 0);
     ck_assert(raft_group_is_leader(group));
-    ck_assert_uint_eq(raft_group_term(group), 5);
+    ck_assert_uint_eq(status().term, 5);
     ck_assert_uint_eq(entry_list_term(&group->log, 2), 5);
 }
 END_TEST
@@ -495,7 +495,7 @@ static void refuse(uint64_t from, uint64_t rejected, uint64_t last)
         GABION__RAFT_APPEND_ENTRIES_RESULT__INIT;
 
     body.version = 2;
-    body.term = raft_group_term(group);
+    body.term = status().term;
     body.rejected = rejected;
     body.last_log_index = last;
     message.append_entries_result = &body;

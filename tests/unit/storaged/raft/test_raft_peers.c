@@ -107,7 +107,8 @@ static int try_start_node(struct world_node *node,
     node->first = 0;
     /* The port may be in use for a moment after the last server. */
     do {
-        rc = rpc_server_new(listen, NULL, 0, 2, &node->server, msg);
+        rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, NULL, 0, 2,
+                            &node->server, msg);
     } while (rc == -EADDRINUSE && clock_mono_ms() < end);
     if (rc == 0) {
         rc = raft_peers_new(&config, &node->peers);

@@ -204,7 +204,8 @@ static void start_server(const struct rpc_method *method,
                          struct rpc_server **ret_server)
 {
     struct errmsg msg = { "" };
-    int rc = rpc_server_new(listen, method, 1, 1, ret_server, &msg);
+    int rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, method, 1,
+                            1, ret_server, &msg);
 
     ck_assert_msg(rc == 0, "%s", msg.text);
 }

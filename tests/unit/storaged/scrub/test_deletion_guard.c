@@ -96,10 +96,11 @@ static void start_fake(struct fake *fake, enum behavior behavior)
                                             serve_judge, fake };
     fake->methods[1] = (struct rpc_method){ "/gabion.Meta/ReadVerdicts", type,
                                             serve_verdicts, fake };
-    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", fake->methods,
-                                    behavior == OLD_RELEASE ? 1 : 2, 1,
-                                    &fake->server, &msg),
-                     0);
+    ck_assert_int_eq(
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       fake->methods, behavior == OLD_RELEASE ? 1 : 2, 1,
+                       &fake->server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(fake->server), 0);
 }
 

@@ -89,9 +89,9 @@ static void start_with(size_t i, struct cluster_map *conf)
     ck_assert_int_eq(
         cluster_service_new(CLUSTER, host->tracker, NULL, &host->service), 0);
     methods = cluster_service_methods(host->service, &n);
-    ck_assert_msg(
-        rpc_server_new(addresses[i], methods, n, 1, &host->server, &msg) == 0,
-        "%s", msg.text);
+    ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
+                                 methods, n, 1, &host->server, &msg) == 0,
+                  "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(host->server), 0);
     ck_assert_int_eq(map_tracker_start(host->tracker), 0);
 }

@@ -45,7 +45,9 @@ static void start_node(void)
     ck_assert_int_eq(block_service_new(&options, &service), 0);
     methods = block_service_methods(service, &n_methods);
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", methods, n_methods, 2, &server, &msg), 0);
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       n_methods, 2, &server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(server), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",
                    rpc_server_port(server));

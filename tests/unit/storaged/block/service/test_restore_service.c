@@ -49,7 +49,8 @@ static void start_server(size_t i, const struct rpc_method *methods, size_t n)
     struct errmsg msg = { "" };
 
     ck_assert_int_eq(
-        rpc_server_new("127.0.0.1:0", methods, n, 1, &nodes[i].server, &msg),
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
+                       n, 1, &nodes[i].server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(nodes[i].server), 0);
 }

@@ -364,10 +364,10 @@ START_TEST(session_numbers_are_never_used_twice)
     uint64_t *sessions;
     size_t n;
 
-    ck_assert_uint_eq(meta_db_next_session(f.db), 2);
+    ck_assert_uint_eq(f.db->counters.next_session, 2);
     ck_assert_int_eq(open_session_error(5, 1), 0);
     ck_assert_uint_eq(last()->ino, 5);
-    ck_assert_uint_eq(meta_db_next_session(f.db), 6);
+    ck_assert_uint_eq(f.db->counters.next_session, 6);
     ck_assert_int_eq(open_session_error(5, 1), 0); /* repeated */
     ck_assert_int_eq(open_session_error(5, 2), EEXIST);
     ck_assert_int_eq(meta_read_sessions(f.reader, &sessions, &n), 0);
@@ -412,7 +412,7 @@ START_TEST(sessions_attach_with_lower_numbers_unless_closed)
     meta_fixture_reopen(&f);
     ck_assert_int_eq(open_session_error(4, 1), ESTALE);
     ck_assert_int_eq(open_session_error(5, 1), 0);
-    ck_assert_uint_eq(meta_db_next_session(f.db), 10);
+    ck_assert_uint_eq(f.db->counters.next_session, 10);
 }
 END_TEST
 

@@ -279,6 +279,21 @@ static void teardown(void)
 
 /* -------------------------------------------------------------------- tests */
 
+/* The table's name, from the statement that inserts its rows. */
+static const char *table_name(enum slot_table table)
+{
+    static char names[SLOT_TABLES][32];
+    struct slot_tables tables = { .sql = &first->db->writer };
+    sqlite3_stmt *insert;
+
+    ck_assert_int_eq(slot_tables_get(&tables, table, SLOT_INSERT, &insert), 0);
+    ck_assert_int_eq(sscanf(sqlite3_sql(insert),
+                            "INSERT OR REPLACE INTO %31[^(]", names[table]),
+                     1);
+    slot_tables_close(&tables);
+    return names[table];
+}
+
 /* The rows of the slot as text, except for what each shard numbers itself. The
  * caller frees it with sqlite3_free(). */
 static char *dump_slot(struct meta_fixture *f)
@@ -287,16 +302,15 @@ static char *dump_slot(struct meta_fixture *f)
 
     for (unsigned i = 0; i < SLOT_TABLES; i++) {
         char *query = sqlite3_mprintf(
-            "SELECT * FROM %s WHERE %s >> 53 = %u ORDER BY %s",
-            slot_table_name(i),
-            strstr(slot_table_name(i), "dentry") != NULL ? "parent"
-            : i == SLOT_TABLE_USAGE                      ? "base"
-            : i == SLOT_TABLE_USAGE_IN                   ? "directory"
-                                                         : "ino",
+            "SELECT * FROM %s WHERE %s >> 53 = %u ORDER BY %s", table_name(i),
+            strstr(table_name(i), "dentry") != NULL ? "parent"
+            : i == SLOT_TABLE_USAGE                 ? "base"
+            : i == SLOT_TABLE_USAGE_IN              ? "directory"
+                                                    : "ino",
             SLOT,
-            strstr(slot_table_name(i), "old_") != NULL ? "2, 4, 5"
-            : i == SLOT_TABLE_INLINE_DATA              ? "2, 3"
-                                                       : "1, 2");
+            strstr(table_name(i), "old_") != NULL ? "2, 4, 5"
+            : i == SLOT_TABLE_INLINE_DATA         ? "2, 3"
+                                                  : "1, 2");
         sqlite3_stmt *rows = NULL;
 
         (void)sqlite3_prepare_v2(f->sqlite, query, -1, &rows, NULL);
@@ -348,7 +362,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
             NULL;
 
         for (unsigned i = 0; i < SLOT_TABLES; i++) {
-            is_known = is_known || strcmp(name, slot_table_name(i)) == 0;
+            is_known = is_known || strcmp(name, table_name(i)) == 0;
         }
         ck_assert_msg(is_known, "see slot_tables.h about table %s", name);
     }
@@ -362,7 +376,7 @@ START_TEST(these_tests_have_rows_in_every_table_that_moves)
         char sql[64];
 
         (void)snprintf(sql, sizeof sql, "SELECT count(*) FROM %s",
-                       slot_table_name(i));
+                       table_name(i));
         ck_assert_msg(meta_fixture_query(first, sql) > 0, "%s is 0", sql);
     }
 }

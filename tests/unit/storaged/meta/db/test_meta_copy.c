@@ -93,7 +93,8 @@ static struct rpc_server *serve(const struct rpc_method *method, int port)
     int rc;
 
     (void)snprintf(listen, sizeof listen, "127.0.0.1:%d", port);
-    rc = rpc_server_new(listen, method, 1, 1, &started, &msg);
+    rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, method, 1, 1,
+                        &started, &msg);
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(started), 0);
     return started;

@@ -16,6 +16,7 @@
 #include <sqlite3.h>
 
 #include "storaged/meta/copy/meta_restore.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
@@ -512,7 +513,7 @@ static void apply_until_killed(int pipe_fd)
         _exit(1);
     }
     f.index = meta_db_applied(f.db);
-    f.session = meta_db_next_session(f.db);
+    f.session = f.db->counters.next_session;
     f.sequence = 1;
     meta_fixture_open_session(&f, f.session);
     for (int i = 0;; i++) {
