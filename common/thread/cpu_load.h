@@ -1,4 +1,4 @@
-/* Whether the machine has processor time to spare. Thread-safe. */
+/* Whether the machine has idle processor time. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>

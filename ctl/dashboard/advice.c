@@ -137,7 +137,7 @@ static void advise_unreachable(struct advice *advice, const char *reason)
 }
 
 /* Whether the blocks of a failed node can be rebuilt on the remaining ones. */
-static bool has_spare_nodes(const struct sample *sample)
+static bool can_rebuild(const struct sample *sample)
 {
     const struct cluster_map *map = sample->status.map;
 
@@ -155,7 +155,7 @@ static struct errmsg describe_outlook(const struct sample *sample,
     if (sample->status.shards[0].leader == NULL) {
         errmsg_set(&text,
                    "Nothing is rebuilt until the metadata has a quorum.");
-    } else if (!has_spare_nodes(sample)) {
+    } else if (!can_rebuild(sample)) {
         errmsg_set(&text,
                    "Too few nodes remain to rebuild the data elsewhere.");
     } else if (dead_after_s == 0) {

@@ -72,7 +72,7 @@ static bool is_wanted(const struct restore *restore,
                           strcmp(inode, number) != 0)) {
         return false;
     }
-    /* A directory is removed after its contents, so --before spares it. */
+    /* A directory is removed after its contents, so --before skips it. */
     return strstr(item->path, S3_UPLOADS) == NULL &&
            (is_directory ? item->entry->removed_ns >= view->since_ns
                          : trash_view_selects(view, item));

@@ -21,7 +21,7 @@ struct prune_message {
     struct fuse_out_header header;
     uint32_t count;
     uint32_t padding;
-    uint64_t spare;
+    uint64_t reserved;
 };
 
 /* A libfuse thread serves each request before it reads the next. */

@@ -8,7 +8,7 @@
 
 #define EARLY_CHECK_SIZE (16u << 20)
 
-/* Spare the client a large upload that a quota would refuse. */
+/* Save the client a large upload that a quota would refuse. */
 static enum s3_error expect(struct s3_request *request,
                             struct put *put,
                             uint64_t size)

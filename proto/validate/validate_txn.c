@@ -122,7 +122,7 @@ static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
     int rc = validate_errno(op->error, msg);
 
     if (rc == 0) {
-        rc = REQUIRE(op->error != 0 || op->is_spare ||
+        rc = REQUIRE(op->error != 0 || op->is_blank ||
                          (op->n_shard >= 1 && op->n_shard <= TXN_PARTS_MAX &&
                           op->last < op->n_shard),
                      msg, "invalid number of transaction participants");

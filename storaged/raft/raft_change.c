@@ -137,7 +137,7 @@ int raft_group_set_member(struct raft_group *group,
         return rc;
     }
     group_members(group, &members);
-    rc = member->id != 0 && (unsigned)member->role <= MEMBER_SPARE
+    rc = member->id != 0 && (unsigned)member->role <= MEMBER_IDLE
              ? check_changeable(group)
              : -EINVAL;
     if (rc == 0) {

@@ -35,7 +35,7 @@
  * G10 After each step, the log's last index must equal libraft's.
  *     (raft_step.c)
  * G11 A timeout in the past is postponed by one heartbeat interval, because
- *     the timeout of a member that became a spare never advances.
+ *     the timeout of a member that became idle never advances.
  *     (raft_group.c)
  * G12 libraft leaves last_log_index uninitialised in the reply to a stale
  *     leader, so it is zeroed. (raft_step.c)

@@ -96,9 +96,9 @@ static struct raft_members some_members(void)
     struct raft_members members = { .n = 1 + fuzz_below(4) };
 
     for (size_t i = 0; i < members.n; i++) {
-        members.member[i] = (struct raft_member){
-            SELF + i, (uint32_t)i, fuzz_one_in(4) ? MEMBER_SPARE : MEMBER_VOTER
-        };
+        members.member[i] =
+            (struct raft_member){ SELF + i, (uint32_t)i,
+                                  fuzz_one_in(4) ? MEMBER_IDLE : MEMBER_VOTER };
     }
     members.member[0].role = MEMBER_VOTER;
     return members;

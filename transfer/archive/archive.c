@@ -102,7 +102,7 @@ static int read_manifest(struct store *store,
     return 0;
 }
 
-/* A deletion needs a newer complete backup, and spares bases. Any other folder
+/* A deletion needs a newer complete backup, and keeps bases. Any other folder
  * without a manifest has therefore lost it. */
 static void link_chains(struct archive *archive)
 {

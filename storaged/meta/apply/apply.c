@@ -230,7 +230,7 @@ static int dispatch_own(struct apply *apply)
         return apply_migrate(apply, op->migrate);
     case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
         return apply_commit_writes(apply, op->commit_writes);
-    case GABION__OP__BODY_TXN_BEGIN: /* a spare */
+    case GABION__OP__BODY_TXN_BEGIN: /* a blank */
         return apply_txn_begin(apply, op->txn_begin);
     case GABION__OP__BODY_TXN_PREPARE:
         return apply_txn_prepare(apply, op->txn_prepare);

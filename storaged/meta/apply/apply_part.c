@@ -69,8 +69,8 @@ static int get(struct work *work, uint64_t ino, struct work_inode **ret_inode)
 }
 
 /* The same of an inode that a name leads to, so that it is there: else the plan
- * is out of date. While it is locked no name in it can be, too: what is told of
- * it stays right. */
+ * is out of date. While it is locked no name in it can be, too: what is
+ * reported about it stays right. */
 static int get_target(struct work *work,
                       uint64_t ino,
                       struct work_inode **ret_inode)

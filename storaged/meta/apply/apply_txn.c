@@ -26,9 +26,9 @@
  *
  * A *batch* needs fewer entries, and covers many ops:
  *
- *   coordinator: spare ─► all prepared ─► Apply, Apply, ..., Commit ─► Forget
+ *   coordinator: blank ─► all prepared ─► Apply, Apply, ..., Commit ─► Forget
  *
- * Its record is a *spare* that an earlier entry has made, and has neither a
+ * Its record is a *blank* that an earlier entry has made, and has neither a
  * client nor parts until the Commit. The coordinator's own steps need no locks,
  * because Apply checks and executes them in the entry that commits. An op takes
  * effect at its Apply. The first one that fails ends the batch, and the
@@ -141,7 +141,7 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
     return write_txn(db, txn, &parts);
 }
 
-static bool is_spare(const struct meta_txn *txn)
+static bool is_blank(const struct meta_txn *txn)
 {
     return txn != NULL && txn->state == META_TXN_PREPARING && txn->session == 0;
 }
@@ -172,10 +172,10 @@ int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op)
     }
     if (op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX ||
         op->last >= op->n_shard || op->shard[0] != apply->db->id.shard ||
-        (op->is_spare != 0) != (apply->op->session == 0)) {
+        (op->is_blank != 0) != (apply->op->session == 0)) {
         return -EINVAL;
     }
-    rc = op->is_spare ? insert_txn(apply, op) : begin(apply, op);
+    rc = op->is_blank ? insert_txn(apply, op) : begin(apply, op);
     if (rc == 0) {
         apply->result->txn = number;
     } else if (apply->result->inode != NULL) {
@@ -440,7 +440,7 @@ int apply_txn_apply(struct apply *apply, const Gabion__TxnApply *op)
     struct part_attrs answers;
     int rc;
 
-    if (!is_spare(txn) || op->op != txn->n_applied + 1) {
+    if (!is_blank(txn) || op->op != txn->n_applied + 1) {
         return -EAGAIN;
     }
     rc = part_check(apply, &part, &answers);
@@ -466,7 +466,7 @@ static int commit_batch(struct apply *apply,
     Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
     int rc;
 
-    if (!is_spare(txn) || op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX) {
+    if (!is_blank(txn) || op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX) {
         return -EINVAL;
     }
     parts.n_shard = op->n_shard;
@@ -510,7 +510,7 @@ int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
     if (txn == NULL || txn->state != META_TXN_PREPARING) {
         return -ESTALE;
     }
-    if (is_spare(txn) || op->n_shard > 0) {
+    if (is_blank(txn) || op->n_shard > 0) {
         return commit_batch(apply, op, txn);
     }
     rc = get_parts(apply->db, op->number, &parts);
@@ -593,7 +593,7 @@ int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
     struct meta_db *db = apply->db;
     struct meta_txn *txn = meta_db_txn(db, op->number);
 
-    if (txn == NULL || (txn->state == META_TXN_PREPARING && !is_spare(txn))) {
+    if (txn == NULL || (txn->state == META_TXN_PREPARING && !is_blank(txn))) {
         return -ESTALE;
     }
     meta_db_txn_remove(db, txn);

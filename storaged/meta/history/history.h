@@ -96,7 +96,7 @@ MUST_CHECK int history_keep(struct history *history,
                             enum history_table table,
                             const struct history_key *key);
 
-/* Spare history_keep() the search for an inode that has just been inserted. */
+/* Save history_keep() the search for an inode that has just been inserted. */
 void history_note_new_inode(struct history *history, uint64_t ino);
 
 /* The epoch in which an extent dies that the file loses now. For a file without

@@ -16,7 +16,7 @@ _Static_assert(HISTORY_RUN == 64, "the SQL on old_run has this number");
     " born INTEGER, " columns ");" \
     "CREATE INDEX old_" table "_key ON old_" table "(" key ", died, born);"
 
-/* OR FAIL spares SQLite a statement journal. Any failure is fatal anyway. */
+/* OR FAIL saves SQLite a statement journal. Any failure is fatal anyway. */
 #define KEEP(table, columns, condition) \
     "INSERT OR FAIL INTO old_" table " SELECT NULL, ?1, born, " columns \
     " FROM " table " WHERE born <= ?2 AND " condition

@@ -45,7 +45,7 @@
     INODE(policy) ", 0, 0, 0, 0," INODE(attr_version)
 #define EXTRA_COLUMNS EXTRA(version_offset) "," EXTRA(annotation)
 
-/* The upper bound spares a scan of the entries that were created later. */
+/* The upper bound saves a scan of the entries that were created later. */
 #define LISTING(columns, joins) \
     ROWS("t.name, t.ino, t.cookie, t.type" columns, "dentry", joins, \
          "t.parent = ?1 AND t.cookie > ?2 AND t.cookie < (SELECT " \

@@ -123,8 +123,8 @@ static void serve_set_quota(struct meta_service *service,
     usage_service_set_quota(service->usage, rpc);
 }
 
-static void serve_judge_objects(struct meta_service *service,
-                                struct rpc_request *rpc)
+static void serve_classify(struct meta_service *service,
+                           struct rpc_request *rpc)
 {
     meta_verdict_serve(service->shard, service->time, rpc);
 }
@@ -257,7 +257,7 @@ static const struct {
       serve_set_quota },
     { { "/gabion.Meta/JudgeObjects", &gabion__judge_objects_request__descriptor,
         &gabion__judge_objects_reply__descriptor },
-      serve_judge_objects },
+      serve_classify },
     { { "/gabion.Meta/ReadVerdicts", &gabion__judge_objects_request__descriptor,
         &gabion__judge_objects_reply__descriptor },
       serve_verdicts },

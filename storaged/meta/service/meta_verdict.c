@@ -14,7 +14,7 @@
 
 /* A request in progress. A first read determines which ops must be submitted,
  * if any. Then a linearizable read produces the verdicts. */
-struct judging {
+struct inquiry {
     struct shard *shard;     /* borrowed */
     struct rpc_request *rpc; /* owned */
     struct shard_request submission;
@@ -42,13 +42,13 @@ struct judging {
 };
 
 static const Gabion__JudgeObjectsRequest *request_of(
-    const struct judging *judging)
+    const struct inquiry *inquiry)
 {
     return (const Gabion__JudgeObjectsRequest *)rpc_request_message(
-        judging->rpc);
+        inquiry->rpc);
 }
 
-static void end(struct judging *judging, int rc, const char *detail)
+static void end(struct inquiry *inquiry, int rc, const char *detail)
 {
     static struct log_limit limit;
     const ProtobufCMessageDescriptor *type =
@@ -56,238 +56,239 @@ static void end(struct judging *judging, int rc, const char *detail)
     uint64_t dropped;
 
     if (rc == -EREMCHG || rc == -ECANCELED) {
-        meta_reply_not_leader(judging->rpc, type,
-                              shard_leader_node(judging->shard));
+        meta_reply_not_leader(inquiry->rpc, type,
+                              shard_leader_node(inquiry->shard));
     } else {
         if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
             log_error("cannot look up the status of objects error=\"%s\"",
                       err_text(rc));
         }
-        meta_reply_error(judging->rpc, type, -rc, detail);
+        meta_reply_error(inquiry->rpc, type, -rc, detail);
     }
-    free(judging);
+    free(inquiry);
 }
 
 /* Replace the verdicts on objects that other shards have lent to this one. */
-static int look_at_loans(struct judging *judging, struct meta_reader *reader)
+static int read_loan_verdicts(struct inquiry *inquiry,
+                              struct meta_reader *reader)
 {
-    const Gabion__JudgeObjectsRequest *request = request_of(judging);
+    const Gabion__JudgeObjectsRequest *request = request_of(inquiry);
     int rc = 0;
 
-    for (size_t i = 0; i < judging->n && rc == 0; i++) {
+    for (size_t i = 0; i < inquiry->n && rc == 0; i++) {
         if (request->object[i]->loan != 0) {
-            rc = meta_read_loan_verdict(reader, &judging->ids[i],
+            rc = meta_read_loan_verdict(reader, &inquiry->ids[i],
                                         request->object[i]->loan,
-                                        &judging->verdicts[i]);
+                                        &inquiry->verdicts[i]);
         }
     }
     return rc;
 }
 
-static int look(struct judging *judging)
+static int read_verdicts(struct inquiry *inquiry)
 {
     struct meta_reader *reader;
-    int rc = shard_reader_take(judging->shard, &reader);
+    int rc = shard_reader_take(inquiry->shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_verdicts(reader, judging->ids, judging->n,
-                                judging->verdicts, &judging->layout);
+        rc = meta_read_verdicts(reader, inquiry->ids, inquiry->n,
+                                inquiry->verdicts, &inquiry->layout);
         if (rc == 0) {
-            rc = look_at_loans(judging, reader);
+            rc = read_loan_verdicts(inquiry, reader);
         }
         if (rc == 0) {
-            rc = meta_read_kept_until(reader, &judging->kept_until_ns);
+            rc = meta_read_kept_until(reader, &inquiry->kept_until_ns);
         }
-        if (rc == 0 && judging->kept_until_ns != 0) {
-            rc = meta_read_holds(reader, &judging->holds);
+        if (rc == 0 && inquiry->kept_until_ns != 0) {
+            rc = meta_read_holds(reader, &inquiry->holds);
         }
-        shard_reader_release(judging->shard, reader);
+        shard_reader_release(inquiry->shard, reader);
     }
     return rc;
 }
 
-static void send_verdicts(struct judging *judging)
+static void send_verdicts(struct inquiry *inquiry)
 {
     Gabion__JudgeObjectsReply reply;
 
     gabion__judge_objects_reply__init(&reply);
-    reply.n_verdict = judging->n;
-    reply.verdict = judging->verdicts;
-    reply.layout = judging->layout;
-    rpc_reply(judging->rpc, &reply.base, NULL, 0, 0);
-    free(judging);
+    reply.n_verdict = inquiry->n;
+    reply.verdict = inquiry->verdicts;
+    reply.layout = inquiry->layout;
+    rpc_reply(inquiry->rpc, &reply.base, NULL, 0, 0);
+    free(inquiry);
 }
 
 /* shard_read.ready */
 static void answer(struct shard_read *read, int rc)
 {
-    struct judging *judging = CONTAINER_OF(read, struct judging, read);
+    struct inquiry *inquiry = CONTAINER_OF(read, struct inquiry, read);
 
     if (rc == 0) {
-        rc = look(judging);
+        rc = read_verdicts(inquiry);
     }
     if (rc != 0) {
-        end(judging, rc, NULL);
+        end(inquiry, rc, NULL);
         return;
     }
-    send_verdicts(judging);
+    send_verdicts(inquiry);
 }
 
 /* shard_request.done */
 static void submitted(struct shard_request *submission)
 {
-    struct judging *judging =
-        CONTAINER_OF(submission, struct judging, submission);
+    struct inquiry *inquiry =
+        CONTAINER_OF(submission, struct inquiry, submission);
 
     if (submission->rc != 0) {
-        end(judging, submission->rc, NULL);
+        end(inquiry, submission->rc, NULL);
         return;
     }
-    shard_read(judging->shard, &judging->read);
+    shard_read(inquiry->shard, &inquiry->read);
 }
 
-static void add_refusal(struct judging *judging,
+static void add_refusal(struct inquiry *inquiry,
                         const Gabion__HeldObject *object)
 {
-    Gabion__RefuseObjects *body = &judging->refuse_body;
-    Gabion__Loan *loan = &judging->loans[body->n_loan];
+    Gabion__RefuseObjects *body = &inquiry->refuse_body;
+    Gabion__Loan *loan = &inquiry->loans[body->n_loan];
 
     if (object->loan == 0) {
-        judging->refused[body->n_id++] = object->id;
+        inquiry->refused[body->n_id++] = object->id;
         return;
     }
     gabion__loan__init(loan);
     loan->id = object->id;
-    loan->borrower = shard_number(judging->shard);
+    loan->borrower = shard_number(inquiry->shard);
     loan->number = object->loan;
-    judging->refused_loans[body->n_loan++] = loan;
+    inquiry->refused_loans[body->n_loan++] = loan;
 }
 
 /* Whether a restore still keeps unknown blocks. It took the date from one
  * machine's clock, so its hold, which counts down, must have ended too. */
-static bool keeps_unknown(const struct judging *judging)
+static bool keeps_unknown(const struct inquiry *inquiry)
 {
     int64_t now_ns;
 
-    return judging->kept_until_ns != 0 &&
-           (judging->holds.has_restore ||
-            agreed_time_get(judging->time, &now_ns) != 0 ||
-            now_ns < judging->kept_until_ns);
+    return inquiry->kept_until_ns != 0 &&
+           (inquiry->holds.has_restore ||
+            agreed_time_get(inquiry->time, &now_ns) != 0 ||
+            now_ns < inquiry->kept_until_ns);
 }
 
 /* Collect the objects to refuse or mark. An object that was unknown at the
  * first read may exist by now; the op skips it. A restore keeps unknown blocks,
  * but not the loans of deleted clones. */
-static void gather(struct judging *judging)
+static void gather(struct inquiry *inquiry)
 {
-    const Gabion__JudgeObjectsRequest *request = request_of(judging);
-    bool may_refuse = !keeps_unknown(judging);
+    const Gabion__JudgeObjectsRequest *request = request_of(inquiry);
+    bool may_refuse = !keeps_unknown(inquiry);
 
-    for (size_t i = 0; i < judging->n; i++) {
+    for (size_t i = 0; i < inquiry->n; i++) {
         const Gabion__HeldObject *object = request->object[i];
 
-        if (judging->verdicts[i] == OBJECT_UNKNOWN && object->is_old &&
+        if (inquiry->verdicts[i] == OBJECT_UNKNOWN && object->is_old &&
             (may_refuse || object->loan != 0)) {
-            add_refusal(judging, object);
+            add_refusal(inquiry, object);
         }
-        if (object->damaged > 0 && judging->verdicts[i] <= OBJECT_MISPLACED) {
+        if (object->damaged > 0 && inquiry->verdicts[i] <= OBJECT_MISPLACED) {
             Gabion__MarkedObject *marked =
-                &judging->marked[judging->mark_body.n_object];
+                &inquiry->marked[inquiry->mark_body.n_object];
 
             gabion__marked_object__init(marked);
             marked->id = object->id;
             marked->lacking = object->damaged;
-            judging->marks[judging->mark_body.n_object++] = marked;
+            inquiry->marks[inquiry->mark_body.n_object++] = marked;
         }
     }
 }
 
-static void add_op(struct judging *judging, Gabion__Op *op)
+static void add_op(struct inquiry *inquiry, Gabion__Op *op)
 {
     op->now_ns = clock_real_ns();
-    judging->ops[judging->submission.n_ops++] = op;
+    inquiry->ops[inquiry->submission.n_ops++] = op;
 }
 
-static void submit(struct judging *judging)
+static void submit(struct inquiry *inquiry)
 {
-    gabion__refuse_objects__init(&judging->refuse_body);
-    gabion__mark_objects__init(&judging->mark_body);
-    gabion__op__init(&judging->refuse);
-    gabion__op__init(&judging->mark);
-    gather(judging);
-    if (judging->refuse_body.n_id > 0 || judging->refuse_body.n_loan > 0) {
-        judging->refuse_body.loan = judging->refused_loans;
-        judging->refuse_body.id = judging->refused;
-        judging->refuse.body_case = GABION__OP__BODY_REFUSE_OBJECTS;
-        judging->refuse.refuse_objects = &judging->refuse_body;
-        add_op(judging, &judging->refuse);
+    gabion__refuse_objects__init(&inquiry->refuse_body);
+    gabion__mark_objects__init(&inquiry->mark_body);
+    gabion__op__init(&inquiry->refuse);
+    gabion__op__init(&inquiry->mark);
+    gather(inquiry);
+    if (inquiry->refuse_body.n_id > 0 || inquiry->refuse_body.n_loan > 0) {
+        inquiry->refuse_body.loan = inquiry->refused_loans;
+        inquiry->refuse_body.id = inquiry->refused;
+        inquiry->refuse.body_case = GABION__OP__BODY_REFUSE_OBJECTS;
+        inquiry->refuse.refuse_objects = &inquiry->refuse_body;
+        add_op(inquiry, &inquiry->refuse);
     }
-    if (judging->mark_body.n_object > 0) {
-        judging->mark_body.object = judging->marks;
-        judging->mark_body.more = true;
-        judging->mark.body_case = GABION__OP__BODY_MARK_OBJECTS;
-        judging->mark.mark_objects = &judging->mark_body;
-        add_op(judging, &judging->mark);
+    if (inquiry->mark_body.n_object > 0) {
+        inquiry->mark_body.object = inquiry->marks;
+        inquiry->mark_body.more = true;
+        inquiry->mark.body_case = GABION__OP__BODY_MARK_OBJECTS;
+        inquiry->mark.mark_objects = &inquiry->mark_body;
+        add_op(inquiry, &inquiry->mark);
     }
-    if (judging->submission.n_ops == 0) {
-        shard_read(judging->shard, &judging->read);
+    if (inquiry->submission.n_ops == 0) {
+        shard_read(inquiry->shard, &inquiry->read);
         return;
     }
-    judging->submission.ops = judging->ops;
-    judging->submission.done = submitted;
-    shard_submit(judging->shard, &judging->submission);
+    inquiry->submission.ops = inquiry->ops;
+    inquiry->submission.done = submitted;
+    shard_submit(inquiry->shard, &inquiry->submission);
 }
 
 /* Check the request and read the verdicts from this replica's database. Returns
  * NULL when the request has failed and has been answered. */
-static struct judging *begin(struct shard *shard, struct rpc_request *rpc)
+static struct inquiry *begin(struct shard *shard, struct rpc_request *rpc)
 {
-    struct judging *judging = calloc(1, sizeof *judging);
+    struct inquiry *inquiry = calloc(1, sizeof *inquiry);
     const Gabion__JudgeObjectsRequest *request;
     struct errmsg msg = { "" };
     int rc;
 
-    if (judging == NULL) {
+    if (inquiry == NULL) {
         meta_reply_error(rpc, &gabion__judge_objects_reply__descriptor, ENOMEM,
                          NULL);
         return NULL;
     }
-    judging->shard = shard;
-    judging->rpc = rpc;
-    judging->read.ready = answer;
-    request = request_of(judging);
+    inquiry->shard = shard;
+    inquiry->rpc = rpc;
+    inquiry->read.ready = answer;
+    request = request_of(inquiry);
     rc = validate_classify_request(request, &msg);
     if (rc == 0) {
-        judging->n = request->n_object;
-        for (size_t i = 0; i < judging->n; i++) {
-            object_id_decode(request->object[i]->id.data, &judging->ids[i]);
+        inquiry->n = request->n_object;
+        for (size_t i = 0; i < inquiry->n; i++) {
+            object_id_decode(request->object[i]->id.data, &inquiry->ids[i]);
         }
-        rc = look(judging);
+        rc = read_verdicts(inquiry);
     }
     if (rc != 0) {
-        end(judging, rc, msg.text[0] != '\0' ? msg.text : NULL);
+        end(inquiry, rc, msg.text[0] != '\0' ? msg.text : NULL);
         return NULL;
     }
-    return judging;
+    return inquiry;
 }
 
 void meta_verdict_serve(struct shard *shard,
                         struct agreed_time *time,
                         struct rpc_request *rpc)
 {
-    struct judging *judging = begin(shard, rpc);
+    struct inquiry *inquiry = begin(shard, rpc);
 
-    if (judging != NULL) {
-        judging->time = time;
-        submit(judging);
+    if (inquiry != NULL) {
+        inquiry->time = time;
+        submit(inquiry);
     }
 }
 
 void meta_verdict_serve_local(struct shard *shard, struct rpc_request *rpc)
 {
-    struct judging *judging = begin(shard, rpc);
+    struct inquiry *inquiry = begin(shard, rpc);
 
-    if (judging != NULL) {
-        send_verdicts(judging);
+    if (inquiry != NULL) {
+        send_verdicts(inquiry);
     }
 }

@@ -97,19 +97,19 @@ int txn_reply_error(int rc, const Gabion__TxnReply *reply)
 static bool is_known(const struct txn_coordinator *c,
                      const struct txn_record *record)
 {
-    bool is_spare = record->session == 0 && record->state == META_TXN_PREPARING;
+    bool is_blank = record->session == 0 && record->state == META_TXN_PREPARING;
 
     /* Its Begin may just not have been answered yet. */
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         if (txn->number == record->number ||
-            (is_spare && txn->state == TXN_COMMIT &&
+            (is_blank && txn->state == TXN_COMMIT &&
              txn->number < record->number)) {
             return true;
         }
     }
     for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
          client_op = client_op->next) {
-        if (is_spare && client_op->state == TXN_OP_SPARE) {
+        if (is_blank && client_op->state == TXN_OP_BLANK) {
             return true;
         }
         if (client_op->state == TXN_OP_BEGIN && client_op->tag != 0 &&

@@ -17,7 +17,7 @@ enum txn_op_state {
     TXN_OP_TRY,   /* trying it as a single-shard op */
     TXN_OP_PEEK,  /* reading which inodes the names refer to */
     TXN_OP_BEGIN, /* beginning an ordered transaction */
-    TXN_OP_SPARE, /* making a spare transaction for its batch */
+    TXN_OP_BLANK, /* making a blank transaction for its batch */
     TXN_OP_TXN,   /* waiting for the transaction's outcome */
     TXN_OP_WAIT   /* waiting until due_ms, then TRY or PEEK */
 };
@@ -46,7 +46,7 @@ struct txn_op {
 
 /* txn_run.c has the transitions. */
 enum txn_state {
-    TXN_SPARE,   /* a record without ops */
+    TXN_BLANK,   /* a record without ops */
     TXN_PREPARE, /* preparing the parts in `awaited` */
     TXN_WALK,    /* cycle check `next_walk`, at `walk_ino` */
     TXN_COMMIT,
@@ -145,7 +145,7 @@ int txn_reply_error(int rc, const Gabion__TxnReply *reply);
 
 /* txn_run.c */
 
-/* Add a transaction in state TXN_SPARE. Returns NULL if `number` is 0, or when
+/* Add a transaction in state TXN_BLANK. Returns NULL if `number` is 0, or when
  * out of memory: the next scan then finds its record. */
 struct txn *txn_add(struct txn_coordinator *c, uint64_t number, int64_t now_ms);
 
@@ -156,8 +156,8 @@ void txn_detach_op(struct txn_coordinator *c,
                    int64_t now_ms);
 
 /* Run the stated ops, or else the planned op. `begun` is the result of the
- * Begin of an ordered transaction. With NULL the op takes a spare, or requests
- * one in state TXN_OP_SPARE. */
+ * Begin of an ordered transaction. With NULL the op takes a blank, or requests
+ * one in state TXN_OP_BLANK. */
 void txn_run(struct txn_coordinator *c,
              struct txn_op *client_op,
              int64_t now_ms,

@@ -260,12 +260,12 @@ void txn_op_reply(struct txn_coordinator *c,
     if (is_peek && rc == 0 && reply->error == 0 && reply->seen != NULL) {
         peeked(c, client_op, now_ms, reply->seen);
     } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN ||
-               (client_op->state == TXN_OP_SPARE &&
+               (client_op->state == TXN_OP_BLANK &&
                 txn_add(c, reply->result->txn, now_ms) == NULL)) {
         txn_op_back_off(c, client_op, now_ms);
     } else if (client_op->state == TXN_OP_TRY) {
         tried(c, client_op, now_ms, reply->result);
-    } else if (client_op->state == TXN_OP_SPARE) {
+    } else if (client_op->state == TXN_OP_BLANK) {
         txn_run(c, client_op, now_ms, NULL);
     } else if (reply->result->txn != 0) {
         txn_run(c, client_op, now_ms, reply->result);

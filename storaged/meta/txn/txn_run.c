@@ -3,15 +3,15 @@
  *
  *              WALK     LEARN ────┐
  *               ▲▼                ▼
- *   SPARE ─► PREPARE ─► COMMIT ─► FINISH ─► FORGET ─► FORGETTING ─► GONE
+ *   BLANK ─► PREPARE ─► COMMIT ─► FINISH ─► FORGET ─► FORGETTING ─► GONE
  *               │         ▼       ▲
  *               └─────► ABORT ────┘
  *
  * A transaction carries a batch of ops, and a single op is a batch of one. It
- * normally takes a spare record and prepares all other shards at once. The
+ * normally takes a blank record and prepares all other shards at once. The
  * entry that commits has the client's ops in their order, also those within
  * this shard, so a request is applied as atomically as one without cross-shard
- * ops. That entry also makes the next spare, and forgets finished transactions.
+ * ops. That entry also makes the next blank, and forgets finished transactions.
  *
  * An *ordered* transaction has its record from a Begin, which has prepared part
  * 0. Its other parts are prepared one after another, so that a cycle check or
@@ -36,7 +36,7 @@
 /* Maximum number of transactions that one log entry forgets. */
 #define FORGETS_MAX 64u
 
-/* The client's ops, Commit, a spare, and the Forgets. */
+/* The client's ops, Commit, a blank, and the Forgets. */
 #define ENTRY_OPS_MAX (TXN_BATCH_OPS_MAX + 2 + FORGETS_MAX)
 
 #define BIT(n) (1u << (n))
@@ -49,7 +49,7 @@
 /* The coordinator may also drop a transaction in any state. */
 static const struct state_machine machine = {
     "txn",
-    { [TXN_SPARE] = { "spare",
+    { [TXN_BLANK] = { "blank",
                       STARTED | STATE_BIT(TXN_LEARN) | STATE_BIT(TXN_FORGET) },
       [TXN_PREPARE] = { "prepare", STARTED },
       [TXN_WALK] = { "walk", STARTED },
@@ -80,7 +80,7 @@ struct txn *txn_add(struct txn_coordinator *c, uint64_t number, int64_t now_ms)
     if (txn != NULL) {
         *txn = (struct txn){ .next = c->txns,
                              .number = number,
-                             .state = TXN_SPARE,
+                             .state = TXN_BLANK,
                              .due_ms = now_ms + TXN_LINGER_MS };
         c->txns = txn;
     }
@@ -177,7 +177,7 @@ static void send_to_parts(struct txn_coordinator *c, struct txn *txn)
 }
 
 /* Submit `n` ops to this shard, in an entry that also forgets finished
- * transactions and the spares whose time is up. Returns the call's tag. */
+ * transactions and the blanks whose time is up. Returns the call's tag. */
 static uint64_t send_entry(struct txn_coordinator *c,
                            Gabion__Op *const *first,
                            size_t n,
@@ -194,7 +194,7 @@ static uint64_t send_entry(struct txn_coordinator *c,
     }
     for (struct txn *txn = c->txns; txn != NULL && i < FORGETS_MAX;
          txn = txn->next) {
-        if (txn->state == TXN_SPARE && now_ms >= txn->due_ms) {
+        if (txn->state == TXN_BLANK && now_ms >= txn->due_ms) {
             set_state(txn, TXN_FORGET);
         }
         if (txn->state == TXN_FORGET) {
@@ -224,11 +224,11 @@ static void send_forget(struct txn_coordinator *c,
     }
 }
 
-static Gabion__TxnBegin spare_request(struct txn_coordinator *c)
+static Gabion__TxnBegin blank_request(struct txn_coordinator *c)
 {
     Gabion__TxnBegin body = GABION__TXN_BEGIN__INIT;
 
-    body.is_spare = true;
+    body.is_blank = true;
     body.n_shard = 1;
     body.shard = &c->shard;
     return body;
@@ -241,9 +241,9 @@ static void send_commit(struct txn_coordinator *c,
                         int64_t now_ms)
 {
     Gabion__TxnCommit body = GABION__TXN_COMMIT__INIT;
-    Gabion__TxnBegin spare_body = spare_request(c);
+    Gabion__TxnBegin blank_body = blank_request(c);
     Gabion__Op commit = txn_own_op(GABION__OP__BODY_TXN_COMMIT, &body);
-    Gabion__Op spare = txn_own_op(GABION__OP__BODY_TXN_BEGIN, &spare_body);
+    Gabion__Op blank = txn_own_op(GABION__OP__BODY_TXN_BEGIN, &blank_body);
     Gabion__TxnStep *steps[TXN_BATCH_STEPS_MAX];
     Gabion__Op *ops[ENTRY_OPS_MAX] = { &commit };
     size_t n = 1;
@@ -265,7 +265,7 @@ static void send_commit(struct txn_coordinator *c,
         body.shard = txn->steps.shards;
         txn->commit_index = n;
         ops[n++] = &commit;
-        ops[n++] = &spare;
+        ops[n++] = &blank;
     }
     txn->due_ms = now_ms + TXN_PREPARE_MS;
     txn->tag = send_entry(c, ops, n, now_ms);
@@ -309,7 +309,7 @@ static void send(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
     case TXN_ABORT:
         send_abort(c, txn);
         break;
-    case TXN_SPARE:
+    case TXN_BLANK:
     case TXN_FORGET:
     case TXN_FORGETTING:
         send_forget(c, txn, now_ms);
@@ -491,7 +491,7 @@ static void commit_answered(struct txn_coordinator *c,
         results[i + 1] = reply->more[i];
     }
     if (!is_ordered && n < reply->n_more) {
-        (void)txn_add(c, reply->more[n]->txn, now_ms); /* the next spare */
+        (void)txn_add(c, reply->more[n]->txn, now_ms); /* the next blank */
     }
     if (results[n] == NULL || results[n]->error != 0) {
         enter(c, txn, TXN_ABORT, now_ms);
@@ -546,15 +546,15 @@ void txn_reply(struct txn_coordinator *c,
 
 /* ------------------------------------------------------------ other events */
 
-/* The oldest spare, because it holds back the low-water mark; or NULL. */
-static struct txn *find_spare(const struct txn_coordinator *c)
+/* The oldest blank, because it holds back the low-water mark; or NULL. */
+static struct txn *find_blank(const struct txn_coordinator *c)
 {
-    struct txn *spare = NULL;
+    struct txn *blank = NULL;
 
     for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
-        spare = txn->state == TXN_SPARE ? txn : spare;
+        blank = txn->state == TXN_BLANK ? txn : blank;
     }
-    return spare;
+    return blank;
 }
 
 void txn_run(struct txn_coordinator *c,
@@ -563,9 +563,9 @@ void txn_run(struct txn_coordinator *c,
              const Gabion__OpResult *begun)
 {
     struct txn *txn =
-        begun != NULL ? txn_add(c, begun->txn, now_ms) : find_spare(c);
+        begun != NULL ? txn_add(c, begun->txn, now_ms) : find_blank(c);
     const Gabion__Batch *request = client_op->request;
-    Gabion__TxnBegin spare = spare_request(c);
+    Gabion__TxnBegin blank = blank_request(c);
     int rc;
 
     if (txn == NULL && begun != NULL) {
@@ -573,9 +573,9 @@ void txn_run(struct txn_coordinator *c,
         return;
     }
     if (txn == NULL) {
-        client_op->state = TXN_OP_SPARE;
+        client_op->state = TXN_OP_BLANK;
         txn_call_own(c, &client_op->tag, c->shard, GABION__OP__BODY_TXN_BEGIN,
-                     &spare);
+                     &blank);
         return;
     }
     rc =

@@ -83,7 +83,7 @@ static bool take_member(struct reader *reader, struct raft_members *members)
         return false;
     }
     role = take_byte(reader);
-    if (reader->data == NULL || role > MEMBER_SPARE) {
+    if (reader->data == NULL || role > MEMBER_IDLE) {
         return false;
     }
     member->role = (enum member_role)role;

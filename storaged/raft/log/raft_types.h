@@ -39,7 +39,7 @@ struct log_entry {
 enum member_role {
     MEMBER_STANDBY, /* receives the log, has no vote */
     MEMBER_VOTER,
-    MEMBER_SPARE, /* receives no log, has no vote */
+    MEMBER_IDLE, /* receives no log, has no vote: RAFT_SPARE */
 };
 
 struct raft_member {

@@ -160,7 +160,7 @@ void sim_check_end(struct sim_world *world)
         const struct raft_member *member = &status.members.member[i];
         struct sim_node *node = &world->node[member->node];
 
-        if (member->role == MEMBER_SPARE || node->disk.replica != member->id) {
+        if (member->role == MEMBER_IDLE || node->disk.replica != member->id) {
             continue;
         }
         if (node->group == NULL || node->db.applied + 50 < world->highest) {

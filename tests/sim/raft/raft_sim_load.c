@@ -313,7 +313,7 @@ static void add_member(struct sim_node *leader)
     }
     set_role(leader,
              (struct raft_member){ node->disk.replica, node->number, 0 },
-             sim_one_in(world, 3) ? MEMBER_SPARE : MEMBER_STANDBY);
+             sim_one_in(world, 3) ? MEMBER_IDLE : MEMBER_STANDBY);
 }
 
 /* Have libraft replicate to a spare or standby until it is up to date. This
@@ -376,7 +376,7 @@ static void change_member(struct sim_node *leader,
                                       member->id, &index, &term);
     } else {
         set_role(leader, *member,
-                 member->role == MEMBER_SPARE ? MEMBER_STANDBY : MEMBER_SPARE);
+                 member->role == MEMBER_IDLE ? MEMBER_STANDBY : MEMBER_IDLE);
         return;
     }
     sim_node_after(leader, forgive(rc));

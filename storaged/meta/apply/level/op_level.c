@@ -103,7 +103,7 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_REFUSE_OBJECTS:
         return op->refuse_objects->n_loan > 0;
     case GABION__OP__BODY_TXN_BEGIN:
-        return op->txn_begin->is_spare ||
+        return op->txn_begin->is_blank ||
                has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
                (op->txn_begin->create != NULL &&
                 op->txn_begin->create->presets != NULL);

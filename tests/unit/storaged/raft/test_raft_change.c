@@ -96,11 +96,11 @@ START_TEST(changes_are_settled_after_a_restart)
     saved.entries[1] = saved.entries[0];
     saved.entries[1].index = 2;
     saved.n_entries = 2;
-    members.member[members.n++] = (struct raft_member){ 12, 2, MEMBER_SPARE };
+    members.member[members.n++] = (struct raft_member){ 12, 2, MEMBER_IDLE };
     ck_assert_int_eq(raft_members_encode(&members, &saved.entries[1].data), 0);
     start(&saved, 2); /* both have been applied */
     persist();
-    ck_assert_int_eq(set_role(13, MEMBER_SPARE), 0);
+    ck_assert_int_eq(set_role(13, MEMBER_IDLE), 0);
     ck_assert_uint_eq(status().members.n, 3);
 }
 END_TEST
@@ -113,7 +113,7 @@ START_TEST(timeout_moves_on_whoever_is_a_spare)
     persist();
     acknowledge(12, status().last);
     wait_for_timeout();
-    ck_assert_int_eq(set_role(14, MEMBER_SPARE), 0);
+    ck_assert_int_eq(set_role(14, MEMBER_IDLE), 0);
     persist();
     acknowledge(12, status().last);
     for (int i = 0; i < 8; i++) {
