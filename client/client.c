@@ -99,9 +99,7 @@ static int open_metadata(struct client *client)
         rc = thread_pool_new("listings", 1, &client->listings);
     }
     if (rc == 0) {
-        rc = inspect_queue_new(client->meta, &client->inspections);
-    }
-    if (rc == 0) {
+        inspect_queue_init(&client->inspections, client->meta);
         rc = lease_renewer_new(
             &(struct lease_renewer_config){ client->meta, client->inodes,
                                             recall, has_exclusive, client },
@@ -415,10 +413,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = find_root(client, msg);
     }
     if (rc == 0) {
-        rc = dir_placement_new(client->meta, client->session,
-                               &client->placement);
-    }
-    if (rc == 0) {
+        dir_placement_init(&client->placement, client->meta, client->session);
         rc = open_files(client);
     }
     if (rc == 0) {
@@ -590,7 +585,6 @@ int fs_disconnect(struct client *client)
     }
     map_watch_free(client->watch);
     leases_free(client->leases);
-    dir_placement_free(client->placement);
     fs_appends_free(client->appends);
     file_locks_free(client->locks);
     inode_table_free(client->inodes);
@@ -605,7 +599,6 @@ int fs_disconnect(struct client *client)
     rpc_client_free(client->rpc);
     rename_guard_free(client->renames);
     name_cache_free(client->names);
-    inspect_queue_free(client->inspections);
     layout_cache_free(client->file_meta.ahead);
     free(client);
     return 0;

@@ -55,8 +55,8 @@ struct client {
     struct name_cache *names;
     struct thread_pool *listings; /* fetches pages ahead */
     struct rename_guard *renames;
-    struct dir_placement *placement;
-    struct inspect_queue *inspections;
+    struct dir_placement placement;
+    struct inspect_queue inspections;
     struct lease_renewer *renewer;
     struct statfs_cache statfs;
     struct mount_keys *keys;

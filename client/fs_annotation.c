@@ -44,7 +44,7 @@ static int inspect(struct client *client, struct subject *subject)
     int rc;
 
     query.ino = inode_number(subject->inode);
-    rc = inspect_queue_run(client->inspections, &query, &subject->info);
+    rc = inspect_queue_run(&client->inspections, &query, &subject->info);
     if (rc != 0) {
         return rc;
     }

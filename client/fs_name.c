@@ -85,7 +85,7 @@ static int submit_name(struct client *client,
     return rc;
 }
 
-static unsigned choose_slot(const struct client *client,
+static unsigned choose_slot(struct client *client,
                             const Gabion__Create *body,
                             const char *name)
 {
@@ -98,7 +98,7 @@ static unsigned choose_slot(const struct client *client,
     };
 
     if (client->config.dir_placement == DIR_PLACEMENT_AUTO) {
-        return dir_placement_slot(client->placement, &tree, body->parent,
+        return dir_placement_slot(&client->placement, &tree, body->parent,
                                   body->mode);
     }
     return S_ISDIR(body->mode) ? dir_slot(&tree, body->parent, name)

@@ -1,9 +1,6 @@
 #include "client/inode/dir_placement.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <pthread.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -17,26 +14,6 @@
  */
 #define FRESH_MS 10000
 #define QUERY_MS 250
-
-/* Parents whose latest subdirectory is remembered. */
-#define PARENTS 4096u
-
-struct parent {
-    uint64_t ino;
-    uint64_t n_created; /* by the mount, up to that subdirectory */
-};
-
-struct dir_placement {
-    struct meta_client *meta; /* borrowed */
-    struct session *session;  /* borrowed */
-    uint64_t n_created;       /* atomic: inodes that the mount has created */
-    pthread_mutex_t history_lock; /* guards the next two members */
-    uint64_t left_at; /* n_created when a directory last left a shard */
-    struct parent parents[PARENTS]; /* by hash */
-    pthread_mutex_t lock; /* guards what follows; held during queries */
-    uint64_t n_inodes[SHARDS_MAX];
-    int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
-};
 
 #define SLOT_BITS 10
 
@@ -179,14 +156,15 @@ static bool may_leave(struct dir_placement *placement,
                       uint64_t parent,
                       uint64_t n_created)
 {
-    struct parent *known = &placement->parents[hash_u64(parent) % PARENTS];
+    struct dir_placement_parent *known =
+        &placement->parents[hash_u64(parent) % DIR_PLACEMENT_PARENTS];
     LOCK_GUARD(&placement->history_lock);
     bool may = n_created >= placement->left_at + DIR_PLACEMENT_RUN ||
                (known->ino == parent &&
                 n_created >= known->n_created + DIR_PLACEMENT_SUBTREE &&
                 n_created >= placement->left_at + DIR_PLACEMENT_SUBTREE);
 
-    *known = (struct parent){ parent, n_created };
+    *known = (struct dir_placement_parent){ parent, n_created };
     return may;
 }
 
@@ -232,30 +210,13 @@ unsigned dir_placement_slot(struct dir_placement *placement,
                      ino_slot(parent));
 }
 
-/* -------------------------------------------------------------------- life */
-
-int dir_placement_new(struct meta_client *meta,
-                      struct session *session,
-                      struct dir_placement **ret_placement)
+void dir_placement_init(struct dir_placement *placement,
+                        struct meta_client *meta,
+                        struct session *session)
 {
-    struct dir_placement *placement = calloc(1, sizeof *placement);
-
-    if (placement == NULL) {
-        return -ENOMEM;
-    }
-    placement->meta = meta;
-    placement->session = session;
-    (void)pthread_mutex_init(&placement->history_lock, NULL);
-    (void)pthread_mutex_init(&placement->lock, NULL);
-    *ret_placement = placement;
-    return 0;
-}
-
-void dir_placement_free(struct dir_placement *placement)
-{
-    if (placement != NULL) {
-        (void)pthread_mutex_destroy(&placement->lock);
-        (void)pthread_mutex_destroy(&placement->history_lock);
-        free(placement);
-    }
+    *placement =
+        (struct dir_placement){ .meta = meta,
+                                .session = session,
+                                .history_lock = PTHREAD_MUTEX_INITIALIZER,
+                                .lock = PTHREAD_MUTEX_INITIALIZER };
 }

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -55,13 +56,31 @@ unsigned dir_slot(const struct dir_slot_tree *tree,
                   uint64_t parent,
                   const char *name);
 
-struct dir_placement;
+/* Parents whose latest subdirectory is remembered. */
+#define DIR_PLACEMENT_PARENTS 4096u
 
-/* The arguments are borrowed. Errors: -ENOMEM */
-MUST_CHECK int dir_placement_new(struct meta_client *meta,
-                                 struct session *session,
-                                 struct dir_placement **ret_placement);
-void dir_placement_free(struct dir_placement *placement); /* NULL is allowed */
+struct dir_placement_parent {
+    uint64_t ino;
+    uint64_t n_created; /* by the mount, up to that subdirectory */
+};
+
+/* All members are private. */
+struct dir_placement {
+    struct meta_client *meta; /* borrowed */
+    struct session *session;  /* borrowed */
+    uint64_t n_created;       /* atomic: inodes that the mount has created */
+    pthread_mutex_t history_lock; /* guards the next two members */
+    uint64_t left_at; /* n_created when a directory last left a shard */
+    struct dir_placement_parent parents[DIR_PLACEMENT_PARENTS]; /* by hash */
+    pthread_mutex_t lock; /* guards what follows; held during queries */
+    uint64_t n_inodes[SHARDS_MAX];
+    int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
+};
+
+/* The arguments are borrowed. The struct needs no closing. */
+void dir_placement_init(struct dir_placement *placement,
+                        struct meta_client *meta,
+                        struct session *session);
 
 /* The slot for a new inode of that `mode` in `parent`. For a directory, this
  * queries the sizes of shards now and then, for half a second at most. */

@@ -1,9 +1,6 @@
 #include "client/meta/inspect_queue.h"
 
 #include <errno.h>
-#include <pthread.h>
-#include <stdlib.h>
-#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
@@ -20,8 +17,8 @@ enum waiter_state {
 };
 
 /* One call of inspect_queue_run(), on its thread's stack. */
-struct waiter {
-    TAILQ_ENTRY(waiter) link;
+struct inspect_waiter {
+    TAILQ_ENTRY(inspect_waiter) link;
     Gabion__InodeQuery *query; /* borrowed */
     pthread_cond_t wake;
     enum waiter_state state;
@@ -29,44 +26,17 @@ struct waiter {
     Gabion__InodeInfo *info; /* owned, if `rc` is 0 */
 };
 
-struct shard_queue {
-    TAILQ_HEAD(, waiter) waiters; /* those in state WAITER_QUEUED */
-    unsigned n_in_flight;
-};
-
-struct inspect_queue {
-    struct meta_client *meta; /* borrowed */
-    pthread_mutex_t lock;     /* guards `shards` and the waiters' states */
-    struct shard_queue shards[SHARDS_MAX];
-};
-
-int inspect_queue_new(struct meta_client *meta,
-                      struct inspect_queue **ret_queue)
+void inspect_queue_init(struct inspect_queue *queue, struct meta_client *meta)
 {
-    struct inspect_queue *queue = calloc(1, sizeof *queue);
-
-    if (queue == NULL) {
-        return -ENOMEM;
-    }
-    queue->meta = meta;
-    (void)pthread_mutex_init(&queue->lock, NULL);
+    *queue = (struct inspect_queue){ .meta = meta,
+                                     .lock = PTHREAD_MUTEX_INITIALIZER };
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         TAILQ_INIT(&queue->shards[i].waiters);
-    }
-    *ret_queue = queue;
-    return 0;
-}
-
-void inspect_queue_free(struct inspect_queue *queue)
-{
-    if (queue != NULL) {
-        (void)pthread_mutex_destroy(&queue->lock);
-        free(queue);
     }
 }
 
 static void send_batch(struct meta_client *meta,
-                       struct waiter *const *batch,
+                       struct inspect_waiter *const *batch,
                        size_t n)
 {
     Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
@@ -90,11 +60,11 @@ static void send_batch(struct meta_client *meta,
 /* Send the query of `own` and the others that are queued. Drops the lock while
  * the RPC is in flight. */
 static void send_queued_locked(struct inspect_queue *queue,
-                               struct shard_queue *shard,
-                               struct waiter *own)
+                               struct inspect_shard *shard,
+                               struct inspect_waiter *own)
 {
-    struct waiter *batch[INSPECT_QUERIES_MAX];
-    struct waiter *next = own;
+    struct inspect_waiter *batch[INSPECT_QUERIES_MAX];
+    struct inspect_waiter *next = own;
     size_t n = 0;
 
     do {
@@ -120,8 +90,8 @@ static void send_queued_locked(struct inspect_queue *queue,
 }
 
 static void await_result(struct inspect_queue *queue,
-                         struct shard_queue *shard,
-                         struct waiter *waiter)
+                         struct inspect_shard *shard,
+                         struct inspect_waiter *waiter)
 {
     int64_t until_ms = clock_mono_ms() + WAIT_MS;
 
@@ -143,7 +113,7 @@ int inspect_queue_run(struct inspect_queue *queue,
                       Gabion__InodeInfo **ret_info)
 {
     uint32_t shard = meta_client_shard(queue->meta, query->ino);
-    struct waiter waiter = { .query = query, .state = WAITER_QUEUED };
+    struct inspect_waiter waiter = { .query = query, .state = WAITER_QUEUED };
 
     clock_cond_init(&waiter.wake);
     await_result(queue, &queue->shards[shard], &waiter);
@@ -152,7 +122,7 @@ int inspect_queue_run(struct inspect_queue *queue,
     /* The batch is no longer of one shard; or the query would have delayed the
      * others, or overfilled the reply. */
     if (waiter.rc == -EBADSLT || waiter.rc == -EAGAIN) {
-        send_batch(queue->meta, &(struct waiter *){ &waiter }, 1);
+        send_batch(queue->meta, &(struct inspect_waiter *){ &waiter }, 1);
     }
     *ret_info = waiter.info;
     return waiter.rc;

@@ -8,14 +8,25 @@
  * All functions are thread-safe. */
 #pragma once
 
+#include <pthread.h>
+#include <sys/queue.h>
+
 #include "client/meta/meta_client.h"
 
-struct inspect_queue;
+struct inspect_shard {
+    TAILQ_HEAD(, inspect_waiter) waiters; /* those in state WAITER_QUEUED */
+    unsigned n_in_flight;
+};
 
-/* `meta` is borrowed. Errors: -ENOMEM */
-MUST_CHECK int inspect_queue_new(struct meta_client *meta,
-                                 struct inspect_queue **ret_queue);
-void inspect_queue_free(struct inspect_queue *queue); /* NULL is allowed */
+/* All members are private. */
+struct inspect_queue {
+    struct meta_client *meta; /* borrowed */
+    pthread_mutex_t lock;     /* guards `shards` and the waiters' states */
+    struct inspect_shard shards[SHARDS_MAX];
+};
+
+/* `meta` is borrowed. The queue needs no closing. */
+void inspect_queue_init(struct inspect_queue *queue, struct meta_client *meta);
 
 /* As meta_client_inspect() with this one query, whose error is returned too.
  * The caller frees `*ret_info`, which is NULL after an error. */

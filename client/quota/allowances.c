@@ -8,10 +8,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/hash_table.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
-#include "common/thread/worker.h"
 
 #define PERIOD_MS 1000
 #define POLL_MS   20
@@ -27,26 +25,6 @@ struct account {
     struct quota_amount saved;    /* committed, and not yet reported */
     int64_t until_ms;             /* of `left`, in clock_boot_ms() */
     bool is_used;                 /* since the worker last renewed it */
-};
-
-struct allowances {
-    struct meta_client *meta; /* borrowed, like the next two */
-    struct file_store *files;
-    struct leases *leases;
-    struct worker worker;
-
-    /* Held during a request, and to add or remove an account. */
-    pthread_mutex_t request_lock;
-    pthread_mutex_t lock; /* taken second; guards the rest */
-    bool has_worker;
-    struct hash_table accounts; /* owned */
-    uint64_t *keys;             /* owned: of all quotas, ascending */
-    size_t n_keys;
-    uint64_t version;
-    _Atomic int64_t until_ms; /* of `keys`, in clock_boot_ms() */
-    uint64_t n_begun;         /* steps of the worker */
-    uint64_t n_ended;
-    bool wants_flush;
 };
 
 static const struct quota_amount nothing = { 0, 0 };
@@ -461,29 +439,19 @@ int allowances_measure(struct allowances *allowances)
     return run_wait(allowances, &(struct wait){ .set = &none });
 }
 
-int allowances_new(struct meta_client *meta,
-                   struct file_store *files,
-                   struct leases *leases,
-                   struct allowances **ret_allowances)
+void allowances_init(struct allowances *allowances,
+                     struct meta_client *meta,
+                     struct file_store *files,
+                     struct leases *leases)
 {
-    struct allowances *allowances = malloc(sizeof *allowances);
-
-    if (allowances == NULL) {
-        return -ENOMEM;
-    }
     *allowances =
         (struct allowances){ .meta = meta, .files = files, .leases = leases };
     (void)pthread_mutex_init(&allowances->request_lock, NULL);
     (void)pthread_mutex_init(&allowances->lock, NULL);
-    *ret_allowances = allowances;
-    return 0;
 }
 
-void allowances_free(struct allowances *allowances)
+void allowances_close(struct allowances *allowances)
 {
-    if (allowances == NULL) {
-        return;
-    }
     worker_stop(&allowances->worker);
     HASH_TABLE_FOR_EACH (link, &allowances->accounts) {
         struct account *account = HASH_ENTRY(link, struct account, link);
@@ -503,5 +471,4 @@ void allowances_free(struct allowances *allowances)
     (void)pthread_mutex_destroy(&allowances->lock);
     (void)pthread_mutex_destroy(&allowances->request_lock);
     free(allowances->keys);
-    free(allowances);
 }

@@ -5,6 +5,10 @@
  * Thread-safe. Calls may block, and fail with the errors of meta_client.h. */
 #pragma once
 
+#include <pthread.h>
+
+#include "common/hash_table.h"
+#include "common/thread/worker.h"
 #include "proto/usage.pb-c.h"
 #include "proto/usage/quota.h"
 
@@ -20,16 +24,35 @@ struct quota_set {
     size_t n;
 };
 
-struct allowances;
+/* All members are private. */
+struct allowances {
+    struct meta_client *meta; /* borrowed, like the next two */
+    struct file_store *files;
+    struct leases *leases;
+    struct worker worker;
 
-/* The arguments are borrowed; `leases` may be NULL. Errors: -ENOMEM */
-MUST_CHECK int allowances_new(struct meta_client *meta,
-                              struct file_store *files,
-                              struct leases *leases,
-                              struct allowances **ret_allowances);
+    /* Held during a request, and to add or remove an account. */
+    pthread_mutex_t request_lock;
+    pthread_mutex_t lock; /* taken second; guards the rest */
+    bool has_worker;
+    struct hash_table accounts; /* owned */
+    uint64_t *keys;             /* owned: of all quotas, ascending */
+    size_t n_keys;
+    uint64_t version;
+    _Atomic int64_t until_ms; /* of `keys`, in clock_boot_ms() */
+    uint64_t n_begun;         /* steps of the worker */
+    uint64_t n_ended;
+    bool wants_flush;
+};
 
-/* Also returns the allowances. NULL is allowed. */
-void allowances_free(struct allowances *allowances);
+/* The arguments are borrowed; `leases` may be NULL. */
+void allowances_init(struct allowances *allowances,
+                     struct meta_client *meta,
+                     struct file_store *files,
+                     struct leases *leases);
+
+/* Also returns the allowances. */
+void allowances_close(struct allowances *allowances);
 
 /* Renew the list if it has expired, and look up a key in it. */
 MUST_CHECK int allowances_refresh(struct allowances *allowances);

@@ -26,8 +26,8 @@ struct known_parent {
 
 struct quotas {
     struct quotas_config config;
-    struct allowances *allowances; /* owned */
-    pthread_mutex_t lock;          /* guards the rest */
+    struct allowances allowances;
+    pthread_mutex_t lock; /* guards the rest */
     struct known_parent parents[PARENTS_SIZE];
 };
 
@@ -35,12 +35,11 @@ int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
 {
     struct quotas *quotas = calloc(1, sizeof *quotas);
 
-    if (quotas == NULL ||
-        allowances_new(config->meta, config->files, config->leases,
-                       &quotas->allowances) != 0) {
-        free(quotas);
+    if (quotas == NULL) {
         return -ENOMEM;
     }
+    allowances_init(&quotas->allowances, config->meta, config->files,
+                    config->leases);
     quotas->config = *config;
     (void)pthread_mutex_init(&quotas->lock, NULL);
     *ret_quotas = quotas;
@@ -50,7 +49,7 @@ int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
 void quotas_free(struct quotas *quotas)
 {
     if (quotas != NULL) {
-        allowances_free(quotas->allowances);
+        allowances_close(&quotas->allowances);
         (void)pthread_mutex_destroy(&quotas->lock);
         free(quotas);
     }
@@ -138,7 +137,7 @@ static void add_quota(struct quotas *quotas,
                       struct quota_set *set)
 {
     if (set->n < QUOTA_SET_MAX &&
-        allowances_has_quota(quotas->allowances, key) && !contains(set, key)) {
+        allowances_has_quota(&quotas->allowances, key) && !contains(set, key)) {
         set->keys[set->n++] = key;
     }
 }
@@ -179,8 +178,8 @@ int quotas_find(struct quotas *quotas,
     if (!session_has_quotas(quotas->config.session)) {
         return 0;
     }
-    charge->allowances = quotas->allowances;
-    rc = allowances_refresh(quotas->allowances);
+    charge->allowances = &quotas->allowances;
+    rc = allowances_refresh(&quotas->allowances);
     if (rc == 0) {
         rc = add_ancestors(quotas, target.from, &charge->set, &exempt);
     }
@@ -220,7 +219,7 @@ int quotas_total(struct quotas *quotas,
 {
     Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply;
-    int rc = allowances_measure(quotas->allowances);
+    int rc = allowances_measure(&quotas->allowances);
 
     request.directory = &directory;
     request.n_directory = 1;
@@ -279,7 +278,7 @@ int quotas_limit_statfs(struct quotas *quotas,
     if (rc != 0 || charge.set.n == 0) {
         return rc;
     }
-    rc = allowances_inquire(quotas->allowances, &charge.set, &reply);
+    rc = allowances_inquire(&quotas->allowances, &charge.set, &reply);
     for (size_t i = 0; rc == 0 && i < reply->n_allowance; i++) {
         if (reply->allowance[i]->quota != NULL) {
             limit(reply->allowance[i]->quota, &least, stat);

@@ -164,7 +164,7 @@ static int send_query(struct client *client,
     int rc;
 
     do {
-        rc = inspect_queue_run(client->inspections, query, ret_info);
+        rc = inspect_queue_run(&client->inspections, query, ret_info);
     } while (rc == -EOPNOTSUPP &&
              map_watch_has_level(client->watch, FEATURE_LEVEL_WHOLE_FILES) &&
              backoff_wait(&backoff) == 0);
