@@ -276,8 +276,7 @@ static int open_files(struct client *client)
             .meta = client->meta,
             .size_max = (size_t)client->config.cache_size / LAYOUTS_PART,
             .near = list_near,
-            .expected = file_meta_prefetch,
-            .context = client->files,
+            .files = client->files,
         };
 
         inode_table_set_store(client->inodes, client->files);

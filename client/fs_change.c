@@ -4,7 +4,6 @@
 
 #include "common/clock.h"
 
-#include "client/file/file_fence.h"
 #include "client/fs_impl.h"
 
 /* ------------------------------------------------------------ lock fencing */

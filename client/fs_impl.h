@@ -112,7 +112,7 @@ void fs_fill_entry(const struct client *client,
 
 /* ------------------------------------------------------------- fs_change.c */
 
-/* Begin a call that changes the inode (client/file/file_fence.h). `handle` is
+/* Begin a call that changes the inode (client/file/file_fence.c). `handle` is
  * the open file of the call, or NULL. On success the caller passes `*ret_file`,
  * which may be NULL, to fs_change_end().
  * Errors: -EIO the file is fenced because a lock on it has expired */

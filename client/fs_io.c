@@ -2,7 +2,6 @@
 #include <linux/falloc.h>
 #include <unistd.h>
 
-#include "client/file/file_fence.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/quota/quotas.h"

@@ -350,3 +350,24 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns);
 /* Forget what file_defer_attr() has buffered, except the mtime, and buffer no
  * more. Returns false if a commit in progress has some of it. */
 bool file_stop_deferring_attr(struct file *file);
+
+/* ------------------------------------------- expired locks: file_fence.c */
+
+/* Register a request that changes the file. Call before checking its locks.
+ * Errors: -EIO  Fenced requests are still in progress, or the file does not
+ * exist; nothing is registered.
+ */
+MUST_CHECK int file_begin_change(struct file *file);
+void file_end_change(struct file *file);
+
+/* A lock on the file has expired. Discard the file's uncommitted writes, which
+ * the next write, close or fsync reports as -EIO, and fence the registered
+ * requests. Must be called before the mount adopts a new session. */
+void file_fence(struct file *file);
+
+/* Whether requests that are in progress must not change the file. */
+bool file_is_fenced(struct file *file);
+
+/* A lock on the file ends because a descriptor is closed. If the last flush has
+ * failed, its data may be committed only while no other mount has written. */
+void file_unlocked(struct file *file);

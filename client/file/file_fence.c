@@ -1,4 +1,10 @@
-#include "client/file/file_fence.h"
+/* Prevents changes made under a file lock from taking effect after it ends.
+ *
+ * A lock can expire between the check that admits a request and the moment at
+ * which the request takes effect. Requests that change a file are therefore
+ * bracketed by file_begin_change() and file_end_change(), and file_fence()
+ * fails all that are in progress. What has already been sent belongs to the
+ * expired session, and the shard refuses it. Thread-safe; no call blocks. */
 
 #include <assert.h>
 

@@ -99,7 +99,8 @@ static int add_extent(struct key_ring *keys,
 }
 
 /* Of a large file only the start. An extent may continue in the next chunk. */
-void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout)
+void file_meta_prefetch(struct file_store *files,
+                        const Gabion__GetLayoutReply *layout)
 {
     for (size_t i = 0; i < layout->n_extent; i++) {
         const Gabion__Extent *extent = layout->extent[i];

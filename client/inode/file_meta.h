@@ -31,8 +31,9 @@ struct file_meta_rpc {
 /* The value of `base`. */
 extern const struct file_meta file_meta_rpc_calls;
 
-/* layout_cache_config.expected for a file store: start reading a small file. */
-void file_meta_prefetch(void *files, const Gabion__GetLayoutReply *layout);
+/* Start reading the data of a file that is about to be read. */
+void file_meta_prefetch(struct file_store *files,
+                        const Gabion__GetLayoutReply *layout);
 
 /* Convert a validated reply to a layout, decrypting its inline data. Takes over
  * the reply, even after an error. Errors: -ENOKEY, -ENOMEM */

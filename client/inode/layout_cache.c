@@ -13,6 +13,8 @@
 #include "common/thread/thread_pool.h"
 #include "proto/validate.h"
 
+#include "client/inode/file_meta.h"
+
 /* Approximate memory of a layout besides its encoded size, and of one that has
  * not arrived yet. */
 #define LAYOUT_SIZE    640u
@@ -53,7 +55,7 @@ struct entry {
     size_t size;                    /* of `layout` */
     int64_t due_ms;                 /* readers wait for it until then */
     uint64_t serial;                /* in the order of the requests */
-    bool is_expected;               /* has been passed to config.expected */
+    bool is_expected; /* has been passed to file_meta_prefetch() */
 };
 
 struct layout_cache {
@@ -156,7 +158,7 @@ static void follow_locked(struct layout_cache *ahead, struct entry *entry)
          i++) {
         if (entry->layout != NULL && !entry->is_expected) {
             entry->is_expected = true;
-            ahead->config.expected(ahead->config.context, entry->layout);
+            file_meta_prefetch(ahead->config.files, entry->layout);
         }
         size += entry->layout != NULL ? entry->layout->attr->size : 0;
         entry = TAILQ_NEXT(entry, by_age);

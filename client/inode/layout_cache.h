@@ -17,13 +17,11 @@ struct layout_cache;
 struct layout_cache_config {
     struct inode_table *inodes;
     struct meta_client *meta;
-    size_t size_max; /* bytes of layouts, approximately */
+    struct file_store *files; /* reads the data of the expected files ahead */
+    size_t size_max;          /* bytes of layouts, approximately */
     /* List up to `max` files that may be read after `ino`, and count them. */
     size_t (*near)(void *names, uint64_t ino, size_t max, uint64_t *ret_inos);
     void *names;
-    /* Called, under the cache's lock, for a file that is about to be read. */
-    void (*expected)(void *context, const Gabion__GetLayoutReply *layout);
-    void *context;
 };
 
 /* Errors: -ENOMEM; -EAGAIN no thread */

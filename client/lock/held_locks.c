@@ -5,7 +5,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#include "client/file/file_fence.h"
 #include "client/lock/file_locks_internal.h"
 
 /* Delay before a failed release is retried. */

@@ -14,7 +14,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#include "client/file/file_fence.h"
 #include "client/inode/inode_name.h"
 #include "client/lock/file_locks_internal.h"
 

@@ -316,14 +316,8 @@ static int submit_open(struct session *session,
         *ret_number = result.op->ino;
     }
     session_result_clear(&result);
-    return rc == -EEXIST ? 0 : rc;
-}
-
-static int open_new(struct session *session, uint64_t *ret_number)
-{
-    int rc = submit_open(session, NUMBERING_SHARD, 0, 0, ret_number);
-
-    return rc == 0 && *ret_number == 0 ? -EPROTO : rc;
+    rc = rc == -EEXIST ? 0 : rc;
+    return rc == 0 && number == 0 && *ret_number == 0 ? -EPROTO : rc;
 }
 
 int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms)
@@ -470,7 +464,7 @@ static int replace_session(struct session *session, uint64_t lost)
 {
     int64_t since_ms = clock_boot_ms();
     uint64_t number = 0;
-    int rc = open_new(session, &number);
+    int rc = submit_open(session, NUMBERING_SHARD, 0, 0, &number);
 
     if (rc != 0) {
         return rc;
@@ -709,7 +703,7 @@ int session_open(const struct session_config *config,
         return -ENOMEM;
     }
     init_session(session, config);
-    rc = open_new(session, &number);
+    rc = submit_open(session, NUMBERING_SHARD, 0, 0, &number);
     if (rc != 0) {
         describe_refusal(rc, msg);
         free_session(session);

@@ -9,11 +9,6 @@ bool fs_whole_has_quotas(struct client *client)
     return session_has_quotas(client->session);
 }
 
-uint64_t fs_draft_size(const struct fs_draft *draft)
-{
-    return draft->size;
-}
-
 int fs_whole_charge(struct client *client,
                     const struct fs_growth *growth,
                     struct quota_charge **ret_charge)

@@ -124,3 +124,8 @@ int fs_draft_write(struct fs_draft *draft, const void *data, size_t size)
     draft->size += size;
     return draft->error;
 }
+
+uint64_t fs_draft_size(const struct fs_draft *draft)
+{
+    return draft->size;
+}
