@@ -140,15 +140,6 @@ void held_release_closed_locked(struct file_locks *locks, struct held *held);
  * it is an unlock that is about to be sent. */
 void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock);
 
-/* Record that the shard has the lock. Errors: -ENOMEM */
-MUST_CHECK int held_record_locked(struct file_locks *locks,
-                                  const Gabion__LockFile *lock,
-                                  struct file_lock_holder *holder);
-
-/* Release all this mount's locks on the file at the shard. Errors: -EAGAIN the
- * shard could not be notified */
-MUST_CHECK int held_release_file_locked(struct file_locks *locks, uint64_t ino);
-
 /* lock_waits.c --------------------------------------------------------------
  */
 

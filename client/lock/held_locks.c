@@ -169,36 +169,6 @@ void held_release_closed_locked(struct file_locks *locks, struct held *held)
     }
 }
 
-int held_record_locked(struct file_locks *locks,
-                       const Gabion__LockFile *lock,
-                       struct file_lock_holder *holder)
-{
-    struct held *held = held_get_locked(locks, lock, holder);
-
-    if (held != NULL) {
-        held->is_held = true;
-        held_admit_locked(locks, lock); /* granted under the lease */
-    }
-    return held != NULL ? 0 : -ENOMEM;
-}
-
-int held_release_file_locked(struct file_locks *locks, uint64_t ino)
-{
-    struct held *held = held_first(locks, ino);
-
-    while (held != NULL) {
-        if (!held->is_held) {
-            held = held_next(held);
-        } else if (held_release_locked(locks, ino, held->owner, held->whole) ==
-                   0) {
-            held = held_first(locks, ino); /* a close may have freed `held` */
-        } else {
-            return -EAGAIN;
-        }
-    }
-    return 0;
-}
-
 static bool covers_presence(const Gabion__LockFile *lock)
 {
     return !lock->whole && lock->first <= WAL_PRESENCE_BYTE &&

@@ -266,16 +266,49 @@ bool leased_locks_acquire(struct file_locks *locks,
 
 /* ------------------------------------------------------------------ giving */
 
+/* Record that the shard has the lock. Errors: -ENOMEM */
+static int record_held_locked(struct file_locks *locks,
+                              const Gabion__LockFile *lock,
+                              struct file_lock_holder *holder)
+{
+    struct held *held = held_get_locked(locks, lock, holder);
+
+    if (held != NULL) {
+        held->is_held = true;
+        held_admit_locked(locks, lock); /* granted under the lease */
+    }
+    return held != NULL ? 0 : -ENOMEM;
+}
+
+/* Release all this mount's locks on the file at the shard. Errors: -EAGAIN the
+ * shard could not be notified */
+static int release_held_locked(struct file_locks *locks, uint64_t ino)
+{
+    struct held *held = held_first(locks, ino);
+
+    while (held != NULL) {
+        if (!held->is_held) {
+            held = held_next(held);
+        } else if (held_release_locked(locks, ino, held->owner, held->whole) ==
+                   0) {
+            held = held_first(locks, ino); /* a close may have freed `held` */
+        } else {
+            return -EAGAIN;
+        }
+    }
+    return 0;
+}
+
 /* Register all locks of the file at the shard, replacing any from an earlier
  * attempt. */
 static int register_locked(struct file_locks *locks,
                            const struct leased_file *file)
 {
-    int rc = held_release_file_locked(locks, file->ino);
+    int rc = release_held_locked(locks, file->ino);
 
     for (const struct lock_range *range = file->ranges;
          range != NULL && rc == 0; range = range->next) {
-        rc = held_record_locked(locks, &range->lock, range->holder);
+        rc = record_held_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
             rc = held_submit(locks, &range->lock, true, NULL);
@@ -307,7 +340,7 @@ static void register_waits_locked(struct file_locks *locks,
         rc = held_submit(locks, &lock, true, NULL);
         (void)pthread_mutex_lock(&locks->lock);
         if (rc == 0) {
-            rc = held_record_locked(locks, &lock, wait->holder);
+            rc = record_held_locked(locks, &lock, wait->holder);
         }
         /* No wait for the file ends while it is changing. */
         wait = TAILQ_NEXT(wait, link);

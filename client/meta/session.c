@@ -644,9 +644,15 @@ uint64_t session_number(struct session *session)
 
 static void free_session(struct session *session)
 {
-    session_drop_deferred(session);
     for (size_t i = 0; i < session->n_shards; i++) {
-        free(session->shards[i].held);
+        struct session_shard *shard = &session->shards[i];
+        struct deferred *first;
+
+        while ((first = TAILQ_FIRST(&shard->queue)) != NULL) {
+            session_queue_take_locked(session, shard);
+            session_deferred_free(first);
+        }
+        free(shard->held);
     }
     (void)pthread_cond_destroy(&session->changed);
     (void)pthread_cond_destroy(&session->room);

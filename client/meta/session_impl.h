@@ -293,9 +293,6 @@ bool session_queue_is_stuck_locked(const struct session_shard *shard);
 void session_queue_withdraw_locked(struct session_shard *shard,
                                    struct deferred *op);
 
-/* Free the deferred ops that will never be sent. */
-void session_drop_deferred(struct session *session);
-
 /* session_promise.c ---------------------------------------------------------
  */
 

@@ -395,17 +395,3 @@ void session_queue_withdraw_locked(struct session_shard *shard,
     shard->n_deferred--;
     session_end_op_locked(shard, op->op, false);
 }
-
-void session_drop_deferred(struct session *session)
-{
-    for (size_t i = 0; i < session->n_shards; i++) {
-        struct session_shard *shard = &session->shards[i];
-
-        while (TAILQ_FIRST(&shard->queue) != NULL) {
-            struct deferred *first = TAILQ_FIRST(&shard->queue);
-
-            session_queue_take_locked(session, shard);
-            session_deferred_free(first);
-        }
-    }
-}
