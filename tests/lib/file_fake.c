@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "common/object/objio_impl.h"
 #include "common/object/placement.h"
 #include "common/object/policy.h"
 #include "tests/lib/file_shard.h"
@@ -99,6 +100,17 @@ void file_fake_set_node(struct file_fake *fake,
 void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms)
 {
     file_nodes_set_delay(fake->nodes, delay_ms);
+}
+
+void file_fake_set_timeout(struct file_fake *fake, int64_t timeout_ms)
+{
+    __atomic_store_n(&fake->objio->config.timeout_ms, timeout_ms,
+                     __ATOMIC_RELAXED);
+}
+
+int64_t file_fake_take_waited_ms(struct file_fake *fake)
+{
+    return file_nodes_take_waited_ms(fake->nodes);
 }
 
 void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode)

@@ -47,6 +47,14 @@ void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode);
 /* From now on, nodes take this long to reply; at first they take no time. */
 void file_fake_set_delay(struct file_fake *fake, int64_t delay_ms);
 
+/* Set the timeout of the transfers that begin from now on. One that has to
+ * succeed needs a long one: it also expires while its thread is not running. */
+void file_fake_set_timeout(struct file_fake *fake, int64_t timeout_ms);
+
+/* The most that one thread has chosen to wait for nodes since the last call.
+ * Unlike the elapsed time, this does not grow on a busy machine. */
+int64_t file_fake_take_waited_ms(struct file_fake *fake);
+
 /* Every node is another process now; `lose`: without the blocks that were not
  * synced, as after a loss of power. */
 void file_fake_restart_all(struct file_fake *fake, bool lose);

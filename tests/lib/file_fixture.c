@@ -30,16 +30,6 @@ void setup(void)
     start((struct file_fake_config){ .n_shards = 1 });
 }
 
-void setup_impatient(void)
-{
-    start((struct file_fake_config){ .timeout_ms = 50 });
-}
-
-void setup_slow(void)
-{
-    start((struct file_fake_config){ .timeout_ms = SLOW_MS });
-}
-
 void setup_shards(void)
 {
     start((struct file_fake_config){ .n_shards = N_SHARDS });

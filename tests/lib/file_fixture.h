@@ -21,8 +21,8 @@
 /* How long to wait for what the background should do within about a second. */
 #define PATIENCE_MS 20000
 
-/* Of the nodes, where the time that things take counts. */
-#define SLOW_MS 1000
+/* For file_fake_set_timeout(), around a call that is to time out. */
+#define SHORT_MS 50
 
 /* Where there are several. */
 #define N_SHARDS 3u
@@ -31,11 +31,8 @@ extern struct file_fake *fake;
 extern uint8_t *bytes;  /* 8 MiB that differ everywhere */
 extern uint8_t *buffer; /* 8 MiB */
 
-/* Checked fixtures: one shard; nodes that are given up at once, for tests in
- * which they do not answer; after SLOW_MS; N_SHARDS shards. */
+/* Checked fixtures: one shard; N_SHARDS shards. */
 void setup(void);
-void setup_impatient(void);
-void setup_slow(void);
 void setup_shards(void);
 
 /* As setup(), but the background commits nothing. */

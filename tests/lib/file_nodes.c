@@ -3,8 +3,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/checksum.h"
@@ -23,9 +25,10 @@ struct block {
 };
 
 struct queue {
-    struct block_op *first; /* linked by impl, newest first */
-    struct queue *next;     /* of all queues */
-    int64_t due_ms;         /* when the replies arrive; 0: they have */
+    struct block_op *first;    /* linked by impl, newest first */
+    struct queue *next;        /* of all queues */
+    _Atomic int64_t waited_ms; /* see file_nodes_take_waited_ms() */
+    int64_t due_ms;            /* when the replies arrive; 0: they have */
 };
 
 struct file_nodes {
@@ -228,6 +231,7 @@ static int wait_done(struct block_io *io,
 
     if (op == NULL) {
         /* Nothing will come; the caller wants to pass the time. */
+        queue->waited_ms += MAX(until - clock_mono_ms(), 0);
         sleep_until(until);
         return -ETIMEDOUT;
     }
@@ -271,6 +275,20 @@ static struct block_queue *get_queue(struct block_io *io)
         (void)pthread_setspecific(nodes->key, queue);
     }
     return (struct block_queue *)queue;
+}
+
+int64_t file_nodes_take_waited_ms(struct file_nodes *nodes)
+{
+    int64_t most_ms = 0;
+
+    (void)pthread_mutex_lock(&nodes->lock);
+    for (struct queue *q = nodes->queues; q != NULL; q = q->next) {
+        int64_t waited_ms = atomic_exchange(&q->waited_ms, 0);
+
+        most_ms = MAX(most_ms, waited_ms);
+    }
+    (void)pthread_mutex_unlock(&nodes->lock);
+    return most_ms;
 }
 
 void file_nodes_delete(struct file_nodes *nodes, const struct object_id *id)

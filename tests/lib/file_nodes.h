@@ -19,6 +19,9 @@ void file_nodes_set(struct file_nodes *nodes,
                     uint32_t node,
                     enum file_fake_mode mode);
 void file_nodes_set_delay(struct file_nodes *nodes, int64_t delay_ms);
+
+/* See file_fake_take_waited_ms(). */
+int64_t file_nodes_take_waited_ms(struct file_nodes *nodes);
 /* As file_fake_restart_all(). */
 void file_nodes_restart(struct file_nodes *nodes, bool lose);
 /* Delete all blocks of an object. */

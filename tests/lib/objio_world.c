@@ -7,6 +7,7 @@
 
 #include <check.h>
 
+#include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
 
 #define GUARD 64u
@@ -82,6 +83,11 @@ struct cluster *new_cluster_with(uint32_t n_nodes,
 struct cluster *new_cluster(uint32_t n_nodes, const struct objio_policy *policy)
 {
     return new_cluster_with(n_nodes, policy, LONG_MS, 0);
+}
+
+void set_timeout(struct cluster *c, int64_t timeout_ms)
+{
+    c->objio->config.timeout_ms = timeout_ms;
 }
 
 static void forget_object(struct cluster *c)

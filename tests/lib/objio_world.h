@@ -15,7 +15,7 @@
 /* Of objects that are to run into it, and of all others. What must not take the
  * long one has to end well before it, on a busy machine too. */
 #define SHORT_MS 400
-#define LONG_MS  20000
+#define LONG_MS  60000
 #define SOON_MS  (LONG_MS / 2)
 
 extern const struct objio_policy ec42;
@@ -46,6 +46,11 @@ struct cluster *new_cluster_with(uint32_t n_nodes,
                                  int64_t hedge_ms);
 struct cluster *new_cluster(uint32_t n_nodes,
                             const struct objio_policy *policy);
+
+/* Set the timeout of the calls that follow. One that has to succeed needs
+ * LONG_MS: a timeout also expires while the thread is not running. */
+void set_timeout(struct cluster *c, int64_t timeout_ms);
+
 void free_cluster(struct cluster *c);
 
 /* Begin another object of random bytes. */

@@ -134,10 +134,12 @@ START_TEST(an_overwrite_waits_for_a_sync_that_fails_temporarily)
 
     ck_assert_int_eq(write_at(file, 0, 100000), 0);
     ck_assert_int_eq(write_at(file, 100000, 600000), 0);
+    file_fake_set_timeout(fake, 1000); /* the puts have to succeed */
     file_fake_set_all(fake, FAKE_NOSYNC);
     ck_assert_int_eq(file_flush(file), -EHOSTUNREACH);
     ck_assert_uint_eq(counts_now().n_commits, n_commits);
     file_fake_set_all(fake, FAKE_OK);
+    file_fake_set_timeout(fake, PATIENCE_MS);
     ck_assert_int_eq(file_flush(file), 0);
     file_fake_restart_all(fake, true);
     check_stored(INO, 700000);
@@ -332,7 +334,7 @@ int main(void)
                    late_data_is_not_refused_for_a_change_of_its_own_mount);
     tcase_add_test(
         tcase, late_data_waits_until_the_shard_has_expired_the_lost_session);
-    tcase = new_case(suite, "outage", setup_slow);
+    tcase = new_case(suite, "outage", setup);
     tcase_add_test(tcase, an_overwrite_waits_for_a_sync_that_fails_temporarily);
     return run_suite(suite);
 }

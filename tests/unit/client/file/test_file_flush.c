@@ -11,6 +11,9 @@
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
+/* The timeout of the nodes, where a test counts how often it expires. */
+#define SLOW_MS 1000
+
 static void pause_ms(long ms)
 {
     struct timespec pause = { 0, ms * 1000000 };
@@ -550,6 +553,7 @@ START_TEST(writes_fail_when_memory_is_full_of_what_cannot_be_stored)
     uint64_t offset = 0;
     int rc = 0;
 
+    file_fake_set_timeout(fake, SHORT_MS);
     file_fake_set_all(fake, FAKE_GONE);
     for (unsigned n_errors = 0; n_errors < 20; n_errors += rc != 0) {
         rc = write_at(file, offset, MIB);
@@ -559,6 +563,7 @@ START_TEST(writes_fail_when_memory_is_full_of_what_cannot_be_stored)
         ck_assert_uint_le(stats.write_bytes, CACHE);
     }
     file_fake_set_all(fake, FAKE_OK);
+    file_fake_set_timeout(fake, PATIENCE_MS);
     ck_assert_int_eq(file_flush(file), 0);
     for (uint64_t at = 0; at < offset; at += MIB) {
         ck_assert(reads_back(file, at, MIB));
@@ -587,6 +592,7 @@ START_TEST(an_unreadable_range_is_an_error_never_zeros)
         file_fake_set_node(fake, node, FAKE_GONE);
     }
     file_put(file);
+    file_fake_set_timeout(fake, SHORT_MS);
     file = open_file(INO);
     ck_assert_int_lt(file_read(file, MIB / 2, 4096, buffer, &got) |
                          file_read(file, 100, 4096, buffer, &got) |
@@ -601,17 +607,18 @@ START_TEST(a_flush_of_many_stripes_ends_with_the_timeout)
 {
     struct file *file = create_file(INO);
 
+    file_fake_set_timeout(fake, SLOW_MS);
     file_fake_set_all(fake, FAKE_GONE);
     for (uint64_t offset = 0; offset < 7 * MIB; offset += MIB) {
         ck_assert_int_eq(write_at(file, offset, MIB), 0);
     }
     for (int i = 0; i < 2; i++) {
-        int64_t start_ms = clock_mono_ms();
-
+        (void)file_fake_take_waited_ms(fake);
         ck_assert_int_lt(_i == 0 ? file_flush(file) : file_fsync(file), 0);
-        ck_assert_int_lt(clock_mono_ms() - start_ms, 2 * SLOW_MS - 100);
+        ck_assert_int_lt(file_fake_take_waited_ms(fake), 2 * SLOW_MS - 100);
     }
     file_fake_set_all(fake, FAKE_OK);
+    file_fake_set_timeout(fake, PATIENCE_MS);
     ck_assert_int_eq(file_flush(file), 0);
     for (uint64_t offset = 0; offset < 7 * MIB; offset += MIB) {
         ck_assert(reads_back(file, offset, MIB));
@@ -740,7 +747,7 @@ static void add_writing(Suite *suite)
 
 static void add_trouble(Suite *suite)
 {
-    TCase *tcase = new_case(suite, "trouble", setup_impatient);
+    TCase *tcase = new_case(suite, "trouble", setup);
 
     tcase_add_test(tcase, full_nodes_fail_the_flush_and_keep_the_bytes);
     tcase_add_test(
@@ -756,7 +763,7 @@ static void add_trouble(Suite *suite)
 
 static void add_slow(Suite *suite)
 {
-    TCase *tcase = new_case(suite, "slow", setup_slow);
+    TCase *tcase = new_case(suite, "slow", setup_without_writeback);
 
     tcase_add_loop_test(tcase, a_flush_of_many_stripes_ends_with_the_timeout, 0,
                         2);

@@ -167,6 +167,7 @@ START_TEST(a_failed_read_leaves_its_view_empty)
     ck_assert_int_eq(file_write(file, 0, SIZE, bytes, false), 0);
     ck_assert_int_eq(file_fsync(file), 0);
     (void)expect_view(file, 0, MIB);
+    file_fake_set_timeout(fake, SHORT_MS);
     file_fake_set_all(fake, FAKE_GONE);
     ck_assert_int_lt(file_read_view(file, 0, SIZE, buffer, &view), 0);
     ck_assert(view.n_iov == 0 && view.n_chunks == 0);
@@ -250,7 +251,7 @@ int main(void)
     tcase_add_loop_test(tcase, random_reads_fetch_little_more_than_they_use, 0,
                         3);
     tcase_add_test(tcase, a_scan_after_random_reads_gets_whole_blocks_again);
-    tcase = new_case(suite, "failure", setup_slow);
+    tcase = new_case(suite, "failure", setup);
     tcase_add_test(tcase, a_failed_read_leaves_its_view_empty);
     return run_suite(suite);
 }

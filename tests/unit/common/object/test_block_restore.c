@@ -54,7 +54,7 @@ static int fetch(uint32_t node,
                            .key = { object.id, stripe, index },
                            .length = UNIT,
                            .target = target,
-                           .deadline_ms = clock_mono_ms() + 1000,
+                           .deadline_ms = clock_mono_ms() + 60000,
                            .done = finished,
                            .context = &is_finished };
 

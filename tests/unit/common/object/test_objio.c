@@ -513,7 +513,7 @@ END_TEST
  * have been deleted does not wait for it. */
 START_TEST(what_may_be_gone_is_not_waited_for)
 {
-    struct cluster *c = new_cluster_with(8, &ec42, _i ? LONG_MS : SHORT_MS, 0);
+    struct cluster *c = new_cluster(8, &ec42);
     int64_t begin_ms;
 
     write_object(c, STRIPE);
@@ -522,6 +522,7 @@ START_TEST(what_may_be_gone_is_not_waited_for)
     }
     block_fake_set_mode(c->fake, c->nodes[7], FAKE_DOWN);
     c->info.may_be_deleted = _i;
+    set_timeout(c, _i ? LONG_MS : SHORT_MS);
     begin_ms = clock_mono_ms();
     ck_assert_int_eq(read_range(c, 0, 4096), _i ? -EIO : -EHOSTUNREACH);
     ck_assert_int_lt(clock_mono_ms() - begin_ms, SOON_MS);
@@ -531,7 +532,7 @@ END_TEST
 
 START_TEST(reads_with_too_many_nodes_away_end_in_time)
 {
-    struct cluster *c = new_cluster_with(6, &ec42, SHORT_MS, 50);
+    struct cluster *c = new_cluster_with(6, &ec42, LONG_MS, 50);
     int64_t begin_ms;
     int rc;
 
@@ -539,6 +540,7 @@ START_TEST(reads_with_too_many_nodes_away_end_in_time)
     for (uint32_t node = 1; node <= 3; node++) {
         block_fake_set_mode(c->fake, node, _i ? FAKE_HUNG : FAKE_DOWN);
     }
+    set_timeout(c, SHORT_MS);
     begin_ms = clock_mono_ms();
     rc = read_range(c, 0, STRIPE);
     ck_assert_int_eq(rc, _i ? -ETIMEDOUT : -EHOSTUNREACH);
@@ -547,6 +549,7 @@ START_TEST(reads_with_too_many_nodes_away_end_in_time)
     for (uint32_t node = 1; node <= 3; node++) {
         block_fake_set_mode(c->fake, node, FAKE_UP);
     }
+    set_timeout(c, LONG_MS);
     expect_readable(c);
     free_cluster(c);
 }

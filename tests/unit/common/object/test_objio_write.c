@@ -169,6 +169,7 @@ START_TEST(two_of_six_down_fail_in_time_and_recover_after)
     ck_assert_int_ge(clock_mono_ms() - begin_ms, SHORT_MS);
     ck_assert_int_lt(clock_mono_ms() - begin_ms, SOON_MS);
     block_fake_set_mode(c->fake, c->nodes[5], FAKE_UP);
+    set_timeout(c, LONG_MS);
     put_all(c);
     ck_assert_int_eq(object_writer_sync(c->writer), 0);
     ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 3);
@@ -332,13 +333,15 @@ END_TEST
 
 START_TEST(sync_does_without_one_node_but_not_two)
 {
-    struct cluster *c = new_cluster_with(6, &ec42, SHORT_MS, 0);
+    struct cluster *c = new_cluster(6, &ec42);
 
     begin_object(c, 2 * STRIPE);
     put_all(c);
     block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
     block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
+    set_timeout(c, SHORT_MS);
     ck_assert_int_eq(object_writer_sync(c->writer), -EHOSTUNREACH);
+    set_timeout(c, LONG_MS);
     block_fake_set_mode(c->fake, c->nodes[1], FAKE_UP);
     ck_assert_int_eq(object_writer_sync(c->writer), 0);
     ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 2);
@@ -351,7 +354,7 @@ END_TEST
 
 START_TEST(sync_stops_waiting_for_nodes_that_are_declared_dead)
 {
-    struct cluster *c = new_cluster_with(8, &ec42, SHORT_MS, 0);
+    struct cluster *c = new_cluster(8, &ec42);
     struct placement_node nodes[8];
     struct placement *without;
 
@@ -365,11 +368,13 @@ START_TEST(sync_stops_waiting_for_nodes_that_are_declared_dead)
     }
     block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
     block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
+    set_timeout(c, SHORT_MS);
     ck_assert_int_eq(object_writer_sync(c->writer), -EHOSTUNREACH);
 
     ck_assert_int_eq(placement_edit(c->placement, 6, nodes, 8, &without), 0);
     objio_set_placement(c->objio, without, LAYOUT + 1);
     ck_assert_int_eq(object_writer_sync(c->writer), -EIO);
+    set_timeout(c, LONG_MS);
     expect_readable(c);
     placement_unref(without);
     free_cluster(c);
