@@ -270,6 +270,7 @@ END_TEST
 /* Two that name each other: slowly, until one of them leads. */
 START_TEST(replicas_that_name_each_other_do_not_make_a_storm)
 {
+    int64_t start_ms = clock_mono_ms();
     struct question question;
     unsigned n;
 
@@ -278,7 +279,7 @@ START_TEST(replicas_that_name_each_other_do_not_make_a_storm)
     start(&question, 0);
     nanosleep(&(struct timespec){ .tv_sec = 1 }, NULL);
     n = n_refused(0);
-    ck_assert_uint_le(n, 30);
+    ck_assert_int_le(n, 30 * (clock_mono_ms() - start_ms) / 1000);
     meta_fake_lead(&fake, 0, 3);
     fake.shards[0].lie = 0;
     ck_assert_int_eq(finish(&question), 0);
@@ -309,7 +310,7 @@ START_TEST(a_shard_that_nobody_leads_times_out)
     meta_fake_lead(&fake, 0, 0);
     ck_assert_int_eq(ask(0), -ETIMEDOUT);
     ck_assert_int_ge(clock_mono_ms() - start_ms, 900);
-    ck_assert_int_lt(clock_mono_ms() - start_ms, 10000);
+    ck_assert_int_lt(clock_mono_ms() - start_ms, PATIENCE_MS);
 }
 END_TEST
 
@@ -416,12 +417,33 @@ static void send_beats(struct meta_heartbeat *beats, int64_t deadline_ms)
     gabion__heartbeat_reply__free_unpacked(beats[0].reply, NULL);
 }
 
+static bool has_heartbeat(uint32_t shard)
+{
+    bool has;
+
+    (void)pthread_mutex_lock(&fake.lock);
+    has = fake.shards[shard].n_heartbeats > 0;
+    (void)pthread_mutex_unlock(&fake.lock);
+    return has;
+}
+
+/* End the retries for shard 1, but only after the other shards' heartbeats. */
+static void *stop_after_others(void *context)
+{
+    WAIT_UNTIL(has_heartbeat(0) && has_heartbeat(2));
+    meta_client_stop_retrying(meta);
+    return context;
+}
+
 START_TEST(a_shard_without_a_leader_keeps_no_heartbeat_from_the_others)
 {
     struct meta_heartbeat beats[N_SHARDS];
+    pthread_t thread;
 
     meta_fake_lead(&fake, 1, 0);
-    send_beats(beats, clock_mono_ms() + 500);
+    ck_assert_int_eq(pthread_create(&thread, NULL, stop_after_others, NULL), 0);
+    send_beats(beats, clock_mono_ms() + 2 * (int64_t)PATIENCE_MS);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
     ck_assert_int_eq(beats[1].rc, -ETIMEDOUT);
     ck_assert_ptr_null(beats[1].reply);
 }
@@ -527,6 +549,7 @@ int main(void)
         a_node_found_silent_for_one_shard_is_avoided_for_all,
         a_named_leader_that_is_dead_does_not_trap_a_call,
         replicas_that_name_each_other_do_not_make_a_storm,
+        without_retries_a_call_still_finds_the_leader,
         a_new_map_is_followed,
         NULL,
     };
@@ -544,7 +567,6 @@ int main(void)
     const TTest *const hasty[] = {
         a_shard_that_nobody_leads_times_out,
         a_leader_that_is_always_busy_is_given_up,
-        without_retries_a_call_still_finds_the_leader,
         NULL,
     };
     const TTest *const hard[] = { hard_calls_wait_until_interrupted, NULL };

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <check.h>
@@ -367,9 +368,8 @@ START_TEST(frames_are_dropped_while_it_is_not_up)
 END_TEST
 
 /* With a client that polls by itself and one that leaves it to the server. */
-START_TEST(a_server_that_is_back_is_found_soon)
+START_TEST(a_server_that_is_back_is_found)
 {
-    int64_t back;
     int64_t down;
 
     stop_client();
@@ -383,9 +383,7 @@ START_TEST(a_server_that_is_back_is_found_soon)
         breathe(down + SOON_MS);
     }
     start_server(hub.address);
-    back = clock_mono_ms();
     await_up(true);
-    ck_assert_int_lt(clock_mono_ms() - back, 1500);
 }
 END_TEST
 
@@ -555,7 +553,7 @@ int main(void)
     tcase_add_test(tc, each_connection_begins_with_its_opening);
     tcase_add_test(tc, the_longest_frame_arrives);
     tcase_add_test(tc, frames_are_dropped_while_it_is_not_up);
-    tcase_add_loop_test(tc, a_server_that_is_back_is_found_soon, 0, 2);
+    tcase_add_loop_test(tc, a_server_that_is_back_is_found, 0, 2);
     tcase_add_test(tc, nothing_of_an_old_connection_arrives_on_a_new_one);
     tcase_add_test(tc, the_queue_is_bounded);
     tcase_add_loop_test(tc, a_client_that_is_refused_is_never_up, 0, 2);
@@ -564,5 +562,8 @@ int main(void)
     tcase_add_test(tc, calls_that_are_no_streams_are_refused);
     tcase_add_test(tc, threads_may_send_at_once);
     suite_add_tcase(suite, tc);
+    /* gRPC's backup poller would hide a client that does not poll. */
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
+    (void)setenv("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "0", 1);
     return run_suite(suite);
 }

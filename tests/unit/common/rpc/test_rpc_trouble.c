@@ -20,29 +20,45 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_credentials.h"
 #include "common/rpc/rpc_message.h"
+#include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
 /* ------------------------------------------------------------ dead servers */
 
+/* A failure counts for a second, which can pass before this thread runs. */
+static void expect_down(void)
+{
+    int64_t since_ms = __atomic_load_n(&peer->down_since_ms, __ATOMIC_RELAXED);
+
+    ck_assert_int_ne(since_ms, 0);
+    ck_assert(!rpc_peer_is_up(peer) || clock_mono_ms() - since_ms >= 1000);
+}
+
+/* So many calls that even a short wait in each would exceed the limit. */
+static void expect_fast_failures(void)
+{
+    int64_t start = clock_mono_ms();
+
+    for (int i = 0; i < 200; i++) {
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+        expect_down();
+    }
+    ck_assert_int_lt(clock_mono_ms() - start, SOON_MS);
+}
+
 START_TEST(a_dead_server_fails_fast_and_its_return_is_noticed)
 {
     char listen[32];
-    int64_t start;
 
     memcpy(listen, world.address, sizeof listen);
     ck_assert(rpc_peer_is_up(peer));
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
     world_stop(&world);
-    start = clock_mono_ms();
-    for (int i = 0; i < 20; i++) {
-        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
-        ck_assert(!rpc_peer_is_up(peer));
-    }
-    ck_assert_int_lt(clock_mono_ms() - start, 1000);
+    expect_fast_failures();
     ck_assert_int_eq(world_start(&world, listen, NULL), 0);
-    rpc_sync_until_served(3000);
+    rpc_sync_until_served(SOON_MS);
     ck_assert(rpc_peer_is_up(peer));
     ck_assert_int_eq(rpc_get(peer, RPC_DATA, 5000), 0);
 }
@@ -52,7 +68,7 @@ START_TEST(a_peer_counts_as_up_again_after_a_second)
 {
     world_stop(&world);
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
-    ck_assert(!rpc_peer_is_up(peer));
+    expect_down();
     ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 1010), -ETIMEDOUT);
     ck_assert(rpc_peer_is_up(peer));
 }
@@ -133,7 +149,6 @@ END_TEST
 START_TEST(a_stopped_server_costs_the_deadline_at_most)
 {
     struct buf *buf = buf_new(4 << 20);
-    int64_t start;
     pid_t pid = spawn_server(&peer);
 
     ck_assert_ptr_nonnull(buf);
@@ -141,19 +156,16 @@ START_TEST(a_stopped_server_costs_the_deadline_at_most)
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
     ck_assert_int_eq(rpc_put(peer, RPC_DATA, buf, buf->size), 0);
     stop_server(pid);
-    start = clock_mono_ms();
+    /* A call that outlasted its deadline would end with the probe's error. */
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, 200), -ETIMEDOUT);
-    ck_assert_int_lt(clock_mono_ms() - start, 2000);
     /* A probe finds it before this deadline. */
     ck_assert_int_eq(rpc_put(peer, RPC_DATA, buf, buf->size), -EHOSTUNREACH);
-    ck_assert(!rpc_peer_is_up(peer));
+    expect_down();
     ck_assert_int_eq(kill(pid, SIGCONT), 0);
-    rpc_sync_until_served(5000);
+    rpc_sync_until_served(SOON_MS);
     ck_assert_int_eq(kill(pid, SIGKILL), 0);
     ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
-    start = clock_mono_ms();
-    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
-    ck_assert_int_lt(clock_mono_ms() - start, 2000);
+    expect_fast_failures();
     rpc_unref_last(buf);
 }
 END_TEST

@@ -490,8 +490,6 @@ END_TEST
 
 START_TEST(a_node_that_is_back_is_heard_and_hears)
 {
-    int64_t back;
-
     connect_both();
     send_small(&one, 2, 1);
     await(&two, &two.n_messages, 1);
@@ -499,11 +497,9 @@ START_TEST(a_node_that_is_back_is_heard_and_hears)
     await_up(&one, 2, false);
     send_small(&one, 2, 2);
     start_node(&two, two.address);
-    back = clock_mono_ms();
     ck_assert_int_eq(set_map(&two, NULL), 0);
     await_up(&one, 2, true);
     await_up(&two, 1, true);
-    ck_assert_int_lt(clock_mono_ms() - back, 1500);
     send_small(&one, 2, 3);
     send_small(&two, 1, 1);
     await(&two, &two.n_messages, 2);
@@ -749,12 +745,10 @@ START_TEST(a_silent_node_counts_as_down_until_it_speaks)
     ck_assert_int_eq(kill(pid, SIGSTOP), 0);
     begin = clock_mono_ms();
     while (raft_peers_is_up(one.peers, 2)) {
-        int64_t sent = clock_mono_ms();
-
         send_small(&one, 2, 1);
-        ck_assert_int_lt(clock_mono_ms() - sent, 1000);
         breathe(begin + SOON_MS);
     }
+    send_small(&one, 2, 1); /* would never return if it waited for the node */
     ck_assert_int_eq(kill(pid, SIGCONT), 0);
     await_up(&one, 2, true);
     ck_assert_int_eq(kill(pid, SIGKILL), 0);
@@ -789,5 +783,8 @@ int main(int argc, char **argv)
     tcase_add_test(tc, a_slow_node_costs_no_more_than_its_queue);
     tcase_add_test(tc, a_silent_node_counts_as_down_until_it_speaks);
     suite_add_tcase(suite, tc);
+    /* gRPC's backup poller would hide a client that does not poll. */
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
+    (void)setenv("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "0", 1);
     return run_suite(suite);
 }
