@@ -18,15 +18,16 @@
 /* Twice the time between heartbeats. */
 #define WINDOW_MS 6000
 
-/* Has three rounds of heartbeats, but only two of a client that is at rest. */
-#define REST_WINDOW_MS 9500
+/* Heartbeats are 3 s apart, and 5 s if the client is at rest. */
+#define REST_PAUSE_MS 4500
 
 static struct node_world world;
 
-static void keep_waiting(int64_t since_ms)
+static void keep_waiting(int64_t since_ms, const char *what)
 {
-    ck_assert_int_lt(clock_mono_ms() - since_ms,
-                     INT64_C(2) * NODE_WORLD_PATIENCE_MS);
+    ck_assert_msg(clock_mono_ms() - since_ms <
+                      INT64_C(2) * NODE_WORLD_PATIENCE_MS,
+                  "timed out waiting for %s", what);
     (void)usleep(20000);
 }
 
@@ -85,8 +86,9 @@ static void await_idle(const struct fs_caller *caller)
     uint64_t n_heartbeats = 0;
 
     do {
-        keep_waiting(since_ms);
-        if (count_polls(caller) != n_polls ||
+        keep_waiting(since_ms, "an idle period");
+        if (!lease_renewer_is_idle(caller->client->renewer) ||
+            count_polls(caller) != n_polls ||
             count_heartbeats(caller) > n_heartbeats + UINT64_C(3) * N_NODES) {
             n_polls = count_polls(caller);
             n_heartbeats = count_heartbeats(caller);
@@ -95,19 +97,21 @@ static void await_idle(const struct fs_caller *caller)
     } while (clock_mono_ms() - quiet_since_ms < WINDOW_MS);
 }
 
+/* One long pause is enough. An election or a late reply causes additional
+ * heartbeats, and a busy machine may have one in every longer period. */
 static void await_fewer_heartbeats(const struct fs_caller *caller)
 {
     int64_t since_ms = clock_mono_ms();
-    int64_t few_since_ms = since_ms;
+    int64_t last_ms = since_ms;
     uint64_t n = count_heartbeats(caller);
 
     do {
-        keep_waiting(since_ms);
-        if (count_heartbeats(caller) > n + UINT64_C(2) * N_NODES) {
+        keep_waiting(since_ms, "a long pause between heartbeats");
+        if (count_heartbeats(caller) != n) {
             n = count_heartbeats(caller);
-            few_since_ms = clock_mono_ms();
+            last_ms = clock_mono_ms();
         }
-    } while (clock_mono_ms() - few_since_ms < REST_WINDOW_MS);
+    } while (clock_mono_ms() - last_ms < REST_PAUSE_MS);
 }
 
 static void await_freed(uint64_t ino)
@@ -116,7 +120,7 @@ static void await_freed(uint64_t ino)
     Gabion__Attr attr;
 
     while (meta_client_get_attr(a.client->meta, ino, &attr) != -ENOENT) {
-        keep_waiting(since_ms);
+        keep_waiting(since_ms, "the end of an orphan");
     }
 }
 
@@ -126,7 +130,7 @@ static void await_cached(const struct fs_caller *caller, uint64_t ino)
     uint64_t n;
 
     do {
-        keep_waiting(since_ms);
+        keep_waiting(since_ms, "cached attributes");
         n = count_calls(caller, "GetAttr");
         (void)stat_of(caller, ino);
     } while (count_calls(caller, "GetAttr") != n);
