@@ -5,7 +5,7 @@ everything = [storaged, fusefs, gateway, transfer, client, ctl, proto, common, g
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.
 add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
-  env: {'CK_TIMEOUT_MULTIPLIER': '5'}, timeout_multiplier: 2)
+  env: {'CK_DEFAULT_TIMEOUT': '20', 'CK_TIMEOUT_MULTIPLIER': '5'}, timeout_multiplier: 2)
 
 subdir('unit')
 subdir('cluster')

@@ -152,7 +152,7 @@ static bool answers(const struct process *process)
     struct cluster_query query = { .seeds = &seed,
                                    .n_seeds = 1,
                                    .cluster = 0x0123456789abcdef,
-                                   .deadline_ms = clock_mono_ms() + 5000 };
+                                   .deadline_ms = clock_mono_ms() + WAIT_MS };
     struct cluster_map *map = NULL;
     struct rpc_client *rpc = NULL;
     struct errmsg msg;

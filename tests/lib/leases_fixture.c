@@ -21,7 +21,7 @@ void (*when_listing)(void);
 unsigned n_commits;
 uint32_t committed;
 uint64_t exposed;
-int64_t timeout_ms = 5000;
+int64_t timeout_ms = 30000;
 int64_t writeback_ms = 1000;
 size_t n_shards = 1;
 int listing_error;

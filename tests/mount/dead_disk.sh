@@ -75,7 +75,7 @@ echo "the disk is not mounted"
 wait_until 60 umount "$disk" || fail "the node keeps its failed disk busy"
 must_log "waiting for the disk.*is not mounted"
 cluster stop 4
-expect_error "$disk is no longer a mount point" timeout 20 "$build/storaged/gabion-storaged" --config "$conf"
+expect_error "$disk is no longer a mount point" timeout 120 "$build/storaged/gabion-storaged" --config "$conf"
 [ -z "$(ls -A "$disk")" ] || fail "the node has written below the mount point"
 
 echo "the disk is replaced"

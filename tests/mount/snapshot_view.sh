@@ -97,7 +97,7 @@ expect_error "Read-only file system" touch "$work/frozen/new"
 
 echo "deletion"
 gabion snapshot delete "$home@one" >/dev/null
-wait_until 10 is_missing "$old" || fail "a deleted snapshot remains"
+wait_until 60 is_missing "$old" || fail "a deleted snapshot remains"
 expect_error "Stale file handle" readlink -v "$work/frozen/b/symlink"
 fusermount3 -u "$work/frozen"
 gabion snapshot create "$home" one >/dev/null

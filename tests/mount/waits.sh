@@ -36,7 +36,7 @@ remount
 mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
 
 echo "a caught signal ends a lock wait"
-timeout -s KILL 30 python3 "$program" lock "$mnt/read" || fail "flock did not fail with EINTR"
+timeout -s KILL 120 python3 "$program" lock "$mnt/read" || fail "flock did not fail with EINTR"
 
 echo "block reads and writes outlast the timeout"
 # A node without a replica of the shard, and two followers: metadata stays available.

@@ -269,7 +269,8 @@ END_TEST
 START_TEST(whoever_joins_can_do_nothing_else)
 {
     struct cluster_query query = { .n_seeds = 1,
-                                   .deadline_ms = clock_mono_ms() + 1000 };
+                                   .deadline_ms =
+                                       clock_mono_ms() + PATIENCE_MS };
     struct cluster_map *found = NULL;
     struct rpc_client *rpc = NULL;
     struct errmsg msg = { "" };

@@ -132,7 +132,7 @@ static int call_node(uint32_t id, struct rpc_call *call)
 
     do {
         rpc_call_clear(call);
-        call->deadline_ms = clock_mono_ms() + 5000;
+        call->deadline_ms = clock_mono_ms() + PATIENCE_MS;
         rc = rpc_call_sync(rpc, peer_of(id), call);
     } while (rc == -EHOSTUNREACH && clock_mono_ms() < end);
     return rc;
@@ -221,7 +221,8 @@ static void collect(struct cluster_status *status)
     struct cluster_query query = { .seeds = seeds,
                                    .n_seeds = N_NODES,
                                    .cluster = ID,
-                                   .deadline_ms = clock_mono_ms() + 5000 };
+                                   .deadline_ms =
+                                       clock_mono_ms() + PATIENCE_MS };
     struct cluster_map *newest = NULL;
     struct errmsg msg = { "" };
 
@@ -315,7 +316,8 @@ START_TEST(every_node_tells_the_map)
         struct cluster_query query = { .seeds = &seed,
                                        .n_seeds = 1,
                                        .cluster = ID,
-                                       .deadline_ms = clock_mono_ms() + 5000 };
+                                       .deadline_ms =
+                                           clock_mono_ms() + PATIENCE_MS };
         struct cluster_map *copy = NULL;
         struct errmsg msg = { "" };
 

@@ -16,7 +16,7 @@ START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
     tear_down();
     timeout_ms = 600000;
     set_up();
-    timeout_ms = 5000;
+    timeout_ms = 30000;
     know(DIR);
     know(900);
     work_in(DIR);

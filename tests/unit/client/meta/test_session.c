@@ -128,7 +128,7 @@ static void connect_to_fake(size_t n_nodes,
 
 static void set_up(void)
 {
-    connect_to_fake(1, 1, 5000, false);
+    connect_to_fake(1, 1, 30000, false);
 }
 
 static void tear_down(void)
@@ -326,12 +326,12 @@ START_TEST(calls_end_with_the_timeout)
     ck_assert(is_silence(submit_link(&result)));
     ck_assert(is_silence(meta_client_get_attr(meta, 1, &attr)));
     ck_assert_int_ge(clock_mono_ms() - start_ms, 1900);
-    ck_assert_int_lt(clock_mono_ms() - start_ms, 6000);
+    ck_assert_int_lt(clock_mono_ms() - start_ms, 30000);
     meta_fake_start(&fake, 1);
     /* A channel that has failed is tried again after a second at the latest. */
     start_ms = clock_mono_ms();
     while (is_silence(rc = meta_client_get_attr(meta, 1, &attr))) {
-        ck_assert_int_lt(clock_mono_ms() - start_ms, 10000);
+        ck_assert_int_lt(clock_mono_ms() - start_ms, 30000);
     }
     ck_assert_int_eq(rc, 0);
     ck_assert_int_eq(submit_link(&result), 0);

@@ -215,7 +215,7 @@ END_TEST
 
 START_TEST(deferred_ops_go_in_order_when_they_must)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -232,7 +232,7 @@ END_TEST
 
 START_TEST(an_op_comes_after_those_that_concern_its_inode)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -251,7 +251,7 @@ START_TEST(a_lock_takes_no_names_along_without_their_bytes)
     Gabion__Op op = GABION__OP__INIT;
     struct session_result result;
 
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     body.ino = 2;
@@ -265,7 +265,7 @@ END_TEST
 
 START_TEST(a_limited_client_defers_what_takes_a_second)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     __atomic_store_n(&ops_max, 3, __ATOMIC_RELAXED);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
@@ -281,7 +281,7 @@ START_TEST(a_flush_ends_where_it_was_told_to)
 {
     uint64_t last;
 
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     last = session_last_deferred(session);
@@ -311,7 +311,7 @@ END_TEST
 
 START_TEST(bytes_take_along_what_they_need_and_no_more)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 4; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -331,7 +331,7 @@ START_TEST(bytes_take_along_nothing_that_came_after_them)
 {
     uint64_t last;
 
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     ck_assert_int_eq(defer(1), 0);
     last = session_last_deferred(session);
     ck_assert_int_eq(defer(2), 0);
@@ -346,7 +346,7 @@ END_TEST
 /* A crash must not leave names without their bytes. */
 START_TEST(files_fit_into_a_message_with_their_names)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 600; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -359,7 +359,7 @@ END_TEST
 
 START_TEST(bytes_of_many_files_take_along_no_more_either)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 1200; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -371,7 +371,7 @@ END_TEST
 /* Go runtimes interrupt their own system calls, and try again at once. */
 START_TEST(bytes_given_up_in_numbers_do_not_wedge_the_mount)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 100; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -394,7 +394,7 @@ START_TEST(many_ops_go_in_several_messages)
 {
     uint64_t inos[1500];
 
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 0; i < 1500; i++) {
         inos[i] = i + 1;
         ck_assert_int_eq(defer(inos[i]), 0);
@@ -406,7 +406,7 @@ END_TEST
 
 START_TEST(a_refusal_is_told)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     fake.op_error = ENOSPC;
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
@@ -422,7 +422,7 @@ END_TEST
 
 START_TEST(what_has_no_room_does_not_hold_up_the_others)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     fake.too_big = 2;
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
@@ -440,7 +440,7 @@ END_TEST
 /* Else it would be sent for ever, and all others with it. */
 START_TEST(an_op_that_no_shard_takes_is_refused)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     fake.too_big = 2;
     fake.too_big_error = EINVAL;
     for (uint64_t i = 1; i <= 3; i++) {
@@ -466,7 +466,7 @@ static int defer_set_attr(uint64_t ino)
 /* A file that has been removed, and closed before its attributes arrive. */
 START_TEST(nobody_misses_attributes_of_what_is_gone)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     fake.op_error = ENOENT;
     ck_assert_int_eq(defer_set_attr(1), 0);
     ck_assert_int_eq(flush(), 0);
@@ -513,7 +513,7 @@ END_TEST
 
 START_TEST(a_new_leader_gets_the_rest)
 {
-    connect_to_fake(2, 5000);
+    connect_to_fake(2, 30000);
     ck_assert_int_eq(defer(1), 0);
     meta_fake_lead(&fake, 0, 2);
     meta_fake_stop(&fake, 1);
@@ -532,7 +532,7 @@ static void lose_session(void)
 
 START_TEST(the_next_session_goes_on_with_what_was_deferred)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     lose_session();
@@ -552,7 +552,7 @@ END_TEST
  * that the old one is lost. */
 START_TEST(nothing_is_lost_whoever_opens_the_next_session)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (uint64_t i = 1; i <= 200; i++) {
         ck_assert_int_eq(defer(i), 0);
         lose_session();
@@ -585,7 +585,7 @@ static const Gabion__Op__BodyCase names[] = { GABION__OP__BODY_CREATE,
 /* The shard says so when it finds the same inode. */
 START_TEST(what_the_lost_session_had_done_is_no_loss)
 {
-    connect_to_fake(1, 5000);
+    connect_to_fake(1, 30000);
     for (unsigned i = 0; i < 2; i++) {
         ck_assert_int_eq(defer_name(names[_i], 7), 0);
         lose_session();

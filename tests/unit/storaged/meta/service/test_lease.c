@@ -534,9 +534,9 @@ END_TEST
 struct fighter {
     struct mount *mount;
     pthread_t threads[2];
-    unsigned n_created; /* files */
-    unsigned n_taken;   /* leases */
-    unsigned n_recalls;
+    _Atomic unsigned n_created; /* files */
+    _Atomic unsigned n_taken;   /* leases */
+    _Atomic unsigned n_recalls;
 };
 
 static bool is_over; /* atomic */
@@ -576,6 +576,13 @@ static void *give_way(void *context)
     return NULL;
 }
 
+static bool have_got_on(const struct fighter *two)
+{
+    return two[0].n_created >= 100 && two[1].n_created >= 100 &&
+           two[0].n_taken + two[1].n_taken >= 2 &&
+           two[0].n_recalls + two[1].n_recalls >= 2;
+}
+
 START_TEST(sessions_that_fight_for_a_directory_all_get_on)
 {
     struct fighter fighters[2] = { { .mount = &holder }, { .mount = &other } };
@@ -592,17 +599,16 @@ START_TEST(sessions_that_fight_for_a_directory_all_get_on)
                          0);
     }
     pause_ms(9000);
+    for (unsigned i = 0; !have_got_on(fighters); i++) {
+        ck_assert_uint_lt(i, PATIENCE_MS / 10);
+        pause_ms(10);
+    }
     __atomic_store_n(&is_over, true, __ATOMIC_SEQ_CST);
     for (unsigned i = 0; i < 4; i++) {
         ck_assert_int_eq(pthread_join(fighters[i / 2].threads[i % 2], NULL), 0);
     }
     n = query(&world, 1, 0, "SELECT count(*) FROM dentry WHERE parent > 1");
     ck_assert_int_eq(n, fighters[0].n_created + fighters[1].n_created);
-    for (unsigned i = 0; i < 2; i++) {
-        ck_assert_uint_ge(fighters[i].n_created, 100);
-    }
-    ck_assert_uint_ge(fighters[0].n_taken + fighters[1].n_taken, 2);
-    ck_assert_uint_ge(fighters[0].n_recalls + fighters[1].n_recalls, 2);
 }
 END_TEST
 
