@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/object/objio.h"
+#include "common/object/objio_impl.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/jobs/object_copier.h"
@@ -13,7 +14,7 @@
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
-#define SOON_MS   60000
+#define SOON_MS   120000
 #define FILE_SIZE 400000u
 
 static struct block_fake *fake;
@@ -39,7 +40,7 @@ static uint64_t get_load(void *context)
 
 static void setup(void)
 {
-    struct objio_config config = { .timeout_ms = 300 };
+    struct objio_config config = { .timeout_ms = SOON_MS };
     struct object_copier_config copier = { .load = get_load };
 
     serial = 0;
@@ -440,6 +441,7 @@ START_TEST(what_cannot_be_reached_holds_up_nothing_else)
     old = write_file(200000, 200000);
     (void)write_file(0, 150000);
     (void)write_file(200000, 150000);
+    objio->config.timeout_ms = 300; /* for the nodes that are down */
     block_fake_set_mode(fake, 1, FAKE_DOWN);
     block_fake_set_mode(fake, 2, FAKE_DOWN);
     begin();

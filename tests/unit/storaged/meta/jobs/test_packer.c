@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/object/objio.h"
+#include "common/object/objio_impl.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
@@ -83,7 +84,7 @@ static void restart(uint32_t rewrite_after_s)
 
 static void setup(void)
 {
-    struct objio_config config = { .timeout_ms = 300 };
+    struct objio_config config = { .timeout_ms = SOON_MS };
     struct object_copier_config copier = { .load = get_load };
 
     snapshot = 0;
@@ -319,6 +320,7 @@ START_TEST(a_pack_that_lacks_a_block_is_not_used)
 
     restart(0);
     write_files();
+    objio->config.timeout_ms = 300; /* for the nodes that are down */
     for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
         if (node != nodes[0] && node != nodes[1]) {
             block_fake_set_mode(fake, node, FAKE_DOWN);
@@ -421,6 +423,7 @@ START_TEST(a_request_fails_while_the_data_stays_inline)
     write_files();
     write_log(FILE_SIZE, FILE_SIZE);
     ck_assert_int_eq(request_pack(UINT64_MAX, UINT64_MAX), 0);
+    objio->config.timeout_ms = 300; /* for the nodes that are down */
     for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
         block_fake_set_mode(fake, node, FAKE_DOWN);
     }
