@@ -21,12 +21,40 @@ struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
 
 /* Files that were created together get different slots. Otherwise removing some
  * of them would outdate the listed attributes of the next ones. */
-struct inode_history *inode_history_locked(struct inode_table *table,
-                                           uint64_t ino)
+struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
 {
     uint64_t first = mix64(ino - ino_sequence(ino));
 
     return &table->traces[(first + ino) % INODE_HISTORY_SLOTS];
+}
+
+struct inode_history inode_history_locked(struct inode_table *table,
+                                          uint64_t ino)
+{
+    const struct inode_trace *trace = inode_trace_locked(table, ino);
+
+    return trace->ino == ino ? trace->own : trace->others;
+}
+
+static struct inode_history later_of(struct inode_history a,
+                                     struct inode_history b)
+{
+    return (struct inode_history){ .touched = MAX(a.touched, b.touched),
+                                   .recalled = MAX(a.recalled, b.recalled) };
+}
+
+void inode_record_locked(struct inode_table *table,
+                         uint64_t ino,
+                         struct inode_history added)
+{
+    struct inode_trace *trace = inode_trace_locked(table, ino);
+    struct inode_history before = inode_history_locked(table, ino);
+
+    if (trace->ino != ino) {
+        trace->others = later_of(trace->others, trace->own);
+        trace->ino = ino;
+    }
+    trace->own = later_of(before, added);
 }
 
 static struct inode *add_locked(struct inode_table *table, uint64_t ino)
@@ -39,9 +67,9 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
     inode->table = table;
     inode->ino = ino;
     /* The inode may have changed while it was last in the table. */
-    inode->touched = inode_history_locked(table, ino)->touched;
-    inode->recalled = inode_history_locked(table, ino)->recalled;
-    if (inode_history_locked(table, ino)->released_ino == ino) {
+    inode->touched = inode_history_locked(table, ino).touched;
+    inode->recalled = inode_history_locked(table, ino).recalled;
+    if (inode_trace_locked(table, ino)->released_ino == ino) {
         state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
     }
     hash_table_insert(&table->inodes, &inode->link, hash_u64(ino));
@@ -133,14 +161,15 @@ struct inode *inode_find(struct inode_table *table, uint64_t ino)
 
 static void leave_trace_locked(const struct inode *inode)
 {
-    struct inode_history *trace =
-        inode_history_locked(inode->table, inode->ino);
+    struct inode_history last = {
+        .touched = MAX(inode->touched, inode->arrived),
+        .recalled = inode->recalled,
+    };
 
-    trace->touched = MAX(trace->touched, MAX(inode->touched, inode->arrived));
-    trace->recalled = MAX(trace->recalled, inode->recalled);
     if (inode->read_ns != 0) { /* listings have an older access time */
-        trace->recalled = ++inode->table->clock;
+        last.recalled = ++inode->table->clock;
     }
+    inode_record_locked(inode->table, inode->ino, last);
 }
 
 void inode_release_and_unlock(struct inode *inode, struct file *file)
@@ -357,7 +386,7 @@ bool inode_is_untouched(struct inode_table *table,
 
     return inode != NULL
                ? inode_is_untouched_locked(inode, request_stamp)
-               : inode_history_locked(table, ino)->touched <= request_stamp;
+               : inode_history_locked(table, ino).touched <= request_stamp;
 }
 
 /* The caller has set the kind of the change. */

@@ -62,11 +62,19 @@ struct inode_name {
     uint32_t database; /* hash of NAME in NAME-shm and NAME-wal; otherwise 0 */
 };
 
-/* The latest stamps of inodes that are not in the table, by hash of the inode
- * number. */
+/* Upper bounds of the stamps of an inode that is not in the table. */
 struct inode_history {
     inode_stamp touched;
     inode_stamp recalled;
+};
+
+/* The histories of all inodes with one hash of their number. That of the last
+ * one to be recorded is kept apart, so that a change of one inode does not
+ * outdate the listed attributes of another. */
+struct inode_trace {
+    uint64_t ino;
+    struct inode_history own;    /* of `ino` */
+    struct inode_history others; /* of all the rest */
     uint64_t released_ino; /* the latest that inode_orphaned() has released */
 };
 
@@ -155,7 +163,7 @@ struct inode_table {
     size_t recent_max;
     uint64_t n_unconfirmed; /* unconfirmed orphans so far: see inode_orphan.c */
     inode_stamp clock;
-    struct inode_history traces[INODE_HISTORY_SLOTS];
+    struct inode_trace traces[INODE_HISTORY_SLOTS];
     struct inode_term terms[SHARDS_MAX]; /* by shard */
     uint64_t own_epoch;                  /* of owned inodes, from 1 */
     int64_t owned_until_ms;            /* see inode_table_extend_ownership() */
@@ -168,8 +176,14 @@ struct inode_table {
  */
 
 struct inode *inode_find_locked(struct inode_table *table, uint64_t ino);
-struct inode_history *inode_history_locked(struct inode_table *table,
-                                           uint64_t ino);
+struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino);
+struct inode_history inode_history_locked(struct inode_table *table,
+                                          uint64_t ino);
+
+/* Raise the stamps in the inode's history to at least those of `added`. */
+void inode_record_locked(struct inode_table *table,
+                         uint64_t ino,
+                         struct inode_history added);
 
 /* Release the table's lock, and free the inode if it is unreferenced. Drops the
  * reference to `file` after unlocking. */

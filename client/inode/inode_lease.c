@@ -112,9 +112,9 @@ bool inode_is_unchanged(struct inode_table *table,
         return inode_is_untouched_locked(inode, own_stamp) &&
                inode_has_lease_locked(inode, request_stamp);
     }
-    const struct inode_history *trace = inode_history_locked(table, ino);
+    const struct inode_history history = inode_history_locked(table, ino);
 
-    return trace->touched <= own_stamp && trace->recalled <= request_stamp &&
+    return history.touched <= own_stamp && history.recalled <= request_stamp &&
            is_in_term_locked(table, ino, request_stamp);
 }
 
@@ -275,7 +275,8 @@ void inode_recall(struct inode_table *table, uint64_t ino)
             table->no_names_until_ms = clock_mono_ms() + NO_NAMES_MS;
         }
     } else {
-        inode_history_locked(table, ino)->recalled = ++table->clock;
+        inode_record_locked(
+            table, ino, (struct inode_history){ .recalled = ++table->clock });
     }
     if (table->watcher != NULL) {
         worker_wake(table->watcher);

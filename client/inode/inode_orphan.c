@@ -84,7 +84,7 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
     bool is_held = must_hold_locked(inode, is_pruned);
 
     if (!is_held) {
-        inode_history_locked(table, ino)->released_ino = ino;
+        inode_trace_locked(table, ino)->released_ino = ino;
     }
     if (!is_held && inode != NULL) {
         state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);

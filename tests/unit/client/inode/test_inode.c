@@ -219,6 +219,26 @@ START_TEST(forgotten_changes_do_not_outdate_the_next_inodes)
 }
 END_TEST
 
+/* Numbers that are far apart, as in two slots, can have the same hash. */
+START_TEST(inodes_with_one_hash_keep_their_own_changes)
+{
+    const uint64_t inos[] = { 99, 99 + (1u << 20), 99 + (2u << 20) };
+    inode_stamp listed = inode_table_now(table);
+
+    for (size_t i = 0; i < 3; i++) {
+        struct inode_change change;
+
+        ck_assert(i == 2 || inode_is_untouched(table, inos[i], listed));
+        inode_change_begin(table, inos[i], &change);
+        inode_change_end(&change, NULL);
+        for (size_t changed = 0; changed <= i; changed++) {
+            ck_assert(!inode_is_untouched(table, inos[changed], listed));
+        }
+    }
+    inode_put(inode);
+}
+END_TEST
+
 START_TEST(the_kernel_caches_attributes_again_after_the_last_watch)
 {
     int64_t until_ms = clock_mono_ms() + 60000;
@@ -543,6 +563,7 @@ int main(void)
     tcase_add_test(tcase, change_of_unknown_outcome_leaves_nothing_fresh);
     tcase_add_test(tcase, changes_outlive_being_forgotten);
     tcase_add_test(tcase, forgotten_changes_do_not_outdate_the_next_inodes);
+    tcase_add_test(tcase, inodes_with_one_hash_keep_their_own_changes);
     tcase_add_test(tcase,
                    the_kernel_caches_attributes_again_after_the_last_watch);
     tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
