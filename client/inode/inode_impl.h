@@ -1,5 +1,5 @@
-/* Private to the inode*.c modules. Functions with "_locked" in their names are
- * called with the table's lock held. */
+/* Private to client/inode/. Functions with "_locked" in their names are called
+ * with the table's lock held. */
 #pragma once
 
 #include <pthread.h>
