@@ -299,6 +299,7 @@ static int submit_open(struct session *session,
     struct session_result result;
     int rc;
 
+    *ret_number = 0;
     gabion__open_session__init(&body);
     op = session_op(&body.base);
     body.host = session->host;
