@@ -84,7 +84,7 @@ static void describe_failure(const struct cluster_query *query,
         errmsg_set(msg, "cannot connect to %s: %s%s", seed, err_text(rc),
                    cause_hint(reason));
     } else {
-        errmsg_set(msg, "none of %zu nodes is reachable; last tried %s: %s%s",
+        errmsg_set(msg, "none of %zu nodes is reachable; %s: %s%s",
                    query->n_seeds, seed, err_text(rc), cause_hint(reason));
     }
 }
@@ -154,17 +154,24 @@ int cluster_client_get_map(struct rpc_client *rpc,
         size_t at = i % query->n_seeds;
         const struct cluster_node *nodes = query->nodes;
         const char *seed = nodes != NULL ? nodes[at].address : query->seeds[at];
+        uint32_t node = nodes != NULL ? nodes[at].id : RPC_ANY_NODE;
+        struct errmsg why = { "" };
+        int seed_rc = query_seed(rpc, query, node, seed, ret_map, &why);
 
-        rc = query_seed(rpc, query, nodes != NULL ? nodes[at].id : RPC_ANY_NODE,
-                        seed, ret_map, msg);
-        if (rc == 0) {
+        if (seed_rc == 0) {
             link_faults_watch(rpc, *ret_map, 0);
+            return 0;
+        }
+        /* A timeout names no cause, and the deadline may have cut it short. */
+        if (seed_rc != -ETIMEDOUT || rc != -EHOSTUNREACH) {
+            rc = seed_rc;
+            errmsg_set(msg, "%s", why.text);
         }
         if (!is_transient(rc)) {
             return rc;
         }
         log_debug("cannot get the cluster map seed=%s error=%s", seed,
-                  err_text(rc));
+                  err_text(seed_rc));
         if (clock_mono_ms() >= backoff.deadline_ms ||
             (at + 1 == query->n_seeds && backoff_wait(&backoff) != 0)) {
             return rc;

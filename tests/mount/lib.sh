@@ -97,14 +97,14 @@ pause_processes() {
 }
 
 cleanup() {
-    local rc=$? pid daemons
+    local rc=$? last=$BASH_COMMAND pid daemons
     set +e
     trap - EXIT
     for pid in "${loads[@]}"; do
         kill -9 "$pid" 2>/dev/null
     done
     if [ $rc -ne 0 ]; then
-        echo "--- FAILED (exit $rc, seed $seed); the end of the logs:" >&2
+        echo "--- FAILED (exit $rc, seed $seed) at '${last%%$'\n'*}'; the end of the logs:" >&2
         tail -n 15 "$work"/cluster/mount.log "$work"/cluster/node*/log >&2
     fi
     mapfile -t daemons < <(cluster pids 2>/dev/null)

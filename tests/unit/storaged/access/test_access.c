@@ -122,22 +122,51 @@ START_TEST(all_of_the_cluster_are_let_in)
 }
 END_TEST
 
-/* The client must not reach `seed`, and learn why. */
-static void be_refused(struct rpc_client *rpc,
-                       const char *seed,
-                       const char *words)
+/* The client must not reach the query's seeds, and learn why. Frees `rpc`. */
+static void be_refused_by(struct rpc_client *rpc,
+                          struct cluster_query query,
+                          const char *words)
 {
+    struct cluster_map *found = NULL;
     struct errmsg msg = { "" };
     int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
     int rc;
 
     do { /* the handshake may take longer than one query */
-        rc = ask(rpc, seed, 1000, &msg);
+        query.deadline_ms = clock_mono_ms() + 1000;
+        rc = cluster_client_get_map(rpc, &query, &found, &msg);
     } while (rc == -ETIMEDOUT && clock_mono_ms() < end_ms);
     ck_assert_int_eq(rc, -EHOSTUNREACH);
     ck_assert_msg(strstr(msg.text, words) != NULL, "%s", msg.text);
     rpc_client_free(rpc);
 }
+
+static void be_refused(struct rpc_client *rpc,
+                       const char *seed,
+                       const char *words)
+{
+    be_refused_by(rpc, (struct cluster_query){ .seeds = &seed, .n_seeds = 1 },
+                  words);
+}
+
+START_TEST(a_timeout_does_not_hide_the_cause_of_a_refusal)
+{
+    struct sockaddr_in at = { .sin_family = AF_INET,
+                              .sin_port = htons(7702),
+                              .sin_addr = loopback_address() };
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    char hung[64];
+    const char *seeds[] = { address, hung };
+
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
+    ck_assert_int_eq(listen(fd, SOMAXCONN), 0);
+    (void)snprintf(hung, sizeof hung, "%s:7702", loopback_host());
+    be_refused_by(connect_as(identity_issue("other", "admin/ann", DAY_S)),
+                  (struct cluster_query){ .seeds = seeds, .n_seeds = 2 },
+                  "belongs to another cluster");
+    ck_assert_int_eq(close(fd), 0);
+}
+END_TEST
 
 START_TEST(an_identity_of_another_cluster_is_refused)
 {
@@ -156,16 +185,12 @@ START_TEST(an_identity_that_expires_is_refused_from_then_on)
 {
     struct rpc_client *rpc = connect_as(identity_issue("ours", LAPTOP, 5));
     int64_t expired_ms = clock_mono_ms() + 6000;
-    int64_t end = expired_ms + PATIENCE_MS;
-    struct errmsg msg = { "" };
 
     /* Nothing is connected before. */
     while (clock_mono_ms() < expired_ms) {
         (void)rpc_queue_wait(rpc_client_thread_queue(rpc), expired_ms);
     }
-    ck_assert_int_eq(ask(rpc, address, 1000, &msg), -EHOSTUNREACH);
-    ck_assert_int_lt(clock_mono_ms(), end);
-    rpc_client_free(rpc);
+    be_refused(rpc, address, "cannot connect to");
 }
 END_TEST
 
@@ -183,10 +208,7 @@ START_TEST(a_node_cannot_pose_as_another)
     ck_assert_int_eq(cluster_client_get_map(rpc, &query, &found, NULL), 0);
     cluster_map_unref(found);
     expected.id = 11;
-    query.deadline_ms = clock_mono_ms() + 2000;
-    ck_assert_int_eq(cluster_client_get_map(rpc, &query, &found, NULL),
-                     -EHOSTUNREACH);
-    rpc_client_free(rpc);
+    be_refused_by(rpc, query, "cannot connect to");
 }
 END_TEST
 
@@ -659,6 +681,7 @@ int main(void)
     tcase_add_test(tc, all_of_the_cluster_are_let_in);
     tcase_add_test(tc, an_identity_of_another_cluster_is_refused);
     tcase_add_test(tc, nobody_is_refused);
+    tcase_add_test(tc, a_timeout_does_not_hide_the_cause_of_a_refusal);
     tcase_add_test(tc, an_identity_that_expires_is_refused_from_then_on);
     tcase_add_test(tc, a_client_cannot_pose_as_a_node);
     tcase_add_test(tc, a_node_cannot_pose_as_another);
