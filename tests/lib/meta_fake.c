@@ -13,6 +13,8 @@
 #include "proto/ino.h"
 #include "proto/validate.h"
 
+#include "client/meta/meta_client_internal.h"
+
 #define CLUSTER UINT64_C(0x1122334455667788)
 
 /* In one request. */
@@ -673,4 +675,9 @@ struct cluster_map *meta_fake_map(const struct meta_fake *fake)
     ck_assert_msg(cluster_map_decode(&message, &map, &msg) == 0, "%s",
                   msg.text);
     return map;
+}
+
+void meta_fake_set_timeout(struct meta_client *client, int64_t timeout_ms)
+{
+    __atomic_store_n(&client->caller.timeout_ms, timeout_ms, __ATOMIC_RELAXED);
 }

@@ -17,6 +17,8 @@
 #define META_FAKE_SHARDS_MAX 4u
 #define META_FAKE_HELD_MAX   1024u
 
+struct meta_client;
+
 /* An op that has been applied. */
 struct meta_fake_op {
     uint64_t session;
@@ -108,3 +110,7 @@ void meta_fake_lead(struct meta_fake *fake, size_t shard, uint32_t node);
 /* The cluster. Every shard has all nodes as replicas, the first one of shard i
  * is node i % n_nodes + 1, and leads at first. The caller's reference. */
 struct cluster_map *meta_fake_map(const struct meta_fake *fake);
+
+/* Set the timeout of the client's later calls. A test shortens it only around a
+ * call that is to time out. */
+void meta_fake_set_timeout(struct meta_client *client, int64_t timeout_ms);

@@ -82,6 +82,9 @@ END_TEST
 
 /* ----------------------------------------------------------------- fixture */
 
+/* Only detects a hang. */
+#define PATIENCE_MS 30000
+
 static struct meta_fake fake;
 static struct cluster_map *map;
 static struct rpc_client *rpc;
@@ -128,7 +131,7 @@ static void connect_to_fake(size_t n_nodes,
 
 static void set_up(void)
 {
-    connect_to_fake(1, 1, 30000, false);
+    connect_to_fake(1, 1, PATIENCE_MS, false);
 }
 
 static void tear_down(void)
@@ -157,12 +160,12 @@ static int submit_link(struct session_result *result)
     return submit_to(1, result);
 }
 
-/* Wait for what the fake is told, at most a few seconds. */
+/* Wait for a condition on the state of the fake. */
 #define WAIT_UNTIL(condition)                                                  \
     do {                                                                       \
         struct timespec until;                                                 \
         (void)clock_gettime(CLOCK_REALTIME, &until);                           \
-        until.tv_sec += 10;                                                    \
+        until.tv_sec += PATIENCE_MS / 1000;                                    \
         (void)pthread_mutex_lock(&fake.lock);                                  \
         while (!(condition)) {                                                 \
             ck_assert_int_eq(                                                  \
@@ -305,11 +308,6 @@ END_TEST
 
 /* ------------------------------------------------------------ trouble ends */
 
-static void set_up_hasty(void)
-{
-    connect_to_fake(1, 1, 1000, false);
-}
-
 static bool is_silence(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
@@ -320,20 +318,16 @@ START_TEST(calls_end_with_the_timeout)
     struct session_result result;
     Gabion__Attr attr;
     int64_t start_ms = clock_mono_ms();
-    int rc;
 
     meta_fake_stop(&fake, 1);
+    meta_fake_set_timeout(meta, 1000);
     ck_assert(is_silence(submit_link(&result)));
     ck_assert(is_silence(meta_client_get_attr(meta, 1, &attr)));
     ck_assert_int_ge(clock_mono_ms() - start_ms, 1900);
-    ck_assert_int_lt(clock_mono_ms() - start_ms, 30000);
+    ck_assert_int_lt(clock_mono_ms() - start_ms, PATIENCE_MS);
     meta_fake_start(&fake, 1);
-    /* A channel that has failed is tried again after a second at the latest. */
-    start_ms = clock_mono_ms();
-    while (is_silence(rc = meta_client_get_attr(meta, 1, &attr))) {
-        ck_assert_int_lt(clock_mono_ms() - start_ms, 30000);
-    }
-    ck_assert_int_eq(rc, 0);
+    meta_fake_set_timeout(meta, PATIENCE_MS);
+    ck_assert_int_eq(meta_client_get_attr(meta, 1, &attr), 0);
     ck_assert_int_eq(submit_link(&result), 0);
     session_result_clear(&result);
     /* Nobody waits for the first op any more: it is no longer in flight. */
@@ -449,7 +443,7 @@ END_TEST
 
 static void set_up_shards(void)
 {
-    connect_to_fake(3, N_SHARDS, 20000, false);
+    connect_to_fake(3, N_SHARDS, PATIENCE_MS, false);
 }
 
 /* An inode of the shard. */
@@ -734,7 +728,7 @@ int main(void)
 
     add_case(suite, "sequences", NULL, pure);
     add_case(suite, "session", set_up, normal);
-    add_case(suite, "timeout", set_up_hasty, hasty);
+    add_case(suite, "timeout", set_up, hasty);
     add_case(suite, "hard", set_up_hard, hard);
     add_case(suite, "shards", set_up_shards, shards);
     tcase_set_timeout(changes, 60);

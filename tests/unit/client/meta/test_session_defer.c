@@ -19,6 +19,9 @@
 /* In one commit. */
 #define FILES_MAX 256u
 
+/* Only detects a hang. */
+#define PATIENCE_MS 30000
+
 static struct meta_fake fake;
 static struct cluster_map *map;
 static struct rpc_client *rpc;
@@ -68,9 +71,9 @@ static void await_grant(uint32_t shard)
     }
 }
 
-static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
+static void connect_to(size_t n_nodes, size_t n_shards)
 {
-    struct meta_client_config config = { .timeout_ms = timeout_ms,
+    struct meta_client_config config = { .timeout_ms = PATIENCE_MS,
                                          .is_interrupted = is_interrupted };
     struct session_config session_config = { .host = "test",
                                              .is_open = is_open,
@@ -97,9 +100,9 @@ static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
     }
 }
 
-static void connect_to_fake(size_t n_nodes, int64_t timeout_ms)
+static void connect_to_fake(size_t n_nodes)
 {
-    connect_to(n_nodes, 1, timeout_ms);
+    connect_to(n_nodes, 1);
 }
 
 static void tear_down(void)
@@ -201,7 +204,7 @@ START_TEST(other_inodes_rarely_count_as_deferred)
 {
     unsigned n_false = 0;
 
-    connect_to_fake(1, 10000);
+    connect_to_fake(1);
     for (uint64_t ino = 2; ino < 2002; ino++) {
         ck_assert_int_eq(defer(ino), 0);
     }
@@ -215,7 +218,7 @@ END_TEST
 
 START_TEST(deferred_ops_go_in_order_when_they_must)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -232,7 +235,7 @@ END_TEST
 
 START_TEST(an_op_comes_after_those_that_concern_its_inode)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -251,7 +254,7 @@ START_TEST(a_lock_takes_no_names_along_without_their_bytes)
     Gabion__Op op = GABION__OP__INIT;
     struct session_result result;
 
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     body.ino = 2;
@@ -265,7 +268,7 @@ END_TEST
 
 START_TEST(a_limited_client_defers_what_takes_a_second)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     __atomic_store_n(&ops_max, 3, __ATOMIC_RELAXED);
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
@@ -281,7 +284,7 @@ START_TEST(a_flush_ends_where_it_was_told_to)
 {
     uint64_t last;
 
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     last = session_last_deferred(session);
@@ -297,7 +300,7 @@ START_TEST(a_shard_that_stands_still_keeps_no_other_from_its_ops)
 {
     uint64_t far = ino_make(METADATA_SLOTS - 1, 5);
 
-    connect_to(1, 2, 300);
+    connect_to(1, 2);
     ck_assert_uint_eq(meta_client_shard(meta, far), 1);
     ck_assert_int_eq(defer(far), 0);
     ck_assert_int_eq(defer(1), 0);
@@ -305,13 +308,14 @@ START_TEST(a_shard_that_stands_still_keeps_no_other_from_its_ops)
     ck_assert_int_eq(session_flush(session, 0, session_last_deferred(session)),
                      0);
     check_applied((const uint64_t[]){ 1 }, 1);
+    meta_fake_set_timeout(meta, 300);
     ck_assert_int_eq(flush(), -ETIMEDOUT);
 }
 END_TEST
 
 START_TEST(bytes_take_along_what_they_need_and_no_more)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 4; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -331,7 +335,7 @@ START_TEST(bytes_take_along_nothing_that_came_after_them)
 {
     uint64_t last;
 
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     last = session_last_deferred(session);
     ck_assert_int_eq(defer(2), 0);
@@ -346,7 +350,7 @@ END_TEST
 /* A crash must not leave names without their bytes. */
 START_TEST(files_fit_into_a_message_with_their_names)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 600; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -359,7 +363,7 @@ END_TEST
 
 START_TEST(bytes_of_many_files_take_along_no_more_either)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 1200; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -371,7 +375,7 @@ END_TEST
 /* Go runtimes interrupt their own system calls, and try again at once. */
 START_TEST(bytes_given_up_in_numbers_do_not_wedge_the_mount)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 100; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
@@ -394,7 +398,7 @@ START_TEST(many_ops_go_in_several_messages)
 {
     uint64_t inos[1500];
 
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 0; i < 1500; i++) {
         inos[i] = i + 1;
         ck_assert_int_eq(defer(inos[i]), 0);
@@ -406,7 +410,7 @@ END_TEST
 
 START_TEST(a_refusal_is_told)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     fake.op_error = ENOSPC;
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
@@ -422,7 +426,7 @@ END_TEST
 
 START_TEST(what_has_no_room_does_not_hold_up_the_others)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     fake.too_big = 2;
     for (uint64_t i = 1; i <= 3; i++) {
         ck_assert_int_eq(defer(i), 0);
@@ -440,7 +444,7 @@ END_TEST
 /* Else it would be sent for ever, and all others with it. */
 START_TEST(an_op_that_no_shard_takes_is_refused)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     fake.too_big = 2;
     fake.too_big_error = EINVAL;
     for (uint64_t i = 1; i <= 3; i++) {
@@ -466,7 +470,7 @@ static int defer_set_attr(uint64_t ino)
 /* A file that has been removed, and closed before its attributes arrive. */
 START_TEST(nobody_misses_attributes_of_what_is_gone)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     fake.op_error = ENOENT;
     ck_assert_int_eq(defer_set_attr(1), 0);
     ck_assert_int_eq(flush(), 0);
@@ -476,13 +480,15 @@ END_TEST
 
 START_TEST(what_was_not_answered_is_sent_again_and_applied_once)
 {
-    connect_to_fake(1, 300);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     fake.holds_answers = true;
+    meta_fake_set_timeout(meta, 300);
     ck_assert_int_lt(flush(), 0);
     ck_assert_int_eq(defer(3), -EAGAIN); /* the shard is in trouble */
     fake.holds_answers = false;
+    meta_fake_set_timeout(meta, PATIENCE_MS);
     ck_assert_int_eq(flush(), 0);
     ck_assert_int_eq(defer(3), 0);
     ck_assert_int_eq(flush(), 0);
@@ -496,11 +502,13 @@ START_TEST(what_was_given_up_is_told_while_older_ops_are_under_way)
 {
     const struct meta_fake_op *ops = fake.shards[0].ops;
 
-    connect_to_fake(1, 1000);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     fake.holds_answers = true;
+    meta_fake_set_timeout(meta, 1000);
     ck_assert_int_lt(submit_writes(1), 0);
     fake.holds_answers = false;
+    meta_fake_set_timeout(meta, PATIENCE_MS);
     ck_assert_uint_eq(ops[0].given_up, 0);
     ck_assert_int_eq(submit_writes(1), 0);
     check_applied((const uint64_t[]){ 1, 1, 1 }, 3);
@@ -513,7 +521,7 @@ END_TEST
 
 START_TEST(a_new_leader_gets_the_rest)
 {
-    connect_to_fake(2, 30000);
+    connect_to_fake(2);
     ck_assert_int_eq(defer(1), 0);
     meta_fake_lead(&fake, 0, 2);
     meta_fake_stop(&fake, 1);
@@ -532,7 +540,7 @@ static void lose_session(void)
 
 START_TEST(the_next_session_goes_on_with_what_was_deferred)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     ck_assert_int_eq(defer(1), 0);
     ck_assert_int_eq(defer(2), 0);
     lose_session();
@@ -552,7 +560,7 @@ END_TEST
  * that the old one is lost. */
 START_TEST(nothing_is_lost_whoever_opens_the_next_session)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (uint64_t i = 1; i <= 200; i++) {
         ck_assert_int_eq(defer(i), 0);
         lose_session();
@@ -585,7 +593,7 @@ static const Gabion__Op__BodyCase names[] = { GABION__OP__BODY_CREATE,
 /* The shard says so when it finds the same inode. */
 START_TEST(what_the_lost_session_had_done_is_no_loss)
 {
-    connect_to_fake(1, 30000);
+    connect_to_fake(1);
     for (unsigned i = 0; i < 2; i++) {
         ck_assert_int_eq(defer_name(names[_i], 7), 0);
         lose_session();
