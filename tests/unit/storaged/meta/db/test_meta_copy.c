@@ -589,17 +589,35 @@ START_TEST(fetch_survives_trouble_at_the_source)
 }
 END_TEST
 
+/* Like progress(), but shorten the timeout of the fetch `context` once the
+ * trouble has happened. */
+static void progress_then_hurry(void *context, uint64_t done, uint64_t size)
+{
+    struct copy_fetch *fetch = context;
+
+    progress(NULL, done, size);
+    if (trouble.happens == NULL) {
+        fetch->stall_timeout_ms = 300;
+    }
+}
+
 START_TEST(source_that_is_gone_for_good_is_left)
 {
     struct copy_fetch fetch = default_fetch();
     uint64_t applied;
+    int rc;
 
     memset(&trouble, 0, sizeof trouble);
     trouble.happens = close_server;
-    fetch.progress = progress;
-    fetch.stall_timeout_ms = 300;
-    ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), -EHOSTUNREACH);
+    fetch.progress = progress_then_hurry;
+    fetch.context = &fetch;
+    rc = copy_fetch_run(&fetch, &applied, &msg);
+    ck_assert(trouble.happens == NULL);
+    /* After a stall, the last RPC times out before it is refused. */
+    ck_assert_msg(rc == -EHOSTUNREACH || rc == -ETIMEDOUT, "%d %s", rc,
+                  msg.text);
     ck_assert(!exists(install));
+    fetch.stall_timeout_ms = DEADLINE_MS;
     ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), -EHOSTUNREACH);
     fetch.n_peers = 0;
     ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), -EINVAL);
@@ -690,12 +708,15 @@ START_TEST(lies_are_found_out)
     peers[0] = peer_of(liar);
     peers[1] = peer;
     fetch.peers = peers;
-    fetch.stall_timeout_ms = 2000;
+    fetch.stall_timeout_ms = lies[_i].rc == -ETIMEDOUT ? 2000 : DEADLINE_MS;
     rc = copy_fetch_run(&fetch, &applied, &msg);
     ck_assert_msg(rc == lies[_i].rc, "lie %d: %d %s", (int)lies[_i].lie, rc,
                   msg.text);
     ck_assert(exists(install) == (rc == 0));
     fetch.n_peers = 2;
+    if (lies[_i].lie == LIE_SILENT) { /* it ignores only one request */
+        fetch.stall_timeout_ms = DEADLINE_MS;
+    }
     ck_assert_msg(copy_fetch_run(&fetch, &applied, &msg) == 0, "%s", msg.text);
     check_installed(before);
     copy_liar_end();
