@@ -155,7 +155,8 @@ void node_world_close(struct node_world *world)
 
 /* ------------------------------------------------------------------- calls */
 
-struct cluster_map *node_world_get_map(struct node_world *world)
+/* The newest map of the running nodes; NULL if none has replied in time. */
+static struct cluster_map *query_maps(struct node_world *world)
 {
     struct cluster_map *newest = NULL;
 
@@ -180,8 +181,19 @@ struct cluster_map *node_world_get_map(struct node_world *world)
             cluster_map_unref(map);
         }
     }
-    ck_assert_ptr_nonnull(newest);
     return newest;
+}
+
+struct cluster_map *node_world_get_map(struct node_world *world)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    struct cluster_map *map;
+
+    while ((map = query_maps(world)) == NULL) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+    return map;
 }
 
 static int submit(struct node_world *world, Gabion__Op *op, uint64_t *ret_ino)
