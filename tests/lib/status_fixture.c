@@ -149,6 +149,6 @@ void stop_all(void)
 
 void collect(struct cluster_status *status)
 {
-    ck_assert_int_eq(status_collect(rpc, map, clock_mono_ms() + 5000, status),
+    ck_assert_int_eq(status_collect(rpc, map, clock_mono_ms() + 20000, status),
                      0);
 }

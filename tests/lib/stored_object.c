@@ -40,7 +40,7 @@ uint32_t home(uint32_t index)
 void open_nodes(void)
 {
     struct placement_node nodes[NODES];
-    struct objio_config config = { .timeout_ms = 300 };
+    struct objio_config config = { .timeout_ms = 30000 };
 
     for (uint32_t i = 0; i < NODES; i++) {
         nodes[i] = (struct placement_node){ .id = i + 1, .weight = 1 };

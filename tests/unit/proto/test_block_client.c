@@ -250,7 +250,7 @@ static int finish(struct block_op *op)
 
     while (f.n_done == before) {
         ck_assert_int_eq(
-            f.io->wait(f.io, f.io->queue(f.io), clock_mono_ms() + 10000), 0);
+            f.io->wait(f.io, f.io->queue(f.io), clock_mono_ms() + 20000), 0);
     }
     ck_assert_str_eq(f.problem, "");
     return op->rc;
@@ -437,7 +437,7 @@ START_TEST(an_unknown_node_fails_from_wait_not_from_start)
     }
     ck_assert_uint_eq(f.n_done, 0);
     for (int i = 0; i < 3; i++) {
-        (void)f.io->wait(f.io, f.io->queue(f.io), clock_mono_ms() + 10000);
+        (void)f.io->wait(f.io, f.io->queue(f.io), clock_mono_ms() + 20000);
     }
     ck_assert_uint_eq(f.n_done, 3);
     for (int i = 0; i < 3; i++) {

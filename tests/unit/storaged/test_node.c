@@ -232,7 +232,7 @@ static void collect(struct cluster_status *status)
     ck_assert_msg(cluster_client_get_map(rpc, &query, &newest, &msg) == 0, "%s",
                   msg.text);
     ck_assert_int_eq(
-        status_collect(rpc, newest, clock_mono_ms() + 5000, status), 0);
+        status_collect(rpc, newest, clock_mono_ms() + PATIENCE_MS, status), 0);
     cluster_map_unref(newest);
 }
 

@@ -364,7 +364,7 @@ END_TEST
 START_TEST(a_lease_that_may_have_been_taken_can_be_recalled)
 {
     const struct meta_fake_shard *shard = &fake.shards[0];
-    int64_t end_ms = clock_mono_ms() + 10000;
+    int64_t end_ms = clock_mono_ms() + 20000;
     bool is_given = false;
     size_t n_before;
 

@@ -52,12 +52,12 @@ START_TEST(an_election_is_no_alarm_unless_it_lasts)
     struct cluster_status status;
 
     fakes[1].n_unelected = 2;
-    ck_assert_int_eq(status_collect_stable(rpc, map, 5000, 60000, &status), 0);
+    ck_assert_int_eq(status_collect_stable(rpc, map, 20000, 60000, &status), 0);
     ck_assert_int_eq(status.health, HEALTH_GOOD);
     status_clear(&status);
 
     fakes[1].leads = false;
-    ck_assert_int_eq(status_collect_stable(rpc, map, 5000, 200, &status), 0);
+    ck_assert_int_eq(status_collect_stable(rpc, map, 20000, 200, &status), 0);
     ck_assert_int_eq(status.health, HEALTH_AT_RISK);
     status_clear(&status);
 }

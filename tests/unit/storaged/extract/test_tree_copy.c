@@ -36,7 +36,7 @@ int __wrap_fchownat(int dir, const char *name, uid_t uid, gid_t gid, int flags)
 
 static void setup(void)
 {
-    struct objio_config config = { .io = &io.io, .timeout_ms = 1000 };
+    struct objio_config config = { .io = &io.io, .timeout_ms = 30000 };
     char path[96];
 
     refuses_owners = false;

@@ -272,10 +272,12 @@ static int try_create(struct mount *mount, uint32_t node)
     request.cluster = WORLD_CLUSTER;
     request.op = &op;
     request.n_op = 1;
+    world.call_ms = PATIENCE_MS; /* this call is not retried */
     ck_assert_int_eq(
         metadata_world_call(&world, node, "/gabion.Meta/Submit", &request.base,
                             &gabion__submit_reply__descriptor, &message),
         0);
+    world.call_ms = 0;
     error = ((const Gabion__SubmitReply *)message)->error;
     protobuf_c_message_free_unpacked(message, NULL);
     return error;

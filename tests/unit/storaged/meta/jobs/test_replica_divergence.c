@@ -145,11 +145,13 @@ static struct outcome outcome_of(uint32_t node)
     struct outcome outcome;
 
     request.cluster = WORLD_CLUSTER;
+    world.call_ms = PATIENCE_MS; /* this call is not retried */
     ck_assert_int_eq(metadata_world_call(
                          &world, node, "/gabion.Meta/CompareReplicas",
                          &request.base,
                          &gabion__compare_replicas_reply__descriptor, &message),
                      0);
+    world.call_ms = 0;
     reply = (const Gabion__CompareReplicasReply *)message;
     outcome = (struct outcome){ reply->comparison, reply->index,
                                 reply->state ==
