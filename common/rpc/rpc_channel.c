@@ -21,6 +21,9 @@
 /* A check that is this late shows that this process did not run. */
 #define STALL_MS 250
 
+/* The longest pause between the connection attempts of a patient channel. */
+#define PATIENT_BACKOFF_MS 1000
+
 #define ARGS_MAX 32u
 
 #define DEADLINE_REASON "the deadline has passed"
@@ -44,6 +47,10 @@ grpc_channel *rpc_channel_create_grpc(const struct rpc_route *route,
         if (is_patient &&
             strcmp(list[i].key, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS) == 0) {
             list[i].value.integer = RPC_CHANNEL_PATIENT_MS;
+        }
+        if (is_patient &&
+            strcmp(list[i].key, GRPC_ARG_MAX_RECONNECT_BACKOFF_MS) == 0) {
+            list[i].value.integer = PATIENT_BACKOFF_MS;
         }
     }
     return grpc_channel_create(target, route->credentials, &args);

@@ -1,6 +1,6 @@
 /* While the current channel has failed, calls on it fail at once. gRPC retries
  * its connection, but only at the same addresses and only while its timers run.
- * The link therefore also tries a new channel every RETRY_MS, and continues
+ * The link therefore also tries a new channel now and then, and continues
  * with whichever of the two connects.
  *
  * No call waits for such a new channel, so it is *patient*. A busy process that
@@ -16,6 +16,8 @@
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_credentials.h"
 
+/* The first pause between new channels. It doubles up to ATTEMPT_MS, because
+ * with TLS each costs milliseconds of CPU time. */
 #define RETRY_MS 1000
 
 /* How long a new channel may take to connect, and calls wait for a look-up. */
@@ -60,6 +62,9 @@ static struct rpc_channel *add_channel_locked(struct rpc_link *link,
         LIST_INSERT_HEAD(&link->channels, channel, link);
     }
     link->attempt_ms = now_ms;
+    link->retry_ms = link->next != NULL && link->route.target[0] != '\0'
+                         ? MIN(2 * link->retry_ms, ATTEMPT_MS)
+                         : RETRY_MS;
     if (link->name != NULL && link->lookup == NULL &&
         rpc_lookup_start(link->name, on_resolved, link, &link->lookup) != 0) {
         link->lookup = NULL; /* as if it had failed */
@@ -99,7 +104,8 @@ static bool is_retry_due_locked(const struct rpc_link *link, int64_t now_ms)
 {
     bool is_trying = link->next != NULL && !has_failed(link->next);
 
-    return now_ms >= link->attempt_ms + (is_trying ? ATTEMPT_MS : RETRY_MS);
+    return now_ms >=
+           link->attempt_ms + (is_trying ? ATTEMPT_MS : link->retry_ms);
 }
 
 /* Keep, replace or drop the current channel. Returns when to check again. */
@@ -114,6 +120,7 @@ static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
     }
     if (!is_bad) {
         link->next = NULL;
+        link->retry_ms = RETRY_MS;
         if (rpc_channel_state(link->current, false) ==
             GRPC_CHANNEL_CONNECTING) {
             return next_check_ms(now_ms);
@@ -162,6 +169,21 @@ static void free_replaced_locked(struct rpc_link *link)
     }
 }
 
+/* New addresses are tried without a long pause. */
+static void check_lookup_locked(struct rpc_link *link)
+{
+    char before[sizeof link->route.target];
+
+    memcpy(before, link->route.target, sizeof before);
+    if (rpc_lookup_result(link->lookup, link->route.target) != -EINPROGRESS) {
+        rpc_lookup_free(link->lookup);
+        link->lookup = NULL;
+    }
+    if (strcmp(before, link->route.target) != 0) {
+        link->retry_ms = RETRY_MS;
+    }
+}
+
 /* The link's timer. */
 static int64_t check(void *context, int64_t now_ms)
 {
@@ -170,10 +192,8 @@ static int64_t check(void *context, int64_t now_ms)
     int64_t due_ms = INT64_MAX;
 
     (void)pthread_mutex_lock(&link->lock);
-    if (link->lookup != NULL &&
-        rpc_lookup_result(link->lookup, link->route.target) != -EINPROGRESS) {
-        rpc_lookup_free(link->lookup);
-        link->lookup = NULL;
+    if (link->lookup != NULL) {
+        check_lookup_locked(link);
     }
     LIST_FOREACH (channel, &link->channels, link) {
         if (rpc_channel_is_pending(channel)) {

@@ -25,6 +25,7 @@ struct rpc_link {
     bool is_outdated;            /* `current` has earlier credentials */
     bool is_brief;               /* see rpc_link_init() */
     int64_t attempt_ms;          /* when the newest channel was created */
+    int64_t retry_ms;            /* the pause after it, if it fails */
     int64_t used_ms;             /* when the last exchange began */
 };
 

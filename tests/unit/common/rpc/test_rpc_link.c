@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/thread/lock_guard.h"
 #include "tests/lib/cut_links.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/rpc_world.h"
@@ -174,6 +175,33 @@ START_TEST(a_restarted_server_is_reconnected)
 }
 END_TEST
 
+/* When the newest channel for small calls was created. */
+static int64_t last_attempt_ms(void)
+{
+    struct rpc_link *link = &peer->links[RPC_CONTROL];
+
+    LOCK_GUARD(&link->lock);
+    return link->attempt_ms;
+}
+
+START_TEST(new_channels_to_a_dead_server_become_rarer)
+{
+    int64_t before_ms = 0;
+
+    choose_peer(host, rpc_server_port(world.server));
+    world_stop(&world);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    for (int i = 0; i < 3; i++) {
+        for (before_ms = last_attempt_ms(); last_attempt_ms() == before_ms;) {
+            (void)poll(NULL, 0, 50);
+        }
+    }
+    ck_assert_int_ge(last_attempt_ms() - before_ms, 2000);
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
 /* Here gRPC's timers run, because they are what aborts a connection attempt. */
 START_TEST(a_slow_handshake_completes)
 {
@@ -296,6 +324,7 @@ int main(void)
     tcase_add_loop_test(tcase, grpc_sends_no_keepalive_pings, 0, 3);
     tcase_add_test(tcase, calls_and_waits_time_out);
     tcase_add_test(tcase, a_restarted_server_is_reconnected);
+    tcase_add_test(tcase, new_channels_to_a_dead_server_become_rarer);
     tcase_add_test(tcase, a_slow_handshake_completes);
     tcase_add_test(tcase, short_calls_detect_an_unresponsive_connection);
     tcase_add_loop_test(tcase, held_calls_last_as_long_as_the_server_responds,
