@@ -16,13 +16,22 @@ can_write() {
     dd if=/dev/urandom of="$1" bs=1M count=8 conv=fsync status=none 2>/dev/null
 }
 
+# leave_free MIB: another program takes the rest of each disk
+leave_free() {
+    local id surplus
+    for id in $(node_ids); do
+        surplus=$(($(df -B1 --output=avail "$work/small$id" | tail -1) - ($1 << 20)))
+        [ $surplus -le 0 ] || fallocate -l $surplus "$work/small$id/other$1"
+    done
+}
+
 cluster init --tls
 for id in $(node_ids); do
     mkdir "$work/small$id"
-    mount -t tmpfs -o size=72m gabion-test "$work/small$id"
+    mount -t tmpfs -o size=120m gabion-test "$work/small$id"
     mv "$work/cluster/node$id/data" "$work/small$id"
     ln -s "$work/small$id/data" "$work/cluster/node$id/data"
-    echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
+    echo "reserve = 64M" >>"$work/cluster/node$id/storaged.conf"
 done
 cluster up >/dev/null
 be_admin
@@ -77,12 +86,12 @@ gabion snapshot create / last
 while can_write "$mnt/filler$((++n))"; do
     [ $n -lt 100 ] || fail "the cluster does not fill up again"
 done
+leave_free 36 # a little above half of the reserve
 split -b 4000 -a 5 /dev/urandom "$mnt/tree/" 2>"$work/said" || true
 grep -q "No space left" "$work/said" || fail "$(cat "$work/said")"
-for id in $(node_ids); do # another program takes most of what is left
-    free=$(df -B1 --output=avail "$work/small$id" | tail -1)
-    [ "$free" -le $((5 << 20)) ] || fallocate -l $((free - (5 << 20))) "$work/small$id/other"
-done
+# Only removals are allowed below three eighths of the reserve. The changes that followers have
+# not yet applied, and checkpoints, still take a few MiB of this.
+leave_free 22
 rm "$mnt"/tree/??
 truncate -s 0 "$mnt/after"
 [ "$(cat "$mnt"/.snapshots/last/tree/*)" = "$(seq 200)" ] || fail "the last snapshot has changed"
