@@ -12,6 +12,11 @@ if [ "${1:-}" != --inside ]; then
 fi
 shift
 ip link set lo up
+# The kernel may divide the processors among sessions (autogroup in sched(7)), and each daemon has
+# its own. A test with several servers in its session would starve beside the others.
+if [ -n "${GABION_SESSION_NICE:-}" ] && [ "$(ps -o sid= $$)" -eq $$ ]; then
+    echo "$GABION_SESSION_NICE" 2>/dev/null >/proc/self/autogroup || true
+fi
 case "$(realpath "$0") $(pwd -P)/" in
 /tmp/* | *" /tmp/"*) ;; # a new /tmp would hide the test itself
 *)

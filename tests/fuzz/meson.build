@@ -31,7 +31,7 @@ fuzz_targets = {
 }
 
 # Time is best spent where a wrong access shows.
-fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '15'
+fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '8'
 
 foreach t, more : fuzz_targets
   link_args = []

@@ -5,41 +5,47 @@ skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_
 
 # Real mounts of real clusters, in their short forms. Each has its approximate duration in seconds
 # as its priority, so that the longest start first. The timeout allows for an overloaded machine.
+# A test that needs over ten seconds of CPU time belongs in `extended`, unless it covers a main promise.
 mount_tests = {
-  'outage': 55, 'locks': 50, 'coherence': 45, 'isolated': 40, 'failover': 40, 'grow': 40,
-  'node_memory': 20, 'compressed': 35, 'redundancy': 30, 'certificates': 30, 'full_status': 15,
-  'backup_holds': 40, 'links': 70, 'writeback': 40, 'clocks': 40, 'clock_certificates': 40,
-  'snapshot_commands': 25, 'snapshot_cut': 10,
-  'orphans': 40, 'dashboard': 40, 'disk': 35, 'heal': 35, 'backup': 35, 'encrypted': 35,
-  'clones': 35, 'cross_shard': 30, 'loss': 30, 'controller': 30, 'rewrite': 30, 'applications': 30,
-  'everyday_inodes': 30, 'everyday': 30, 'disks': 30, 'fencing': 25, 'leases': 25, 'deaths': 25,
-  'scrub': 25, 'domains': 25, 'interrupted': 25, 'fstab': 25, 'confined': 25, 'evict': 25,
-  'settings': 25, 'dead_disk': 20, 'full': 20, 'policy': 20, 'join': 20, 'shares': 20, 'waits': 20,
-  'trouble': 20, 'tree': 15, 'fsck': 15, 'crash': 15, 'refusals': 15, 'lost_blocks': 15,
-  'restore_twice': 15, 'basic': 15, 'posix': 15, 'late_servers': 15, 'idle': 15, 'model': 10,
-  'extract': 10, 'wiped': 10, 'cold': 10, 'page_cache': 10, 'pages': 10, 'identities': 10,
-  'lock_turns': 20, 'stored_backup': 25, 'trash': 30, 'trash_full': 20,
-  'wire': 10, 'bounds': 10, 'space': 10, 'samba': 10, 'monitoring': 10, 'dashboard_http': 10,
-  'placement': 10, 'metrics': 5, 'atomic_append': 5, 'replaced_name': 5, 'inode_numbers': 5,
-  'large_file': 10, 'large_directory': 10, 'unmount': 5, 'hostname': 5, 'handles': 5,
-  'snapshot_view': 10, 'snapshot_restore': 20, 'snapshot_database': 20,
-  'quotas': 35, 'send': 25, 'send_random': 30, 'mirror': 35, 'mirror_faults': 15,
-  'rename_claims': 20, 'sqlite_wal': 30, 'dead_mount': 15,
-  'packed': 35, 'shards': 30, 'moved_files': 70,
+  'mount': {
+    'atomic_append': 5, 'basic': 15, 'bounds': 10, 'clones': 35, 'coherence': 45, 'confined': 25, 'crash': 15,
+    'dashboard_http': 10, 'dead_disk': 20, 'dead_mount': 15, 'deaths': 25, 'disk': 35, 'evict': 25,
+    'fencing': 25, 'fsck': 15, 'full': 20, 'full_status': 15, 'handles': 5, 'hostname': 5, 'identities': 10,
+    'idle': 15, 'inode_numbers': 5, 'late_servers': 15, 'leases': 25, 'locks': 50, 'loss': 30,
+    'lost_blocks': 15, 'metrics': 5, 'model': 10, 'orphans': 40, 'page_cache': 10, 'pages': 10,
+    'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
+    'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
+    'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
+    'wire': 10, 'writeback': 40,
+  },
+  'extended': {
+    'applications': 30, 'backup': 35, 'backup_holds': 40, 'certificates': 30, 'clock_certificates': 40,
+    'clocks': 40, 'cold': 10, 'compressed': 35, 'controller': 30, 'cross_shard': 30, 'dashboard': 40,
+    'disks': 30, 'domains': 25, 'encrypted': 35, 'everyday': 30, 'everyday_inodes': 30, 'extract': 10,
+    'failover': 40, 'fstab': 25, 'grow': 40, 'heal': 35, 'interrupted': 25, 'isolated': 40, 'join': 20,
+    'large_directory': 10, 'large_file': 10, 'links': 70, 'lock_turns': 20, 'mirror': 35, 'mirror_faults': 15,
+    'monitoring': 10, 'moved_files': 70, 'node_memory': 20, 'outage': 55, 'packed': 35, 'policy': 20,
+    'redundancy': 30, 'rename_claims': 20, 'send': 25, 'send_random': 30, 'settings': 25, 'shards': 30,
+    'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
+    'trouble': 20,
+  },
 }
-foreach name, seconds : mount_tests
-  test(name, files(name + '.sh'), args: [meson.project_build_root()],
-    depends: [fail_disk, skew_clock, read_register, trespass, expire_identity], suite: 'mount',
-    priority: seconds, timeout: 600)
+foreach suite, tests : mount_tests
+  foreach name, seconds : tests
+    test(name, files(name + '.sh'), args: [meson.project_build_root()],
+      depends: [fail_disk, skew_clock, read_register, trespass, expire_identity], suite: suite,
+      priority: seconds, timeout: 600)
+  endforeach
 endforeach
 
 # See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
-foreach name : ['combined_faults', 'damage_sweep']
+foreach name : ['damage_sweep', 's3_faults']
   test(name, files(name + '.sh'), args: [meson.project_build_root()],
-    depends: skew_clock, suite: 'mount', priority: 50, timeout: 600)
+    depends: skew_clock, suite: 'extended', priority: 50, timeout: 600)
 endforeach
-test('s3_faults', files('s3_faults.sh'), args: [meson.project_build_root()],
-  depends: skew_clock, suite: 'mount', priority: 35, timeout: 600)
+# Its seven nodes and 18 programs need two cores.
+test('combined_faults', files('combined_faults.sh'), args: [meson.project_build_root()],
+  depends: skew_clock, suite: 'extended', is_parallel: false, priority: 200, timeout: 600)
 test('fault_checker', find_program('python3'),
   args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
@@ -54,4 +60,4 @@ test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_ro
 
 lift_retention = executable('lift_retention', 'lift_retention.c', dependencies: client)
 test('object_lock', files('object_lock.sh'), args: [meson.project_build_root()],
-  depends: [lift_retention, skew_clock], suite: 'mount', priority: 35, timeout: 600)
+  depends: [lift_retention, skew_clock], suite: 'extended', priority: 35, timeout: 600)

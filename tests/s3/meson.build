@@ -1,9 +1,9 @@
 # One test for all files, so that they share a cluster.
 test('s3', files('run.sh'), args: [meson.project_build_root()],
-  suite: 's3', priority: 120, timeout: 1200)
+  env: {'GABION_SESSION_NICE': '-3'}, suite: 's3', priority: 120, timeout: 1200)
 
 test('s3_dev_cluster', files('dev_cluster.sh'), args: [meson.project_build_root()],
   suite: 's3', timeout: 600)
 
 test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
-  suite: 's3', timeout: 1200)
+  suite: 'upgrade', timeout: 1200)

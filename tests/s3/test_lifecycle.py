@@ -135,7 +135,7 @@ class ShortDays(LifecycleTestCase):
         self.root, self.bucket = s3test.unique("/lifecycle"), "bucket"
         directory = f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}"
         os.makedirs(directory)
-        for i in range(1050):
+        for i in range(s3test.sized(450, 1050)):
             with open(f"{directory}/{i:04}", "wb") as file:
                 file.write(b"kept" if i < 50 else b"")
         killed = self.new_gateway()

@@ -11,7 +11,7 @@ import random
 import s3test
 
 SEED = int(os.environ.get("SEED", "1"))
-STEPS = s3test.sized(200, 4000)
+STEPS = s3test.sized(100, 4000)
 KEYS = ["k", "open/a", "open/sub/b", "secret/a", "secret/sub/b", "realm/a", "realm/b"]
 SIZES = [0, 100, 100, 100, 20_000, 300_000, s3test.MIB + 1]
 

@@ -371,9 +371,9 @@ source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
 
 # The approximate duration in seconds of the longest tests, which start first.
 durations = {
-  'deletion_guard': 40, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 50, 'data_repair': 50,
+  'deletion_guard': 40, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 20, 'data_repair': 50,
   'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'mount_tools': 35, 'node': 30,
-  'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 30, 'meta_healer': 25,
+  'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 60, 'meta_healer': 25,
   'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,
 }
 
@@ -388,7 +388,12 @@ foreach source, shared : unit_tests
     link_args += '-Wl,--wrap=' + f
   endforeach
   objects = []
+  env = {'GABION_SESSION_NICE': '-5'} # see isolate.sh
   foreach f : shared
+    if f.startswith('sim/')
+      # A simulation has its own time. Filling its threads' stacks would double its cost.
+      env = {'MALLOC_PERTURB_': '0'}
+    endif
     if f not in shared_objects
       library = static_library(fs.stem(f), '..' / f, dependencies: [everything, check],
         build_by_default: false)
@@ -400,7 +405,7 @@ foreach source, shared : unit_tests
     dependencies: [everything, check], link_args: link_args,
     override_options: t in optimized ? [] : ['optimization=0'],
     c_args: t == 'meta_migrate' ? [source_dir_arg] : []),
-    suite: 'unit', priority: durations.get(t, 0), timeout: 300)
+    env: env, suite: 'unit', priority: durations.get(t, 0), timeout: 300)
 endforeach
 
-test('durability', files('test_durability.py'), suite: 'unit', priority: 20, timeout: 300)
+test('durability', files('test_durability.py'), suite: 'extended', priority: 20, timeout: 300)

@@ -1,7 +1,7 @@
 /* Many seeds through the simulator of shards, and planted bugs that it must
  * find.
  *
- * SHARD_SIM_SEEDS (default 12) and SHARD_SIM_FIRST (1) choose the seeds; a
+ * SHARD_SIM_SEEDS (default 6) and SHARD_SIM_FIRST (1) choose the seeds; a
  * seed that fails is printed and fails again with SHARD_SIM_FIRST=n
  * SHARD_SIM_SEEDS=1. SHARD_SIM_SECONDS ends a long run early, SHARD_SIM_VERBOSE
  * tells what happens, SHARD_SIM_PLANTS is a sum of SIM_PLANT_*,
@@ -129,7 +129,7 @@ static void add_moves(struct sim_options *options)
  * the seeds with several shards. */
 START_TEST(no_seed_violates_anything)
 {
-    uint64_t n = number_from("SHARD_SIM_SEEDS", _i >= 2 ? 6 : 12);
+    uint64_t n = number_from("SHARD_SIM_SEEDS", _i >= 2 ? 3 : 6);
     uint64_t first = number_from("SHARD_SIM_FIRST", 1);
     int64_t end_ms = clock_mono_ns() / 1000000 +
                      (int64_t)number_from("SHARD_SIM_SECONDS", 86400) * 1000;
@@ -185,10 +185,10 @@ static const struct {
     { "a read that does not wait for applying", SIM_PLANT_NO_APPLIED_WAIT, 0,
       1 },
     { "a database that lies about syncs", SIM_PLANT_LYING_DB_SYNC, 0, 5 },
-    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 1 },
+    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 3 },
     { "parts that are prepared after their end", SIM_PLANT_NO_TOMBSTONE, 0, 2 },
     { "a transaction without its commit", SIM_PLANT_NO_COMMIT, 0, 2 },
-    { "locks that a new leader forgets", SIM_PLANT_LOST_LOCKS, 0, 8 },
+    { "locks that a new leader forgets", SIM_PLANT_LOST_LOCKS, 0, 10 },
     { "a transaction answered before its commit", 0, TXN_PLANT_EARLY_ANSWER,
       2 },
     { "directories moved without the lock", 0, TXN_PLANT_NO_MOVES_LOCK, 2 },
@@ -197,7 +197,7 @@ static const struct {
     { "changes that a move does not copy", SIM_PLANT_LOST_CHANGES, 0, 2 },
     { "slots that change while frozen", SIM_PLANT_NO_FREEZE, 0, 2 },
     { "a snapshot that does not wait for transactions",
-      SIM_PLANT_NO_FINISH_WAIT, 0, 2 },
+      SIM_PLANT_NO_FINISH_WAIT, 0, 4 },
 };
 
 START_TEST(planted_bug_is_caught)

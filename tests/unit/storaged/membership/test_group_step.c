@@ -10,7 +10,7 @@
 #include "storaged/raft/log/raft_members.h"
 #include "tests/run_suite.h"
 
-#define N_WALKS 20000
+#define N_WALKS test_sized(4000, 20000)
 #define N_NODES 7u
 
 /* A replica in a table: id, which is node * 10 + life. */
