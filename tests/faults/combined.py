@@ -17,7 +17,7 @@ from .admin import Admin
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import CRASHES, M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .snapshots import Snapshots
 from .tools import TOOLS
@@ -34,6 +34,7 @@ BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "parti
                          "power_cut")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
+DENSE_FAULTS = 125  # in a round with --dense
 # A run with fewer faults than a full round has the smaller number of snapshots.
 N_SNAPSHOTS, N_SNAPSHOTS_SHORT = 20, 3
 # Time limits only detect hangs. They are generous, because the machine may be overloaded.
@@ -116,7 +117,11 @@ class CombinedTest:
         is_mixed = bool(self._options.earlier_mount)
         lasting = plan_lasting([kind for kind in kinds if kind != "partition" or not is_mixed],
                                n_faults - min(n_faults, len(kinds)), 1 if is_mixed else M, random)
+        lasting = [] if self._options.dense else lasting
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
+        later_kinds = [kind for kind in kinds if not (crashes_first and kind in CRASHES)]
+        while self._options.dense and (n_left := min(n_faults, DENSE_FAULTS) - len(plan)) > 0:
+            plan += plan_round(later_kinds, n_left, False, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)
         nemesis = Nemesis(self._servers, self._clients, self._admin, random, self._log, histories)
@@ -275,6 +280,8 @@ def _parse_arguments() -> argparse.Namespace:
                         help="the build of an earlier release for the next mount after the first")
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
+    parser.add_argument("--dense", action="store_true",
+                        help="longer rounds, of overlapping faults only")
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
     options = parser.parse_args()

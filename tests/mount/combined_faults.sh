@@ -2,7 +2,7 @@
 # Overlapping faults of every kind, under load from three mounts, lose and alter
 # nothing that is guaranteed. See docs/fault-testing.md.
 #
-#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--debug]
+#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--dense] [--debug]
 #
 # Without arguments: one lasting fault, then one of each kind in quick succession.
 # With EARLIER_MOUNTS=1, two of the mounts are those of the earlier releases.
