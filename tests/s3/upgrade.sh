@@ -11,7 +11,11 @@ N_NODES=3 N_SHARDS=2
 GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
 export GABION_CLUSTER GABION_S3_ENDPOINTS='' GABION_S3_MOUNT=$mnt GABION_S3_STATE=$work/state
 
-build=$old up_and_mount
+# That release does not log every migration, which up_and_mount would wait for.
+build=$old cluster up >/dev/null
+wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"
+build=$old wait_healthy "the old release"
+build=$old cluster mount "$mnt" >/dev/null
 GABION_BUILD=$old python3 -B "$top/tests/s3/upgrade.py" Before || fail "the old release"
 build=$old cluster down
 up_and_mount
