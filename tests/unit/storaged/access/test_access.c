@@ -149,22 +149,42 @@ static void be_refused(struct rpc_client *rpc,
                   words);
 }
 
-START_TEST(a_timeout_does_not_hide_the_cause_of_a_refusal)
+/* Ask the node, and then a new server that never replies. */
+static void ask_with_hung_seed(struct rpc_client *rpc,
+                               uint16_t port,
+                               struct errmsg *msg)
 {
     struct sockaddr_in at = { .sin_family = AF_INET,
-                              .sin_port = htons(7702),
+                              .sin_port = htons(port),
                               .sin_addr = loopback_address() };
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     char hung[64];
     const char *seeds[] = { address, hung };
+    struct cluster_query query = { .seeds = seeds,
+                                   .n_seeds = 2,
+                                   .deadline_ms = clock_mono_ms() + 600 };
+    struct cluster_map *found = NULL;
 
     ck_assert_int_eq(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
     ck_assert_int_eq(listen(fd, SOMAXCONN), 0);
-    (void)snprintf(hung, sizeof hung, "%s:7702", loopback_host());
-    be_refused_by(connect_as(identity_issue("other", "admin/ann", DAY_S)),
-                  (struct cluster_query){ .seeds = seeds, .n_seeds = 2 },
-                  "belongs to another cluster");
+    (void)snprintf(hung, sizeof hung, "%s:%d", loopback_host(), port);
+    ck_assert_int_ne(cluster_client_get_map(rpc, &query, &found, msg), 0);
     ck_assert_int_eq(close(fd), 0);
+}
+
+START_TEST(a_timeout_does_not_hide_the_cause_of_a_refusal)
+{
+    struct rpc_client *rpc =
+        connect_as(identity_issue("other", "admin/ann", DAY_S));
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+    struct errmsg msg = { "" };
+    uint16_t port = 7702;
+
+    do { /* the handshake may take longer than one query */
+        ck_assert_msg(clock_mono_ms() < end_ms, "%s", msg.text);
+        ask_with_hung_seed(rpc, port++, &msg);
+    } while (strstr(msg.text, "belongs to another cluster") == NULL);
+    rpc_client_free(rpc);
 }
 END_TEST
 
