@@ -7,7 +7,7 @@ import sqlite3
 import struct
 import sys
 
-from inventory import wait_for_commits
+from inventory import force_commits
 
 KEY = struct.Struct(">QQII")
 PLACE_BITS = 22
@@ -21,7 +21,7 @@ def rows(path, query, *values):
 
 
 def first_object(cluster, inode):
-    wait_for_commits()
+    force_commits(cluster)
     for path in glob.glob(f"{cluster}/node*/data/meta/shard-*.db"):
         found = rows(path, "SELECT session, serial, object_offset FROM extent"
                            " WHERE ino = ? AND session > 0 ORDER BY offset LIMIT 1", inode)

@@ -16,8 +16,8 @@ import glob
 import os
 import sqlite3
 import struct
+import subprocess
 import sys
-import time
 
 INDEX_KEY = struct.Struct(">QQII")
 REPLICAS = 5  # 2m + 1
@@ -30,14 +30,17 @@ def rows(path, query):
 
 
 @functools.cache
-def wait_for_commits():
-    """A replica defers its commit for up to a second."""
-    time.sleep(1.5)
+def force_commits(cluster):
+    """A replica defers its commit until it is read. A status reads all that are up."""
+    with open(f"{cluster}/cluster.conf") as conf:
+        seeds = [line.split()[-1] for line in conf if line.startswith("address")]
+    subprocess.run([os.environ["GABION_TEST_TOOL"], "status", "--cluster", ",".join(seeds)],
+                   stdout=subprocess.DEVNULL)
 
 
 def newest_shards(cluster):
     """For each shard the database that has applied most."""
-    wait_for_commits()
+    force_commits(cluster)
     newest = {}
     for path in glob.glob(f"{cluster}/node*/data/meta/shard-*.db"):
         applied = rows(path, "SELECT applied FROM counter")[0][0]

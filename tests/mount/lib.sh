@@ -23,6 +23,7 @@ mkdir "$mnt"
 chmod 711 "$work" # for tests as other users
 
 export PYTHONDONTWRITEBYTECODE=1 # helpers import each other
+export GABION_TEST_TOOL=$build/ctl/gabion
 
 # Tests start python3 hundreds of times, and a version manager's wrapper takes four
 # times as long as the system's interpreter.

@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 
-from inventory import wait_for_commits
+from inventory import force_commits
 
 
 def databases(cluster):
@@ -55,7 +55,7 @@ def lagging(state, wanted):
 def wait_caught_up(cluster, seconds):
     end = time.monotonic() + seconds
     wanted = {}
-    wait_for_commits()
+    force_commits(cluster)
     for (shard, _), index in all_applied(cluster).items():
         wanted[shard] = max(wanted.get(shard, 0), index or 0)
     while behind := lagging(all_applied(cluster), wanted):

@@ -29,13 +29,15 @@ static unsigned n_asked;   /* atomic */
 static void serve(struct rpc_request *rpc, void *context)
 {
     static uint8_t key[CIPHER_KEY_SIZE] = { 7 };
-    const int *answer = context;
+    int *answer = context;
     Gabion__GetKeyReply reply;
 
     (void)__atomic_add_fetch(&n_asked, 1, __ATOMIC_RELAXED);
     gabion__get_key_reply__init(&reply);
     reply.error = *answer;
-    if (*answer == HAS_IT) {
+    if (*answer == EAGAIN) { /* it hears of the key meanwhile */
+        *answer = ENOKEY;
+    } else if (*answer == HAS_IT) {
         reply.key = (ProtobufCBinaryData){ sizeof key, key };
     }
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
@@ -113,7 +115,7 @@ START_TEST(who_has_not_heard_of_it_is_asked_again)
 {
     const int nodes[NODES] = { ENOKEY, EAGAIN, ENOKEY, ENOKEY };
 
-    ck_assert_int_eq(get(nodes, 500), -ENOKEY);
+    ck_assert_int_eq(get(nodes, LONG_MS), -ENOKEY);
     ck_assert_uint_gt(n_asked, NODES);
 }
 END_TEST
