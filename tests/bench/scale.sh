@@ -6,6 +6,7 @@
 # The defaults are 100000, tree, 5 and all operations; N is a multiple of 10000. Each size has a
 # cluster of its own, and the two take turns. Each operation starts on a new mount. "cpu" is that
 # of the nodes and the mount. KEEP names a folder that keeps the clusters for further runs.
+# The operation rm removes all files, so it runs only if it is given, and only in the last round.
 #
 on_disk=1
 # shellcheck source=tests/bench/lib.sh
@@ -13,7 +14,7 @@ on_disk=1
 
 n=${2:-100000} layout=${3:-tree} rounds=${4:-5}
 operations=("${@:5}")
-[ $# -ge 5 ] || operations=(stat list read remove create add)
+[ $# -ge 5 ] || operations=(stat find read remove create add)
 count=$((n / 10))
 MOUNT_OPTIONS=dir_placement=auto${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 top_work=$work first_port=$port
@@ -75,6 +76,7 @@ sleep "${SETTLE_S:-30}"
 # "create" puts back the files that "remove" has taken.
 for ((round = 0; round < rounds; round++)); do
     for operation in "${operations[@]}"; do
+        [ "$operation" != rm ] || [ $round -eq $((rounds - 1)) ] || continue
         for size in "$n" $((10 * n)); do
             use "$size"
             measure "$operation" $((seed + round))

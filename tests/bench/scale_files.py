@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """One operation on the numbered files of scale.sh. Prints how many files it handled.
 
-  scale_files.py create|add|stat|list|read|remove tree|flat DIRECTORY TOTAL COUNT SEED [SIZE]
+  scale_files.py create|add|stat|read|remove|find|rm tree|flat DIRECTORY TOTAL COUNT SEED [SIZE]
 
-list reads all directories. The others pick COUNT of the TOTAL files at random: in a tree whole
+find runs find -ls, and rm runs rm -r, on all files.
+The others pick COUNT of the TOTAL files at random: in a tree whole
 directories, as programs that walk trees do. create can pick all, or those that remove has picked.
 add creates COUNT / 5 further files with consecutive names.
 """
 import os
 import random
+import subprocess
 import sys
 
 PER_DIRECTORY = 100
@@ -61,19 +63,15 @@ def remove(path, _number):
     os.unlink(path)
 
 
-def count_files(directory):
-    with os.scandir(directory) as entries:
-        return sum(count_files(entry.path) if entry.is_dir() else 1 for entry in entries)
-
-
 def main():
     operation, layout, directory = sys.argv[1:4]
     total, count, seed = map(int, sys.argv[4:7])
     os.chdir(directory)
-    if operation == "list":
-        print(count_files("."))
-        return
-    if operation == "add":
+    if operation in ("find", "rm"):
+        numbers = range(total)
+        command = ["find", layout, "-ls"] if operation == "find" else ["rm", "-r", layout]
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+    elif operation == "add":
         numbers = range(count // 5)
         for number in numbers:
             create(f"{os.path.dirname(path_of(layout, 0))}/{seed}.{number}", number)
