@@ -89,7 +89,7 @@ static void finish(const struct lookup *lookup, struct fs_entry *ret_entry)
     int64_t name_ms = 0;
 
     inode_name_set(lookup->inode, lookup->query.parent, lookup->query.name);
-    if (S_ISDIR(lookup->attr.mode)) {
+    if (S_ISDIR(lookup->attr.mode) || inode_is_used_alone(lookup->inode)) {
         name_ms =
             inode_export_name(lookup->inode, lookup->query.parent,
                               lookup->query.stamp, lookup->query.is_shared);

@@ -243,6 +243,10 @@ int64_t inode_export_name(struct inode *named,
                           inode_stamp request_stamp,
                           bool is_shared);
 
+/* Whether the inode is owned, and nothing has had to wait for the kernel's
+ * names lately. Caching its name then saves more time than it risks. */
+bool inode_is_used_alone(struct inode *inode);
+
 /* End the shared lease on the inode. Invalidates the replies to all requests so
  * far, and the kernel's cached attributes, but not its cached names. */
 void inode_recall(struct inode_table *table, uint64_t ino);

@@ -167,6 +167,7 @@ struct inode_table {
     struct inode_term terms[SHARDS_MAX]; /* by shard */
     uint64_t own_epoch;                  /* of owned inodes, from 1 */
     int64_t owned_until_ms;            /* see inode_table_extend_ownership() */
+    _Atomic int64_t awaited_until_ms;  /* see inode_is_used_alone() */
     int64_t no_names_until_ms;         /* see inode_recall() */
     struct worker *watcher;            /* see inode_table_watch_recalls() */
     struct pages_worker *pages_worker; /* owned; see inode_pages_start() */

@@ -5,8 +5,8 @@
  * that lock while it waits for another mount, which waits for this one. A
  * client that is killed while it waits for the lock cannot exit before it has
  * replied to that call. So names are never invalidated. The kernel may cache
- * the names of directories, and names from listings, for a short time, which a
- * recall waits out. It looks up all other names on each use. */
+ * the names of directories, of owned files and from listings for a short time,
+ * which a recall waits out. It looks up all other names on each use. */
 #include <errno.h>
 #include <sys/param.h>
 #include <time.h>
@@ -195,6 +195,13 @@ int64_t inode_export_name(struct inode *named,
     return ms;
 }
 
+bool inode_is_used_alone(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode_is_owned_locked(inode) &&
+           clock_mono_ms() >= inode->table->awaited_until_ms;
+}
+
 /* ----------------------------------------------------------------- recalls */
 
 static void sleep_until(int64_t until_ms)
@@ -203,6 +210,14 @@ static void sleep_until(int64_t until_ms)
 
     while ((ms = until_ms - clock_mono_ms()) > 0) {
         (void)nanosleep(&(struct timespec){ .tv_nsec = ms * 1000000 }, NULL);
+    }
+}
+
+static void await_expiry(struct inode_table *table, int64_t names_until_ms)
+{
+    if (clock_mono_ms() < names_until_ms) {
+        table->awaited_until_ms = names_until_ms + CONTENDED_MS;
+        sleep_until(names_until_ms);
     }
 }
 
@@ -301,7 +316,7 @@ void inode_await_names(struct inode_table *table, uint64_t directory)
     inode = inode_find_locked(table, directory);
     until_ms = inode != NULL ? inode->names_until_ms : 0;
     (void)pthread_mutex_unlock(&table->lock);
-    sleep_until(until_ms);
+    await_expiry(table, until_ms);
 }
 
 /* Whether a recall of the directory will wait until then, and none is likely.
@@ -336,7 +351,7 @@ void inode_move_name(struct inode_table *table,
         source->contended_until_ms = now_ms + CONTENDED_MS; /* not each time */
     }
     (void)pthread_mutex_unlock(&table->lock);
-    sleep_until(until_ms);
+    await_expiry(table, until_ms);
 }
 
 /* Recall the term's inodes in one hash bucket. Stops at the first inode that

@@ -349,6 +349,25 @@ START_TEST(names_that_the_kernel_has_are_waited_out)
 }
 END_TEST
 
+START_TEST(an_owned_inode_is_used_alone_until_names_are_waited_for)
+{
+    Gabion__Attr attr = some_attr(1);
+
+    ck_assert(!inode_is_used_alone(inode));
+    inode_table_extend_ownership(table, INT64_MAX);
+    inode_own(inode, &attr, false);
+    inode_await_names(table, 7);
+    ck_assert(inode_is_used_alone(inode));
+    while (inode_is_used_alone(inode)) { /* a stall can outlast the name */
+        ck_assert_int_gt(
+            inode_export_name(inode, 7, inode_table_now(table), false), 0);
+        inode_await_names(table, 7);
+    }
+    ck_assert(inode_info(inode).is_owned);
+    inode_put(inode);
+}
+END_TEST
+
 START_TEST(waits_for_the_names_of_a_path_overlap)
 {
     struct inode *below;
@@ -572,6 +591,8 @@ int main(void)
     tcase_add_test(tcase, a_file_is_contended_when_a_recall_was_for_its_bytes);
     tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
     tcase_add_test(tcase, waits_for_the_names_of_a_path_overlap);
+    tcase_add_test(tcase,
+                   an_owned_inode_is_used_alone_until_names_are_waited_for);
     tcase_add_test(tcase, xattrs_are_kept_with_fresh_attributes);
     tcase_add_test(tcase, an_answer_does_not_hide_a_later_commit);
     tcase_add_test(tcase, a_commit_does_not_hide_a_later_chmod);
