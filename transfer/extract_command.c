@@ -122,8 +122,8 @@ static bool is_name_taken(const struct retrieval *work,
             return true;
         }
     }
-    return snapshot_list_find(work->list, work->receiving.config.root, NULL,
-                              name) != NULL;
+    return snapshot_list_find(work->list, work->receiving.config.root, name) !=
+           NULL;
 }
 
 static int receive_named(const struct retrieval *work,

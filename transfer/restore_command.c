@@ -11,6 +11,7 @@
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply.h"
 #include "transfer/apply/quota_check.h"
+#include "transfer/apply/succession.h"
 #include "transfer/command.h"
 #include "transfer/report.h"
 
@@ -19,7 +20,7 @@ struct restoration {
     struct command_version version;
     struct tree_path target;
     Gabion__Snapshot *before; /* owned: of `target`; NULL: that is empty */
-    bool obeys_quotas;
+    bool is_rollback;
     char temporary[40];
     struct report_counts counts;
     struct apply_totals totals;
@@ -77,6 +78,12 @@ static void describe_failure(const struct restoration *work, const char *why)
                    "the rollback is incomplete: %s; run it again, or roll back "
                    "to the snapshot %s",
                    why, work->before->name);
+    } else if (work->is_rollback) {
+        errmsg_set(msg,
+                   "the rollback is incomplete: %s; run it again, and remove "
+                   "%.*s/%s if it exists",
+                   why, (int)work->target.directory_length, work->target.path,
+                   work->temporary);
     } else if (work->target.ino != 0 || work->totals.n_problems > 0) {
         errmsg_set(msg, "the copy in %s is incomplete: %s", work->target.path,
                    why);
@@ -91,6 +98,8 @@ static int compare_and_apply(struct restoration *work, struct client *client)
 {
     struct diff_root roots[DIFF_SIDES] = { [DIFF_GOAL] = work->version.root };
     const struct tree_path *target = &work->target;
+    struct tree_call call = work->run->arguments->tree;
+    struct errmsg why = { "" };
     struct diff diff;
     const struct apply_config config = {
         .client = client,
@@ -101,11 +110,14 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         .temporary = work->temporary,
         .path = target->path,
         .problems = stderr,
+        .msg = &why,
         .progress = work->run->progress,
+        .rollback = work->is_rollback ? &call : NULL,
     };
     bool is_refused = false;
     int rc;
 
+    call.rpc = work->run->cluster.rpc;
     (void)snprintf(work->temporary, sizeof work->temporary,
                    ".gabion-restore-%016" PRIx64, snapshot_new_id());
     if (work->before != NULL) {
@@ -113,7 +125,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
             (struct diff_root){ work->before->number, target->ino, S_IFDIR };
     }
     rc = diff_init(&diff, work->run->meta, roots, config.progress);
-    if (rc == 0 && work->obeys_quotas) {
+    if (rc == 0 && !work->is_rollback) {
         rc = quota_check_copy(&config, work->run->msg);
         is_refused = rc == -EDQUOT;
     }
@@ -122,9 +134,13 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         rc = apply_diff(&config, &work->totals);
     }
     progress_clear(config.progress);
+    if (rc == 0 && work->is_rollback) {
+        rc = succession_run(&config, call, &why);
+    }
     diff_close(&diff);
     if (rc != 0 && !is_refused) {
-        describe_failure(work, diff_error_text(rc));
+        describe_failure(work,
+                         why.text[0] != '\0' ? why.text : diff_error_text(rc));
     }
     return rc;
 }
@@ -132,13 +148,13 @@ static int compare_and_apply(struct restoration *work, struct client *client)
 /* Connecting closes the session of a command that was killed on this machine.
  * The snapshot follows that, so that it misses no op that was still in flight.
  */
-static int restore(struct restoration *work, bool is_rollback)
+static int restore(struct restoration *work)
 {
     const struct command_run *run = work->run;
     struct client *client = NULL;
     int rc = command_connect(run, false, &client);
 
-    if (rc == 0 && is_rollback) {
+    if (rc == 0 && work->is_rollback && work->target.ino != 0) {
         rc = command_take_snapshot(run, &work->target, "before-rollback",
                                    &work->before);
     }
@@ -193,7 +209,7 @@ static int check_target(const struct restoration *work)
 int command_restore(const struct command_run *run)
 {
     const char *const *operands = run->arguments->tree.operands;
-    struct restoration work = { .run = run, .obeys_quotas = true };
+    struct restoration work = { .run = run };
     int rc = command_find_version(run, operands[0], &work.version);
 
     if (rc == 0) {
@@ -203,12 +219,12 @@ int command_restore(const struct command_run *run)
     if (rc == 0) {
         rc = check_target(&work);
     }
-    return rc != 0 ? rc : restore(&work, false);
+    return rc != 0 ? rc : restore(&work);
 }
 
 int command_rollback(const struct command_run *run)
 {
-    struct restoration work = { .run = run };
+    struct restoration work = { .run = run, .is_rollback = true };
     int rc = command_find_version(run, run->arguments->tree.operands[0],
                                   &work.version);
 
@@ -221,7 +237,7 @@ int command_rollback(const struct command_run *run)
     work.target = work.version.live;
     rc = work.target.ino != 0 ? 0 : check_target(&work);
     if (rc == 0) {
-        rc = restore(&work, work.target.ino != 0);
+        rc = restore(&work);
     }
     gabion__snapshot__free_unpacked(work.before, NULL);
     return rc;

@@ -209,7 +209,8 @@ static int list_snapshots(const struct fs_snapshot_dir *dir,
                  : -ENOENT;
         if (rc == 0) {
             dirent.st_ino =
-                snapshot_st_ino(dir->client, snapshot->number, dir->node.top);
+                snapshot_st_ino(dir->client, snapshot->number,
+                                snapshot_find_ino(snapshot, dir->node.top));
             has_room = add(context, &dirent);
         }
         rc = rc == -ENOENT ? 0 : rc;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "proto/ino.h"
+#include "proto/snapshot/snapshot_rules.h"
 #include "proto/wire.h"
 
 /* A depth that no valid tree reaches. */
@@ -97,6 +98,11 @@ int snapshot_find_child(struct meta_client *meta,
     return rc == -EXDEV ? -ENOENT : rc;
 }
 
+uint64_t snapshot_find_ino(const Gabion__Snapshot *snapshot, uint64_t directory)
+{
+    return directory == snapshot->successor ? snapshot->directory : directory;
+}
+
 /* A snapshot covers no other realms than those below its directory. So the
  * climb never leaves a realm, which a confined client could not. */
 int snapshot_find_depth(struct meta_client *meta,
@@ -106,6 +112,7 @@ int snapshot_find_depth(struct meta_client *meta,
 {
     uint32_t realm = ino_realm(snapshot->directory);
 
+    directory = snapshot_find_ino(snapshot, directory);
     for (*ret_depth = 0; directory != snapshot->directory; ++*ret_depth) {
         struct snapshot_inode inode = { snapshot->number,
                                         { .ino = directory } };
@@ -149,8 +156,10 @@ int snapshot_find_name(struct meta_client *meta,
         }
         if (rc == 0 && depth <= nearest) {
             nearest = depth;
-            *ret_inode = (struct snapshot_inode){ snapshot->number,
-                                                  { .ino = directory } };
+            *ret_inode = (struct snapshot_inode){
+                snapshot->number,
+                { .ino = snapshot_find_ino(snapshot, directory) }
+            };
         }
     }
     rc = nearest != UINT_MAX ? snapshot_find_attr(meta, ret_inode) : -ENOENT;
@@ -183,7 +192,7 @@ static const Gabion__Snapshot *match(const Gabion__ListSnapshotsReply *list,
         if (strcmp(snapshot->name, name) != 0) {
             continue;
         }
-        if (snapshot->directory == ino) {
+        if (snapshot_owner(snapshot) == ino) {
             return snapshot;
         }
         if (strlen(snapshot->path) == path.len + 1 &&

@@ -27,6 +27,10 @@ MUST_CHECK int snapshot_find_child(struct meta_client *meta,
                                    ProtobufCBinaryData name,
                                    struct snapshot_inode *inode);
 
+/* The number that a live directory has in the snapshot. */
+uint64_t snapshot_find_ino(const Gabion__Snapshot *snapshot,
+                           uint64_t directory);
+
 /* Check that a directory was at or below that of the snapshot, and return how
  * many levels below. Errors: -ENOENT it was not, or the snapshot is gone */
 MUST_CHECK int snapshot_find_depth(struct meta_client *meta,

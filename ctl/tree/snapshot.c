@@ -44,6 +44,8 @@ static const char help[] =
     "  --for TIME       lock: for this long from now, at most ten years\n"
     "  --until DATE     lock: until 2031-12-31 or 2031-12-31T18:00:00, in UTC\n"
     "  --lock TIME      create, schedule: lock each new snapshot for this long\n"
+    "  --number N       delete, hold, release, lock: choose among snapshots of\n"
+    "                   directories that have had the same path\n"
     "\n"
     "Schedule options:\n"
     "  --every TIME     take a snapshot at this interval\n"
@@ -66,16 +68,24 @@ static const char help[] =
 static const struct tree_command commands[] = {
     { "create", { "the directory" }, 1, { "lock=" }, snapshot_run_create },
     { "list", { NULL }, 1, { NULL }, snapshot_run_list },
-    { "delete", { SNAPSHOT }, 0, { "dry-run" }, snapshot_run_delete },
+    { "delete",
+      { SNAPSHOT },
+      0,
+      { "dry-run", "number=" },
+      snapshot_run_delete },
     { "schedule",
       { NULL },
       1,
       { "every=", "last=", "hourly=", "daily=", "weekly=", "monthly=", "lock=",
         "off" },
       snapshot_run_schedule },
-    { "hold", { SNAPSHOT, TAG }, 0, { NULL }, snapshot_run_hold },
-    { "release", { SNAPSHOT, TAG }, 0, { NULL }, snapshot_run_release },
-    { "lock", { SNAPSHOT }, 0, { "for=", "until=" }, snapshot_run_lock },
+    { "hold", { SNAPSHOT, TAG }, 0, { "number=" }, snapshot_run_hold },
+    { "release", { SNAPSHOT, TAG }, 0, { "number=" }, snapshot_run_release },
+    { "lock",
+      { SNAPSHOT },
+      0,
+      { "for=", "until=", "number=" },
+      snapshot_run_lock },
     { "diff", { SNAPSHOT }, 1, { NULL }, NULL },
     { "restore",
       { "the source, as PATH@NAME", "the destination" },

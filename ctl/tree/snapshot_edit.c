@@ -1,5 +1,6 @@
 /* The commands that create, delete, hold and lock one snapshot. */
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <time.h>
 
@@ -69,24 +70,62 @@ static int take_name(struct edit *edit, const char *what, struct errmsg *msg)
     return snapshot_check_name(what, name, msg);
 }
 
-/* The newest snapshot `name` of a removed directory with this path, or NULL.
- * One whose directory was only renamed must not be deleted under its old path.
- */
-static const Gabion__Snapshot *find_orphaned(const struct edit *edit,
-                                             const char *name)
+/* Whether it is of the directory, or of a removed one with that path. One whose
+ * directory was only renamed must not be deleted under its old path. */
+static bool is_named(const struct edit *edit,
+                     const Gabion__Snapshot *snapshot,
+                     const char *name)
 {
-    for (size_t i = edit->list->n_snapshot; i-- > 0;) {
-        const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
-        char current[PATH_MAX];
+    uint64_t owner = snapshot_owner(snapshot);
+    char current[PATH_MAX];
 
-        if (strcmp(snapshot->name, name) == 0 &&
-            strcmp(snapshot->path, edit->directory.path) == 0 &&
-            tree_path_of(edit->call->rpc, edit->call->map, snapshot->directory,
-                         NULL, current, NULL) == -ENOENT) {
-            return snapshot;
-        }
+    return strcmp(snapshot->name, name) == 0 &&
+           (owner == edit->directory.ino ||
+            (strcmp(snapshot->path, edit->directory.path) == 0 &&
+             tree_path_of(edit->call->rpc, edit->call->map, owner, NULL,
+                          current, NULL) == -ENOENT));
+}
+
+/* A rename can give a directory the path of a removed one, and both may have a
+ * snapshot `name`. Then the user chooses. */
+static int choose(struct edit *edit, const char *name, struct errmsg *msg)
+{
+    const char *text = tree_call_option(edit->call, "number");
+    uint64_t number = 0;
+
+    if (text != NULL && config_parse_uint(text, 1, INT64_MAX, &number) != 0) {
+        errmsg_set(msg, "invalid --number '%s': expected a positive number",
+                   text);
+        return -EINVAL;
     }
-    return NULL;
+    for (size_t i = 0; i < edit->list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
+
+        if ((number != 0 && snapshot->number != number) ||
+            !is_named(edit, snapshot, name)) {
+            continue;
+        }
+        if (edit->found != NULL) {
+            errmsg_set(msg,
+                       "several directories have had this path and such a "
+                       "snapshot: add --number %" PRIu64 " for that of %s, or "
+                       "--number %" PRIu64 " for that of %s",
+                       edit->found->number,
+                       snapshot_time_text(edit->found->created_ms).text,
+                       snapshot->number,
+                       snapshot_time_text(snapshot->created_ms).text);
+            return -ENOTUNIQ;
+        }
+        edit->found = snapshot;
+    }
+    if (edit->found == NULL) {
+        errmsg_set(
+            msg, "snapshot '%s' of %s does not exist: see gabion snapshot list",
+            name, edit->directory.path);
+        return -ENOENT;
+    }
+    edit->request.id = edit->found->id;
+    return 0;
 }
 
 /* Find the snapshot that the first operand names. */
@@ -110,19 +149,7 @@ static int find(struct edit *edit, struct errmsg *msg)
     if (rc != 0 && rc != -ENOTDIR) { /* a file may have replaced an ancestor */
         return rc;
     }
-    edit->found =
-        snapshot_list_find(edit->list, edit->directory.ino, NULL, at + 1);
-    if (edit->found == NULL) {
-        edit->found = find_orphaned(edit, at + 1);
-    }
-    if (edit->found == NULL) {
-        errmsg_set(
-            msg, "snapshot '%s' of %s does not exist: see gabion snapshot list",
-            at + 1, edit->directory.path);
-        return -ENOENT;
-    }
-    edit->request.id = edit->found->id;
-    return 0;
+    return choose(edit, at + 1, msg);
 }
 
 /* Send the request, and print its result after `verb`. */
@@ -150,6 +177,26 @@ static int send_and_print(struct edit *edit,
     return rc;
 }
 
+/* The cluster itself only compares the names of one inode's snapshots. */
+static int check_unused(struct edit *edit, struct errmsg *msg)
+{
+    int rc = snapshot_client_list(&edit->client, false, &edit->list, msg);
+
+    for (size_t i = 0; rc == 0 && i < edit->list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
+
+        if (snapshot_owner(snapshot) != edit->directory.ino &&
+            is_named(edit, snapshot, edit->name)) {
+            errmsg_set(msg,
+                       "snapshot '%s' of %s already exists, from before the "
+                       "directory was removed",
+                       edit->name, edit->directory.path);
+            rc = -EEXIST;
+        }
+    }
+    return rc;
+}
+
 int snapshot_run_create(const struct tree_call *call, struct errmsg *msg)
 {
     struct edit edit;
@@ -164,6 +211,9 @@ int snapshot_run_create(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0) {
         rc = tree_path_resolve(call->rpc, call->map, call->operands[0],
                                &edit.directory, msg);
+    }
+    if (rc == 0 && edit.name[0] != '\0') {
+        rc = check_unused(&edit, msg);
     }
     if (rc == 0) {
         edit.request.directory = edit.directory.ino;

@@ -118,7 +118,9 @@ static int show(const struct tree_call *call,
     if (call->json) {
         json_print(json_pack("{s:o}", "schedules", array), call->file);
     } else if (n_shown == 0) {
-        (void)fputs("no schedules\n", call->file);
+        (void)fputs("no schedules at or below ", call->file);
+        path_print(top, call->file);
+        (void)fputc('\n', call->file);
     }
     snapshot_list_free(all);
     return 0;

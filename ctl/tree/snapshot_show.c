@@ -176,8 +176,8 @@ static int by_directory(const void *left, const void *right)
     const Gabion__Snapshot *a = *(Gabion__Snapshot *const *)left;
     const Gabion__Snapshot *b = *(Gabion__Snapshot *const *)right;
 
-    if (a->directory != b->directory) {
-        return a->directory < b->directory ? -1 : 1;
+    if (snapshot_owner(a) != snapshot_owner(b)) {
+        return snapshot_owner(a) < snapshot_owner(b) ? -1 : 1;
     }
     return (a->number > b->number) - (a->number < b->number);
 }
@@ -189,7 +189,7 @@ static void enter_directory(struct listing *listing,
     int rc = listing->is_degraded
                  ? -EHOSTUNREACH
                  : tree_path_of(listing->call->rpc, listing->call->map,
-                                snapshot->directory, snapshot->path,
+                                snapshot_owner(snapshot), snapshot->path,
                                 listing->path, NULL);
 
     listing->is_removed = rc == -ENOENT;
@@ -212,7 +212,8 @@ static struct snapshot_space show_all(struct listing *listing)
     listing->is_degraded = rc == -EHOSTUNREACH;
     qsort(snapshots, listing->list->n_snapshot, sizeof(void *), by_directory);
     for (size_t i = 0; i < listing->list->n_snapshot; i++) {
-        if (i == 0 || snapshots[i]->directory != snapshots[i - 1]->directory) {
+        if (i == 0 ||
+            snapshot_owner(snapshots[i]) != snapshot_owner(snapshots[i - 1])) {
             enter_directory(listing, snapshots[i]);
         }
         show(listing, snapshots[i]);

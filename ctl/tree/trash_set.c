@@ -77,13 +77,13 @@ static int follow_rules(const struct trash_view *view)
     return rc == 0 && has_rule ? turn(view, true) : rc;
 }
 
-/* Store the rule. Its ancestors are kept as long, since its paths lead through
- * them. */
-static int put_rule(struct trash_view *view, const Gabion__TrashRule *wanted)
+int trash_put_rule(struct trash_view *view,
+                   uint64_t directory,
+                   const Gabion__TrashRule *wanted)
 {
     Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
     Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
-    int rc = trash_rules_get(&view->rules, view->top.ino, &rule);
+    int rc = trash_rules_get(&view->rules, directory, &rule);
 
     change.rule = &rule;
     rule.is_set = wanted->is_set;
@@ -128,7 +128,7 @@ static int set(struct trash_view *view, const Gabion__TrashRule *rule)
         rc = turn(view, true);
     }
     if (rc == 0) {
-        rc = put_rule(view, rule);
+        rc = trash_put_rule(view, view->top.ino, rule);
     }
     if (rc == 0) {
         rc = follow_rules(view);

@@ -8,7 +8,6 @@
 #include <inttypes.h>
 
 #include "common/terminal/path_print.h"
-#include "ctl/tree/realm.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/help_options.h"
 #include "ctl/util/json.h"
@@ -62,22 +61,21 @@ static int change_client(const struct tree_call *call,
     return rc;
 }
 
-int volume_create(const struct tree_call *call,
-                  struct tree_path *path,
-                  struct errmsg *msg)
+int volume_create_at(const struct tree_call *call,
+                     char *path,
+                     uint32_t mode,
+                     struct realm_place *place,
+                     struct errmsg *msg)
 {
-    static const struct realm_owner root = { .mode = 0755 };
-    struct realm_place place = { .parent = path->directory,
-                                 .name =
-                                     path->path + path->directory_length + 1 };
+    const struct realm_owner root = { .mode = mode };
     Gabion__ChangeClientRequest request;
     Gabion__Confines confines;
     char name[32];
     int rc;
 
     gabion__confines__init(&confines);
-    confines.path = path->path;
-    confines.above = ino_realm(place.parent);
+    confines.path = path;
+    confines.above = ino_realm(place->parent);
     gabion__change_client_request__init(&request);
     request.cluster = call->map->id;
     request.id = snapshot_new_id() | CLUSTER_CONFINED_BITS;
@@ -89,11 +87,9 @@ int volume_create(const struct tree_call *call,
     if (rc != 0) {
         return rc;
     }
-    rc =
-        realm_create(call->rpc, call->map, confines.number, &root, &place, msg);
+    rc = realm_create(call->rpc, call->map, confines.number, &root, place, msg);
     if (rc == 0) {
-        confines.root = place.ino;
-        path->ino = place.ino;
+        confines.root = place->ino;
         rc = change_client(call, &request, msg);
     }
     request.id = 0;
@@ -102,6 +98,19 @@ int volume_create(const struct tree_call *call,
                       "gabion: to clean up, run: gabion client remove %s\n",
                       name);
     }
+    return rc;
+}
+
+int volume_create(const struct tree_call *call,
+                  struct tree_path *path,
+                  struct errmsg *msg)
+{
+    struct realm_place place = { .parent = path->directory,
+                                 .name =
+                                     path->path + path->directory_length + 1 };
+    int rc = volume_create_at(call, path->path, 0755, &place, msg);
+
+    path->ino = place.ino;
     return rc;
 }
 

@@ -1,13 +1,21 @@
 /* `gabion volume`. A volume is a realm (proto/ino.h). */
 #pragma once
 
+#include "ctl/tree/realm.h"
 #include "ctl/tree/tree_command.h"
 #include "ctl/tree/tree_path.h"
 
 extern const struct tree_group volume_group;
 
-/* Create a volume at a path that does not exist, and set `path->ino`.
+/* Create a volume that root owns, and set `place->ino`. The map records `path`.
  * Errors, described in `msg`: those of realm_create() and map_change() */
+MUST_CHECK int volume_create_at(const struct tree_call *call,
+                                char *path,
+                                uint32_t mode,
+                                struct realm_place *place,
+                                struct errmsg *msg);
+
+/* Likewise at a path that does not exist, and set `path->ino`. */
 MUST_CHECK int volume_create(const struct tree_call *call,
                              struct tree_path *path,
                              struct errmsg *msg);

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "proto/leader_call.h"
+#include "proto/snapshot/snapshot_rules.h"
 
 #define LEADER_MS 8000
 
@@ -143,25 +144,17 @@ void snapshot_list_free(Gabion__ListSnapshotsReply *list)
 const Gabion__Snapshot *snapshot_list_find(
     const Gabion__ListSnapshotsReply *list,
     uint64_t directory,
-    const char *path,
     const char *name)
 {
-    const Gabion__Snapshot *by_path = NULL;
-
     for (size_t i = 0; i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
 
-        if (strcmp(snapshot->name, name) != 0) {
-            continue;
-        }
-        if (snapshot->directory == directory) {
+        if (strcmp(snapshot->name, name) == 0 &&
+            snapshot_owner(snapshot) == directory) {
             return snapshot;
         }
-        if (path != NULL && strcmp(snapshot->path, path) == 0) {
-            by_path = snapshot;
-        }
     }
-    return by_path;
+    return NULL;
 }
 
 uint64_t snapshot_new_id(void)

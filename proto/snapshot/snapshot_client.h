@@ -33,13 +33,11 @@ MUST_CHECK int snapshot_client_list(const struct snapshot_client *client,
 /* NULL is allowed. */
 void snapshot_list_free(Gabion__ListSnapshotsReply *list);
 
-/* Find the snapshot `name` of a directory. If that has none, or `directory` is
- * 0, find the newest one whose directory had `path`, which may be NULL. The
- * result is borrowed from the list, or NULL. */
+/* Find the snapshot `name` of a directory. The result is borrowed from the
+ * list, or NULL. */
 const Gabion__Snapshot *snapshot_list_find(
     const Gabion__ListSnapshotsReply *list,
     uint64_t directory,
-    const char *path,
     const char *name);
 
 /* Send the request, after setting its cluster and, for a new snapshot, its id.

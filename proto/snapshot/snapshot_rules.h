@@ -27,6 +27,12 @@ MUST_CHECK int snapshot_check_name(const char *what,
                                    const char *name,
                                    struct errmsg *msg);
 
+/* The directory to which the snapshot belongs now. It may have been removed. */
+static inline uint64_t snapshot_owner(const Gabion__Snapshot *snapshot)
+{
+    return snapshot->successor != 0 ? snapshot->successor : snapshot->directory;
+}
+
 bool snapshot_covers(const Gabion__Snapshot *snapshot, uint32_t realm);
 
 /* Check that the list has room for the snapshot.

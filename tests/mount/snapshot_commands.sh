@@ -102,7 +102,15 @@ gabion snapshot list
 gabion snapshot schedule
 gabion snapshot schedule /c --off
 status_shows "'schedule' not in warnings" || fail "the warning stays"
-gabion snapshot delete /c@manual
+
+echo "a new directory with the path of a removed one"
+mkdir "$mnt/c" "$mnt/other"
+expect_error "from before the directory was removed" gabion snapshot create /c manual
+gabion snapshot create /other manual
+mv -T "$mnt/other" "$mnt/c"
+expect_error "add --number $first for" gabion snapshot delete /c@manual
+gabion snapshot delete /c@manual --number "$first"
+[ -d "$mnt/c/.snapshots/manual" ] || fail "the wrong snapshot was deleted"
 
 echo "the leader of shard 0 fails while snapshots are taken"
 mkdir "$mnt/d"

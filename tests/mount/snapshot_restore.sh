@@ -76,6 +76,47 @@ echo other >"$data/note"
 gabion snapshot rollback "$data@one" >/dev/null
 must_equal "$data" "a replaced tree after a rollback"
 
+echo "a file that the mount has just created"
+mkdir -p "$mnt/new/sub"
+echo old >"$mnt/new/sub/file"
+gabion snapshot create /new one >/dev/null
+echo changed >"$mnt/new/sub/file"
+gabion snapshot rollback /new@one >/dev/null
+[ "$(cat "$mnt/new/sub/file")" = old ] || fail "the mount does not see the rollback"
+
+echo "removed directories get back their rules, snapshots and volumes"
+rules() {
+    gabion quota list | awk '{ print $(NF - 3), $(NF - 1), $NF, /removed/ }' | sort
+    gabion snapshot schedule | grep -e ^/ -e missed
+    gabion volume list | sort
+    find "$mnt"/site/{.,limited}/.snapshots -maxdepth 1 -name own
+}
+gabion volume create /site >/dev/null
+gabion volume create /site/volume >/dev/null
+mkdir -p "$mnt"/site/limited/build
+echo text | tee "$mnt/site/limited/file" >"$mnt/site/volume/file"
+gabion trash set /site/limited --keep 1d >/dev/null &
+gabion quota set /site/limited --files 4 >/dev/null
+wait $!
+gabion trash set /site/limited/build --keep 0 >/dev/null
+gabion snapshot schedule /site/limited --monthly 3 >/dev/null
+gabion snapshot create /site/limited own >/dev/null
+gabion snapshot create /site own >/dev/null
+fingerprint "$mnt/site" >"$work/before"
+rules >"$work/rules"
+for removed in site site/limited site/volume/file; do
+    rm -r "${mnt:?}/$removed"
+    gabion snapshot rollback /site@own >/dev/null
+    must_equal "$mnt/site" "the tree without $removed"
+    rules | diff "$work/rules" - || fail "the rules are not back after removing $removed"
+    [ "$(cat "$mnt/site/limited/.snapshots/own/file")" = text ] || fail "a snapshot cannot be read"
+done
+touch "$mnt"/site/limited/{kept,build/dropped}
+expect_error "quota exceeded" touch "$mnt"/site/limited/more
+rm "$mnt"/site/limited/{kept,build/dropped}
+[ "$(gabion trash list /site | grep -o '/kept\|/dropped')" = /kept ] || fail "the trash rules are not back"
+gabion quota remove /site/limited
+
 echo "more names than a shard locates"
 mkdir -p "$mnt/linked/sub"
 touch "$mnt/linked/file"

@@ -129,11 +129,17 @@ static int make_plan(struct plan *plan, const struct diff *diff)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
-        rc = plan_name(plan, &diff->names[i]);
+        rc = diff->names[i].is_reused ? 0 : plan_name(plan, &diff->names[i]);
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
 
+        if (rc == 0 && plan->apply->config->plan == NULL && !inode->is_new &&
+            !S_ISDIR(inode->type) &&
+            tree_find(plan->apply->goal, inode->ino) != NULL) {
+            rc = add_step(plan,
+                          (struct apply_step){ PHASE_RECALL, 0, inode, NULL });
+        }
         if (rc == 0 && plan->apply->config->plan == NULL &&
             (inode->is_new || inode->has_other_data || inode->has_other_attr)) {
             rc = add_step(plan,
@@ -153,12 +159,17 @@ static int run_chunk(void *context, size_t first, size_t n)
     const struct plan *plan = context;
     struct apply *apply = plan->apply;
     const struct apply_step *steps = &plan->steps[plan->first + first];
-    bool has_names = steps->phase != PHASE_INODES;
+    bool has_names = steps->name != NULL;
     struct op_queue queue = { .client = apply->config->client,
                               .failed = apply_failed,
                               .context = apply };
-    int rc = has_names ? 0 : apply_inodes(apply, &queue, steps, n);
+    int rc = 0;
 
+    if (!has_names) {
+        rc = steps->phase == PHASE_RECALL
+                 ? apply_recall(apply, steps, n)
+                 : apply_inodes(apply, &queue, steps, n);
+    }
     for (size_t i = 0; rc == 0 && has_names && i < n; i++) {
         rc = apply_name(apply, &queue, &steps[i]);
     }
@@ -167,7 +178,8 @@ static int run_chunk(void *context, size_t first, size_t n)
     apply->n_done += n;
     if (apply->config->progress != NULL) {
         progress_show(apply->config->progress, apply->n_done, plan->n_steps,
-                      has_names ? "changing names" : "restoring contents");
+                      steps->phase != PHASE_INODES ? "changing names"
+                                                   : "restoring contents");
     }
     (void)pthread_mutex_unlock(&apply->lock);
     return rc;
@@ -199,11 +211,17 @@ int apply_diff(const struct apply_config *config,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
     struct diff_inode *root = diff_find(config->diff, apply.goal->root->ino);
     struct plan plan = { .apply = &apply };
-    int rc = make_plan(&plan, config->diff);
+    int rc = 0;
 
-    if (rc == 0 && root != NULL) {
+    if (root != NULL) {
         root->copy = config->root;
         rc = config->root == 0 ? apply_create_root(&apply, root) : 0;
+    }
+    if (rc == 0 && config->rollback != NULL) {
+        rc = apply_reuse_directories(&apply);
+    }
+    if (rc == 0) {
+        rc = make_plan(&plan, config->diff);
     }
     if (rc == 0) {
         rc = run_plan(&plan);

@@ -5,6 +5,8 @@
  * kept inodes, so a new diff from that state completes the work. */
 #pragma once
 
+#include "ctl/tree/tree_command.h"
+
 #include "client/fs.h"
 #include "transfer/diff/diff.h"
 #include "transfer/stream/stream.h"
@@ -27,6 +29,9 @@ struct apply_config {
     /* If the goal is not a snapshot, this describes its new inodes, by the
      * sequence in their numbers. Only names are applied then. */
     const struct stream_plan *plan;
+    /* For a rollback, the command with its `rpc`, and otherwise NULL. Volumes
+     * are then created as volumes, and no directory is replaced needlessly. */
+    const struct tree_call *rollback;
 };
 
 struct apply_totals {

@@ -20,6 +20,7 @@ struct apply {
 
 /* In the order of execution. */
 enum apply_phase {
+    PHASE_RECALL,      /* end the mounts' ownership of kept files */
     PHASE_DETACH,      /* remove files, and rename what is in the way */
     PHASE_DIRECTORIES, /* create and move them, from the top down */
     PHASE_FILES,       /* create and move other inodes */
@@ -32,8 +33,9 @@ enum apply_phase {
 struct apply_step {
     enum apply_phase phase;
     uint32_t rank;
-    struct diff_inode *inode;     /* borrowed */
-    const struct diff_name *name; /* borrowed; NULL for PHASE_INODES */
+    struct diff_inode *inode; /* borrowed */
+    const struct diff_name
+        *name; /* borrowed; NULL in the first and last phase */
 };
 
 /* The live inode for an inode of the goal. */
@@ -52,7 +54,23 @@ MUST_CHECK int apply_name(struct apply *apply,
 MUST_CHECK int apply_create_root(struct apply *apply, struct diff_inode *root);
 MUST_CHECK int apply_publish_root(const struct apply *apply);
 
+/* ----------------------------------------------------------- apply_reuse.c */
+
+/* Whether a name that `side` has is that of a volume's root. */
+bool apply_is_volume(const struct diff_name *name, enum diff_side side);
+
+/* Set `is_reused` in the names, and `copy` in their new inodes. That of the
+ * root must be set. Errors: -ENOMEM */
+MUST_CHECK int apply_reuse_directories(const struct apply *apply);
+
 /* ---------------------------------------------------------- apply_inodes.c */
+
+/* A mount owns the files that it has created in a leased directory, and the
+ * shard does not know that. A snapshot reveals their numbers, so look up their
+ * live names, as any other client must. That recalls those leases. */
+MUST_CHECK int apply_recall(const struct apply *apply,
+                            const struct apply_step *steps,
+                            size_t n);
 
 MUST_CHECK int apply_inodes(struct apply *apply,
                             struct op_queue *queue,

@@ -158,3 +158,25 @@ int apply_inodes(struct apply *apply,
     inspect_clear(&chunk.goal);
     return rc;
 }
+
+int apply_recall(const struct apply *apply,
+                 const struct apply_step *steps,
+                 size_t n)
+{
+    const struct tree *source = &apply->config->diff->trees[DIFF_SOURCE];
+    struct inspection live = { .n = n };
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct tree_node *node = tree_find(source, steps[i].inode->ino);
+
+        if (node == NULL) { /* it has the same names in both trees */
+            node = tree_find(apply->goal, steps[i].inode->ino);
+        }
+        live.inos[i] = node->names->parent->ino;
+        live.names[i] = node->names->text;
+    }
+    rc = inspect_all(source->meta, &live);
+    inspect_clear(&live);
+    return rc;
+}

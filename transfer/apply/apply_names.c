@@ -2,10 +2,13 @@
  * PHASE_INODES, so that no user sees it with the wrong permissions. */
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "ctl/tree/volume.h"
 #include "proto/ino.h"
 #include "proto/wire.h"
 
+#include "client/cluster/map_watch.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
@@ -112,6 +115,32 @@ static int add_create(const struct apply *apply,
     return op_queue_add(queue, place.parent, &op);
 }
 
+/* Create a volume that will have the path of `name`. */
+static int create_volume(struct apply *apply,
+                         struct diff_inode *inode,
+                         const struct tree_name *name,
+                         struct place place)
+{
+    struct tree_call call = *apply->config->rollback;
+    char text[NAME_LENGTH_MAX + 1];
+    struct realm_place at = { .parent = place.parent, .name = text };
+    char *path = tree_name_path(name, apply->config->path);
+    int rc;
+
+    if (path == NULL) {
+        return -ENOMEM;
+    }
+    (void)snprintf(text, sizeof text, "%s", place.name);
+    (void)pthread_mutex_lock(&apply->lock);
+    call.map = map_watch_newest(apply->config->client->watch);
+    rc = volume_create_at(&call, path, 0700, &at, apply->config->msg);
+    cluster_map_unref(call.map);
+    (void)pthread_mutex_unlock(&apply->lock);
+    inode->copy = at.ino;
+    free(path);
+    return rc;
+}
+
 static struct place goal_place(const struct apply *apply,
                                const struct tree_name *name)
 {
@@ -169,6 +198,10 @@ int apply_name(struct apply *apply,
         queue->subject = step->name->in[DIFF_SOURCE];
         return change_name(apply, queue, step);
     }
+    if (apply->config->rollback != NULL &&
+        apply_is_volume(step->name, DIFF_GOAL)) {
+        return create_volume(apply, step->inode, to, goal_place(apply, to));
+    }
     queue->subject = to;
     return step->phase == PHASE_LINKS
                ? add_link(queue, apply_target(apply, step->inode->ino),
@@ -181,7 +214,16 @@ int apply_create_root(struct apply *apply, struct diff_inode *root)
     const struct apply_config *config = apply->config;
     const struct place place = { config->parent, config->temporary };
     struct op_queue queue = { .client = config->client };
+    struct snapshot_inode goal = { apply->goal->snapshot,
+                                   { .ino = root->ino } };
 
+    if (config->rollback != NULL) {
+        int rc = snapshot_find_attr(apply->goal->meta, &goal);
+
+        if (rc != 0 || ino_realm(goal.attr.parent) != ino_realm(root->ino)) {
+            return rc != 0 ? rc : create_volume(apply, root, NULL, place);
+        }
+    }
     return op_queue_finish(&queue, add_create(apply, &queue, root, place));
 }
 

@@ -35,6 +35,7 @@ struct diff_name {
     size_t next_unpaired;                   /* private */
     bool
         is_replaced; /* the goal may have the source's name for another inode */
+    bool is_reused;  /* needs no change, once the diff is being applied */
 };
 
 struct diff {

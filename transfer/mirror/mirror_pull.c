@@ -123,7 +123,7 @@ static void *run_sender(void *context)
     struct send_totals unused;
     char name[NAME_MAX + 1];
 
-    if (snapshot_list_find(pull->target->list, pull->target->root, NULL,
+    if (snapshot_list_find(pull->target->list, pull->target->root,
                            snapshot.name) != NULL) {
         (void)snprintf(name, sizeof name, "%.240s-%08" PRIx32, snapshot.name,
                        (uint32_t)snapshot.id);

@@ -91,7 +91,7 @@ static int check_snapshots(struct receiver *receiver,
                    config->path, same->name);
         return -EALREADY;
     }
-    if (snapshot_list_find(receiver->list, config->root, NULL, header->name) !=
+    if (snapshot_list_find(receiver->list, config->root, header->name) !=
         NULL) {
         errmsg_set(receiver->msg,
                    "%s has a different snapshot with the name %s: delete it "

@@ -85,7 +85,7 @@ int receive_keep_state(const struct receiver *receiver)
     do {
         name = snapshot_time_name("before-receive", time_ms);
         time_ms += 1000;
-    } while (snapshot_list_find(receiver->list, receiver->config->root, NULL,
+    } while (snapshot_list_find(receiver->list, receiver->config->root,
                                 name.text) != NULL);
     gabion__change_snapshot_request__init(&request);
     request.name = name.text;

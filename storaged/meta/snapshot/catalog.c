@@ -219,6 +219,7 @@ static void reply_confined(const struct listing *listing,
             copies[i].id = snapshot->id;
             copies[i].name = snapshot->name;
             copies[i].directory = is_inside ? snapshot->directory : root;
+            copies[i].successor = is_inside ? snapshot->successor : 0;
             copies[i].created_ms = snapshot->created_ms;
             if (root == META_ROOT_INO) {
                 copies[i].origin = snapshot->origin;

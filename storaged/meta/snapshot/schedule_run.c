@@ -37,7 +37,7 @@ static void find_series(const struct catalog *catalog,
          i < catalog->list->n_snapshot && n < SNAPSHOTS_PER_REALM_MAX; i++) {
         const Gabion__Snapshot *snapshot = catalog->list->snapshot[i];
 
-        if (snapshot->is_scheduled && snapshot->directory == directory) {
+        if (snapshot->is_scheduled && snapshot_owner(snapshot) == directory) {
             ret_series->snapshots[n] = snapshot;
             ret_series->times_ms[n++] = snapshot->created_ms;
         }

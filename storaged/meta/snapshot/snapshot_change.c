@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/snapshot/snapshot_client.h"
 #include "proto/snapshot/snapshot_rules.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
@@ -211,6 +212,42 @@ static int set_schedule(struct catalog *catalog,
     return catalog_put_schedule(catalog, &schedule);
 }
 
+/* The snapshots come first, so that the schedule finds its whole series. */
+static int set_successor(struct catalog *catalog,
+                         const Gabion__ChangeSnapshotRequest *request,
+                         struct errmsg *msg)
+{
+    const Gabion__SnapshotSchedule *old;
+    int rc = request->successor != request->directory
+                 ? check_directory(request->successor, request->path, msg)
+                 : -EINVAL;
+
+    for (size_t i = 0; rc == 0 && i < catalog->list->n_snapshot; i++) {
+        Gabion__Snapshot snapshot = *catalog->list->snapshot[i];
+
+        if (snapshot_owner(&snapshot) == request->directory &&
+            snapshot_list_find(catalog->list, request->successor,
+                               snapshot.name) == NULL) {
+            snapshot.successor = request->successor;
+            snapshot.path = request->path;
+            rc = catalog_put(catalog, &snapshot);
+        }
+    }
+    old = rc == 0 ? catalog_find_schedule(catalog, request->directory) : NULL;
+    if (old == NULL || old->mirror != NULL) {
+        return rc;
+    }
+    if (catalog_find_schedule(catalog, request->successor) == NULL) {
+        Gabion__SnapshotSchedule schedule = *old;
+
+        schedule.directory = request->successor;
+        schedule.path = request->path;
+        schedule.tried_ms = old->failure[0] == '\0' ? old->tried_ms : 0;
+        rc = catalog_put_schedule(catalog, &schedule);
+    }
+    return rc != 0 ? rc : catalog_remove(catalog, true, request->directory);
+}
+
 static int change_existing(struct snapshotter *snapshotter,
                            const Gabion__Snapshot *snapshot,
                            const Gabion__ChangeSnapshotRequest *request,
@@ -266,6 +303,8 @@ int snapshot_change(struct snapshotter *snapshotter,
         return report_mirror(catalog, request->schedule);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_END_MIRROR:
         return catalog_remove(catalog, true, request->directory);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_SUCCESSOR:
+        return set_successor(catalog, request, msg);
     default:
         errmsg_set(msg, "the snapshot has been deleted");
         return -ENOENT;

@@ -27,8 +27,7 @@ static int check_catalog(const struct taking *taking, struct errmsg *msg)
     const Gabion__ListSnapshotsReply *list = taking->snapshotter->catalog.list;
     const Gabion__Snapshot *snapshot = &taking->snapshot;
 
-    if (snapshot_list_find(list, snapshot->directory, NULL, snapshot->name) !=
-        NULL) {
+    if (snapshot_list_find(list, snapshot->directory, snapshot->name) != NULL) {
         errmsg_set(msg, "snapshot '%s' of %s already exists", snapshot->name,
                    snapshot->path);
         return -EEXIST;
@@ -156,8 +155,8 @@ static int publish(struct taking *taking, uint32_t lock_s, struct errmsg *msg)
          time_ms += 1000) {
         name = snapshot_time_name(snapshot.is_scheduled ? "auto" : "manual",
                                   time_ms);
-        if (snapshot_list_find(catalog->list, snapshot.directory, NULL,
-                               name.text) == NULL) {
+        if (snapshot_list_find(catalog->list, snapshot.directory, name.text) ==
+            NULL) {
             snapshot.name = name.text;
         }
     }

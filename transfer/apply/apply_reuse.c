@@ -1,0 +1,124 @@
+/* Where the diff replaces a directory with another one of the same path, the
+ * live one is used again. It so keeps what belongs to its inode: its quota and
+ * other rules, its snapshots, and the programs and mounts that are inside it.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/ino.h"
+
+#include "transfer/apply/apply_impl.h"
+
+/* The name of a directory that only one side has. */
+struct candidate {
+    struct hash_link link;
+    struct diff_name *name; /* borrowed */
+};
+
+struct reuse {
+    const struct apply *apply; /* borrowed */
+    struct candidate *all;     /* owned */
+    size_t n;
+    struct hash_table removed; /* by parent and text */
+    struct hash_table reused;  /* by inode number */
+};
+
+static bool is_candidate(const struct diff_name *name)
+{
+    return S_ISDIR(name->inode->type) &&
+           (name->in[DIFF_SOURCE] == NULL || name->in[DIFF_GOAL] == NULL);
+}
+
+static int64_t rank(const struct candidate *candidate)
+{
+    const struct tree_name *to = candidate->name->in[DIFF_GOAL];
+
+    return to != NULL ? (int64_t)to->parent->depth : -1;
+}
+
+/* Removed names first, and then added ones from the top down. */
+static int compare_candidates(const void *left, const void *right)
+{
+    return (rank(left) > rank(right)) - (rank(left) < rank(right));
+}
+
+static uint64_t hash_place(uint64_t parent, const char *text)
+{
+    return hash_buffer(parent, text, strlen(text));
+}
+
+bool apply_is_volume(const struct diff_name *name, enum diff_side side)
+{
+    return ino_realm(name->inode->ino) !=
+           ino_realm(name->in[side]->parent->ino);
+}
+
+static void pair(struct reuse *reuse, struct diff_name *added)
+{
+    const struct tree_name *to = added->in[DIFF_GOAL];
+    uint64_t parent = apply_target(reuse->apply, to->parent->ino);
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &reuse->removed,
+                               hash_place(parent, to->text)) {
+        struct diff_name *old = HASH_ENTRY(link, struct candidate, link)->name;
+        const struct tree_name *from = old->in[DIFF_SOURCE];
+
+        if (from->parent->ino == parent && strcmp(from->text, to->text) == 0 &&
+            apply_is_volume(old, DIFF_SOURCE) ==
+                apply_is_volume(added, DIFF_GOAL)) {
+            added->inode->copy = old->inode->ino;
+            added->is_reused = old->is_reused = true;
+            hash_table_remove(&reuse->removed, link);
+            hash_table_insert(&reuse->reused, link, hash_u64(old->inode->ino));
+            return;
+        }
+    }
+}
+
+static void pair_all(struct reuse *reuse)
+{
+    qsort(reuse->all, reuse->n, sizeof *reuse->all, compare_candidates);
+    for (size_t i = 0; i < reuse->n; i++) {
+        const struct tree_name *from = reuse->all[i].name->in[DIFF_SOURCE];
+
+        if (from != NULL) {
+            hash_table_insert(&reuse->removed, &reuse->all[i].link,
+                              hash_place(from->parent->ino, from->text));
+        } else {
+            pair(reuse, reuse->all[i].name);
+        }
+    }
+}
+
+int apply_reuse_directories(const struct apply *apply)
+{
+    struct diff *diff = apply->config->diff;
+    struct reuse reuse = { .apply = apply,
+                           .all =
+                               calloc(diff->n_names + 1, sizeof *reuse.all) };
+
+    if (reuse.all == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < diff->n_names; i++) {
+        if (is_candidate(&diff->names[i])) {
+            reuse.all[reuse.n++].name = &diff->names[i];
+        }
+    }
+    pair_all(&reuse);
+    /* Any name in such a directory may now be in the way of a new one. */
+    for (size_t i = 0; i < diff->n_names; i++) {
+        const struct tree_name *from = diff->names[i].in[DIFF_SOURCE];
+
+        if (from != NULL &&
+            hash_table_find(&reuse.reused, hash_u64(from->parent->ino)) !=
+                NULL) {
+            diff->names[i].is_replaced = true;
+        }
+    }
+    hash_table_close(&reuse.removed);
+    hash_table_close(&reuse.reused);
+    free(reuse.all);
+    return 0;
+}
