@@ -1,5 +1,6 @@
 #include "ctl/create.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -185,6 +186,55 @@ static int issue_first(const struct host_setup *setup,
     return rc;
 }
 
+/* Those of the cluster, and then two for each node. */
+static const char *const cluster_files[] = { NODE_FILES_KEYS, "authority.pem",
+                                             "admin.pem" };
+#define N_CLUSTER_FILES (sizeof cluster_files / sizeof *cluster_files)
+
+static bool find_path(const char *dir, size_t index, char *ret_path)
+{
+    char name[64];
+
+    if (index < N_CLUSTER_FILES) {
+        return node_files_path(dir, cluster_files[index], ret_path, NULL) == 0;
+    }
+    index -= N_CLUSTER_FILES;
+    (void)snprintf(name, sizeof name,
+                   index % 2 == 0 ? "node-%zu.pem" : "storaged-%zu.conf",
+                   index / 2 + 1);
+    return node_files_path(dir, name, ret_path, NULL) == 0;
+}
+
+/* Write all files but cluster.conf. A failure removes those that are new, so
+ * that the command can be repeated. */
+static int write_files(const struct host_setup *setup,
+                       const char *authority,
+                       uint32_t n_nodes,
+                       struct errmsg *msg)
+{
+    bool is_new[N_CLUSTER_FILES + (size_t)2 * HOST_DISKS_MAX];
+    size_t n = N_CLUSTER_FILES + (size_t)2 * n_nodes;
+    char path[NODE_FILES_PATH_SIZE];
+    struct stat unused;
+    int rc;
+
+    assert(n_nodes <= HOST_DISKS_MAX);
+    for (size_t i = 0; i < n; i++) {
+        is_new[i] = find_path(setup->dir, i, path) &&
+                    lstat(path, &unused) != 0 && errno == ENOENT;
+    }
+    rc = create_keys(setup->dir, msg);
+    if (rc == 0) {
+        rc = issue_first(setup, authority, n_nodes, msg);
+    }
+    for (size_t i = 0; rc != 0 && i < n; i++) {
+        if (is_new[i] && find_path(setup->dir, i, path)) {
+            (void)unlink(path);
+        }
+    }
+    return rc;
+}
+
 /* ------------------------------------------------------------------ report */
 
 /* Measure the filesystem of `path`, or that of its nearest existing parent. */
@@ -309,10 +359,10 @@ int create_cluster(const struct create_plan *plan,
         rc = write_conf(conf, plan, &map, msg);
     }
     if (rc == 0) {
-        rc = create_keys(dir, msg);
-    }
-    if (rc == 0) {
-        rc = issue_first(setup, authority, plan->hosts[0].n_disks, msg);
+        rc = write_files(setup, authority, plan->hosts[0].n_disks, msg);
+        if (rc != 0) {
+            (void)unlink(conf);
+        }
     }
     if (rc == 0) {
         rc = report_and_start(authority, plan, setup, map, msg);

@@ -81,7 +81,7 @@ static const char overview[] =
     "  gabion node add host7 --cluster host1\n";
 
 static const char status_page[] =
-    "gabion status --cluster HOST [--verbose] [--json]\n"
+    "gabion status [--verbose] [--json]\n"
     "\n"
     "Show the cluster's health and the reasons for it, how many more nodes and hosts\n"
     "may fail, the progress of repairs, and the state and space of each node. Warn\n"
@@ -115,7 +115,7 @@ static const char status_page[] =
     "  gabion status --cluster host1,host2\n";
 
 static const char top_page[] =
-    "gabion top --cluster HOST [--once]\n"
+    "gabion top [--once]\n"
     "\n"
     "Show each node's write and read rate, the number of metadata shards that it\n"
     "leads, their commit rate, and its latency. Show the number of mounts and\n"
@@ -137,8 +137,8 @@ static const char top_page[] =
     "  gabion top --cluster host1\n";
 
 static const char mounts_page[] =
-    "gabion mounts --cluster HOST [--json]\n"
-    "gabion mounts evict ID|HOST... --cluster HOST [--json]\n"
+    "gabion mounts [--json]\n"
+    "gabion mounts evict ID|HOST... [--json]\n"
     "\n"
     "List the mounts and S3 gateways with their host, version, identity and load. The\n"
     "load is that of the last 3 s: requests of programs or S3 clients, and file data.\n"
@@ -165,12 +165,12 @@ static const char mounts_page[] =
     "  gabion mounts evict 42 --cluster host1\n";
 
 static const char shards_page[] =
-    "gabion shards --cluster HOST [--json]\n"
-    "gabion shards grow N --cluster HOST [--dry-run] [--no-wait] [--json]\n"
-    "gabion shards rebalance --cluster HOST [--dry-run] [--no-wait] [--json]\n"
-    "gabion shards move SLOTS SHARD --cluster HOST [--dry-run] [--no-wait] [--json]\n"
-    "gabion shards wait --cluster HOST [--json]\n"
-    "gabion shards cancel --cluster HOST [--no-wait] [--json]\n"
+    "gabion shards [--json]\n"
+    "gabion shards grow N [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards rebalance [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards move SLOTS SHARD [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards wait [--json]\n"
+    "gabion shards cancel [--no-wait] [--json]\n"
     "\n"
     "Metadata is divided into 1024 slots, each served by one shard. Slots move while\n"
     "the cluster is in use, and the moves go on if this command or a node is stopped.\n"
@@ -197,8 +197,8 @@ static const char shards_page[] =
     "  gabion shards rebalance --dry-run --cluster host1\n";
 
 static const char config_page[] =
-    "gabion config get [NAME...] --cluster HOST [--json]\n"
-    "gabion config set NAME VALUE --cluster HOST [--json] [--yes]\n"
+    "gabion config get [NAME...] [--json]\n"
+    "gabion config set NAME VALUE [--json] [--yes]\n"
     "\n"
     "Show or change the settings of the running cluster. A change reaches all nodes\n"
     "and mounts within seconds, and survives restarts. cluster.conf gives only the\n"
@@ -233,7 +233,7 @@ static const char config_page[] =
     "  gabion config set repair_limit 100MiB/s --cluster host1\n";
 
 static const char dashboard_page[] =
-    "gabion dashboard --cluster HOST [--listen ADDRESS:PORT] [--history FILE]\n"
+    "gabion dashboard [--listen ADDRESS:PORT] [--history FILE]\n"
     "\n"
     "Serve a read-only web page that shows the cluster's health and what to do about\n"
     "it, capacity, hosts and disks, repairs, load, clients and recent events. It runs\n"
@@ -258,7 +258,7 @@ static const char dashboard_page[] =
     "      --tls-certificate web.crt --tls-key web.key\n";
 
 static const char df_page[] =
-    "gabion df --cluster HOST [--json]\n"
+    "gabion df [--json]\n"
     "\n"
     "Show the space that files can use, as df(1) does on a mount. The figures exclude\n"
     "parity, and count only space that can hold whole stripes, with each block on a\n"
@@ -279,7 +279,7 @@ static const char df_page[] =
     "  gabion df --cluster host1 --json\n";
 
 static const char fsck_page[] =
-    "gabion fsck --cluster HOST [--metadata | --quick] [--json]\n"
+    "gabion fsck [--metadata | --quick] [--json]\n"
     "\n"
     "Check the filesystem while it is in use. fsck first checks each metadata shard\n"
     "and the references between shards. It then reads every block over the network,\n"
@@ -338,7 +338,7 @@ static const char policy_page[] =
     "  gabion policy /mnt/gabion/letters default,encrypted -R\n";
 
 static const char scrub_page[] =
-    "gabion scrub --cluster HOST [--now] [--allow-deletion] [--json]\n"
+    "gabion scrub [--now] [--allow-deletion] [--json]\n"
     "\n"
     "Show the progress and results of each node's scrub. Nodes verify the checksums\n"
     "of all their blocks automatically, once per `scrub_period` (gabion config).\n"
@@ -363,8 +363,8 @@ static const char scrub_page[] =
     "  gabion scrub --now --cluster host1 || gabion repair --cluster host1\n";
 
 static const char repair_page[] =
-    "gabion repair --cluster HOST [--now] [--json]\n"
-    "gabion rebalance --cluster HOST [--now] [--json]\n"
+    "gabion repair [--now] [--json]\n"
+    "gabion rebalance [--now] [--json]\n"
     "\n"
     "Wait until no block is missing or misplaced. The cluster repairs and rebalances\n"
     "automatically, and the two commands are identical. Progress is shown on standard\n"
@@ -387,8 +387,8 @@ static const char repair_page[] =
 static const char create_page[] =
     "gabion cluster create DIR HOST... [--data DIR,...] [--metadata DIR]\n"
     "                      [--policy POLICY] [--disks N] [--zone ZONE]\n"
-    "gabion cluster spread --cluster HOST [--json]\n"
-    "gabion identity node/ID|admin/NAME FILE --authority FILE\n"
+    "gabion cluster spread [--json]\n"
+    "gabion identity node/ID|admin/NAME FILE [--authority FILE]\n"
     "\n"
     "Nodes, clients and administrators authenticate with TLS 1.3. Each needs an\n"
     "identity: a file with a private key and a certificate that is signed by the\n"
@@ -427,12 +427,12 @@ static const char create_page[] =
     "  gabion identity admin/ann ann.pem --authority /etc/gabion/authority.pem\n";
 
 static const char client_page[] =
-    "gabion client list --cluster HOST [--json]\n"
-    "gabion client add NAME FILE --authority FILE [--path DIR [--owner USER]]\n"
-    "                  [--mode ro|rw] [--squash root|all] --cluster HOST\n"
-    "gabion client renew NAME FILE --authority FILE --cluster HOST\n"
-    "gabion client limit NAME [--ops N] [--bytes SIZE] --cluster HOST [--json]\n"
-    "gabion client remove NAME --cluster HOST\n"
+    "gabion client list [--json]\n"
+    "gabion client add NAME FILE [--path DIR [--owner USER]]\n"
+    "                  [--mode ro|rw] [--squash root|all]\n"
+    "gabion client renew NAME FILE\n"
+    "gabion client limit NAME [--ops N] [--bytes SIZE] [--json]\n"
+    "gabion client remove NAME\n"
     "\n"
     "Manage the clients that may mount the filesystem. By default a client can read\n"
     "and write all files.\n"
@@ -480,12 +480,12 @@ static const char client_page[] =
     "  gabion client limit web --ops 500 --bytes 20M\n";
 
 static const char s3_page[] =
-    "gabion s3 user list --cluster HOST [--json]\n"
+    "gabion s3 user list [--json]\n"
     "gabion s3 user add NAME [--owner USER] [--path DIR] [--mode ro|rw]\n"
-    "                   [--squash root|all] --cluster HOST [--json]\n"
-    "gabion s3 user show NAME --cluster HOST [--json]\n"
-    "gabion s3 user rotate NAME --cluster HOST [--json]\n"
-    "gabion s3 user remove NAME --cluster HOST\n"
+    "                   [--squash root|all] [--json]\n"
+    "gabion s3 user show NAME [--json]\n"
+    "gabion s3 user rotate NAME [--json]\n"
+    "gabion s3 user remove NAME\n"
     "\n"
     "Manage the users of the S3 gateway, gabion-s3. A user is a client that has an\n"
     "access key. The client's restrictions and rate limits apply to its S3 requests\n"
@@ -523,8 +523,8 @@ static const char s3_page[] =
     "  gabion client limit web --ops 500 --bytes 20M\n";
 
 static const char backup_page[] =
-    "gabion backup DIR --cluster HOST [--keep TIME] [--yes]\n"
-    "gabion backup --release --cluster HOST\n"
+    "gabion backup DIR [--keep TIME] [--yes]\n"
+    "gabion backup --release\n"
     "\n"
     "Write a consistent copy of all metadata to the new directory DIR: names,\n"
     "attributes, the locations of file data, and files of up to 16 KiB. The cluster\n"
@@ -585,16 +585,16 @@ static const char disk_page[] =
     "  gabion disk replace /srv/disk2 && gabion repair\n";
 
 static const char node_page[] =
-    "gabion node list --cluster HOST [--json]\n"
-    "gabion node add ADDRESS [--disks N] [--zone ZONE] [--weight W] --cluster HOST\n"
-    "gabion node token ID[-LAST] --authority FILE [--valid TIME]\n"
+    "gabion node list [--json]\n"
+    "gabion node add ADDRESS [--disks N] [--zone ZONE] [--weight W]\n"
+    "gabion node token ID[-LAST] [--valid TIME]\n"
     "gabion node join TOKEN HOST... [--data DIR,...] [--metadata DIR] [--dir DIR]\n"
-    "gabion node zone ID|HOST... ZONE --cluster HOST [--json]\n"
-    "gabion node weight ID W --cluster HOST [--json]\n"
-    "gabion node drain ID [--cancel] --cluster HOST [--json]\n"
-    "gabion node remove ID --cluster HOST [--json]\n"
-    "gabion node dead ID --cluster HOST [--json]\n"
-    "gabion node maintenance ID|HOST... [--for TIME | --cancel] --cluster HOST\n"
+    "gabion node zone ID|HOST... ZONE [--json]\n"
+    "gabion node weight ID W [--json]\n"
+    "gabion node drain ID [--cancel] [--json]\n"
+    "gabion node remove ID [--json]\n"
+    "gabion node dead ID [--json]\n"
+    "gabion node maintenance ID|HOST... [--for TIME | --cancel]\n"
     "\n"
     "Manage the storage nodes while the cluster stays online. Each disk is a node.\n"
     "Data moves in the background, and gabion rebalance waits for it. Nodes renew\n"

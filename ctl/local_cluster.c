@@ -12,6 +12,7 @@
 
 #include "common/config.h"
 #include "common/tls/authority.h"
+#include "common/tls/identity.h"
 #include "ctl/node_files.h"
 
 /* The addresses in cluster.conf. */
@@ -43,24 +44,34 @@ static char *find_file(const char *name)
     return path;
 }
 
-/* The readable file that was written last. */
+/* The readable file that was written last. Valid identities come first. */
 struct newest {
     char *path; /* owned; NULL: none yet */
     time_t time;
 };
 
+static bool is_valid(const char *path)
+{
+    struct identity *identity = NULL;
+    int rc = identity_load(path, &identity, &(struct errmsg){ "" });
+
+    identity_unref(identity);
+    return rc == 0;
+}
+
 static void offer(struct newest *newest, const char *dir, const char *name)
 {
     struct stat st;
+    time_t time;
     char *path;
 
     if (asprintf(&path, "%s/%s", dir, name) < 0) {
         return;
     }
-    if (access(path, R_OK) == 0 && stat(path, &st) == 0 &&
-        st.st_mtime >= newest->time) {
+    time = is_valid(path) && stat(path, &st) == 0 ? st.st_mtime : 0;
+    if (access(path, R_OK) == 0 && time >= newest->time) {
         free(newest->path);
-        *newest = (struct newest){ path, st.st_mtime };
+        *newest = (struct newest){ path, time };
     } else {
         free(path);
     }

@@ -73,6 +73,8 @@ int host_service_allow(uint32_t node,
     char path[128];
     int rc;
 
+    (void)mkdir("/etc/systemd", 0755); /* a minimal system lacks these */
+    (void)mkdir("/etc/systemd/system", 0755);
     (void)snprintf(path, sizeof path, DROP_IN_DIR, node);
     rc = mkdir(path, 0755) == 0 || errno == EEXIST ? 0 : -errno;
     if (rc == 0) {

@@ -67,6 +67,11 @@ expect_error "already has the address" create "127.0.0.1:$((port + 3))" "${data[
 touch "$work/disk3/precious"
 expect_error "disk3 is not empty, it has 'precious'" create "${data[@]}"
 rm "$work/disk3/precious"
+mkdir "$work/single"
+touch "$work/single/admin.pem"
+expect_error "admin.pem" gabion cluster create "$work/single" 127.0.0.1
+[ "$(ls "$work/single")" = admin.pem ] || fail "a failed creation leaves $(ls "$work/single")"
+rm "$work/single/admin.pem"
 gabion cluster create "$work/single" 127.0.0.1 | grep '^survives: NO failure' >/dev/null || fail "no word about copies:1"
 
 create "${data[@]}" --metadata "$work/ssd" >"$work/said"
@@ -92,6 +97,8 @@ cp "$etc"/{cluster,storaged-1}.conf "$work/aged"
 touch -d '400 days ago' "$work/aged/node-1.pem"
 cp "$etc/node-1.pem" "$work/disk1/identity.pem"
 GABION_CONFIG_DIR=$work/aged gabion node list >/dev/null || fail "the renewed identity is not found"
+"$build/tests/cluster/expire_identity" "$etc/authority.pem" "$etc/node-1.pem" -60 "$work/aged/node-9.pem"
+GABION_CONFIG_DIR=$work/aged gabion node list >/dev/null || fail "an expired identity hides a valid one"
 
 # No disk is given up while the cluster needs it, or for one that is in use.
 new_disk large 2G
