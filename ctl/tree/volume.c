@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
@@ -61,6 +62,32 @@ static int change_client(const struct tree_call *call,
     return rc;
 }
 
+static void name_client(uint64_t id, char ret_name[ROLE_NAME_SIZE])
+{
+    (void)snprintf(ret_name, ROLE_NAME_SIZE, "volume-%08" PRIx32, (uint32_t)id);
+}
+
+void volume_remove_leftovers(const struct tree_call *call, const char *top)
+{
+    for (size_t i = 0; i < call->map->n_clients; i++) {
+        const struct cluster_client_entry *client = &call->map->clients[i];
+        Gabion__ChangeClientRequest request;
+        Gabion__Confines confines;
+        char name[ROLE_NAME_SIZE];
+
+        name_client(client->id, name);
+        if (!client->is_removed && strcmp(client->name, name) == 0 &&
+            tree_path_contains(top, client->confines.path)) {
+            gabion__confines__init(&confines);
+            gabion__change_client_request__init(&request);
+            request.cluster = call->map->id;
+            request.name = name;
+            request.confines = &confines;
+            (void)change_client(call, &request, NULL);
+        }
+    }
+}
+
 int volume_create_at(const struct tree_call *call,
                      char *path,
                      uint32_t mode,
@@ -70,7 +97,7 @@ int volume_create_at(const struct tree_call *call,
     const struct realm_owner root = { .mode = mode };
     Gabion__ChangeClientRequest request;
     Gabion__Confines confines;
-    char name[32];
+    char name[ROLE_NAME_SIZE];
     int rc;
 
     gabion__confines__init(&confines);
@@ -81,8 +108,7 @@ int volume_create_at(const struct tree_call *call,
     request.id = snapshot_new_id() | CLUSTER_CONFINED_BITS;
     request.name = name;
     request.confines = &confines;
-    (void)snprintf(name, sizeof name, "volume-%08" PRIx32,
-                   (uint32_t)request.id);
+    name_client(request.id, name);
     rc = change_client(call, &request, msg);
     if (rc != 0) {
         return rc;

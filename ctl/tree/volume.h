@@ -19,3 +19,7 @@ MUST_CHECK int volume_create_at(const struct tree_call *call,
 MUST_CHECK int volume_create(const struct tree_call *call,
                              struct tree_path *path,
                              struct errmsg *msg);
+
+/* Try to remove the temporary clients that interrupted creations of volumes at
+ * or below `top` have left. */
+void volume_remove_leftovers(const struct tree_call *call, const char *top);

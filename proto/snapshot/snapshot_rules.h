@@ -13,13 +13,14 @@
 #include "common/err.h"
 #include "proto/snapshot.pb-c.h"
 
-#define SNAPSHOTS_MAX           4096u
-#define SNAPSHOTS_PER_REALM_MAX 1023u
-#define SNAPSHOT_SCHEDULES_MAX  1024u
-#define SNAPSHOT_CHANGES_MAX    64u /* in a ChangeHistoryRequest */
-#define SNAPSHOT_HOLDS_MAX      16u
-#define SNAPSHOT_LOCK_S_MAX     (3653u * 86400u)
-#define SNAPSHOT_EVERY_S_MAX    (365u * 86400u)
+#define SNAPSHOTS_MAX            4096u
+#define SNAPSHOTS_PER_REALM_MAX  1023u
+#define SNAPSHOT_SCHEDULES_MAX   1024u
+#define SNAPSHOT_CHANGES_MAX     64u /* in a ChangeHistoryRequest */
+#define SNAPSHOT_HOLDS_MAX       16u
+#define SNAPSHOT_SUCCESSIONS_MAX 512u
+#define SNAPSHOT_LOCK_S_MAX      (3653u * 86400u)
+#define SNAPSHOT_EVERY_S_MAX     (365u * 86400u)
 
 /* Check the name of a snapshot or hold, which `what` specifies.
  * Errors: -EINVAL, described in `msg` */

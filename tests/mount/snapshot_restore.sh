@@ -115,6 +115,21 @@ touch "$mnt"/site/limited/{kept,build/dropped}
 expect_error "quota exceeded" touch "$mnt"/site/limited/more
 rm "$mnt"/site/limited/{kept,build/dropped}
 [ "$(gabion trash list /site | grep -o '/kept\|/dropped')" = /kept ] || fail "the trash rules are not back"
+
+echo "rules follow a directory, not its path"
+gabion trash set /site/limited --off >/dev/null
+mv "$mnt"/site/{limited,renamed}
+gabion snapshot rollback /site@own >/dev/null
+rules | diff "$work/rules" - || fail "the rules of a renamed directory are not back"
+touch "$mnt/site/limited/dropped"
+rm "$mnt/site/limited/dropped"
+[[ $(gabion trash list /site) != */dropped* ]] || fail "a deleted trash rule is back"
+rm -r "$mnt/site/limited"
+mkdir "$mnt/site/limited"
+gabion snapshot create /site unrelated >/dev/null
+rmdir "$mnt/site/limited"
+gabion snapshot rollback /site@unrelated >/dev/null
+touch "$mnt"/site/limited/{1..9} || fail "a directory has the quota of another"
 gabion quota remove /site/limited
 
 echo "more names than a shard locates"

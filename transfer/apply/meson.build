@@ -5,6 +5,7 @@ transfer_sources += files(
   'apply_names.c',
   'apply_reuse.c',
   'inspect.c',
+  'lineage.c',
   'op_queue.c',
   'properties.c',
   'properties_apply.c',

@@ -3,20 +3,20 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash_view.h"
+#include "ctl/tree/volume.h"
 #include "ctl/util/usage_text.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_rules.h"
+#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/client.h"
 #include "client/cluster/map_watch.h"
 #include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/lineage.h"
 
 /* While slots move. */
 #define RETRY_MS       30000
@@ -27,6 +27,7 @@ struct succession {
     const struct apply_config *applied;
     const struct tree *goal;
     const struct tree_call *call;
+    struct lineage *lineage;
     struct errmsg *msg;
 };
 
@@ -48,56 +49,18 @@ static int check_removed(const struct succession *work,
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* The inode of the goal that has this path from the filesystem's root, or 0. */
-static int find_in_goal(const struct succession *work,
-                        const char *path,
-                        uint64_t *ret_ino)
-{
-    struct snapshot_inode found = { work->goal->snapshot,
-                                    { .ino = work->goal->root->ino } };
-    int rc = tree_path_contains(work->applied->path, path) ? 0 : -ENOENT;
-
-    for (size_t at = strlen(work->applied->path);
-         rc == 0 && path[at] != '\0';) {
-        size_t length;
-
-        at += path[at] == '/';
-        length = strcspn(path + at, "/");
-        rc = snapshot_find_child(work->goal->meta,
-                                 wire_bytes(path + at, length), &found);
-        at += length;
-    }
-    *ret_ino = rc == 0 ? found.attr.ino : 0;
-    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
-}
-
-static bool is_new_directory(const struct diff_inode *inode)
-{
-    return inode != NULL && inode->is_new && S_ISDIR(inode->type);
-}
-
-/* A directory that the goal does not have, such as the successor from an
- * earlier rollback, is recognized by its last known `path`. */
+/* Find the successor of a directory that has a rule, and note it. */
 static int find_successor(const struct succession *work,
                           uint64_t directory,
-                          const char *path,
                           struct successor *ret_successor)
 {
-    const struct diff_inode *inode = diff_find(work->applied->diff, directory);
+    const struct diff_inode *inode =
+        lineage_find(work->lineage, work->applied->diff, directory);
     bool is_removed = false;
     char *new_path;
-    int rc = 0;
+    int rc = inode != NULL ? check_removed(work, directory, &is_removed) : 0;
 
     ret_successor->ino = 0;
-    if (!is_new_directory(inode)) {
-        uint64_t ino;
-
-        rc = find_in_goal(work, path, &ino);
-        inode = diff_find(work->applied->diff, ino);
-    }
-    if (rc == 0 && is_new_directory(inode)) {
-        rc = check_removed(work, directory, &is_removed);
-    }
     if (rc != 0 || !is_removed) {
         return rc;
     }
@@ -113,6 +76,7 @@ static int find_successor(const struct succession *work,
     ret_successor->ino = inode->copy;
     (void)snprintf(ret_successor->path, PATH_MAX, "%s", new_path);
     free(new_path);
+    lineage_add(work->lineage, directory, inode->copy);
     return 0;
 }
 
@@ -171,8 +135,7 @@ static int move_quotas(const struct succession *work)
         if (quota->kind != GABION__QUOTA_KIND__QUOTA_DIRECTORY) {
             continue;
         }
-        rc = find_successor(work, quota->id, usage_quota_name(quota).text,
-                            &successor);
+        rc = find_successor(work, quota->id, &successor);
         if (successor.ino != 0 && !has_quota(list, successor.ino)) {
             rc = move_quota(&client, quota, &successor, &wait_ms);
             quota->id = successor.ino;
@@ -187,12 +150,11 @@ static int move_quotas(const struct succession *work)
 
 static int move_in_catalog(const struct succession *work,
                            const struct snapshot_client *client,
-                           uint64_t directory,
-                           const char *path)
+                           uint64_t directory)
 {
     Gabion__ChangeSnapshotRequest request;
     struct successor successor;
-    int rc = find_successor(work, directory, path, &successor);
+    int rc = find_successor(work, directory, &successor);
 
     if (successor.ino == 0) {
         return rc;
@@ -217,23 +179,24 @@ static bool is_newest_of_owner(const Gabion__ListSnapshotsReply *list,
     return true;
 }
 
-static int move_catalog(const struct succession *work, bool lists_schedules)
+static int move_catalog(const struct succession *work,
+                        const struct snapshot_client *client)
 {
-    const struct snapshot_client client = { .rpc = work->call->rpc,
-                                            .map = work->call->map };
+    const Gabion__ListSnapshotsReply *snapshots = work->lineage->list;
     Gabion__ListSnapshotsReply *list = NULL;
-    int rc = snapshot_client_list(&client, lists_schedules, &list, work->msg);
+    int rc = 0;
 
-    for (size_t i = rc == 0 ? list->n_snapshot : 0; rc == 0 && i-- > 0;) {
-        if (is_newest_of_owner(list, i)) {
-            rc = move_in_catalog(work, &client,
-                                 snapshot_owner(list->snapshot[i]),
-                                 list->snapshot[i]->path);
+    for (size_t i = snapshots->n_snapshot; rc == 0 && i-- > 0;) {
+        if (is_newest_of_owner(snapshots, i)) {
+            rc = move_in_catalog(work, client,
+                                 snapshot_owner(snapshots->snapshot[i]));
         }
     }
+    if (rc == 0) {
+        rc = snapshot_client_list(client, true, &list, work->msg);
+    }
     for (size_t i = 0; rc == 0 && i < list->n_schedule; i++) {
-        rc = move_in_catalog(work, &client, list->schedule[i]->directory,
-                             list->schedule[i]->path);
+        rc = move_in_catalog(work, client, list->schedule[i]->directory);
     }
     snapshot_list_free(list);
     return rc;
@@ -249,14 +212,10 @@ static int copy_rule(const struct succession *work,
 {
     Gabion__TrashRule own = GABION__TRASH_RULE__INIT;
     struct successor successor = { 0 };
-    int rc = view->entries.n == 0 ? trash_view_load(view) : 0;
+    int rc = rule->is_set && !lineage_has_successor(work->lineage, rule->ino)
+                 ? find_successor(work, rule->ino, &successor)
+                 : 0;
 
-    for (size_t i = 0; rc == 0 && i < view->n_items; i++) {
-        if (view->items[i].entry->ino == rule->ino) {
-            rc = find_successor(work, rule->ino, view->items[i].path,
-                                &successor);
-        }
-    }
     if (successor.ino == 0) {
         return rc;
     }
@@ -277,11 +236,7 @@ static int copy_rules(const struct succession *work)
     }
     for (size_t i = 0; i < rules.n; i++) {
         for (size_t j = 0; rc == 0 && j < rules.pages[i]->n_rule; j++) {
-            const Gabion__TrashRule *rule = rules.pages[i]->rule[j];
-            bool is_removed = false;
-
-            rc = rule->is_set ? check_removed(work, rule->ino, &is_removed) : 0;
-            rc = is_removed ? copy_rule(work, &view, rule) : rc;
+            rc = copy_rule(work, &view, rules.pages[i]->rule[j]);
         }
     }
     trash_pages_close(&rules);
@@ -291,7 +246,7 @@ static int copy_rules(const struct succession *work)
 
 /* ----------------------------------------------------------------- running */
 
-/* A certificate is confined to one inode for good. */
+/* A client is confined to one inode for good. */
 static int warn_of_clients(const struct succession *work)
 {
     const struct cluster_map *map = work->call->map;
@@ -302,8 +257,7 @@ static int warn_of_clients(const struct succession *work)
         struct successor successor = { 0 };
 
         if (!client->is_removed && client->confines.root != 0) {
-            rc = find_successor(work, client->confines.root,
-                                client->confines.path, &successor);
+            rc = find_successor(work, client->confines.root, &successor);
         }
         if (successor.ino != 0) {
             (void)fprintf(stderr,
@@ -315,26 +269,64 @@ static int warn_of_clients(const struct succession *work)
     return rc;
 }
 
+static bool is_volume(const struct succession *work,
+                      struct snapshot_inode inode)
+{
+    return snapshot_find_attr(work->goal->meta, &inode) == 0 &&
+           ino_realm(inode.attr.parent) != ino_realm(inode.attr.ino);
+}
+
+/* An existing directory cannot become a volume. */
+static void warn_of_root(const struct succession *work)
+{
+    const struct snapshot_inode live = { .attr.ino = work->applied->root };
+    const struct snapshot_inode goal = { work->goal->snapshot,
+                                         { .ino = work->goal->root->ino } };
+
+    if (live.attr.ino != 0 && is_volume(work, goal) && !is_volume(work, live)) {
+        (void)fputs("gabion: warning: the directory is no longer a volume: to "
+                    "get one, remove it and roll back again\n",
+                    stderr);
+    }
+}
+
 static int attempt(const struct succession *work)
 {
-    int rc = move_quotas(work);
+    const struct snapshot_client client = { .rpc = work->call->rpc,
+                                            .map = work->call->map };
+    Gabion__ListSnapshotsReply *list = NULL;
+    int rc = snapshot_client_list(&client, false, &list, work->msg);
 
+    work->lineage->list = list;
     if (rc == 0) {
-        rc = move_catalog(work, false);
+        rc = move_quotas(work);
     }
     if (rc == 0) {
-        rc = move_catalog(work, true);
+        rc = move_catalog(work, &client);
     }
     if (rc == 0) {
         rc = copy_rules(work);
     }
-    return rc != 0 ? rc : warn_of_clients(work);
+    if (rc == 0) {
+        rc = lineage_save(work->lineage, &client, work->goal->snapshot,
+                          work->msg);
+    }
+    if (rc == 0) {
+        volume_remove_leftovers(work->call, work->applied->path);
+        warn_of_root(work);
+        rc = warn_of_clients(work);
+    }
+    snapshot_list_free(list);
+    return rc;
 }
 
 static bool has_new_directory(const struct diff *diff)
 {
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
-        if (is_new_directory(HASH_ENTRY(link, struct diff_inode, link))) {
+        const struct diff_inode *inode =
+            HASH_ENTRY(link, struct diff_inode, link);
+
+        if (inode->is_new && S_ISDIR(inode->type)) {
             return true;
         }
     }
@@ -345,8 +337,9 @@ int succession_run(const struct apply_config *applied,
                    struct tree_call call,
                    struct errmsg *msg)
 {
+    struct lineage lineage = { 0 };
     const struct succession work = { applied, &applied->diff->trees[DIFF_GOAL],
-                                     &call, msg };
+                                     &call, &lineage, msg };
     struct backoff backoff =
         backoff_until(clock_mono_ms() + RETRY_MS, RETRY_PAUSE_MS);
     int rc;
@@ -354,7 +347,7 @@ int succession_run(const struct apply_config *applied,
     if (!has_new_directory(applied->diff)) {
         return 0;
     }
-    call.operands[0] = NULL; /* a view of the whole trash */
+    call.operands[0] = NULL; /* for trash_view_open() */
     do {
         msg->text[0] = '\0';
         call.map = map_watch_newest(applied->client->watch);

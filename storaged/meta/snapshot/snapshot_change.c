@@ -248,6 +248,17 @@ static int set_successor(struct catalog *catalog,
     return rc != 0 ? rc : catalog_remove(catalog, true, request->directory);
 }
 
+static int set_successions(struct catalog *catalog,
+                           Gabion__Snapshot snapshot,
+                           const Gabion__ChangeSnapshotRequest *request)
+{
+    snapshot.succession = request->succession;
+    snapshot.n_succession = request->n_succession;
+    return request->n_succession <= SNAPSHOT_SUCCESSIONS_MAX
+               ? catalog_put(catalog, &snapshot)
+               : -EINVAL;
+}
+
 static int change_existing(struct snapshotter *snapshotter,
                            const Gabion__Snapshot *snapshot,
                            const Gabion__ChangeSnapshotRequest *request,
@@ -270,6 +281,8 @@ static int change_existing(struct snapshotter *snapshotter,
         return set_hold(snapshotter, *snapshot, request->name, false, msg);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_LOCK:
         return lock(snapshotter, *snapshot, request, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_SUCCESSIONS:
+        return set_successions(&snapshotter->catalog, *snapshot, request);
     default:
         return -EINVAL;
     }
