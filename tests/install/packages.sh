@@ -49,10 +49,10 @@ mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=clea
     --aptopt='Acquire::Check-Valid-Until "false"' --aptopt='APT::Get::Assume-Yes "true"' \
     --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
-    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/gabion-*.deb"' \
+    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only --install-recommends /srv/gabion-*.deb"' \
     --customize-hook='mkdir "$1/srv/0.2"' \
     --customize-hook="copy-in $(echo "$work"/0.2/gabion-{common,client,server}_*.deb) /srv/0.2" \
-    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/0.2/*.deb"' \
+    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only --install-recommends /srv/0.2/*.deb"' \
     bookworm "$root" >"$work/said" 2>&1 || {
     grep -qE "Could not (resolve|connect)|Temporary failure" "$work/said" || fail "cannot make a Debian"
     echo "SKIP: Debian's packages cannot be reached"
