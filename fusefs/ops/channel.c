@@ -3,9 +3,11 @@
 #include <errno.h>
 #include <linux/fuse.h>
 #include <sched.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -23,6 +25,12 @@ struct prune_message {
     uint32_t padding;
     uint64_t reserved;
 };
+
+/* The kernel wakes a reader for each inode that it prunes, which adds half
+ * to the cost. So a thread that reads a FORGET meanwhile pauses, and the
+ * following ones arrive in a batch. */
+#define FORGET_PAUSE_NS 1000000
+static atomic_uint n_pruning;
 
 /* A libfuse thread serves each request before it reads the next. */
 static _Thread_local bool must_kill_suidgid;
@@ -191,8 +199,12 @@ int channel_prune(int fd, const uint64_t *nodes, size_t n)
     const struct iovec parts[] = { { &message, sizeof message },
                                    { (void *)(uintptr_t)nodes,
                                      n * sizeof *nodes } };
+    int rc;
 
-    return writev(fd, parts, 2) >= 0 ? 0 : -errno;
+    n_pruning += n > 1;
+    rc = writev(fd, parts, 2) >= 0 ? 0 : -errno;
+    n_pruning -= n > 1;
+    return rc;
 }
 
 /* The node that a request concerns besides that of its header, or 0. */
@@ -252,6 +264,10 @@ static bool track(const struct channel *channel,
         return false;
     }
     if (header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET) {
+        if (n_pruning > 0) {
+            (void)nanosleep(&(struct timespec){ .tv_nsec = FORGET_PAUSE_NS },
+                            NULL);
+        }
         return true; /* they get no reply */
     }
     rc = inflight_add(channel->inflight, &request);
