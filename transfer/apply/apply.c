@@ -124,6 +124,16 @@ static int compare_steps(const void *left, const void *right)
     return (a->inode->ino > b->inode->ino) - (a->inode->ino < b->inode->ino);
 }
 
+/* The root of an empty goal has neither a type nor a name. */
+static bool is_kept_file(const struct tree *goal,
+                         const struct diff_inode *inode)
+{
+    const struct tree_node *node = tree_find(goal, inode->ino);
+
+    return !inode->is_new && !S_ISDIR(inode->type) && node != NULL &&
+           node != goal->root;
+}
+
 static int make_plan(struct plan *plan, const struct diff *diff)
 {
     int rc = 0;
@@ -134,9 +144,8 @@ static int make_plan(struct plan *plan, const struct diff *diff)
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
 
-        if (rc == 0 && plan->apply->config->plan == NULL && !inode->is_new &&
-            !S_ISDIR(inode->type) &&
-            tree_find(plan->apply->goal, inode->ino) != NULL) {
+        if (rc == 0 && plan->apply->config->plan == NULL &&
+            is_kept_file(plan->apply->goal, inode)) {
             rc = add_step(plan,
                           (struct apply_step){ PHASE_RECALL, 0, inode, NULL });
         }
