@@ -125,6 +125,7 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
 {
     bool is_valid;
 
+    inode_table_expect_lookups(dir->client->inodes);
     dir->is_cached = inode_may_cache_listing(dir->inode, &is_valid);
     if (is_valid) {
         (void)atime_writer_record(dir->client->atimes, dir->inode);

@@ -104,6 +104,10 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
  * is no limit. */
 void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes);
 
+/* Close to that limit, make room before a listing begins. Doing so in its
+ * middle makes the kernel request the attributes of each entry again. */
+void inode_table_expect_lookups(struct inode_table *table);
+
 /* ------------------------------------------------------------- attributes */
 
 /* Get the cached attributes if they are fresh. Returns false if the caller must

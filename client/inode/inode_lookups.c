@@ -43,13 +43,16 @@ static void unlist_locked(struct inode *inode)
     }
 }
 
-/* Take the inodes that the kernel should forget, and return their number. */
+/* Take the inodes that the kernel should forget, and return their number.
+ * `is_early`: also if less than a batch is left below the limit. */
 static size_t take_surplus_locked(struct inode_table *table,
+                                  bool is_early,
                                   uint64_t ret_inos[BATCH_MAX])
 {
-    size_t n_taken = table->n_recent > table->recent_max
-                         ? MIN(table->recent_max / BATCH_SHARE + 1, BATCH_MAX)
-                         : 0;
+    size_t batch = MIN(table->recent_max / BATCH_SHARE + 1, BATCH_MAX);
+    size_t n_taken =
+        table->n_recent + (is_early ? batch - 1 : 0) > table->recent_max ? batch
+                                                                         : 0;
     size_t n = 0;
 
     for (size_t i = 0; i < n_taken; i++) {
@@ -75,7 +78,20 @@ void inode_lookup_add(struct inode *inode)
     TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
     table->n_recent++;
     state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_RECENT);
-    n_surplus = take_surplus_locked(table, surplus);
+    n_surplus = take_surplus_locked(table, false, surplus);
+    (void)pthread_mutex_unlock(&table->lock);
+    if (n_surplus > 0) {
+        (void)inode_prune_from_kernel(table, surplus, n_surplus);
+    }
+}
+
+void inode_table_expect_lookups(struct inode_table *table)
+{
+    uint64_t surplus[BATCH_MAX];
+    size_t n_surplus;
+
+    (void)pthread_mutex_lock(&table->lock);
+    n_surplus = take_surplus_locked(table, true, surplus);
     (void)pthread_mutex_unlock(&table->lock);
     if (n_surplus > 0) {
         (void)inode_prune_from_kernel(table, surplus, n_surplus);

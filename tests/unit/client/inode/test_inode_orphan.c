@@ -153,6 +153,21 @@ START_TEST(surplus_inodes_are_pruned_in_batches)
 }
 END_TEST
 
+START_TEST(room_for_a_listing_is_made_before_it)
+{
+    inode_table_limit_lookups(table, 6400);
+    for (uint64_t ino = 1; ino <= 7400; ino += 50) {
+        inode_table_expect_lookups(table);
+        n_prunes = 0;
+        for (uint64_t i = 0; i < 50; i++) {
+            make_orphan(ino + i, S_IFREG, 0, false);
+        }
+        ck_assert_uint_eq(n_prunes, 0);
+    }
+    ck_assert_uint_le(last_pruned, 1200);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("inode_orphan");
@@ -166,6 +181,7 @@ int main(void)
     tcase_add_test(tcase,
                    the_kernel_is_asked_to_forget_the_least_recent_inodes);
     tcase_add_test(tcase, surplus_inodes_are_pruned_in_batches);
+    tcase_add_test(tcase, room_for_a_listing_is_made_before_it);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
