@@ -123,6 +123,9 @@ static int read_dir(struct name_cache *cache,
     rc = meta_client_read_dir(cache->config.meta, &request, ret_reply);
     if (rc == 0) {
         (void)pthread_mutex_lock(&cache->lock);
+        if (request.subtree_limit > 0) {
+            cache->spending_until_ms = 0;
+        }
         merge_subtree_locked(cache, meta_client_shard(cache->config.meta, ino),
                              *ret_reply, *ret_stamp);
         name_cache_merge(cache, &request, *ret_reply, *ret_stamp);

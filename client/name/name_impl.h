@@ -116,6 +116,9 @@ struct name_cache {
     unsigned debt;     /* first pages that were prefetched in vain */
     size_t budget;     /* entries of subtrees that may be prefetched */
     int64_t earned_ms; /* when `budget` last rose; clock_mono_ms() */
+    /* A request for subtrees is in flight. Another would fetch the same ones.
+     */
+    int64_t spending_until_ms;
 };
 
 /* name_table.c */

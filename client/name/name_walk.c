@@ -228,7 +228,9 @@ void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request)
                              .max = DIRS_ALSO_MAX,
                              .inos = request->also };
 
-    if (get_budget(cache) >= BUDGET_MIN) {
+    if (get_budget(cache) >= BUDGET_MIN &&
+        clock_mono_ms() >= cache->spending_until_ms) {
+        cache->spending_until_ms = clock_mono_ms() + NAME_WALK_MS;
         search.shard = meta_client_shard(cache->config.meta, request->ino);
         search_around(&search, request->ino);
         request->n_also = search.n;

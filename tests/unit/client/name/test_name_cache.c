@@ -470,6 +470,24 @@ START_TEST(a_walk_fetches_many_directories_at_once)
 }
 END_TEST
 
+static void list_second_child(void)
+{
+    check_listing(check_name(dir, name_of(1)));
+}
+
+START_TEST(concurrent_walkers_fetch_the_subtrees_once)
+{
+    for (unsigned i = 0; i < 100; i++) {
+        fill(meta_fixture_directory(&shard, dir, name_of(i)), i < 10 ? 10 : 0);
+    }
+    check_listing(dir);
+    n_fetched = 0;
+    before_reply = list_second_child;
+    check_listing(check_name(dir, name_of(0)));
+    ck_assert_uint_eq(n_fetched, 100 + 10);
+}
+END_TEST
+
 START_TEST(a_subtree_omits_a_leased_directory_without_a_recall)
 {
     Gabion__TakeLease take = GABION__TAKE_LEASE__INIT;
@@ -538,6 +556,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_refused_change_leaves_no_name, 0, 2);
     tcase_add_test(tcase, a_directory_larger_than_the_cache_needs_few_rpcs);
     tcase_add_test(tcase, a_walk_fetches_many_directories_at_once);
+    tcase_add_test(tcase, concurrent_walkers_fetch_the_subtrees_once);
     tcase_add_test(tcase, a_subtree_omits_a_leased_directory_without_a_recall);
     tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 4);
     tcase_add_test(tcase, a_new_leader_costs_a_walk_one_page);
