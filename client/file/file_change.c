@@ -41,6 +41,7 @@ static int changed_locked(struct file *file,
     if (from == 0 && to == UINT64_MAX) {
         file->active.basis.is_late = false; /* none of that data is left */
         file->is_stuck = false;
+        file->put_error = 0;
     }
     if (file->layout_valid && attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
@@ -243,6 +244,9 @@ static int cut_locked(struct file *file, const struct cut *cut)
     }
     if (cut->from < hidden_end && file->attr.allocated > 0) {
         file->truncated_size = MAX(file->truncated_size, file->attr.size);
+    }
+    if (cut->from == 0 && cut->to == UINT64_MAX) {
+        file->put_error = 0; /* that data is no longer needed */
     }
     if (cut->to == UINT64_MAX && cut->from < older_end) {
         active->sets_size = true;

@@ -560,6 +560,7 @@ START_TEST(a_file_can_be_emptied_after_a_failed_overwrite)
     pair_wait_s(4);
     ck_assert_int_eq(pair_overwrite(writer, "old", 'w', LARGE), -ENOSPC);
     ck_assert(pair_has("old", 'o', LARGE)); /* which ends the lease */
+    pair_wait_s(2);                         /* a write-back fails too */
     OK(pair_overwrite(writer, "old", 'e', SMALL));
     ck_assert(pair_has("old", 'e', SMALL));
     pair_set_nodes(2, FAKE_OK);
