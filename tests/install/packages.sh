@@ -84,7 +84,9 @@ until inside gabion status --cluster host1 --identity /etc/gabion/admin.pem >"$w
     [ $SECONDS -lt $end ] || fail "the cluster is not healthy"
     sleep 0.5
 done
-! inside gabion status --cluster host1 >"$work/said" 2>&1 || fail "whoever has no identity is let in"
+# On a node, root would use the identity in /etc/gabion.
+! inside env GABION_CONFIG_DIR=/srv gabion status --cluster host1 >"$work/said" 2>&1 ||
+    fail "whoever has no identity is let in"
 
 {
     commands "export GABION_IDENTITY" | head -n 1
