@@ -17,6 +17,7 @@ class Sqlite:
     def __init__(self, path, mode):
         self.db = sqlite3.connect(path, timeout=60, isolation_level=None)
         self.db.execute(f"PRAGMA journal_mode={mode}")
+        self.db.execute("PRAGMA synchronous=EXTRA")  # also sync the removal of a journal
         self.db.execute("CREATE TABLE IF NOT EXISTS saved(row TEXT PRIMARY KEY, filling BLOB)")
 
     def add(self, row):
@@ -52,6 +53,8 @@ def write(kind, path):
     for i in range(sys.maxsize):
         row = f"{os.getpid()}-{i}"
         database.add(row)
+        # SQLite silently skips that sync if it cannot open the directory.
+        os.close(os.open(os.path.dirname(path), os.O_RDONLY))
         print(row, flush=True)
 
 
