@@ -246,7 +246,7 @@ static int copy_rules(const struct succession *work)
 
 /* ----------------------------------------------------------------- running */
 
-/* A client is confined to one inode for good. */
+/* The inode to which a client is confined cannot be changed. */
 static int warn_of_clients(const struct succession *work)
 {
     const struct cluster_map *map = work->call->map;
