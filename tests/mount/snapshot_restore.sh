@@ -132,6 +132,22 @@ gabion snapshot rollback /site@unrelated >/dev/null
 touch "$mnt"/site/limited/{1..9} || fail "a directory has the quota of another"
 gabion quota remove /site/limited
 
+echo "a directory's own schedule deletes no inherited snapshot"
+gabion snapshot schedule /new --monthly 3 >/dev/null
+wait_until 60 compgen -G "$mnt/new/.snapshots/auto-*" >"$work/monthly"
+monthly=$(cat "$work/monthly")
+rm -r "$mnt/new"
+mkdir "$mnt/new"
+has_other_name() {
+    [ "$(date -u +auto-%F-%H%M%S)" != "${monthly##*/}" ]
+}
+wait_until 60 has_other_name
+gabion snapshot schedule /new --monthly 1 >/dev/null
+gabion snapshot rollback /new@one >/dev/null
+gabion snapshot schedule /new --every 1d --last 1 >/dev/null
+gabion snapshot create /new later >/dev/null
+[ -d "$monthly" ] || fail "the new schedule has deleted an old snapshot"
+
 echo "more names than a shard locates"
 mkdir -p "$mnt/linked/sub"
 touch "$mnt/linked/file"

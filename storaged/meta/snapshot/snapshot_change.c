@@ -212,11 +212,13 @@ static int set_schedule(struct catalog *catalog,
     return catalog_put_schedule(catalog, &schedule);
 }
 
-/* The snapshots come first, so that the schedule finds its whole series. */
+/* The snapshots come first, so that the schedule finds its whole series. A
+ * schedule that the successor has of its own must not delete them. */
 static int set_successor(struct catalog *catalog,
                          const Gabion__ChangeSnapshotRequest *request,
                          struct errmsg *msg)
 {
+    bool has_own = catalog_find_schedule(catalog, request->successor) != NULL;
     const Gabion__SnapshotSchedule *old;
     int rc = request->successor != request->directory
                  ? check_directory(request->successor, request->path, msg)
@@ -230,6 +232,7 @@ static int set_successor(struct catalog *catalog,
                                snapshot.name) == NULL) {
             snapshot.successor = request->successor;
             snapshot.path = request->path;
+            snapshot.is_scheduled = snapshot.is_scheduled && !has_own;
             rc = catalog_put(catalog, &snapshot);
         }
     }
@@ -237,7 +240,7 @@ static int set_successor(struct catalog *catalog,
     if (old == NULL || old->mirror != NULL) {
         return rc;
     }
-    if (catalog_find_schedule(catalog, request->successor) == NULL) {
+    if (!has_own) {
         Gabion__SnapshotSchedule schedule = *old;
 
         schedule.directory = request->successor;
