@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -31,6 +32,7 @@
 #define COLLECT_SOON_MS 1
 
 struct poller {
+    struct rpc_server *server; /* borrowed */
     grpc_completion_queue *cq; /* owned */
     struct reply_queue replies;
     struct request_lane
@@ -55,8 +57,9 @@ struct rpc_server {
     bool is_started;
     struct log_limit malformed_limit;
 
-    /* Stopping. The count and the flag are atomic, see rpc_server_enter(). */
+    /* Stopping. The count and the flags are atomic, see rpc_server_enter(). */
     size_t n_serving;
+    _Atomic bool is_stopping;
     bool is_closed; /* calls that still arrive are dropped */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* with lock: n_serving fell to 0, or is_shut_down */
@@ -160,7 +163,10 @@ static void on_shut_down(struct rpc_event *event, bool is_ok)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-/* When the poller must collect replies even if it has no event. */
+/* When the poller must collect replies even if it has no event.
+ *
+ * A step of the wall clock can prolong gRPC's timed waits (rpc_timers.h). New
+ * calls end such a wait, but a stopping server gets none, so it only polls. */
 static gpr_timespec next_collection(const struct poller *poller)
 {
     bool is_serving = false;
@@ -169,6 +175,9 @@ static gpr_timespec next_collection(const struct poller *poller)
     for (size_t i = 0; i < poller->n_lanes; i++) {
         is_serving = is_serving || poller->lanes[i].n_serving > 0;
         is_refusing = is_refusing || poller->lanes[i].n_armed == 0;
+    }
+    if (is_serving && poller->server->is_stopping) {
+        return gpr_inf_past(GPR_CLOCK_MONOTONIC);
     }
     return is_serving
                ? rpc_deadline(clock_mono_ms() +
@@ -188,6 +197,8 @@ static bool poll_once(struct poller *poller)
     }
     if (event.type == GRPC_OP_COMPLETE) {
         tag->run(tag, event.success != 0);
+    } else if (poller->server->is_stopping) {
+        (void)poll(NULL, 0, COLLECT_SOON_MS);
     }
     reply_queue_collect(&poller->replies);
     return true;
@@ -226,6 +237,7 @@ static int bind_port(struct rpc_server *server,
 
 static int init_poller(struct rpc_server *server, struct poller *poller)
 {
+    poller->server = server;
     poller->cq = grpc_completion_queue_create_for_next(NULL);
     grpc_server_register_completion_queue(server->grpc, poller->cq, NULL);
     reply_queue_init(&poller->replies);
@@ -494,6 +506,7 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
     if (server->is_closed) {
         return;
     }
+    server->is_stopping = true;
     grpc_server_shutdown_and_notify(server->grpc, first->cq,
                                     &server->shut_down);
     rpc_server_streams_end(server->streams);

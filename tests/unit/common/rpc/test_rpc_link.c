@@ -175,6 +175,33 @@ START_TEST(a_restarted_server_is_reconnected)
 }
 END_TEST
 
+static void *stop_server(void *context)
+{
+    world_stop(context);
+    return NULL;
+}
+
+START_TEST(a_stopping_server_notices_its_last_reply)
+{
+    struct rpc_call call = { 0 };
+    pthread_t thread;
+
+    rpc_sync_until_served(PATIENCE_MS);
+    rpc_start_sync(queue, peer, &call, ORDER_HOLD, clock_mono_ms() + DAY_MS);
+    world_await_held(&world, 1);
+    rpc_call_cancel(&call);
+    rpc_await(&call);
+    rpc_call_clear(&call);
+    /* After a reply the client sends no probe, which would wake the pollers. */
+    rpc_sync_until_served(PATIENCE_MS);
+    ck_assert_int_eq(pthread_create(&thread, NULL, stop_server, &world), 0);
+    /* Meanwhile the pollers run out of events. */
+    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 100), -ETIMEDOUT);
+    world_release(&world);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+}
+END_TEST
+
 /* When the newest channel for small calls was created. */
 static int64_t last_attempt_ms(void)
 {
@@ -324,6 +351,7 @@ int main(void)
     tcase_add_loop_test(tcase, grpc_sends_no_keepalive_pings, 0, 3);
     tcase_add_test(tcase, calls_and_waits_time_out);
     tcase_add_test(tcase, a_restarted_server_is_reconnected);
+    tcase_add_test(tcase, a_stopping_server_notices_its_last_reply);
     tcase_add_test(tcase, new_channels_to_a_dead_server_become_rarer);
     tcase_add_test(tcase, a_slow_handshake_completes);
     tcase_add_test(tcase, short_calls_detect_an_unresponsive_connection);
