@@ -1,6 +1,7 @@
 #include "common/tls/identity.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -121,6 +122,29 @@ static int64_t to_seconds(const ASN1_TIME *date)
     return ASN1_TIME_to_tm(date, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
+/* Add to `msg` how the holder of an expired certificate gets a new one. */
+static void add_remedy(const struct role *role, struct errmsg *msg)
+{
+    const struct errmsg why = *msg;
+
+    if (role->kind == ROLE_NODE) {
+        errmsg_set(
+            msg,
+            "%s: if its clock is right, join this machine to the cluster "
+            "again, with a token from 'gabion node token %" PRIu64
+            "', see 'gabion node --help'",
+            why.text, role->id);
+    } else {
+        errmsg_set(msg,
+                   "%s: if the clock is right, get a new one with 'gabion %s%s "
+                   "NEW-FILE' on the host that has authority.pem",
+                   why.text,
+                   role->kind == ROLE_ADMIN ? "identity admin/"
+                                            : "client renew ",
+                   role->name);
+    }
+}
+
 /* Describe a verification error in `msg`, and return its negative errno. */
 static int describe_error(int error,
                           const char *path,
@@ -129,6 +153,7 @@ static int describe_error(int error,
                           struct errmsg *msg)
 {
     time_t end = (time_t)to_seconds(X509_get0_notAfter(culprit));
+    struct role role;
     struct tm tm;
     char date[32];
 
@@ -136,6 +161,9 @@ static int describe_error(int error,
         (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end, &tm));
         errmsg_set(msg, "%s: the certificate%s has expired (valid until %s)",
                    path, is_own ? "" : " authority", date);
+        if (is_own && find_role(culprit, &role) == 0) {
+            add_remedy(&role, msg);
+        }
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {

@@ -134,16 +134,6 @@ int identity_renewer_load(const char *path,
         if (rc == -EKEYEXPIRED && authority != NULL) {
             return issue_own(authority, id, ret_identity, msg);
         }
-        if (rc == -EKEYEXPIRED) {
-            const struct errmsg why = *msg;
-
-            errmsg_set(msg,
-                       "%s: if its clock is right, join this machine to the "
-                       "cluster again, with a "
-                       "token from 'gabion node token %" PRIu32
-                       "', see 'gabion node --help'",
-                       why.text, id);
-        }
         return rc;
     }
     *ret_identity = choose_newer(configured, own);

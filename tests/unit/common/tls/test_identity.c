@@ -104,6 +104,12 @@ START_TEST(an_expired_identity_is_refused)
 {
     refuse(identity_issue("ours", "admin/ann", -60), -EKEYEXPIRED,
            "the certificate has expired");
+    refuse(identity_issue("ours", "admin/ann", -60), -EKEYEXPIRED,
+           "'gabion identity admin/ann NEW-FILE'");
+    refuse(identity_issue("ours", "client/web/1f0c55a2e5d3b780", -60),
+           -EKEYEXPIRED, "'gabion client renew web NEW-FILE'");
+    refuse(identity_issue("ours", "node/3", -60), -EKEYEXPIRED,
+           "'gabion node token 3'");
 }
 END_TEST
 
