@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
@@ -12,6 +11,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/ino.h"
+#include "proto/snapshot/snapshot_rules.h"
 
 /* clang-format off */
 static const char help[] =
@@ -81,29 +81,18 @@ static json_t *item_json(const struct trash_item *item)
         "expires_s", (json_int_t)expires_s(item));
 }
 
-static void print_time(time_t time_s, FILE *file)
-{
-    char text[32] = "";
-    struct tm parts;
-
-    if (localtime_r(&time_s, &parts) != NULL) {
-        (void)strftime(text, sizeof text, "%F %T", &parts);
-    }
-    (void)fprintf(file, "%-19s  ", text);
-}
-
 static void print_item(const struct trash_item *item, bool is_first, FILE *file)
 {
     const Gabion__Attr *attr = item->entry->attr;
     const struct size_text size = size_text(attr->size);
 
     if (is_first) {
-        (void)fprintf(file, "%-19s  %-19s  %9s  %16s  PATH\n", "REMOVED",
-                      "EXPIRES", "SIZE", "INODE");
+        (void)fprintf(file, "%-23s  %-23s  %9s  %16s  path\n", "removed",
+                      "expires", "size", "inode");
     }
-    print_time(item->entry->removed_ns / 1000000000, file);
-    print_time(expires_s(item), file);
-    (void)fprintf(file, "%9s  %16" PRIu64 "  ",
+    (void)fprintf(file, "%-23s  %-23s  %9s  %16" PRIu64 "  ",
+                  snapshot_time_text(item->entry->removed_ns / 1000000).text,
+                  snapshot_time_text(expires_s(item) * 1000).text,
                   S_ISREG(attr->mode) ? size.text : type_name(attr->mode),
                   ino_to_st_ino(attr->ino));
     path_print(item->path, file);
