@@ -123,6 +123,7 @@ int host_setup_start(const struct host_setup *setup,
                      uint32_t n,
                      struct errmsg *msg)
 {
+    const char *verb = setup->is_renewal ? "Restart" : "Start";
     bool is_service = has_units(setup);
 
     (void)fprintf(setup->file, "\nThis machine has node");
@@ -132,13 +133,15 @@ int host_setup_start(const struct host_setup *setup,
     (void)fprintf(setup->file, " %" PRIu32 ", set up in %s. ", first + n - 1,
                   setup->dir);
     if (starts_services(setup)) {
-        (void)fprintf(setup->file, "Starting %s.\n", n > 1 ? "them" : "it");
+        (void)fprintf(setup->file, "%sing %s.\n", verb, n > 1 ? "them" : "it");
         (void)fflush(setup->file);
         return host_service_start(first, n, msg);
     }
-    (void)fprintf(setup->file, "Start %s:\n\n", n > 1 ? "them" : "it");
+    (void)fprintf(setup->file, "%s %s:\n\n", verb, n > 1 ? "them" : "it");
     if (is_service) {
-        host_service_print_start(first, n, setup->file);
+        host_service_print_command(setup->is_renewal ? "restart"
+                                                     : "enable --now",
+                                   first, n, setup->file);
     }
     for (uint32_t i = 0; i < n && !is_service; i++) {
         (void)fprintf(setup->file,

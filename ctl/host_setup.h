@@ -15,8 +15,9 @@ struct host_setup {
     /* Borrowed, and resolved by host_setup_check(). Without data directories,
      * each node has its default one and is not started. */
     struct host_disks *disks;
-    bool is_manual; /* do not start the services */
-    FILE *file;     /* borrowed: for what was done and what to do next */
+    bool is_manual;  /* do not start the services */
+    bool is_renewal; /* the nodes were set up before, and may be running */
+    FILE *file;      /* borrowed: for what was done and what to do next */
 };
 
 /* Check, before anything is changed, that the directories suit the `n` nodes

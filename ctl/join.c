@@ -331,13 +331,16 @@ int join_cluster(const char *text,
                  struct errmsg *msg)
 {
     struct attempt attempt = { .text = text };
+    struct host_setup joined = *setup;
     int rc = check(&attempt, setup, msg);
 
     for (; rc == 0 && attempt.offset < attempt.token.n_nodes;
          attempt.offset++) {
+        /* The last node decides: an earlier run may have set up the others. */
+        joined.is_renewal = has_identity(setup->dir, &attempt);
         rc = join_node(&attempt, hosts, n_hosts, setup, msg);
     }
-    return rc == 0 ? host_setup_join(setup, attempt.token.node,
+    return rc == 0 ? host_setup_join(&joined, attempt.token.node,
                                      attempt.token.n_nodes, msg)
                    : rc;
 }

@@ -135,9 +135,12 @@ int host_service_start(uint32_t first, uint32_t n, struct errmsg *msg)
     return rc == 0 ? systemctl("restart", first, n, msg) : rc;
 }
 
-void host_service_print_start(uint32_t first, uint32_t n, FILE *file)
+void host_service_print_command(const char *verb,
+                                uint32_t first,
+                                uint32_t n,
+                                FILE *file)
 {
-    (void)fputs("    systemctl enable --now", file);
+    (void)fprintf(file, "    systemctl %s", verb);
     for (uint32_t i = 0; i < n; i++) {
         (void)fprintf(file, " " UNIT, first + i);
     }

@@ -29,6 +29,8 @@ MUST_CHECK int host_service_start(uint32_t first,
                                   uint32_t n,
                                   struct errmsg *msg);
 
-/* Print the command that enables and starts these services, as an indented
- * line. */
-void host_service_print_start(uint32_t first, uint32_t n, FILE *file);
+/* Print `systemctl VERB` for these services, as an indented line. */
+void host_service_print_command(const char *verb,
+                                uint32_t first,
+                                uint32_t n,
+                                FILE *file);

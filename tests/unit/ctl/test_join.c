@@ -116,10 +116,12 @@ static void make_token(const char *authority,
         "%s", msg.text);
 }
 
+static char output[4096]; /* of the last join */
+
 static int join(const char *token, struct errmsg *msg)
 {
     char *hosts[] = { address };
-    FILE *said = fopen("/dev/null", "w");
+    FILE *said = fmemopen(output, sizeof output, "w");
     struct host_disks disks = { 0 };
     char dir[128];
     const struct host_setup setup = { .dir = dir,
@@ -154,6 +156,7 @@ START_TEST(a_token_gives_an_identity_once)
     ck_assert_msg(
         identity_load(identity_file("etc/node-2.pem"), &found, &msg) == 0, "%s",
         msg.text);
+    ck_assert_ptr_nonnull(strstr(output, "Start it"));
     ck_assert_uint_eq(identity_role(found)->id, 2);
     identity_unref(found);
     ck_assert_int_eq(access(identity_file("etc/storaged-2.conf"), R_OK), 0);
@@ -166,6 +169,7 @@ START_TEST(a_token_gives_an_identity_once)
     be_refused(token, -EEXIST, "has been used");
     make_token("ours.pem", 2, later);
     ck_assert_msg(join(later, &msg) == 0, "%s", msg.text);
+    ck_assert_ptr_nonnull(strstr(output, "Restart it"));
 }
 END_TEST
 
