@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "common/feature.h"
+#include "common/thread/lock_guard.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 #include "tests/lib/meta_fake.h"
@@ -38,6 +39,12 @@ static bool is_open(void *context, uint64_t ino)
     (void)context;
     (void)ino;
     return false;
+}
+
+static bool is_any_held(void)
+{
+    LOCK_GUARD(&fake.lock);
+    return fake.n_held > 0;
 }
 
 static bool is_interrupted(void)
@@ -485,7 +492,9 @@ START_TEST(what_was_not_answered_is_sent_again_and_applied_once)
     ck_assert_int_eq(defer(2), 0);
     fake.holds_answers = true;
     meta_fake_set_timeout(meta, 300);
-    ck_assert_int_lt(flush(), 0);
+    do { /* a request can time out before it is sent */
+        ck_assert_int_lt(flush(), 0);
+    } while (!is_any_held());
     ck_assert_int_eq(defer(3), -EAGAIN); /* the shard is in trouble */
     fake.holds_answers = false;
     meta_fake_set_timeout(meta, PATIENCE_MS);
