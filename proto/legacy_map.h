@@ -1,4 +1,4 @@
-/* The cluster map as clients of release 92a8e1c get it.
+/* The cluster map as clients of release 0.1 get it.
  *
  * That release has no slot table. It routes by Shard.first_slot and last_slot,
  * and a mount keeps the ranges of its first map. Once slots have moved, those

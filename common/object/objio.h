@@ -34,7 +34,7 @@ struct objio_policy {
 };
 
 /* Set in the `unit` of a compressed object, in memory, in messages and in the
- * database. Release 92a8e1c rejects such a unit, so none of its programs can
+ * database. Release 0.1 rejects such a unit, so none of its programs can
  * mistake compressed bytes for data. */
 #define OBJECT_COMPRESSED 1u
 

@@ -15,7 +15,7 @@
 
 /* Change `shards`, the shard of each slot, so that `n_shards` shards have about
  * equal numbers of inodes, each in one range of at least one slot, as release
- * 92a8e1c needs them. `inodes` are those of each slot. Empty slots count a
+ * 0.1 needs them. `inodes` are those of each slot. Empty slots count a
  * little, so that they are spread too. Each range goes to a shard that has much
  * of it already, and slot 0 stays. Existing ranges are kept unless the largest
  * exceeds the largest new one by a tenth. */

@@ -29,7 +29,7 @@ struct object_claim {
     uint64_t derived;  /* the derived version id */
     bool is_intact;
     bool is_delete_marker;
-    /* Release f6ad5198 stored no `key_hash` or `content_version`. */
+    /* Release 0.2 stored no `key_hash` or `content_version`. */
     bool is_old_upload; /* its bytes are as that release received them */
     bool is_old_entry; /* in the history, that release has given it `version` */
 };

@@ -11,7 +11,7 @@ MUST_CHECK int apply_move_slots(struct apply *apply,
 /* The handler of Migrate. It extends the change log of a move to new tables. */
 MUST_CHECK int apply_migrate(struct apply *apply, const Gabion__Migrate *op);
 
-/* Check that the stored map, if any, admits a mount of release 92a8e1c
+/* Check that the stored map, if any, admits a mount of release 0.1
  * (apply_map.c). Errors: -EPROTONOSUPPORT it does not; -ENOMEM */
 MUST_CHECK int apply_check_legacy_mount(struct apply *apply);
 

@@ -1,4 +1,4 @@
-/* "AwaitRecall", with which mounts of releases 92a8e1c and f6ad5198 wait for
+/* "AwaitRecall", with which mounts of releases 0.1 and 0.2 wait for
  * the recalls of their exclusive leases at one shard. Thread-safe; nothing
  * blocks. */
 #pragma once

@@ -24,7 +24,7 @@
  * knows. The record lacks what the mount has learned from an earlier leader,
  * from another shard or under an earlier session. So a session keeps all
  * orphans until its mount has reported the inodes that it has. Mounts of
- * release 92a8e1c never do that. */
+ * release 0.1 never do that. */
 #pragma once
 
 #include <stdbool.h>
