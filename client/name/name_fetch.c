@@ -13,10 +13,10 @@
 #include "client/name/name_impl.h"
 
 /* A first page is fetched at the first request for the directory, until
- * DEBT_MAX of them have been useless, and then after MISSES_FIRST lookups. It
- * is not prefetched again within REST_MS, nor its subtree within
+ * USELESS_MAX of them have been useless, and then after MISSES_FIRST lookups.
+ * It is not prefetched again within REST_MS, nor its subtree within
  * SUBTREE_REST_MS. */
-#define DEBT_MAX        16u
+#define USELESS_MAX     16u
 #define MISSES_FIRST    4u
 #define REST_MS         250
 #define SUBTREE_REST_MS 10000
@@ -191,11 +191,11 @@ static struct plan plan_first(struct name_cache *cache, struct name_dir *dir)
 
     if ((dir->usage.fetched_ms != 0 &&
          clock_mono_ms() - dir->usage.fetched_ms < REST_MS) ||
-        (!is_paid &&
-         (cache->debt == DEBT_MAX || dir->n_reported > NAME_PAGE_FIRST))) {
+        (!is_paid && (cache->n_useless == USELESS_MAX ||
+                      dir->n_reported > NAME_PAGE_FIRST))) {
         return no_page;
     }
-    cache->debt += !is_paid;
+    cache->n_useless += !is_paid;
     dir->usage.n_misses = 0;
     return first_page;
 }

@@ -112,10 +112,10 @@ struct name_cache {
     _Atomic size_t n_pinned;
     _Atomic size_t n_leased; /* directories */
     struct name_gap gaps[NAME_GAPS];
-    size_t n_gaps;     /* ever added */
-    unsigned debt;     /* first pages that were prefetched in vain */
-    size_t budget;     /* entries of subtrees that may be prefetched */
-    int64_t earned_ms; /* when `budget` last rose; clock_mono_ms() */
+    size_t n_gaps;      /* ever added */
+    unsigned n_useless; /* first pages that were prefetched in vain */
+    size_t budget;      /* entries of subtrees that may be prefetched */
+    int64_t earned_ms;  /* when `budget` last rose; clock_mono_ms() */
     /* A request for subtrees is in flight. Another would fetch the same ones.
      */
     int64_t spending_until_ms;

@@ -212,7 +212,7 @@ void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n)
 
     if (dir->usage.is_unpaid) {
         dir->usage.is_unpaid = false;
-        cache->debt -= MIN(cache->debt, 2);
+        cache->n_useless -= MIN(cache->n_useless, 2);
         budget +=
             EARNED_PER_MS * (1 + meta_client_round_trip_ms(cache->config.meta));
     }

@@ -71,7 +71,7 @@ static void notify_locked(struct worker *worker)
     }
 }
 
-/* Ask for a step or a stop, and tell the thread that waits for that. */
+/* Request a step or a stop, and wake the thread that waits for that. */
 static void request(struct worker *worker, bool is_stop)
 {
     (void)pthread_mutex_lock(worker->lock);

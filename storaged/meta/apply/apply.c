@@ -488,15 +488,16 @@ static int apply_numbered(struct apply *apply)
     return rc;
 }
 
-static bool tells_of_locked(const struct meta_db *db,
+/* Whether the result has the attributes of a locked inode. */
+static bool has_locked_attr(const struct meta_db *db,
                             const Gabion__OpResult *result)
 {
-    bool tells = false;
+    bool is_locked = false;
 
-    for (size_t i = 0; i < result->n_attr && !tells; i++) {
-        tells = meta_lock_on_inode(db, result->attr[i]->ino, NULL);
+    for (size_t i = 0; i < result->n_attr && !is_locked; i++) {
+        is_locked = meta_lock_on_inode(db, result->attr[i]->ino, NULL);
     }
-    return tells;
+    return is_locked;
 }
 
 /* Apply an op, unless it follows one that failed with a transient error. */
@@ -534,7 +535,7 @@ static int apply_op(struct meta_db *db,
         rc = apply_once(&apply);
     }
     if (db->observed != NULL && apply.is_done &&
-        !tells_of_locked(db, apply.result)) {
+        !has_locked_attr(db, apply.result)) {
         db->observer.is_done(db->observer.context, op, apply.result);
     }
     db->observed = NULL;

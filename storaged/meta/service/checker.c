@@ -42,7 +42,7 @@ static bool is_stopping(void *context)
            shard_must_release(checker->shard);
 }
 
-static void tell(const struct meta_findings *findings)
+static void log_findings(const struct meta_findings *findings)
 {
     for (size_t i = 0; i < findings->n_texts; i++) {
         log_error("metadata is inconsistent finding=\"%s\"",
@@ -66,7 +66,7 @@ static void run_check(struct checker *checker)
         shard_release(checker->shard);
     }
     if (rc == 0) {
-        tell(&findings);
+        log_findings(&findings);
     }
     (void)pthread_mutex_lock(&checker->lock);
     checker->rc = rc;

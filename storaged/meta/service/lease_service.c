@@ -13,7 +13,7 @@
 /* How often held requests are checked for timeouts. */
 #define TICK_MS 125
 
-/* A reply that waits for its session's debts. */
+/* A reply that is held until its session's waits have ended. */
 struct held_reply {
     LIST_ENTRY(held_reply) link;
     struct rpc_request *rpc; /* owned */

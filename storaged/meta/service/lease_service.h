@@ -32,7 +32,7 @@ void lease_service_free(struct lease_service *service);
 void lease_service_renew(struct lease_service *service,
                          struct rpc_request *rpc);
 
-/* Send `reply` as soon as `session` (0: no session) is not in debt, that is, no
+/* Send `reply` as soon as `session` (0: no session) has no waits, that is, no
  * longer waits for older leases to end (shared_leases.h). If the replica loses
  * the leadership first, the request fails with EREMCHG. Consumes the request;
  * the reply is borrowed. */

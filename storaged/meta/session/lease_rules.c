@@ -9,8 +9,8 @@
 
 #include "common/object_id.h"
 
-/* Of an inode that its shard does not tell about there are only number and
- * type. `attr` may be NULL. */
+/* Partial attributes, which have only the inode's number and type, get no
+ * lease. `attr` may be NULL. */
 static void grant_attr(struct shared_leases *shared_leases,
                        uint64_t session,
                        uint64_t commit_seq,
@@ -169,7 +169,7 @@ static uint64_t after_read_dir(struct shared_leases *shared_leases,
     return request->session;
 }
 
-/* A read of one inode; `attr` is what it tells, or NULL. */
+/* A read of one inode; `attr` is what it returns, or NULL. */
 static uint64_t after_inode(struct shared_leases *shared_leases,
                             uint64_t commit_seq,
                             uint64_t session,

@@ -2,7 +2,7 @@ storaged_sources += files(
   'session_limits.c',
   'session_loader.c',
   'sessions.c',
-  'lease_debts.c',
+  'recall_waits.c',
   'lease_queue.c',
   'lease_quota.c',
   'lease_rules.c',

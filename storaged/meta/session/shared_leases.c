@@ -8,8 +8,8 @@
 
 #include "common/array.h"
 #include "common/hash_table.h"
-#include "storaged/meta/session/lease_debts.h"
 #include "storaged/meta/session/lease_quota.h"
+#include "storaged/meta/session/recall_waits.h"
 
 /* The size of shared_leases.changed. */
 #define CHANGED_SLOTS 16384u
@@ -17,7 +17,7 @@
 /* A leader numbers its recalls from its Raft term, shifted left by this. */
 #define NUMBER_SHIFT 36
 
-/* The queue whose debts delay the replies to all sessions. */
+/* The queue whose waits delay the replies to all sessions. */
 #define ALL_SESSIONS 0u
 
 /* A session and its recalls, which are numbered consecutively. */
@@ -66,7 +66,7 @@ struct shared_leases {
     struct hash_table holders;   /* owned, by session */
     struct hash_table by_ino;    /* borrowed: struct share */
     struct hash_table by_holder; /* borrowed: struct share */
-    struct lease_debts debts;
+    struct recall_waits waits;
     uint64_t *news; /* owned: sessions for shared_leases_take_news() */
     size_t n_news;
     uint64_t evicted;      /* the session that make_room_locked() chose last */
@@ -90,9 +90,9 @@ static struct holder *find_holder_locked(
         struct holder, link);
 }
 
-/* ------------------------------------------------------------------- debts */
+/* ------------------------------------------------------------------- waits */
 
-/* lease_debts_config.is_released */
+/* recall_waits_config.is_released */
 static bool is_released_locked(void *context, uint64_t session, uint64_t number)
 {
     const struct holder *holder = find_holder_locked(context, session);
@@ -100,16 +100,16 @@ static bool is_released_locked(void *context, uint64_t session, uint64_t number)
     return holder == NULL || holder->is_idle || holder->acked >= number;
 }
 
-static bool is_in_debt_locked(struct shared_leases *shared_leases,
+static bool is_waiting_locked(struct shared_leases *shared_leases,
                               uint64_t session,
                               uint64_t ticket)
 {
     bool is_alone = shared_leases->holders.n_entries == 1 &&
                     find_holder_locked(shared_leases, session) != NULL;
 
-    return lease_debts_is_waiting(&shared_leases->debts, session, ticket) ||
-           (!is_alone && lease_debts_is_waiting(&shared_leases->debts,
-                                                ALL_SESSIONS, ticket));
+    return recall_waits_is_waiting(&shared_leases->waits, session, ticket) ||
+           (!is_alone && recall_waits_is_waiting(&shared_leases->waits,
+                                                 ALL_SESSIONS, ticket));
 }
 
 int shared_leases_check(struct shared_leases *shared_leases,
@@ -119,10 +119,10 @@ int shared_leases_check(struct shared_leases *shared_leases,
     int rc = -EREMCHG;
 
     (void)pthread_mutex_lock(&shared_leases->lock);
-    *ticket = *ticket != 0 ? *ticket : shared_leases->debts.ticket;
+    *ticket = *ticket != 0 ? *ticket : shared_leases->waits.ticket;
     if (shared_leases->changed != NULL &&
         *ticket >= shared_leases->first_ticket) {
-        rc = is_in_debt_locked(shared_leases, session, *ticket) ? -EAGAIN : 0;
+        rc = is_waiting_locked(shared_leases, session, *ticket) ? -EAGAIN : 0;
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
@@ -494,7 +494,7 @@ void shared_leases_observe(struct shared_leases *shared_leases,
     shared_leases_disclose(shared_leases, session, ino);
     (void)pthread_mutex_lock(&shared_leases->lock);
     if (shared_leases->changed != NULL) {
-        lease_debts_observe(&shared_leases->debts, session, ino);
+        recall_waits_observe(&shared_leases->waits, session, ino);
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
@@ -511,8 +511,8 @@ static void change_share_locked(struct shared_leases *shared_leases,
         recall_locked(shared_leases, share);
     }
     if (waits && !share->holder->is_idle) {
-        lease_debts_add(&shared_leases->debts, session, share->holder->session,
-                        share->recalled, share->until_ms);
+        recall_waits_add(&shared_leases->waits, session, share->holder->session,
+                         share->recalled, share->until_ms);
     }
 }
 
@@ -525,9 +525,9 @@ static void change_locked(struct shared_leases *shared_leases,
     struct share *share = first;
 
     if (waits) {
-        lease_debts_change(&shared_leases->debts, session, ino);
+        recall_waits_change(&shared_leases->waits, session, ino);
     }
-    *changed_of(shared_leases, ino) = shared_leases->debts.commit_seq + 1;
+    *changed_of(shared_leases, ino) = shared_leases->waits.commit_seq + 1;
     while (share != NULL) {
         change_share_locked(shared_leases, session, share, waits);
         share = share->next != first ? share->next : NULL;
@@ -551,13 +551,13 @@ void shared_leases_change_all(struct shared_leases *shared_leases,
                               uint64_t session)
 {
     (void)pthread_mutex_lock(&shared_leases->lock);
-    shared_leases->first_moment = shared_leases->debts.commit_seq + 1;
+    shared_leases->first_moment = shared_leases->waits.commit_seq + 1;
     HASH_TABLE_FOR_EACH (link, &shared_leases->holders) {
         struct holder *holder = HASH_ENTRY(link, struct holder, link);
 
         recall_all_locked(shared_leases, holder);
-        lease_debts_add(&shared_leases->debts, session, holder->session,
-                        holder->all, holder->until_ms);
+        recall_waits_add(&shared_leases->waits, session, holder->session,
+                         holder->all, holder->until_ms);
     }
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
@@ -565,7 +565,7 @@ void shared_leases_change_all(struct shared_leases *shared_leases,
 void shared_leases_commit(struct shared_leases *shared_leases)
 {
     (void)pthread_mutex_lock(&shared_leases->lock);
-    lease_debts_commit(&shared_leases->debts);
+    recall_waits_commit(&shared_leases->waits);
     (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
@@ -574,7 +574,7 @@ uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases)
     uint64_t commit_seq;
 
     (void)pthread_mutex_lock(&shared_leases->lock);
-    commit_seq = shared_leases->debts.commit_seq;
+    commit_seq = shared_leases->waits.commit_seq;
     (void)pthread_mutex_unlock(&shared_leases->lock);
     return commit_seq;
 }
@@ -648,7 +648,7 @@ static bool grant_locked(struct shared_leases *shared_leases,
     struct holder *holder = find_holder_locked(shared_leases, session);
     struct share *share;
 
-    lease_debts_observe(&shared_leases->debts, session, ino);
+    recall_waits_observe(&shared_leases->waits, session, ino);
     if (holder == NULL || shared_leases->mono_ms() >= holder->until_ms ||
         commit_seq < shared_leases->first_moment ||
         commit_seq < *changed_of(shared_leases, ino)) {
@@ -691,7 +691,7 @@ static void resign_locked(struct shared_leases *shared_leases)
         remove_holder_locked(shared_leases,
                              HASH_ENTRY(link, struct holder, link));
     }
-    lease_debts_clear(&shared_leases->debts);
+    recall_waits_clear(&shared_leases->waits);
     hash_table_close(&shared_leases->holders);
     hash_table_close(&shared_leases->by_ino);
     hash_table_close(&shared_leases->by_holder);
@@ -718,8 +718,8 @@ static int inherit_locked(struct shared_leases *shared_leases, uint64_t session)
         return -ENOMEM;
     }
     recall_all_locked(shared_leases, holder);
-    lease_debts_add(&shared_leases->debts, ALL_SESSIONS, session, holder->all,
-                    holder->until_ms);
+    recall_waits_add(&shared_leases->waits, ALL_SESSIONS, session, holder->all,
+                     holder->until_ms);
     return 0;
 }
 
@@ -733,8 +733,8 @@ int shared_leases_lead(struct shared_leases *shared_leases,
     (void)pthread_mutex_lock(&shared_leases->lock);
     resign_locked(shared_leases);
     shared_leases->first_number = raft_term << NUMBER_SHIFT;
-    shared_leases->first_moment = ++shared_leases->debts.commit_seq;
-    shared_leases->first_ticket = ++shared_leases->debts.ticket;
+    shared_leases->first_moment = ++shared_leases->waits.commit_seq;
+    shared_leases->first_ticket = ++shared_leases->waits.ticket;
     shared_leases->changed =
         calloc(CHANGED_SLOTS, sizeof *shared_leases->changed);
     rc = shared_leases->changed != NULL ? 0 : -ENOMEM;
@@ -752,14 +752,14 @@ int shared_leases_new(int64_t (*mono_ms)(void),
                       struct shared_leases **ret_shares)
 {
     struct shared_leases *shared_leases = calloc(1, sizeof *shared_leases);
-    const struct lease_debts_config debts = { mono_ms, is_released_locked,
-                                              shared_leases };
+    const struct recall_waits_config waits = { mono_ms, is_released_locked,
+                                               shared_leases };
 
     if (shared_leases == NULL) {
         return -ENOMEM;
     }
     shared_leases->mono_ms = mono_ms;
-    lease_debts_init(&shared_leases->debts, &debts);
+    recall_waits_init(&shared_leases->waits, &waits);
     (void)pthread_mutex_init(&shared_leases->lock, NULL);
     *ret_shares = shared_leases;
     return 0;

@@ -10,12 +10,12 @@
  * session renews the term by polling for recalls, so every renewal reports all
  *    pending recalls.
  * 3. A change is never delayed, but its reply is. A session that changes an
- *    inode, or reads the change, is in *debt* to all sessions that may still
+ *    inode, or reads the change, *waits* for all sessions that may still
  *    cache the old state. Its reply is held until they have acknowledged the
  *    recall or their terms have expired.
  * 4. A new leader does not know what its predecessor has granted. It recalls
- *    everything, and all sessions are in debt to each other.
- * 5. A session that is *idle* has no term, so no session is in debt to it. Its
+ *    everything, and all sessions wait for each other.
+ * 5. A session that is *idle* has no term, so no session waits for it. Its
  *    leases are still recalled, and it can use the others in its next term.
  *    The database lists the idle sessions, so that this holds for a new leader.
  *
@@ -76,7 +76,7 @@ void shared_leases_set_idle(struct shared_leases *shared_leases,
                             bool is_idle);
 
 /* Report that the inode is being changed on behalf of `session`, which keeps
- * its own lease; 0 stands for the shard itself. The session incurs debt only if
+ * its own lease; 0 stands for the shard itself. The session has to wait only if
  * `waits` is true. */
 void shared_leases_change(struct shared_leases *shared_leases,
                           uint64_t session,
@@ -84,7 +84,7 @@ void shared_leases_change(struct shared_leases *shared_leases,
                           bool waits);
 
 /* As shared_leases_change() for all inodes at once. The session, which is no
- * holder, incurs the debts. */
+ * holder, has to wait. */
 void shared_leases_change_all(struct shared_leases *shared_leases,
                               uint64_t session);
 
@@ -115,7 +115,7 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
                          uint64_t commit_seq);
 
 /* Check whether the reply to the session may be sent. Set `*ticket` to 0 before
- * the first call; in later calls it excludes debts incurred after the first.
+ * the first call; in later calls it excludes waits added after the first.
  * Errors: -EAGAIN not yet, but within SHARED_LEASE_TERM_MS
  *         -EREMCHG this replica is not the leader, or lost the leadership after
  *                  the first call */

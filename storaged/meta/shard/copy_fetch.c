@@ -37,7 +37,7 @@
 /* SQLite asks whether to go on after that many of its steps. */
 #define STEPS_PER_LOOK 100000
 
-/* A copy under way. */
+/* A copy in progress. */
 struct take {
     const struct copy_fetch *fetch; /* borrowed */
     struct rpc_peer *peer;          /* borrowed: asked now */
