@@ -17,11 +17,16 @@ ip link set lo up
 if [ -n "${GABION_SESSION_NICE:-}" ] && [ "$(ps -o sid= $$)" -eq $$ ]; then
     echo "$GABION_SESSION_NICE" 2>/dev/null >/proc/self/autogroup || true
 fi
-case "$(realpath "$0") $(pwd -P)/" in
-/tmp/* | *" /tmp/"*) ;; # a new /tmp would hide the test itself
-*)
-    mount -t tmpfs tmpfs /tmp
-    export XDG_STATE_HOME=/tmp/state # where clients record their sessions
-    ;;
-esac
+# The sources and the build may be in /tmp too. They stay visible there.
+kept=("$(realpath "$(dirname "$0")/..")" "$(pwd -P)")
+exec {old_tmp}</tmp
+mount -t tmpfs tmpfs /tmp
+for dir in "${kept[@]}"; do
+    if [[ $dir == /tmp/* && ! -e $dir ]]; then
+        mount --mkdir --no-canonicalize --bind "/proc/self/fd/$old_tmp/${dir#/tmp/}" "$dir"
+    fi
+done
+exec {old_tmp}<&-
+cd "${kept[1]}"
+export XDG_STATE_HOME=/tmp/state # where clients record their sessions
 exec "$@"
