@@ -212,7 +212,7 @@ gabion() {
         conf=${conf%/*}
         seeds+=("127.0.0.1:$((port + ${conf##*node}))")
     done
-    "$build/ctl/gabion" "$@" --cluster "$(IFS=, && echo "${seeds[*]}")"
+    ${launcher:-} "$build/ctl/gabion" "$@" --cluster "$(IFS=, && echo "${seeds[*]}")"
 }
 
 # node_state ID: as `gabion node list` calls it; nothing: it is unknown

@@ -116,7 +116,8 @@ echo "the leader of shard 0 fails while snapshots are taken"
 mkdir "$mnt/d"
 n_snapshots=$(sized 8 100)
 for i in $(seq "$n_snapshots"); do
-    gabion snapshot create /d "$i" >"$work/load.$i" 2>&1 &
+    # In one session, they would together get the processor time of one node (see isolate.sh).
+    launcher=setsid gabion snapshot create /d "$i" >"$work/load.$i" 2>&1 &
     loads+=($!)
 done
 leader=$(leader_of 0)
