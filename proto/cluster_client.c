@@ -1,7 +1,9 @@
 #include "proto/cluster_client.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -12,6 +14,13 @@
 /* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
 #define PAUSE_MS 200
+
+/* A host that is off delays the call to each of its nodes. After a failure that
+ * took SLOW_MS, BATCH_GROWTH times as many seeds are therefore called at once.
+ */
+#define SLOW_MS      500
+#define BATCH_GROWTH 8u
+#define BATCH_MAX    64u
 
 int cluster_client_new(const char *path,
                        struct rpc_client **ret_rpc,
@@ -89,56 +98,129 @@ static void describe_failure(const struct cluster_query *query,
     }
 }
 
-static int query_seed(struct rpc_client *rpc,
-                      const struct cluster_query *query,
-                      uint32_t node,
-                      const char *seed,
-                      struct cluster_map **ret_map,
-                      struct errmsg *msg)
+static const char *seed_at(const struct cluster_query *query, size_t index)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = {
-        .method = "/gabion.Cluster/GetMap",
-        .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__get_map_reply__descriptor,
-        .deadline_ms = clock_mono_ms() + SEED_MS,
-    };
-    struct rpc_peer *peer;
-    int rc;
+    return query->nodes != NULL ? query->nodes[index].address
+                                : query->seeds[index];
+}
 
-    if (call.deadline_ms > query->deadline_ms) {
-        call.deadline_ms = query->deadline_ms;
-    }
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.cluster = query->cluster;
-    rc = rpc_client_node(rpc, node, seed, &peer);
+static int find_peer(struct rpc_client *rpc,
+                     const struct cluster_query *query,
+                     size_t index,
+                     struct rpc_peer **ret_peer,
+                     struct errmsg *msg)
+{
+    const char *seed = seed_at(query, index);
+    uint32_t node =
+        query->nodes != NULL ? query->nodes[index].id : RPC_ANY_NODE;
+    int rc = rpc_client_node(rpc, node, seed, ret_peer);
+
     if (rc == -EPERM) {
         errmsg_set(msg,
                    "%s is not a loopback address: the connection needs an "
                    "identity file",
                    seed);
-        return rc;
-    }
-    if (rc != 0) {
+    } else if (rc != 0) {
         errmsg_set(msg, "invalid address '%s': expected host:port", seed);
-        return rc;
     }
-    rc = rpc_call_sync(rpc, peer, &call);
-    if (rc == 0) {
-        rc = decode_reply((const Gabion__GetMapReply *)call.reply, seed,
-                          ret_map, msg);
-    } else {
-        describe_failure(query, seed, rc, rpc_call_reason(&call), msg);
-    }
-    rpc_call_clear(&call);
     return rc;
+}
+
+/* Concurrent calls to consecutive seeds. */
+struct batch {
+    struct rpc_call calls[BATCH_MAX];
+    size_t first; /* the index of the first seed */
+    size_t n;
+    size_t n_finished;
+};
+
+/* rpc_call.done. The first reply cancels the other calls. */
+static void on_finished(struct rpc_call *call)
+{
+    struct batch *batch = call->context;
+
+    batch->n_finished++;
+    for (size_t i = 0; call->rc == 0 && i < batch->n; i++) {
+        if (!batch->calls[i].is_finished) {
+            rpc_call_cancel(&batch->calls[i]);
+        }
+    }
+}
+
+/* Call up to `n` seeds from `batch->first` on, and wait for the results. An
+ * unusable address ends the batch, and is an error only as its first. */
+static int run_batch(struct rpc_client *rpc,
+                     const struct cluster_query *query,
+                     size_t n,
+                     struct batch *batch,
+                     struct errmsg *msg)
+{
+    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
+    struct rpc_queue *queue = rpc_client_thread_queue(rpc);
+    const struct rpc_call call = {
+        .method = "/gabion.Cluster/GetMap",
+        .lane = RPC_CONTROL,
+        .request = &request.base,
+        .reply_type = &gabion__get_map_reply__descriptor,
+        .deadline_ms = MIN(clock_mono_ms() + SEED_MS, query->deadline_ms),
+        .done = on_finished,
+        .context = batch,
+    };
+    int rc = queue != NULL ? 0 : -ENOMEM;
+
+    assert(n > 0 && n <= BATCH_MAX && batch->first + n <= query->n_seeds);
+    request.protocol = CLUSTER_PROTOCOL;
+    request.follows_slots = true;
+    request.cluster = query->cluster;
+    batch->n = batch->n_finished = 0;
+    while (rc == 0 && batch->n < n) {
+        struct rpc_peer *peer;
+
+        rc = find_peer(rpc, query, batch->first + batch->n, &peer,
+                       batch->n == 0 ? msg : NULL);
+        if (rc == 0) {
+            batch->calls[batch->n] = call;
+            rpc_call_start(queue, peer, &batch->calls[batch->n++]);
+        }
+    }
+    while (batch->n_finished < batch->n) {
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    return batch->n > 0 ? 0 : rc;
 }
 
 static bool is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
+}
+
+/* Return the first result of the batch that is not transient, or else update
+ * `rc`, the transient error so far. This clears the calls. */
+static int take_result(const struct cluster_query *query,
+                       struct batch *batch,
+                       int rc,
+                       struct cluster_map **ret_map,
+                       struct errmsg *msg)
+{
+    for (size_t i = 0; i < batch->n; i++) {
+        struct rpc_call *call = &batch->calls[i];
+        const char *seed = seed_at(query, batch->first + i);
+
+        if (is_transient(rc) && call->rc == 0) {
+            rc = decode_reply((const Gabion__GetMapReply *)call->reply, seed,
+                              ret_map, msg);
+        } else if (is_transient(rc) && call->rc != -ECANCELED) {
+            log_debug("cannot get the cluster map seed=%s error=%s", seed,
+                      err_text(call->rc));
+            /* A timeout names no cause, and the deadline may have caused it. */
+            if (call->rc != -ETIMEDOUT || rc != -EHOSTUNREACH) {
+                rc = call->rc;
+                describe_failure(query, seed, rc, rpc_call_reason(call), msg);
+            }
+        }
+        rpc_call_clear(call);
+    }
+    return rc;
 }
 
 int cluster_client_get_map(struct rpc_client *rpc,
@@ -148,34 +230,28 @@ int cluster_client_get_map(struct rpc_client *rpc,
 {
     struct backoff backoff =
         backoff_until(query->deadline_ms - PAUSE_MS, PAUSE_MS);
-    int rc = -EINVAL;
+    struct batch batch = { .first = 0 };
+    size_t size = 1;
+    int rc = query->n_seeds > 0 ? -ETIMEDOUT : -EINVAL;
 
-    for (size_t i = 0; query->n_seeds > 0; i++) {
-        size_t at = i % query->n_seeds;
-        const struct cluster_node *nodes = query->nodes;
-        const char *seed = nodes != NULL ? nodes[at].address : query->seeds[at];
-        uint32_t node = nodes != NULL ? nodes[at].id : RPC_ANY_NODE;
-        struct errmsg why = { "" };
-        int seed_rc = query_seed(rpc, query, node, seed, ret_map, &why);
+    while (is_transient(rc)) {
+        int64_t begin_ms = clock_mono_ms();
+        size_t n = MIN(size, query->n_seeds - batch.first);
+        int batch_rc = run_batch(rpc, query, n, &batch, msg);
 
-        if (seed_rc == 0) {
-            link_faults_watch(rpc, *ret_map, 0);
-            return 0;
+        rc = batch_rc != 0 ? batch_rc
+                           : take_result(query, &batch, rc, ret_map, msg);
+        if (clock_mono_ms() - begin_ms >= SLOW_MS) {
+            size = MIN(size * BATCH_GROWTH, BATCH_MAX);
         }
-        /* A timeout names no cause, and the deadline may have cut it short. */
-        if (seed_rc != -ETIMEDOUT || rc != -EHOSTUNREACH) {
-            rc = seed_rc;
-            errmsg_set(msg, "%s", why.text);
+        batch.first = (batch.first + batch.n) % query->n_seeds;
+        if (!is_transient(rc) || clock_mono_ms() >= backoff.deadline_ms ||
+            (batch.first == 0 && backoff_wait(&backoff) != 0)) {
+            break;
         }
-        if (!is_transient(rc)) {
-            return rc;
-        }
-        log_debug("cannot get the cluster map seed=%s error=%s", seed,
-                  err_text(seed_rc));
-        if (clock_mono_ms() >= backoff.deadline_ms ||
-            (at + 1 == query->n_seeds && backoff_wait(&backoff) != 0)) {
-            return rc;
-        }
+    }
+    if (rc == 0) {
+        link_faults_watch(rpc, *ret_map, 0);
     }
     return rc;
 }

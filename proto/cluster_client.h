@@ -30,8 +30,9 @@ struct cluster_query {
 };
 
 /* Request the map from each seed in turn, repeatedly, until one replies or the
- * deadline passes. On success the caller owns a reference to `*ret_map`. On
- * failure `msg` describes the last error, preferring any other to a timeout.
+ * deadline passes. Once a seed has been slow to fail, several are called at a
+ * time. On success the caller owns a reference to `*ret_map`. On failure `msg`
+ * describes the last error, preferring any other to a timeout.
  *
  * Errors: -EHOSTUNREACH     No seed replies (also -ETIMEDOUT).
  *         -ESTALE           The node belongs to another cluster.

@@ -110,6 +110,7 @@ unit_tests = {
   'fusefs/ops/test_inflight.c': [],
   'proto/test_agreed_time.c': ['lib/host_dirs.c'],
   'proto/test_block_client.c': [],
+  'proto/test_cluster_client.c': ['lib/node_world.c'],
   'proto/test_cluster_map.c': [],
   'proto/test_cluster_pause.c': [],
   'proto/test_legacy_map.c': [],
