@@ -83,7 +83,8 @@ static void count_block(struct walk *walk, const struct block_key *key)
 int block_presence(struct block_store *store,
                    const struct object_info *objects,
                    size_t n,
-                   uint32_t *ret_present)
+                   uint32_t *ret_present,
+                   uint32_t *ret_partial)
 {
     int rc = index_tx_flush(store);
 
@@ -95,9 +96,13 @@ int block_presence(struct block_store *store,
                              .counts = counts };
 
         rc = walk_object(&walk);
-        ret_present[i] = 0;
+        ret_present[i] = ret_partial[i] = 0;
         for (uint32_t j = 0; j < EC_BLOCKS_MAX; j++) {
-            ret_present[i] |= counts[j] == walk.n_stripes ? 1u << j : 0;
+            if (counts[j] == walk.n_stripes) {
+                ret_present[i] |= 1u << j;
+            } else if (counts[j] > 0) {
+                ret_partial[i] |= 1u << j;
+            }
         }
     }
     return rc;

@@ -234,6 +234,11 @@ static int submit(struct node_world *world, Gabion__Op *op, uint64_t *ret_ino)
     return rc;
 }
 
+int node_world_submit(struct node_world *world, Gabion__Op *op)
+{
+    return submit(world, op, NULL);
+}
+
 static void open_session(struct node_world *world)
 {
     struct op_box box;

@@ -64,6 +64,10 @@ struct cluster_map *node_world_get_map(struct node_world *world);
  * over until it is answered. The op's result. */
 int node_world_create(struct node_world *world, const char *name);
 
+/* Submit an op to shard 0, after node_world_create() has opened the session.
+ * Returns its result. */
+int node_world_submit(struct node_world *world, Gabion__Op *op);
+
 /* Wait until the replicas that the newest map lists are exactly the members of
  * each shard, as its leader says, and all of them have applied as much. */
 void node_world_settle(struct node_world *world);

@@ -208,6 +208,7 @@ unit_tests = {
   'storaged/meta/jobs/test_packer.c': ['lib/block_fake.c', 'lib/service_fixture.c'],
   'storaged/meta/jobs/test_replica_divergence.c': ['lib/metadata_mounts.c', 'lib/metadata_world.c',
     'lib/cut_links.c'],
+  'storaged/meta/jobs/test_partial_blocks.c': ['lib/node_world.c'],
   'storaged/meta/jobs/test_sparse_objects.c': ['lib/meta_fixture.c'],
   'storaged/meta/planner/test_feature_level.c': ['lib/node_world.c'],
   'storaged/meta/query/test_meta_check.c': ['lib/meta_fixture.c'],

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/block_restore.h"
@@ -22,6 +23,9 @@
 
 /* Size of a bitmap with one bit for each stripe of the largest object. */
 #define STRIPE_WORDS (STRIPES_MAX / 64u)
+
+/* So many such bitmaps fill half of the largest message. */
+#define PARTIALS_MAX 2048u
 
 /* Timeout for the k reads of one block, and for writing one stripe. */
 #define TRANSFER_TIMEOUT_MS 5000
@@ -94,6 +98,55 @@ static int parse_check(const struct restore_service *service,
     return rc;
 }
 
+/* Append a partial block to the reply. Errors: -EIO, -ENOSPC, -ENOMEM */
+static int add_partial(struct block_store *store,
+                       const struct object_info *objects,
+                       uint32_t position,
+                       uint32_t index,
+                       Gabion__CheckObjectsReply *reply)
+{
+    const struct object_info *object = &objects[position];
+    size_t n_words =
+        howmany(stripe_count(object->size, object->k, object_unit(object)), 64);
+    int rc = ARRAY_GROW(&reply->partial, reply->n_partial);
+    /* The bitmap follows the message. */
+    Gabion__PartialBlock *partial =
+        rc == 0 ? malloc(sizeof *partial + n_words * sizeof(uint64_t)) : NULL;
+
+    if (partial == NULL) {
+        return -ENOMEM;
+    }
+    gabion__partial_block__init(partial);
+    partial->object = position;
+    partial->index = index;
+    partial->stripes = (uint64_t *)(partial + 1);
+    partial->n_stripes = n_words;
+    reply->partial[reply->n_partial++] = partial;
+    return block_presence_stripes(store, object, index, partial->stripes);
+}
+
+/* Fill in `reply->held`, which has room for `n`, and `reply->partial`. The
+ * caller frees the latter and its elements, also after an error. */
+static int find_blocks(struct block_store *store,
+                       const struct object_info *objects,
+                       size_t n,
+                       Gabion__CheckObjectsReply *reply)
+{
+    uint32_t partial[OBJECTS_MAX];
+    int rc = block_presence(store, objects, n, reply->held, partial);
+
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        for (uint32_t left = partial[i];
+             left != 0 && rc == 0 && reply->n_partial < PARTIALS_MAX;
+             left &= left - 1) {
+            rc = add_partial(store, objects, i, (uint32_t)__builtin_ctz(left),
+                             reply);
+        }
+    }
+    reply->n_held = rc == 0 ? n : 0;
+    return rc;
+}
+
 static void run_check(struct rpc_request *request, void *context)
 {
     struct restore_service *service = context;
@@ -105,22 +158,25 @@ static void run_check(struct rpc_request *request, void *context)
     Gabion__CheckObjectsReply reply;
     int rc;
 
+    gabion__check_objects_reply__init(&reply);
+    reply.held = held;
     block_store_lock_placement(service->options.store);
     rc = parse_check(service, message, objects, &msg);
     if (rc == 0 && message->sync) {
         rc = block_store_sync(service->options.store);
     }
     if (rc == 0) {
-        rc = block_presence(service->options.store, objects, message->n_object,
-                            held);
+        rc = find_blocks(service->options.store, objects, message->n_object,
+                         &reply);
     }
     block_store_unlock_placement(service->options.store);
-    gabion__check_objects_reply__init(&reply);
     reply.error = -rc;
     reply.detail = msg.text;
-    reply.held = held;
-    reply.n_held = rc == 0 ? message->n_object : 0;
     rpc_reply(request, &reply.base, NULL, 0, 0);
+    for (size_t i = 0; i < reply.n_partial; i++) {
+        free(reply.partial[i]);
+    }
+    free(reply.partial);
 }
 
 /* ----------------------------------------------------------------- restores */

@@ -108,6 +108,19 @@ static bool may_need_repair(const struct meta_db *db,
            info->missing != 0;
 }
 
+/* The most blocks that a stripe of a new object may lack. `missing` is the
+ * union over its stripes, but the writer has stored k blocks of each. Earlier
+ * feature levels count the union, and all replicas must compute the same. */
+static uint32_t count_lacking(const struct meta_db *db,
+                              const Gabion__ObjectInfo *info)
+{
+    uint32_t n = (uint32_t)__builtin_popcount(info->missing);
+
+    return n > info->m && meta_db_feature_level(db) >= FEATURE_LEVEL_HOLDS
+               ? info->m
+               : n;
+}
+
 static int insert(struct meta_db *db, const struct meta_object_change *change)
 {
     bool has_born = meta_db_feature_level(db) >= FEATURE_LEVEL_HOLDS;
@@ -128,9 +141,7 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
     recent_objects_add(&db->recent, &change->id);
     rc = meta_sql_run(statement);
     if (rc == 0 && may_need_repair(db, info)) {
-        rc = meta_object_mark(db, &change->id,
-                              (uint32_t)__builtin_popcount(info->missing),
-                              false);
+        rc = meta_object_mark(db, &change->id, count_lacking(db, info), false);
     }
     return rc;
 }

@@ -49,6 +49,8 @@ static void add_holder(struct survey *survey, uint32_t node)
 
 static void add_located(struct survey *survey, const struct heal_object *object)
 {
+    const struct heal_partial *partial = object->partial;
+
     survey->margin = MIN(survey->margin, heal_object_reachable_margin(object));
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         if ((object->home & 1u << i) != 0) {
@@ -56,6 +58,9 @@ static void add_located(struct survey *survey, const struct heal_object *object)
         } else if ((object->found & 1u << i) != 0) {
             add_holder(survey, object->sources[i]);
         }
+    }
+    for (uint32_t i = 0; partial != NULL && i < partial->n_holders; i++) {
+        add_holder(survey, partial->holders[i]);
     }
 }
 

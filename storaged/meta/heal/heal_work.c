@@ -4,10 +4,12 @@
 #include "storaged/meta/heal/heal_work.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/object/stripe.h"
 #include "proto/block.pb-c.h"
 
 #define CHECK_TIMEOUT_MS 20000
@@ -28,10 +30,22 @@ uint32_t heal_object_all(const struct heal_object *object)
     return (uint32_t)((1ull << (object->stored.k + object->stored.m)) - 1);
 }
 
+/* The margin of the worst stripe, if the blocks in `assumed` exist too. */
+static int32_t margin_with(const struct heal_object *object, uint32_t assumed)
+{
+    const struct heal_partial *partial = object->partial;
+    uint32_t whole = object->home | object->found | assumed;
+    int32_t n = partial != NULL ? INT32_MAX : __builtin_popcount(whole);
+
+    for (uint32_t i = 0; partial != NULL && i < partial->n_stripes; i++) {
+        n = MIN(n, __builtin_popcount(whole | partial->found[i]));
+    }
+    return n - (int32_t)object->stored.k;
+}
+
 int32_t heal_object_reachable_margin(const struct heal_object *object)
 {
-    return __builtin_popcount(object->home | object->found) -
-           (int32_t)object->stored.k;
+    return margin_with(object, 0);
 }
 
 int32_t heal_object_margin(const struct heal_object *object)
@@ -39,7 +53,7 @@ int32_t heal_object_margin(const struct heal_object *object)
     const struct meta_stored_object *stored = &object->stored;
     uint32_t unknown = object->no_reply & ~object->found & ~stored->missing;
     int32_t least = heal_object_reachable_margin(object);
-    int32_t most = least + __builtin_popcount(unknown & ~object->home);
+    int32_t most = margin_with(object, unknown);
 
     return stored->is_marked ? MIN(MAX(stored->margin, least), most) : most;
 }
@@ -133,6 +147,43 @@ static void note_held(const struct heal_work *work,
     }
 }
 
+/* Note the stripes for which a node has a block. Errors: -EPROTO, -ENOMEM */
+static int note_partial(struct heal_object *object,
+                        uint32_t node,
+                        const Gabion__PartialBlock *block)
+{
+    const struct meta_stored_object *stored = &object->stored;
+    uint32_t n_stripes = stripe_count(stored->size, stored->k,
+                                      stored->unit & ~OBJECT_COMPRESSED);
+    struct heal_partial *partial = object->partial;
+
+    if (block->index >= stored->k + stored->m ||
+        block->n_stripes != howmany(n_stripes, 64)) {
+        return -EPROTO;
+    }
+    if (partial == NULL) {
+        partial = calloc(1, sizeof *partial + n_stripes * sizeof(uint32_t));
+        if (partial == NULL) {
+            return -ENOMEM;
+        }
+        partial->n_stripes = n_stripes;
+        object->partial = partial;
+    }
+    if (partial->n_holders == 0 ||
+        partial->holders[partial->n_holders - 1] != node) {
+        if (partial->n_holders == EC_BLOCKS_MAX) {
+            return 0; /* the margin is then a lower bound */
+        }
+        partial->holders[partial->n_holders++] = node;
+    }
+    for (uint32_t i = 0; i < n_stripes; i++) {
+        if (block->stripes[i / 64] & 1ull << i % 64) {
+            partial->found[i] |= 1u << block->index;
+        }
+    }
+    return 0;
+}
+
 /* The error that sets the backoff for a node with a different layout. */
 static int wait_for_map(struct heal_node *node)
 {
@@ -149,7 +200,9 @@ static int objects_checked(struct heal_node *node,
 {
     const Gabion__CheckObjectsReply *reply = (const void *)message;
     struct heal_work *work = node->context;
+    struct heal_object *asked[HEAL_BATCH];
     size_t n = 0;
+    int rc = 0;
 
     if (reply->error == EAGAIN) {
         return wait_for_map(node);
@@ -164,10 +217,18 @@ static int objects_checked(struct heal_node *node,
     }
     for (size_t i = 0; i < work->n; i++) {
         if (is_asked(work, &work->objects[i], node->id)) {
-            note_held(work, &work->objects[i], node->id, reply->held[n++]);
+            note_held(work, &work->objects[i], node->id, reply->held[n]);
+            asked[n++] = &work->objects[i];
         }
     }
-    return 0;
+    for (size_t i = 0; i < reply->n_partial && rc == 0; i++) {
+        const Gabion__PartialBlock *block = reply->partial[i];
+
+        rc = block->object < n
+                 ? note_partial(asked[block->object], node->id, block)
+                 : -EPROTO;
+    }
+    return rc;
 }
 
 /* Query the node, if it is ready. Returns false if it needs no query. */
@@ -226,9 +287,8 @@ static int check_nodes(struct heal_work *work, bool sync)
 
 static bool needs_round(const struct heal_object *object, enum heal_scope scope)
 {
-    return scope == HEAL_SPARES
-               ? object->home != heal_object_all(object)
-               : (uint32_t)__builtin_popcount(object->found) < object->stored.k;
+    return scope == HEAL_SPARES ? object->home != heal_object_all(object)
+                                : heal_object_reachable_margin(object) < 0;
 }
 
 /* Query further nodes for the objects that need it. */
@@ -246,10 +306,19 @@ static int widen_search(struct heal_work *work, enum heal_scope scope)
     return is_needed ? check_nodes(work, false) : 0;
 }
 
+void heal_work_clear(struct heal_work *work)
+{
+    for (size_t i = 0; i < HEAL_BATCH; i++) {
+        free(work->objects[i].partial);
+        work->objects[i].partial = NULL;
+    }
+}
+
 int heal_work_locate(struct heal_work *work, bool sync)
 {
     int rc;
 
+    heal_work_clear(work);
     for (size_t i = 0; i < work->n; i++) {
         struct heal_object *object = &work->objects[i];
 
@@ -378,8 +447,7 @@ static uint32_t find_wanted(const struct heal_work *work,
                             const struct heal_object *object)
 {
     uint32_t width = placement_width(work->placement);
-    uint32_t there = object->found | object->no_reply;
-    bool can_rebuild = (uint32_t)__builtin_popcount(there) >= object->stored.k;
+    bool can_rebuild = margin_with(object, object->no_reply) >= 0;
     uint32_t wanted = 0;
 
     for (uint32_t i = 0; i < object->stored.k + object->stored.m && i < width;

@@ -21,6 +21,16 @@ enum heal_scope {
     HEAL_UNLISTED, /* all others, if too few blocks for a rebuild were found */
 };
 
+/* Blocks that nodes have for only some stripes of an object. A writer leaves
+ * these when nodes fill up or fail during the object, so every stripe may be
+ * readable although no node has the same block of all of them. */
+struct heal_partial {
+    uint32_t holders[EC_BLOCKS_MAX]; /* these nodes */
+    uint32_t n_holders;
+    uint32_t n_stripes;
+    uint32_t found[]; /* by stripe; bit i: block i */
+};
+
 /* An object of the batch. Bit i of a mask stands for block i of every
  * stripe. */
 struct heal_object {
@@ -32,6 +42,7 @@ struct heal_object {
     uint32_t wanted;      /* blocks to restore, not attempted yet */
     uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
     enum heal_scope scope;           /* of the last round that included it */
+    struct heal_partial *partial;    /* owned; NULL: there are none */
 };
 
 struct heal_work {
@@ -49,6 +60,9 @@ struct heal_work {
     uint64_t survey;       /* number of the current round of queries */
 };
 
+/* Free what the objects own. The batch remains usable. */
+void heal_work_clear(struct heal_work *work);
+
 /* Locate the blocks of the batch's objects, whose `stored` the caller has set.
  * With `sync`, blocks on their home nodes are also made durable. Errors:
  * -ECANCELED */
@@ -61,7 +75,8 @@ MUST_CHECK int heal_work_restore(struct heal_work *work);
 /* The mask of all blocks of an object. */
 uint32_t heal_object_all(const struct heal_object *object);
 
-/* How many more of the blocks that were found or restored may be lost. */
+/* How many more of the blocks that were found or restored may be lost, in the
+ * stripe that has the fewest. */
 int32_t heal_object_reachable_margin(const struct heal_object *object);
 
 /* The margin to record. A block that is assigned to an unresponsive node counts

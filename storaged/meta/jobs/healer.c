@@ -774,6 +774,9 @@ void healer_free(struct healer *healer)
     heal_margins_free(healer->margins);
     heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);
+    if (healer->work != NULL) {
+        heal_work_clear(healer->work);
+    }
     free(healer->work);
     cluster_map_unref(healer->map);
     cluster_map_unref(healer->config.map);
