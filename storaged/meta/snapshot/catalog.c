@@ -17,10 +17,11 @@
 
 /* ------------------------------------------------------------------ reading */
 
-static bool has_catalog(const struct meta_reader *reader)
+/* A reader does not see the table until the migration has been committed. */
+static bool has_catalog(struct meta_reader *reader)
 {
     return reader->db->id.shard == 0 &&
-           meta_db_feature_level(reader->db) >= FEATURE_LEVEL_HISTORY;
+           meta_reader_prepare_holds(reader) != -EOPNOTSUPP;
 }
 
 /* reader_body */

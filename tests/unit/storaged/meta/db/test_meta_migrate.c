@@ -12,6 +12,7 @@
 
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/snapshot/catalog.h"
 #include "storaged/sql/meta_create.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -77,6 +78,26 @@ START_TEST(a_rollback_restores_the_old_format)
     check_level(FEATURE_LEVEL_BASE);
     ck_assert_int_eq(migrate(FEATURE_LEVEL_MAX), 0);
     check_level(FEATURE_LEVEL_MAX);
+}
+END_TEST
+
+START_TEST(a_reader_logs_no_error_before_the_migration_is_committed)
+{
+    int old_stderr = dup(STDERR_FILENO);
+    FILE *log = tmpfile();
+    Gabion__ShardStatsReply stats;
+
+    gabion__shard_stats_reply__init(&stats);
+    ck_assert_ptr_nonnull(log);
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_MAX), 0);
+    ck_assert_int_ge(dup2(fileno(log), STDERR_FILENO), 0);
+    catalog_add_stats(f.reader, &stats);
+    ck_assert_int_ge(dup2(old_stderr, STDERR_FILENO), 0);
+    ck_assert_int_eq(lseek(fileno(log), 0, SEEK_END), 0);
+    meta_db_rollback(f.db);
+    (void)fclose(log);
+    (void)close(old_stderr);
 }
 END_TEST
 
@@ -240,6 +261,8 @@ int main(void)
     tcase_add_test(tcase, a_migration_keeps_the_files_and_survives_reopening);
     tcase_add_test(tcase, repeated_lower_and_unknown_levels_change_nothing);
     tcase_add_test(tcase, a_rollback_restores_the_old_format);
+    tcase_add_test(tcase,
+                   a_reader_logs_no_error_before_the_migration_is_committed);
     tcase_add_test(tcase, the_index_of_cookies_gets_all_columns_of_an_entry);
     tcase_add_test(tcase, a_large_shard_keeps_its_index_of_cookies);
     tcase_add_test(tcase, older_replicas_stop_at_a_migration);
