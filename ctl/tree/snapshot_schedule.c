@@ -260,5 +260,8 @@ int snapshot_run_schedule(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0 && is_off) {
         rc = end(call, directory.ino, directory.path, msg);
     }
+    if (rc == 0 && is_off && !call->json) {
+        (void)fputs("ended the schedule; its snapshots remain\n", call->file);
+    }
     return rc != 0 ? rc : show(call, directory.path, msg);
 }

@@ -100,7 +100,7 @@ python3 "$here/metrics.py" $((port + 10000 + $(leader_of 0))) | grep 'gabion_sna
 expect_listed /c 's["directory_removed"]' "True True True"
 gabion snapshot list
 gabion snapshot schedule
-gabion snapshot schedule /c --off
+[[ $(gabion snapshot schedule /c --off) == "ended the schedule"* ]] || fail "--off does not confirm"
 status_shows "'schedule' not in warnings" || fail "the warning stays"
 
 echo "a new directory with the path of a removed one"
