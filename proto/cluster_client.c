@@ -134,13 +134,16 @@ struct batch {
     size_t n_finished;
 };
 
-/* rpc_call.done. The first reply cancels the other calls. */
+/* rpc_call.done. The first map cancels the other calls. A refusal does not,
+ * because an earlier seed takes precedence. */
 static void on_finished(struct rpc_call *call)
 {
+    const Gabion__GetMapReply *reply = (const Gabion__GetMapReply *)call->reply;
+    bool has_map = call->rc == 0 && reply->error == 0;
     struct batch *batch = call->context;
 
     batch->n_finished++;
-    for (size_t i = 0; call->rc == 0 && i < batch->n; i++) {
+    for (size_t i = 0; has_map && i < batch->n; i++) {
         if (!batch->calls[i].is_finished) {
             rpc_call_cancel(&batch->calls[i]);
         }
