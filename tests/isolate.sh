@@ -18,7 +18,10 @@ if [ -n "${GABION_SESSION_NICE:-}" ] && [ "$(ps -o sid= $$)" -eq $$ ]; then
     echo "$GABION_SESSION_NICE" 2>/dev/null >/proc/self/autogroup || true
 fi
 # The sources and the build may be in /tmp too. They stay visible there.
-kept=("$(realpath "$(dirname "$0")/..")" "$(pwd -P)")
+top=$(realpath "$(dirname "$0")/..")
+cwd=$(pwd -P)
+repository=$(git -C "$top" rev-parse --path-format=absolute --git-common-dir 2>/dev/null || true)
+mapfile -t kept < <(printf '%s\n' "$top" "$cwd" "$repository" | LC_ALL=C sort) # parents first
 exec {old_tmp}</tmp
 mount -t tmpfs tmpfs /tmp
 for dir in "${kept[@]}"; do
@@ -27,6 +30,6 @@ for dir in "${kept[@]}"; do
     fi
 done
 exec {old_tmp}<&-
-cd "${kept[1]}"
+cd "$cwd"
 export XDG_STATE_HOME=/tmp/state # where clients record their sessions
 exec "$@"
