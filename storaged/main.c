@@ -154,22 +154,28 @@ static _Noreturn void restart(const struct process *process,
     _exit(EXIT_NODE);
 }
 
-/* Serve until a signal, which is returned, or a fault of the data directory. */
+/* Serve until a signal, which is stored in `*ret_signo`. A fault of the data
+ * directory restarts the process. Errors: those of node_check_certificate() */
 static int wait_for_end(const struct process *process,
-                        struct disk_monitor *monitor)
+                        struct node *node,
+                        struct disk_monitor *monitor,
+                        int *ret_signo,
+                        struct errmsg *msg)
 {
-    int signo;
+    int rc = 0;
 
-    while ((signo = wait_for_signal(process, MONITOR_POLL_MS)) == 0) {
-        struct errmsg msg = { "" };
+    while (rc == 0 &&
+           (*ret_signo = wait_for_signal(process, MONITOR_POLL_MS)) == 0) {
+        struct errmsg why = { "" };
         enum data_fault fault =
-            disk_monitor_poll(monitor, MONITOR_POLL_MS, &msg);
+            disk_monitor_poll(monitor, MONITOR_POLL_MS, &why);
 
         if (fault != DATA_FAULT_NONE) {
-            restart(process, fault, msg.text);
+            restart(process, fault, why.text);
         }
+        rc = node_check_certificate(node, msg);
     }
-    return signo;
+    return rc;
 }
 
 /* disk_monitor_config.check */
@@ -178,11 +184,12 @@ static enum data_fault check_node(void *context, struct errmsg *msg)
     return node_check(context, msg);
 }
 
-/* Run a started node. Errors: -ENOMEM, -EAGAIN */
+/* Run a started node. Errors: -ENOMEM, -EAGAIN, those of wait_for_end() */
 static int supervise(const struct process *process,
                      struct node *node,
                      const struct daemon_options *options,
-                     const char *address)
+                     const char *address,
+                     struct errmsg *msg)
 {
     const struct disk_monitor_config config = { check_node, node,
                                                 options->disk_timeout_ms };
@@ -191,13 +198,15 @@ static int supervise(const struct process *process,
     int rc = disk_monitor_new(&config, &monitor);
 
     if (rc == 0) {
-        int signo;
+        int signo = 0;
 
         log_info("ready node=%" PRIu32 " address=%s port=%d", options->id,
                  address, node_port(node));
         notify_send("READY=1");
         rc = worker_start(&watchdog, "watchdog", ping_watchdog, node, 0);
-        signo = rc == 0 ? wait_for_end(process, monitor) : 0;
+        if (rc == 0) {
+            rc = wait_for_end(process, node, monitor, &signo, msg);
+        }
         notify_send("STOPPING=1");
         log_info("stopping node=%" PRIu32 " signal=%d", options->id, signo);
         worker_stop(&watchdog);
@@ -223,7 +232,7 @@ static int serve(const struct process *process,
         if (process->restart.delay_ms > 0) {
             log_info("the node has started again node=%" PRIu32, options->id);
         }
-        rc = supervise(process, node, options, address);
+        rc = supervise(process, node, options, address, msg);
     }
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot start: %s", err_text(rc));

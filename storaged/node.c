@@ -706,6 +706,23 @@ enum data_fault node_check(struct node *node, struct errmsg *msg)
     return fault;
 }
 
+int node_check_certificate(struct node *node, struct errmsg *msg)
+{
+    int64_t now_ns;
+
+    if (!node->expiry.renewal_fails ||
+        agreed_time_get(node->time, &now_ns) != 0 ||
+        now_ns / 1000000000 <= node->expiry.certificate_ends_s) {
+        return 0;
+    }
+    errmsg_set(msg,
+               "the certificate has expired, because its renewal failed: join "
+               "this machine again, with a token from 'gabion node token "
+               "%" PRIu32 "'",
+               node->id);
+    return -EKEYEXPIRED;
+}
+
 void node_stop(struct node *node)
 {
     if (!node->is_started) {

@@ -73,6 +73,12 @@ void node_write_metrics(struct node *node, FILE *page);
  * node_start() and node_stop() from any thread, but only one at a time. */
 enum data_fault node_check(struct node *node, struct errmsg *msg);
 
+/* Check that the certificate is still valid by the agreed time, or may yet be
+ * renewed. Otherwise the node must stop: over its open connections it would go
+ * on leading shards, while it can accept no new ones. Does not block.
+ * Errors, described in `msg`: -EKEYEXPIRED */
+MUST_CHECK int node_check_certificate(struct node *node, struct errmsg *msg);
+
 /* Finish the requests in progress, sync, and stop serving. Does nothing if the
  * node is not started. */
 void node_stop(struct node *node);

@@ -77,6 +77,17 @@ done
 cluster start 1
 await_status "'certificate' not in warnings"
 
+echo "a node stops when its certificate expires while it runs"
+cluster stop 1
+cp "$identities/node-2.pem" "$work/valid.pem"
+pid=$(cat "$work/cluster/node2/pid")
+expire "$identities/node-2.pem" 20 # it is newer, so the node switches to it
+wait_until 120 has_ended "$pid" || fail "the node goes on with an expired certificate"
+grep "has expired.*gabion node token 2" "$work/cluster/node2/log" || fail "the node does not log why it stops"
+mv "$work/valid.pem" "$identities/node-2.pem"
+start_nodes 1 2
+wait_healthy "after the certificate was replaced"
+
 echo "a gateway, and the authority in its identity"
 sign_authority 100
 expire "$work/ann.pem" $((10 * day))
