@@ -5,7 +5,7 @@ started. Any other record appears at most once, in whole or in part.
 """
 from collections.abc import Iterator
 
-from .content import GARBAGE, UNREADABLE, ZEROS, Run
+from .content import GARBAGE, PAGE, SMALL_UNIT, UNREADABLE, ZEROS, Run
 from .history import FileHistory, Op
 
 
@@ -33,10 +33,26 @@ def _check_records(history: FileHistory, read: Op, appends: dict[int, Op]) -> st
             continue
         if history.must_see(read, op):
             return f"torn: {op} appears as {found}" if found else f"lost or stale: {op} is missing"
-        # The read may have reached the end of the file in the middle of a concurrent append.
-        if found and (found != read.runs[-1:] or found[0].first != 0):
-            return f"torn: {op} appears as {found}"
+        if found and (len(found) > 1 or not _is_possible_part(history, read, appends, found[0])):
+            return f"torn: {op} appears as {found}, in calls that end at {read.call_ends}"
     return None
+
+
+def _is_possible_part(history: FileHistory, read: Op, appends: dict[int, Op], part: Run) -> bool:
+    """Whether a read that is concurrent with an append may return only this part of it.
+
+    The read may have reached the end of the file before the rest. And an earlier call or page may
+    have returned uncommitted records of the reader's own mount, which this one has replaced since.
+    """
+    if part.first + part.length < appends[part.op].length and part != read.runs[-1]:
+        return False
+    if part.first == 0:
+        return True
+    before = [run.op for run in read.runs[:read.runs.index(part)] for _ in range(run.length)]
+    replaceable = {op.id for op in appends.values()
+                   if op.mount == read.mount and not history.is_guaranteed(op, read.end)}
+    is_at_boundary = len(before) in read.call_ends or len(before) * SMALL_UNIT % PAGE == 0
+    return is_at_boundary and sum(op in replaceable for op in before[-part.first:]) == part.first
 
 
 def _check_gaps(history: FileHistory, read: Op, appends: dict[int, Op]) -> str | None:

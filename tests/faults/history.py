@@ -27,6 +27,7 @@ class Op:
     length: int = 0  # for a truncate: the new size
     runs: list[Run] = field(default_factory=list)  # what a read has returned
     error: str = ""
+    call_ends: list[int] = field(default_factory=list)  # where each system call of a read has ended
 
     def __str__(self) -> str:
         outcome = ("ok, synced" if self.synced else "ok") if self.ok else self.error or "killed"

@@ -18,6 +18,7 @@ class HistoryTest(unittest.TestCase):
     def setUp(self) -> None:
         self.ops: list[Op] = []
         self.crashes: list[Crash] = []
+        self.call_ends: list[int] = []
         self._clock = itertools.count(1)
 
     def add(self, kind: str, length: int, offset: int = 0, ok: bool = True, synced: bool = True,
@@ -33,7 +34,8 @@ class HistoryTest(unittest.TestCase):
     def problems(self, runs: tuple[Run | Op, ...], during: Op | None) -> list[str]:
         start = during.start if during else next(self._clock)
         read = Op(0, "read", self.file, "mount2", start, next(self._clock), ok=True,
-                  runs=[Run(r.id, 0, r.length) if isinstance(r, Op) else r for r in runs])
+                  runs=[Run(r.id, 0, r.length) if isinstance(r, Op) else r for r in runs],
+                  call_ends=self.call_ends)
         return check([*self.ops, read], self.crashes)
 
     def accepts(self, *runs: Run | Op, during: Op | None = None) -> None:
@@ -170,6 +172,20 @@ class Appends(HistoryTest):
         self.accepts(second)
         self.accepts(second, failed)
         self.rejects("duplicated", failed, second, failed)
+
+    def test_a_record_replaces_a_failed_one_of_the_readers_mount_between_calls(self) -> None:
+        failed, record = self.add("append", 2, ok=False, mount="mount2"), self.add("append", 5)
+        rest = Run(record.id, 2, 3)
+        self.rejects("torn", failed, rest, during=record)  # within one call
+        self.call_ends = [2, 5]
+        self.accepts(failed, rest, during=record)
+        self.rejects("torn", failed, rest)  # the append had ended before the read
+        self.rejects("torn", failed, Run(record.id, 3, 2), during=record)
+        self.rejects("torn", Run(ZEROS, 0, 2), rest, during=record)
+        failed.mount = "mount3"
+        self.rejects("torn", failed, rest, during=record)
+        failed.mount, failed.ok = "mount2", True
+        self.rejects("torn", failed, rest, during=record)
 
     def test_a_power_cut_takes_only_unsynced_records(self) -> None:
         synced, closed = self.add("append", 2), self.add("append", 1, synced=False)

@@ -33,14 +33,16 @@ PUNCH_HOLE_KEEP_SIZE = 3  # the mode of fallocate(2)
 GENERATION_SECONDS = 8
 
 
-def _read_runs(fd: int, file: str) -> list[content.Run]:
+def _read_all(fd: int, op: Op) -> None:
+    unit = content.unit_size(op.file)
     data = b""
     # The kernel splits a direct read at a page boundary of the buffer, and another mount may
     # change the file between the parts. An aligned buffer keeps each unit in one part.
     with mmap.mmap(-1, 1 << 20) as buffer:
         while size := os.preadv(fd, [buffer], len(data)):
             data += buffer[:size]
-    return content.decode(data, content.unit_size(file))
+            op.call_ends.append(len(data) // unit)
+    op.runs = content.decode(data, unit)
 
 
 def _punch(fd: int, op: Op) -> None:
@@ -82,7 +84,7 @@ class Program:
             close.callback(call, "close", fd)
             lock(fd, fcntl.LOCK_EX)
             with self._recorder.logged(self._recorder.new("read", change.file)) as read:
-                read.runs = _read_runs(fd, read.file)
+                _read_all(fd, read)
             with self._recorder.logged(change), close:
                 self._change(fd, change)
                 # The next holder must see the change, and can start before this one returns.
@@ -171,7 +173,7 @@ class Program:
             except FileNotFoundError:
                 return  # recorded as an empty file
             try:
-                op.runs = _read_runs(fd, file)
+                _read_all(fd, op)
                 if keep_open:
                     self._kept[file] = fd
             finally:
