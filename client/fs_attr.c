@@ -6,6 +6,7 @@
 #include "proto/ino.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
 
 #define NS_PER_S INT64_C(1000000000)
 
@@ -160,6 +161,23 @@ static void overlay_pending(struct file *file, Gabion__Attr *attr)
     attr->mtime_ns = data.mtime_ns;
 }
 
+void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+
+    overlay_pending(file, attr);
+    file_put(file);
+}
+
+int fs_drop_overtaken(struct inode *inode, const Gabion__Attr *attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    int rc = file != NULL ? file_drop_overtaken(file) : 0;
+
+    file_put(file);
+    return rc;
+}
+
 void fs_fill_attr(const struct client *client,
                   struct inode *inode,
                   const Gabion__Attr *attr,
@@ -176,8 +194,12 @@ void fs_fill_attr(const struct client *client,
     if (read_ns > latest.ctime_ns) { /* no change since this client's read */
         latest.atime_ns = MAX(latest.atime_ns, read_ns);
     }
+    if (file != NULL && file_may_be_overtaken(file)) {
+        ret_attr->cache_ms = 0; /* until fs_getattr() has checked that */
+    }
     overlay_pending(file, &latest);
     file_put(file);
+    inode_pages_export_size(inode, &latest);
     fs_fill_stat(&latest, &ret_attr->stat);
     ret_attr->stat.st_ino = fs_st_ino(client, latest.ino);
 }
@@ -199,10 +221,7 @@ int fs_attr_stat(struct client *client, uint64_t ino, struct stat *ret_stat)
     int rc = fs_get_inode(client, ino, &inode, &attr);
 
     if (rc == 0) {
-        struct file *file = S_ISREG(attr.mode) ? inode_find_file(inode) : NULL;
-
-        overlay_pending(file, &attr);
-        file_put(file);
+        fs_attr_overlay(inode, &attr);
         fs_fill_stat(&attr, ret_stat);
     }
     inode_put(inode);
@@ -234,6 +253,9 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
     struct inode *inode;
     int rc = fs_get_inode(client, ino, &inode, &attr);
 
+    if (rc == 0) {
+        rc = fs_drop_overtaken(inode, &attr);
+    }
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ret_attr);
     }

@@ -124,6 +124,14 @@ static void finish_getattr(const void *argument)
     result->done(result->context, 0, &attr);
 }
 
+static bool is_resized(const struct getattr_result *result)
+{
+    Gabion__Attr attr = result->attr;
+
+    fs_attr_overlay(result->inode, &attr);
+    return inode_pages_are_resized(result->inode, &attr);
+}
+
 /* A change of size does not wait for an invalidation. The kernel drops its
  * pages when it sees the new size, whereas after an invalidation it would
  * ignore the attributes and keep the old size. */
@@ -143,10 +151,13 @@ void fs_cache_getattr(struct client *client,
     }
     inode_pages_begin_read(result.inode);
     rc = fs_attr_get(client, result.inode, &result.attr);
+    if (rc == 0) {
+        rc = fs_drop_overtaken(result.inode, &result.attr);
+    }
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
     } else if (inode_pages_check(result.inode, result.attr.data_version) ||
-               inode_pages_are_resized(result.inode, &result.attr)) {
+               is_resized(&result)) {
         finish_getattr(&result);
     } else {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
@@ -214,6 +225,9 @@ int fs_cache_write(const struct fs_caller *caller,
 
     if (rc != 0) {
         return rc;
+    }
+    if (!io->is_writeback) {
+        inode_pages_extended(file->inode, io->offset + io->size);
     }
     if (io->is_cached && !io->is_writeback) {
         inode_pages_fill(file->inode, UINT64_MAX);

@@ -19,9 +19,6 @@ static int read_current(const struct fs_file *handle,
     int rc =
         fs_stale_if_missing(fs_attr_get(handle->client, handle->inode, &attr));
 
-    if (rc == 0) {
-        rc = file_drop_overtaken(handle->file);
-    }
     if (rc != 0) {
         return rc;
     }
@@ -197,6 +194,9 @@ int fs_fallocate(const struct fs_caller *caller,
     if (rc == 0 && how != 0) {
         rc = fs_allocate_data(file, offset, length, (unsigned)how);
     }
+    if (rc == 0 && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
+        inode_pages_extended(file->inode, offset + length);
+    }
     file_end_change(file->file);
     return rc;
 }
@@ -245,6 +245,9 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc == 0) {
         rc = file_clone(source->file, source_offset, target->file,
                         target_offset, *length, length);
+    }
+    if (rc == 0 && *length > 0) {
+        inode_pages_extended(target->inode, target_offset + *length);
     }
     quota_charge_end(&charge);
     file_end_change(target->file);

@@ -153,10 +153,14 @@ bool file_error_is_transient(int rc);
  * made the change. */
 void file_revalidate(struct file *file, const struct file_attr *attr);
 
+/* Whether the data version has changed beneath late data, for a reason that is
+ * not known yet. */
+bool file_may_be_overtaken(struct file *file);
+
 /* Discard late data that can never be committed because another client has
- * written to the file, so that it does not hide that write. Call this between
- * file_revalidate() and a read. It needs an RPC only if the data version has
- * changed beneath late data. The loss is reported like one of writeback.
+ * written to the file, so that it does not hide that write. Call this after
+ * file_revalidate(); reads call it themselves. It needs an RPC only if
+ * file_may_be_overtaken(). The loss is reported like one of writeback.
  * Errors: those of file_meta.commit() */
 MUST_CHECK int file_drop_overtaken(struct file *file);
 

@@ -286,6 +286,9 @@ void file_end_flush_locked(struct file *file);
  * pending must not mistake that commit for another mount's write. */
 void file_rebase_locked(struct file *file, const struct file_attr *attr);
 
+/* As file_may_be_overtaken(), with the file's lock held. */
+bool file_may_be_overtaken_locked(const struct file *file);
+
 /* Log and count that `size` bytes of written data are discarded. */
 void file_discarded_locked(struct file *file,
                            uint64_t size,

@@ -197,16 +197,23 @@ static int drop_overtaken_held(struct file *file)
     return 0;
 }
 
+bool file_may_be_overtaken_locked(const struct file *file)
+{
+    return may_be_overtaken_locked(file, &file->active) ||
+           may_be_overtaken_locked(file, &file->flushing);
+}
+
+bool file_may_be_overtaken(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file_may_be_overtaken_locked(file);
+}
+
 int file_drop_overtaken(struct file *file)
 {
-    bool is_suspect;
     int rc;
 
-    (void)pthread_mutex_lock(&file->lock);
-    is_suspect = may_be_overtaken_locked(file, &file->active) ||
-                 may_be_overtaken_locked(file, &file->flushing);
-    (void)pthread_mutex_unlock(&file->lock);
-    if (!is_suspect) {
+    if (!file_may_be_overtaken(file)) {
         return 0;
     }
     LOCK_GUARD(&file->flush_lock);

@@ -238,17 +238,38 @@ static bool needs_layout_locked(const struct read *read)
     return false;
 }
 
-/* Fetch the layout that a read of `length` bytes needs, and cut the read. */
+/* The lock is released meanwhile. */
+static int drop_overtaken_locked(struct file *file)
+{
+    int rc;
+
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = file_drop_overtaken(file);
+    (void)pthread_mutex_lock(&file->lock);
+    file_drop_old_layout_locked(file);
+    return rc;
+}
+
+/* Fetch the layout that a read of `length` bytes needs, and cut the read. Any
+ * fetch may bring another client's write, which late data must not hide. */
 static int load_locked(struct read *read, size_t length)
 {
     struct file *file = read->file;
+    uint64_t checked_version = 0;
     int rc = 0;
 
     file_drop_old_layout_locked(file);
-    cut_locked(read, length);
-    while (rc == 0 && (!file->attr_known || needs_layout_locked(read))) {
-        rc = file_load_layout_locked(file, read->offset, length);
+    while (rc == 0) {
         cut_locked(read, length);
+        if (file->attr.data_version > checked_version &&
+            file_may_be_overtaken_locked(file)) {
+            checked_version = file->attr.data_version;
+            rc = drop_overtaken_locked(file);
+        } else if (!file->attr_known || needs_layout_locked(read)) {
+            rc = file_load_layout_locked(file, read->offset, length);
+        } else {
+            break;
+        }
     }
     return rc;
 }

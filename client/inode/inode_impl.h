@@ -33,7 +33,7 @@ struct inode_pages {
     uint64_t version;                /* of the data, if is_cached */
     uint64_t marked_from;            /* an offset, if is_marked */
     uint64_t cached_end;             /* no page is cached from this offset on */
-    uint64_t kernel_size;            /* file size last given to the kernel */
+    uint64_t kernel_size;            /* file size that the kernel has */
     uint64_t resized_version; /* of the attributes that changed that size */
     uint64_t append_end;      /* see inode_pages_appended() */
     int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */
@@ -241,10 +241,6 @@ void inode_disown_removed_locked(struct inode *inode);
  */
 
 bool inode_pages_are_valid_locked(const struct inode *inode);
-
-/* The kernel is about to be given these attributes. */
-void inode_pages_export_attr_locked(struct inode *inode,
-                                    const Gabion__Attr *attr);
 
 /* The inode's attributes are the result of a commit of data by this mount. */
 void inode_pages_committed_locked(struct inode *inode);

@@ -162,7 +162,6 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
         clock_mono_ms() < inode->uncached_until_ms) {
         ms = 0;
     }
-    inode_pages_export_attr_locked(inode, attr);
     if (ms > 0) {
         inode->attr_exported_ms = clock_mono_ms();
     }

@@ -70,7 +70,6 @@ void inode_pages_committed_locked(struct inode *inode)
 {
     if (inode->pages.version + 1 == inode->attr.data_version) {
         inode->pages.version++;
-        inode->pages.kernel_size = inode->attr.size;
     }
 }
 
@@ -169,9 +168,9 @@ bool inode_pages_mark_mapped(struct inode *inode)
     return may_be_mapped;
 }
 
-void inode_pages_export_attr_locked(struct inode *inode,
-                                    const Gabion__Attr *attr)
+void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr)
 {
+    LOCK_GUARD(&inode->table->lock);
     if (attr->size < inode->pages.kernel_size) {
         inode->pages.append_end = attr->size;
     }
@@ -188,6 +187,12 @@ bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr)
     return attr->size != inode->pages.kernel_size ||
            (attr->data_version == inode->pages.resized_version &&
             !inode->pages.is_marked && !inode->pages.is_invalidating);
+}
+
+void inode_pages_extended(struct inode *inode, uint64_t end)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.kernel_size = MAX(inode->pages.kernel_size, end);
 }
 
 void inode_pages_emptied(struct inode *inode)

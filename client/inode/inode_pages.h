@@ -68,9 +68,18 @@ void inode_pages_mark_stale(struct inode *inode, uint64_t offset);
  * them back. Returns whether one may have. */
 bool inode_pages_mark_mapped(struct inode *inode);
 
+/* The kernel is about to be given these attributes, which include the pending
+ * changes. */
+void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr);
+
 /* Whether these attributes, or earlier ones of the same data version, change
- * the size that the kernel has. It then drops its pages itself. */
+ * the size that the kernel has. It then drops its pages itself. `attr` must
+ * include the pending changes. */
 bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr);
+
+/* A request has succeeded after which the kernel raises its size to `end`, if
+ * that is larger, without being given attributes. */
+void inode_pages_extended(struct inode *inode, uint64_t end);
 
 /* The kernel has truncated the file without being given attributes. */
 void inode_pages_emptied(struct inode *inode);

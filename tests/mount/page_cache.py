@@ -1,5 +1,5 @@
-"""page_cache.py WRITER-MOUNT READER-MOUNT READER-PID: open descriptors and mappings follow the
-changes of another mount, whatever becomes of size and mtime."""
+"""page_cache.py WRITER-MOUNT READER-MOUNT READER-PID MOUNT-WITHOUT-LEASES: open descriptors and
+mappings follow the changes of another mount, whatever becomes of size and mtime."""
 import fcntl
 import mmap
 import os
@@ -52,6 +52,16 @@ def own_change_of_attributes_hides_nothing(there, here):
     replace(there, content(1))
     os.fchmod(fd, 0o600)
     assert os.pread(os.open(here, os.O_RDONLY), SIZE, 0) == content(1)
+
+
+def uncommitted_write_at_the_end_hides_nothing(there, _):
+    """The committed size changes, but not the size that the kernel has."""
+    fd = open_cached(there, there.replace(sys.argv[1], unleased_mount), os.O_RDWR)
+    for number in range(1, 5):
+        os.pwrite(fd, b"end", 2 * number * SIZE)
+        assert os.pread(fd, SIZE, 0) == content(number - 1)
+        replace(there, content(number, SIZE + number))
+        assert os.pread(fd, SIZE, 0) == content(number), f"change {number}"
 
 
 def mapping_follows_without_any_call(there, here):
@@ -125,8 +135,9 @@ def set_mtime_survives_writeback(there, here):
             assert abs(os.stat(path).st_mtime - time.time()) < 600, "a later store moves it"
 
 
-reader_pid = int(sys.argv[3])
+reader_pid, unleased_mount = int(sys.argv[3]), sys.argv[4]
 run([descriptor_reads_each_change_at_once, own_change_of_attributes_hides_nothing,
+     uncommitted_write_at_the_end_hides_nothing,
      mapping_follows_without_any_call, mapping_is_current_under_a_lock,
      mapping_follows_after_the_lease_has_expired, busy_mappings_lose_nothing,
      set_mtime_survives_writeback], *sys.argv[1:3])

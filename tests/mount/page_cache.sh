@@ -8,6 +8,8 @@ other=$work/other
 up_and_mount
 reader=$(mount_pid)
 cluster mount "$other" >/dev/null
-python3 -B "$here/page_cache.py" "$other" "$mnt" "$reader" || fail "stale pages"
+cluster mount "$work/unleased" leases=no >/dev/null
+python3 -B "$here/page_cache.py" "$other" "$mnt" "$reader" "$work/unleased" || fail "stale pages"
+cluster umount "$work/unleased"
 cluster umount "$other"
 cluster umount "$mnt"

@@ -280,6 +280,22 @@ START_TEST(late_data_does_not_replace_a_write_that_the_mount_has_seen)
 }
 END_TEST
 
+/* The read learns of the other write only from the layout that it fetches. */
+START_TEST(a_read_does_not_mix_late_data_with_the_write_that_replaced_it)
+{
+    struct file *file;
+
+    file_put(synced_file(file_fake_second_store(fake), INO, STRIPE));
+    file = open_file(INO);
+    ck_assert_int_eq(file_write(file, 0, 100, NEW, true), 0);
+    file_set_late(file);
+    file_put(synced_file(file_fake_second_store(fake), INO, STRIPE + 200));
+    ck_assert(reads_back(file, 0, STRIPE + 200));
+    ck_assert_int_eq(file_fsync(file), -EIO);
+    file_put(file);
+}
+END_TEST
+
 START_TEST(late_data_is_not_refused_for_a_change_of_its_own_mount)
 {
     struct file *file = synced_file(file_fake_store(fake), INO, 300);
@@ -330,6 +346,8 @@ int main(void)
     tcase = new_case(suite, "session", setup_without_writeback);
     tcase_add_test(tcase,
                    late_data_does_not_replace_a_write_that_the_mount_has_seen);
+    tcase_add_test(
+        tcase, a_read_does_not_mix_late_data_with_the_write_that_replaced_it);
     tcase_add_test(tcase,
                    late_data_is_not_refused_for_a_change_of_its_own_mount);
     tcase_add_test(

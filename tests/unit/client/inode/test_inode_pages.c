@@ -266,12 +266,14 @@ START_TEST(a_new_size_covers_only_its_own_version)
     inode_recall(table, INO);
     attr.size++;
     ck_assert(inode_pages_are_resized(inode, &attr));
-    (void)inode_export_attr(inode, &attr);
+    inode_pages_export_size(inode, &attr);
     ck_assert(inode_pages_are_resized(inode, &attr));
     attr.data_version++;
     ck_assert(!inode_pages_are_resized(inode, &attr));
     inode_pages_emptied(inode);
     ck_assert(inode_pages_are_resized(inode, &attr));
+    inode_pages_extended(inode, attr.size);
+    ck_assert(!inode_pages_are_resized(inode, &attr));
 }
 END_TEST
 
