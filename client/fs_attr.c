@@ -169,12 +169,19 @@ void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr)
     file_put(file);
 }
 
-int fs_drop_overtaken(struct inode *inode, const Gabion__Attr *attr)
+int fs_revalidate(struct client *client,
+                  struct inode *inode,
+                  bool waits_for_nodes,
+                  Gabion__Attr *ret_attr)
 {
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
-    int rc = file != NULL ? file_drop_overtaken(file) : 0;
+    int rc = fs_attr_get(client, inode, ret_attr);
+    struct file *file =
+        rc == 0 && S_ISREG(ret_attr->mode) ? inode_find_file(inode) : NULL;
 
-    file_put(file);
+    if (file != NULL) {
+        rc = file_drop_overtaken(file, waits_for_nodes);
+        file_put(file);
+    }
     return rc;
 }
 
@@ -251,10 +258,10 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
 {
     Gabion__Attr attr;
     struct inode *inode;
-    int rc = fs_get_inode(client, ino, &inode, &attr);
+    int rc = inode_get(client->inodes, ino, &inode);
 
     if (rc == 0) {
-        rc = fs_drop_overtaken(inode, &attr);
+        rc = fs_revalidate(client, inode, false, &attr);
     }
     if (rc == 0) {
         fs_fill_attr(client, inode, &attr, ret_attr);

@@ -150,10 +150,7 @@ void fs_cache_getattr(struct client *client,
         return;
     }
     inode_pages_begin_read(result.inode);
-    rc = fs_attr_get(client, result.inode, &result.attr);
-    if (rc == 0) {
-        rc = fs_drop_overtaken(result.inode, &result.attr);
-    }
+    rc = fs_revalidate(client, result.inode, true, &result.attr);
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
     } else if (inode_pages_check(result.inode, result.attr.data_version) ||

@@ -134,7 +134,7 @@ static int prepare_handle(const struct fs_caller *caller,
     }
     /* An owned inode may have a new `file`. */
     file_meta_revalidate(handle->file, &attr);
-    rc = file_drop_overtaken(handle->file);
+    rc = file_drop_overtaken(handle->file, true);
     if (rc != 0) {
         return rc;
     }

@@ -99,8 +99,11 @@ MUST_CHECK int fs_attr_stat(struct client *client,
 /* Apply the inode's pending changes to `attr`. */
 void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr);
 
-/* file_drop_overtaken() for an inode of any type, after fs_attr_get(). */
-MUST_CHECK int fs_drop_overtaken(struct inode *inode, const Gabion__Attr *attr);
+/* fs_attr_get(), and file_drop_overtaken() if the inode is a regular file. */
+MUST_CHECK int fs_revalidate(struct client *client,
+                             struct inode *inode,
+                             bool waits_for_nodes,
+                             Gabion__Attr *ret_attr);
 
 /* Combine `attr` with the pending local changes, for the front end. */
 void fs_fill_attr(const struct client *client,

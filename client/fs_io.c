@@ -206,9 +206,13 @@ int fs_seek(struct fs_file *file,
             int whence,
             uint64_t *ret_offset)
 {
-    return offset <= INT64_MAX
-               ? file_seek(file->file, offset, whence, ret_offset)
-               : -ENXIO;
+    Gabion__Attr unused;
+    int rc = offset <= INT64_MAX
+                 ? fs_revalidate(file->client, file->inode, true, &unused)
+                 : -ENXIO;
+
+    return rc != 0 ? fs_stale_if_missing(rc)
+                   : file_seek(file->file, offset, whence, ret_offset);
 }
 
 int fs_copy_range(const struct fs_caller *caller,

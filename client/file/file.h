@@ -153,16 +153,17 @@ bool file_error_is_transient(int rc);
  * made the change. */
 void file_revalidate(struct file *file, const struct file_attr *attr);
 
-/* Whether the data version has changed beneath late data, for a reason that is
- * not known yet. */
+/* Whether the data version has changed beneath data that is or may be late, for
+ * a reason that is not known yet. */
 bool file_may_be_overtaken(struct file *file);
 
 /* Discard late data that can never be committed because another client has
  * written to the file, so that it does not hide that write. Call this after
  * file_revalidate(); reads call it themselves. It needs an RPC only if
  * file_may_be_overtaken(). The loss is reported like one of writeback.
- * Errors: those of file_meta.commit() */
-MUST_CHECK int file_drop_overtaken(struct file *file);
+ * Without `waits_for_nodes`, it does nothing while a flush of the file has
+ * stalled. Errors: those of file_meta.commit() */
+MUST_CHECK int file_drop_overtaken(struct file *file, bool waits_for_nodes);
 
 /* Apply pending writes to the shard's attributes, giving the size, allocated
  * bytes and mtime that applications on this mount must see. */

@@ -255,9 +255,7 @@ static int lock_next(const struct choice *choice, struct file *file)
     return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
 }
 
-/* Take the file's flush_lock. Returns false, and leaves the file behind, if its
- * holder waits for nodes. */
-static bool lock_first(struct file *file)
+bool file_lock_unless_stalled(struct file *file)
 {
     struct file_store *store = file->store;
     bool is_stalled = false;
@@ -298,7 +296,7 @@ static size_t choose_batch(struct file **files,
         if (file == NULL || (choice.n_items > 0 && file_shard(file) != shard)) {
             continue;
         }
-        if (choice.n_items == 0 && !lock_first(file)) {
+        if (choice.n_items == 0 && !file_lock_unless_stalled(file)) {
             files[i] = NULL;
             *ret_has_stalled = true;
             continue;

@@ -370,6 +370,10 @@ int file_flush_combine(int first_rc, int rc);
 /* As file_flush_many() for one file, but wait for the nodes. */
 MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);
 
+/* Take the file's flush_lock. Returns false, and leaves the file behind, if its
+ * holder waits for nodes. */
+MUST_CHECK bool file_lock_unless_stalled(struct file *file);
+
 /* Commit one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file);
 

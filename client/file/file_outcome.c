@@ -11,6 +11,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "common/clock.h"
+
 #include "client/file/file_impl.h"
 
 void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
@@ -197,9 +199,31 @@ static int drop_overtaken_held(struct file *file)
     return 0;
 }
 
+/* Whether the file has changed beneath pending data whose session may have
+ * expired unnoticed. Such data is not marked as late yet. */
+static bool needs_session_check_locked(const struct file *file)
+{
+    return file->is_dirty &&
+           file->attr.data_version > file->base.data_version &&
+           clock_boot_ms() >= session_alive_until(file->store->config.session);
+}
+
+/* A commit of an expired session causes file_store_session_lost(). */
+static int check_session_held(struct file *file)
+{
+    struct file_attr unused;
+    bool is_needed;
+
+    (void)pthread_mutex_lock(&file->lock);
+    is_needed = needs_session_check_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    return is_needed ? fetch_attr(file, &unused, NULL) : 0;
+}
+
 bool file_may_be_overtaken_locked(const struct file *file)
 {
-    return may_be_overtaken_locked(file, &file->active) ||
+    return needs_session_check_locked(file) ||
+           may_be_overtaken_locked(file, &file->active) ||
            may_be_overtaken_locked(file, &file->flushing);
 }
 
@@ -209,14 +233,26 @@ bool file_may_be_overtaken(struct file *file)
     return file_may_be_overtaken_locked(file);
 }
 
-int file_drop_overtaken(struct file *file)
+int file_drop_overtaken(struct file *file, bool waits_for_nodes)
 {
+    struct session *session = file->store->config.session;
+    uint64_t number;
     int rc;
 
     if (!file_may_be_overtaken(file)) {
         return 0;
     }
-    LOCK_GUARD(&file->flush_lock);
-    rc = file_resolve_held(file);
-    return rc != 0 ? rc : drop_overtaken_held(file);
+    if (waits_for_nodes) {
+        (void)pthread_mutex_lock(&file->flush_lock);
+    } else if (!file_lock_unless_stalled(file)) {
+        return 0;
+    }
+    do { /* a commit that finds its session expired fails */
+        number = session_number(session);
+        rc = file_resolve_held(file);
+        rc = rc != 0 ? rc : check_session_held(file);
+        rc = rc != 0 ? rc : drop_overtaken_held(file);
+    } while (rc == -EIO && session_number(session) != number);
+    (void)pthread_mutex_unlock(&file->flush_lock);
+    return rc;
 }

@@ -244,7 +244,7 @@ static int drop_overtaken_locked(struct file *file)
     int rc;
 
     (void)pthread_mutex_unlock(&file->lock);
-    rc = file_drop_overtaken(file);
+    rc = file_drop_overtaken(file, true);
     (void)pthread_mutex_lock(&file->lock);
     file_drop_old_layout_locked(file);
     return rc;

@@ -48,6 +48,8 @@ def _is_possible_part(history: FileHistory, read: Op, appends: dict[int, Op], pa
         return False
     if part.first == 0:
         return True
+    if appends[part.op].mount == read.mount:
+        return False
     before = [run.op for run in read.runs[:read.runs.index(part)] for _ in range(run.length)]
     replaceable = {op.id for op in appends.values()
                    if op.mount == read.mount and not history.is_guaranteed(op, read.end)}

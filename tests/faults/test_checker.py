@@ -182,7 +182,9 @@ class Appends(HistoryTest):
         self.rejects("torn", failed, rest)  # the append had ended before the read
         self.rejects("torn", failed, Run(record.id, 3, 2), during=record)
         self.rejects("torn", Run(ZEROS, 0, 2), rest, during=record)
-        failed.mount = "mount3"
+        record.mount = "mount2"
+        self.rejects("torn", failed, rest, during=record)
+        record.mount, failed.mount = "mount1", "mount3"
         self.rejects("torn", failed, rest, during=record)
         failed.mount, failed.ok = "mount2", True
         self.rejects("torn", failed, rest, during=record)

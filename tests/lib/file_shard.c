@@ -267,6 +267,13 @@ uint64_t __wrap_session_number(struct session *session)
     return ((struct fake_mount *)session)->session;
 }
 
+__typeof__(session_alive_until) __wrap_session_alive_until;
+int64_t __wrap_session_alive_until(struct session *session)
+{
+    (void)session;
+    return INT64_MAX;
+}
+
 __typeof__(session_last_deferred) __wrap_session_last_deferred;
 uint64_t __wrap_session_last_deferred(struct session *session)
 {

@@ -47,6 +47,11 @@ def stat_shows_the_other_record(here, there):
         assert os.pread(fd, 1 << 16, START) == record, len(record)
 
 
+def seek_finds_the_end_of_the_other_record(here, there):
+    for _, fd, record in replaced_appends(here, there):
+        assert os.lseek(fd, START, os.SEEK_HOLE) == START + len(record), len(record)
+
+
 def lookup_caches_no_size_of_the_refused_record(here, there):
     for path, fd, record in replaced_appends(here, there):
         with open(os.devnull) as null:
@@ -56,4 +61,5 @@ def lookup_caches_no_size_of_the_refused_record(here, there):
 
 
 run([open_descriptor_reads_the_other_record, stat_shows_the_other_record,
-     lookup_caches_no_size_of_the_refused_record], *sys.argv[1:3])
+     seek_finds_the_end_of_the_other_record, lookup_caches_no_size_of_the_refused_record],
+    *sys.argv[1:3])

@@ -299,8 +299,9 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
               'pthread_getspecific', 'pthread_setspecific', 'pthread_mutex_clocklock']
 
 # What lib/file_shard.c replaces.
-fake_session = ['session_flush_all', 'session_last_deferred', 'session_last_deferred_on', 'session_message_limit',
-  'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken', 'session_promise_end']
+fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferred', 'session_last_deferred_on',
+  'session_message_limit', 'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken',
+  'session_promise_end']
 
 # Functions of the product that a test looks in on.
 wrapped = {

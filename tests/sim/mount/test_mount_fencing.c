@@ -297,6 +297,29 @@ START_TEST(a_commit_of_unknown_outcome_is_reported)
 }
 END_TEST
 
+/* The first mount reads before a heartbeat has found its session expired. */
+START_TEST(data_of_an_expired_session_hides_no_later_write)
+{
+    bool is_sent = (_i & 4) != 0; /* by writeback, without a reply */
+    size_t size = (_i & 2) != 0 ? LARGE : SMALL;
+
+    begin((_i & 1) != 0, size);
+    (void)check_file(first, "o", size);
+    if (is_sent) {
+        ck_assert_int_eq(fill(&a, 'a', 0, size / 3 * 2), 0);
+    }
+    expire_session();
+    overwrite_first_third(size);
+    ck_assert_int_eq(
+        file_write(ops_handle(&a.fi)->file, 0, 1, (const uint8_t *)"a", false),
+        0);
+    set_fault(CALLS_SIM_NONE);
+    (void)check_file(first, "boo", size);
+    ck_assert_int_eq(sync_fd(&a), -EIO);
+    end_with("boo", size);
+}
+END_TEST
+
 /* The close fails, and ends the lock nevertheless. */
 START_TEST(a_commit_does_not_outlive_the_close_that_released_its_lock)
 {
@@ -506,6 +529,8 @@ static void add_exactly_once(Suite *suite)
     tcase_add_loop_test(tcase, an_expired_session_does_not_repeat_its_commit, 0,
                         4);
     tcase_add_loop_test(tcase, a_commit_of_unknown_outcome_is_reported, 0, 4);
+    tcase_add_loop_test(tcase, data_of_an_expired_session_hides_no_later_write,
+                        0, 8);
     tcase_set_timeout(tcase, 60);
     suite_add_tcase(suite, tcase);
 }

@@ -1,9 +1,11 @@
 /* Block I/O of a hard mount outlasts outages of many timeouts. */
+#include <errno.h>
 #include <pthread.h>
 #include <unistd.h>
 
 #include <check.h>
 
+#include "common/clock.h"
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
@@ -61,6 +63,40 @@ START_TEST(fsync_waits_until_the_data_is_durable)
 }
 END_TEST
 
+static void *flush_overtaken(void *file)
+{
+    ck_assert_int_eq(file_flush(file), -EIO);
+    return NULL;
+}
+
+START_TEST(a_stat_does_not_wait_for_the_flush_of_overtaken_data)
+{
+    struct file *other = open_in(file_fake_second_store(fake), INO);
+    struct file *file = open_file(INO);
+    pthread_t thread;
+
+    ck_assert_int_eq(write_at(file, 0, 30000), 0);
+    file_set_late(file);
+    ck_assert_int_eq(write_at(other, 0, 100), 0);
+    ck_assert_int_eq(file_fsync(other), 0);
+    file_put(open_file(INO));
+    file_fake_set_timeout(fake, PATIENCE_MS);
+    file_fake_set_all(fake, FAKE_GONE);
+    ck_assert_int_eq(pthread_create(&thread, NULL, flush_overtaken, file), 0);
+    while (
+        !file_store_is_stalled(file_fake_store(fake), clock_mono_ms() - 250)) {
+        (void)usleep(1000);
+    }
+    ck_assert_int_eq(file_drop_overtaken(file, false), 0);
+    ck_assert(file_may_be_overtaken(file));
+    file_fake_set_all(fake, FAKE_OK);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert(!file_may_be_overtaken(file));
+    file_put(other);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_hard");
@@ -68,5 +104,6 @@ int main(void)
 
     tcase_add_loop_test(tcase, fsync_waits_until_the_data_is_durable, 0,
                         (int)(sizeof outages / sizeof *outages));
+    tcase_add_test(tcase, a_stat_does_not_wait_for_the_flush_of_overtaken_data);
     return run_suite(suite);
 }
