@@ -166,6 +166,7 @@ static void reload_files(struct identity_renewer *renewer)
         struct identity *current = renewer->config.identity;
         struct identity *found = NULL;
         struct errmsg msg = { "out of memory" };
+        bool is_first_check = renewer->stamps[i].changed_ns == 0;
         int rc =
             identity_load_changed(paths[i], &renewer->stamps[i], &found, &msg);
 
@@ -175,6 +176,9 @@ static void reload_files(struct identity_renewer *renewer)
             continue;
         }
         identity_unref(found);
+        if (rc == -EKEYEXPIRED && is_first_check) {
+            continue; /* the node has started with its successor */
+        }
         if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
             log_warn("cannot reload the identity, keeping the current one "
                      "error=\"%s\"",

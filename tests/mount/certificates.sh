@@ -77,6 +77,13 @@ done
 cluster start 1
 await_status "'certificate' not in warnings"
 
+echo "a node that has renewed its certificate needs the configured one no longer"
+cluster stop 3
+expire "$identities/node-3.pem" -60
+cluster start 3
+wait_healthy "after the configured certificate has expired"
+! is_logged 'cannot reload the identity' || fail "a node with a valid certificate advises a new join"
+
 echo "a node stops when its certificate expires while it runs"
 cluster stop 1
 cp "$identities/node-2.pem" "$work/valid.pem"
