@@ -28,7 +28,7 @@ echo "lint: format"
 scripts/format.sh --check
 echo "lint: shell"
 git ls-files -co --exclude-standard scripts tests .ci | xargs grep -lE '^#!/bin/bash' |
-    xargs shellcheck -x -S warning
+    xargs -P "$(nproc)" -n 16 shellcheck -x -S warning
 echo "lint: python"
 python_files | xargs -r flake8
 python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules --no-error-summary --cache-dir=/dev/null

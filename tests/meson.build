@@ -2,8 +2,7 @@ check = dependency('check', version: '>= 0.15')
 check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_point',
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 # With the default linker, the 300 test programs would take a third of the build's time.
-fast_linker = declare_dependency(
-  link_args: get_option('b_sanitize') == 'none' ? cc.get_supported_link_arguments('-fuse-ld=mold') : [])
+fast_linker = declare_dependency(link_args: cc.get_supported_link_arguments('-fuse-ld=mold'))
 everything = [storaged, fusefs, gateway, transfer, client, ctl, proto, common, grpc, isal, jerasure, fast_linker]
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.

@@ -9,6 +9,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "common/encoding.h"
 #include "common/object_id.h"
 #include "proto/slot_set.h"
 #include "proto/validate.h"
@@ -488,6 +489,21 @@ int64_t meta_fixture_query(const struct meta_fixture *f, const char *sql)
     return result;
 }
 
+static void dump_column(sqlite3_stmt *row, int column, FILE *out)
+{
+    const void *bytes = sqlite3_column_blob(row, column);
+    size_t size = (size_t)sqlite3_column_bytes(row, column);
+    char *text = malloc(ENCODING_HEX_SIZE(size));
+
+    if (text == NULL) {
+        abort();
+    }
+    encoding_to_hex(bytes, size, text);
+    (void)fputc('|', out);
+    (void)fputs(text, out);
+    free(text);
+}
+
 static void dump_table(sqlite3 *handle, const char *table, FILE *out)
 {
     char *sql = sqlite3_mprintf("SELECT *, 0 FROM %s ORDER BY 1, 2", table);
@@ -498,14 +514,8 @@ static void dump_table(sqlite3 *handle, const char *table, FILE *out)
     while (sqlite3_step(rows) == SQLITE_ROW) {
         (void)fprintf(out, "%s", table);
         for (int i = 0; i < sqlite3_column_count(rows); i++) {
-            const uint8_t *bytes = sqlite3_column_blob(rows, i);
-
-            if (strcmp(sqlite3_column_name(rows, i), "applied") == 0) {
-                continue;
-            }
-            (void)fputc('|', out);
-            for (int j = 0; j < sqlite3_column_bytes(rows, i); j++) {
-                (void)fprintf(out, "%02x", bytes[j]);
+            if (strcmp(sqlite3_column_name(rows, i), "applied") != 0) {
+                dump_column(rows, i, out);
             }
         }
         (void)fputc('\n', out);
