@@ -103,10 +103,11 @@ static void print_figures(const Gabion__ListQuotasReply *figures, FILE *file)
 void space_use_print(const struct space_use *use, FILE *file)
 {
     if (use->snapshot_size > 0) {
-        (void)fprintf(
-            file,
-            "%s of file data is kept by snapshots: see gabion snapshot list\n",
-            size_text(use->snapshot_size).text);
+        (void)fprintf(file,
+                      "%s of file data is kept by snapshots, but live files "
+                      "may share it: "
+                      "gabion snapshot list shows what deleting them frees\n",
+                      size_text(use->snapshot_size).text);
     }
     if (use->trash_size > 0) {
         (void)fprintf(

@@ -27,7 +27,9 @@ static int load_locked(struct raft_node *node,
     struct raft_log *log = node->log;
     int rc;
 
-    if (log == NULL) {
+    if (log == NULL || raft_log_has_failed(log)) {
+        errmsg_set(msg,
+                   "the Raft log is out of service after an earlier error");
         return -EIO;
     }
     rc = raft_log_load_outline(log, group, ret_saved, msg);
