@@ -10,6 +10,7 @@
 #define FEATURE_LEVEL_INTEGRITY   1u /* metadata is checksummed and compared */
 #define FEATURE_LEVEL_WHOLE_FILES 2u /* annotations, Publish; S3 users */
 #define FEATURE_LEVEL_GRANTS      3u /* space grants, conditional replays */
+#define FEATURE_LEVEL_REVOCATION  4u /* identities can be revoked */
 
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
@@ -37,4 +38,4 @@
 #define FEATURE_LEVEL_LOCK_QUEUE FEATURE_LEVEL_GRANTS
 
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_GRANTS
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_REVOCATION

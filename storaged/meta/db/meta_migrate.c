@@ -69,6 +69,8 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         " anchor, is_running);"
         "CREATE INDEX retention_end ON retention(until_ms) WHERE is_running;"
         "UPDATE meta SET value = 12 WHERE key = 'format';",
+    [FEATURE_LEVEL_REVOCATION] =
+        "UPDATE meta SET value = 13 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.
