@@ -142,6 +142,14 @@ int client_flush_deferred(void *context, uint64_t ino)
                     : leases_flush(client->leases);
 }
 
+/* session_config.keep_promises */
+static int keep_promises(void *context)
+{
+    struct client *client = context;
+
+    return leases_keep_promises(client->leases);
+}
+
 /* session_config.deferred */
 static void deferred(void *context, size_t n_queued)
 {
@@ -198,6 +206,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .keeps_conflict = keeps_conflict,
         .arrived = arrived,
         .flush_deferred = client_flush_deferred,
+        .keep_promises = keep_promises,
         .alive = alive,
         .lost = lost,
         .attached = attached,

@@ -291,6 +291,7 @@ int fs_sync_file(struct fs_file *handle)
 {
     int rc;
 
+    handle->was_synced = true;
     file_expect_sync(handle->file);
     rc = leases_sync(handle->client->leases, &handle->error_seq);
     if (rc == 0) {

@@ -14,6 +14,7 @@ struct fs_file {
     uint64_t error_seq;    /* for leases_sync() */
     uint64_t file_losses;  /* for file_check_losses() */
     struct file_lock_holder locks;
+    _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
     _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
     int64_t first_charge_ms;             /* atomic: see fs_quota.c */
     /* For the front end's cache; constant after fs_cache_open(). */

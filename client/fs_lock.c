@@ -1,8 +1,9 @@
 /* Advisory locks: fcntl(2) and flock(2).
  *
  * The next holder of a lock, on any client, must see what was written under it.
- * So data is committed before a lock is released, and a client that acquires
- * one invalidates what it has cached of an older version of the file. */
+ * So all files are committed before a lock passes on (W5), and a client that
+ * acquires one invalidates what it has cached of an older version of the file.
+ */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
@@ -151,6 +152,38 @@ static void start_wait(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ set and test */
 
+/* Flush if the request releases or downgrades a lock that the shard has. Only
+ * the locked file's own errors keep the lock (W4). */
+static int hand_over(const struct fs_file *handle, const Gabion__LockFile *lock)
+{
+    struct client *client = handle->client;
+    int rc;
+
+    if (lock->type == FILE_LOCK_EXCLUSIVE ||
+        !file_locks_has(client->locks, lock->ino, lock->owner, lock->whole)) {
+        return 0;
+    }
+    rc = file_flush_keep_errors(handle->file);
+    return rc != 0 ? rc : file_store_hand_over(client->files, 0);
+}
+
+/* A program that syncs a file under a lock ends a transaction with the unlock.
+ * Its last step may be a promise: SQLite commits by removing its journal. That
+ * must survive this mount even if the lock is leased, and does not pass on. */
+static int end_transaction(struct fs_file *handle, const Gabion__LockFile *lock)
+{
+    int rc = 0;
+
+    if (lock->type != FILE_LOCK_EXCLUSIVE &&
+        atomic_exchange(&handle->was_synced, false)) {
+        rc = leases_keep_promises(handle->client->leases);
+    }
+    if (rc != 0) {
+        handle->was_synced = true;
+    }
+    return rc;
+}
+
 /* A flock(2) conversion that cannot be granted releases the old lock. Otherwise
  * two holders of a shared lock that both upgrade it would deadlock. */
 static void release_old_flock(struct fs_file *handle,
@@ -162,15 +195,12 @@ static void release_old_flock(struct fs_file *handle,
 
     none.type = FILE_LOCK_NONE;
     none.first = 0;
-    rc = file_locks_set(handle->client->locks, &none, &handle->locks, &unused);
+    rc = hand_over(handle, &none);
+    if (rc == 0) {
+        rc = file_locks_set(handle->client->locks, &none, &handle->locks,
+                            &unused);
+    }
     (void)rc; /* it is released at the latest when the file is closed */
-}
-
-/* Whether the request releases or downgrades a lock of its owner. */
-static bool may_release(struct file_locks *locks, const Gabion__LockFile *lock)
-{
-    return lock->type != FILE_LOCK_EXCLUSIVE &&
-           file_locks_has(locks, lock->ino, lock->owner, lock->whole);
 }
 
 static int try_lock(struct fs_file *handle,
@@ -181,12 +211,15 @@ static int try_lock(struct fs_file *handle,
     int rc = fs_wal_check_lock(handle, lock);
 
     if (rc == 0) {
+        rc = end_transaction(handle, lock);
+    }
+    if (rc == 0) {
         rc = file_locks_set_leased(locks, lock, &handle->locks, NULL);
     }
     if (rc != -EREMOTE) {
         return rc;
     }
-    rc = may_release(locks, lock) ? file_flush_keep_errors(handle->file) : 0;
+    rc = hand_over(handle, lock);
     if (rc == 0) {
         rc = file_locks_set(locks, lock, &handle->locks, ret_view);
     }

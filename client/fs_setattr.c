@@ -160,10 +160,10 @@ static int order_mtime(struct inode *inode,
     if (file == NULL) {
         return 0;
     }
-    if (body->mtime_ns == 0) {
-        rc = file_flush_keep_errors(file);
-    } else if (file_defer_mtime(file, body->mtime_ns, now_ns)) {
+    if (body->mtime_ns != 0 && file_defer_mtime(file, body->mtime_ns, now_ns)) {
         body->valid &= ~FS_SET_MTIME;
+    } else {
+        rc = file_flush_keep_errors(file);
     }
     file_put(file);
     return rc;

@@ -152,11 +152,14 @@ void file_set_clean_locked(struct file *file)
     assert(pending_is_empty(&file->active));
     pending_clear(&file->active);
     file_trim_promise_locked(file);
+    file_order_release_locked(file);
     file->is_dirty = false;
     file->is_stuck = false;
     file->active_since = OP_POSITION_NONE;
     LOCK_GUARD(&store->lock);
     file->since = OP_POSITION_NONE;
+    file->order.is_interleaved = false;
+    file->order.is_frozen = false;
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     assert(file->refs > 1);
     file->refs--;
@@ -320,9 +323,13 @@ bool file_defer_attr(struct file *file,
                      const struct file_set *set,
                      bool is_alone)
 {
+    if (file_order_change(file) != 0) {
+        return false;
+    }
     LOCK_GUARD(&file->lock);
-    bool is_held = file->is_new && !file->is_gone && !file->has_attr_ops &&
-                   (is_alone || !file->is_closed);
+    bool is_held =
+        file->is_new && !file->is_gone && !file->has_attr_ops &&
+        (!file->is_closed || (is_alone && file_order_hold_locked(file)));
 
     if (is_held) {
         pending_set(&file->active, set, file_ctime_locked(file));
@@ -339,8 +346,12 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
     const struct file_set set = { .valid = SET_ATTR_MTIME,
                                   .mtime_ns = mtime_ns,
                                   .ctime_ns = ctime_ns };
+
+    if (file->since == OP_POSITION_NONE || file_order_promise(file) != 0) {
+        return false;
+    }
     LOCK_GUARD(&file->lock);
-    bool is_held = file->is_dirty;
+    bool is_held = file->is_dirty && file_order_hold_locked(file);
 
     if (is_held) {
         pending_set(&file->active, &set, file_ctime_locked(file));

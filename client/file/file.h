@@ -63,6 +63,14 @@ MUST_CHECK int file_store_sync(struct file_store *store, uint64_t *ret_lost);
  * error. Each file's own error is also reported to its next caller. */
 MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
+/* Call before a lock can pass to another client: keep all promises, and commit
+ * the data of all open files. Data that cannot be stored, or whose shard is
+ * down, is left behind and becomes late. So is that of the inode `flushed` (0:
+ * none), if the caller has failed to flush it. Errors: those of
+ * file_store_commit() that file_error_is_transient() matches; those of
+ * session_order_flush() */
+MUST_CHECK int file_store_hand_over(struct file_store *store, uint64_t flushed);
+
 /* Call file_flush() on the inode's file if file_close() has left it with
  * pending data. Otherwise do nothing. */
 MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
@@ -349,7 +357,8 @@ MUST_CHECK int file_defer_allocate(struct file *file,
                                    unsigned how);
 
 /* If the file has pending data, whose commit sets the mtime, make it set this
- * one, which is not 0. Returns whether it has. */
+ * one, which is not 0. Returns false if it has none, or must be flushed first.
+ */
 bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns);
 
 /* Forget what file_defer_attr() has buffered, except the mtime, and buffer no

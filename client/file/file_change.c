@@ -216,9 +216,11 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
         (file->active.basis.is_late && !drops_all) ||
         !session_promise(file->store->config.session, file_shard(file), 0,
                          hides_more_locked(file, cut) &&
-                             file->attr.allocated > 0)) {
+                             file->attr.allocated > 0) ||
+        !file_order_hold_locked(file)) {
         return false;
     }
+    file_set_dirty_locked(file); /* only a flush ends the hold */
     if (file->active.basis.is_late) {
         file->active.basis.is_late = false;
         file->is_stuck = false;
@@ -261,7 +263,6 @@ static int cut_locked(struct file *file, const struct cut *cut)
     }
     pending_touch(active, file_ctime_locked(file));
     active->set.valid |= SET_ATTR_MTIME;
-    file_set_dirty_locked(file);
     file_note_change_locked(file, cut->from);
     file_mark_closed_dirty_locked(file);
     return 0;
@@ -271,6 +272,7 @@ static int defer_cut(struct file *file, const struct cut *cut)
 {
     int rc = must_flush_first(file, cut) ? file_flush_keep_errors(file) : 0;
 
+    rc = rc != 0 ? rc : file_order_promise(file);
     LOCK_GUARD(&file->lock);
     if (rc != 0 || file->is_fenced) {
         return rc != 0 ? rc : -EIO;

@@ -214,15 +214,24 @@ struct choice {
     struct flush_item *items; /* borrowed */
     size_t n_items;
     struct load load;
-    uint64_t oldest; /* `since` of its files */
-    uint64_t limit;  /* files that became dirty later are excluded */
+    uint64_t oldest;     /* `since` of its files */
+    uint64_t limit;      /* files that became dirty later are excluded */
+    uint64_t last;       /* for file_order_freeze() */
+    bool is_interleaved; /* one of its files is */
+    bool may_wait; /* for a busy file, which an interleaved one may follow */
 };
 
-/* The file's flush_lock is held. */
-static void choose(struct choice *choice, struct file *file)
+/* The file's flush_lock is held. Returns false, and releases it, if the file is
+ * skipped. */
+static bool choose(struct choice *choice, struct file *file)
 {
     uint64_t since = file->since;
 
+    if (!file_order_freeze(file, choice->last)) {
+        (void)pthread_mutex_unlock(&file->flush_lock);
+        return false;
+    }
+    choice->is_interleaved |= file->order.is_interleaved;
     if (since < choice->oldest) {
         uint64_t limit = session_message_limit(file->store->config.session,
                                                file->ino, since);
@@ -232,11 +241,12 @@ static void choose(struct choice *choice, struct file *file)
     }
     choice->load = add_load(file, &choice->load);
     choice->items[choice->n_items++] = (struct flush_item){ .file = file };
+    return true;
 }
 
 /* Lock one more file of the batch's shard.
- * Errors: -EAGAIN it is busy, or belongs to another pool or policy; -E2BIG the
- * batch ends before it */
+ * Errors: -EBUSY another thread has it; -EAGAIN it belongs to another pool or
+ * policy; -E2BIG the batch ends before it */
 static int lock_next(const struct choice *choice, struct file *file)
 {
     struct load sum = add_load(file, &choice->load);
@@ -252,7 +262,7 @@ static int lock_next(const struct choice *choice, struct file *file)
     if (is_too_much(&sum)) {
         return -E2BIG;
     }
-    return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
+    return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EBUSY;
 }
 
 bool file_lock_unless_stalled(struct file *file)
@@ -268,6 +278,7 @@ bool file_lock_unless_stalled(struct file *file)
         if (is_stalled) {
             assert(file->promised == 0); /* W1 */
             file_left_behind_locked(file);
+            file_order_release_locked(file);
         }
         (void)pthread_mutex_unlock(&file->lock);
         until_ms = clock_mono_ms() + LOCK_POLL_MS;
@@ -275,92 +286,136 @@ bool file_lock_unless_stalled(struct file *file)
     return !is_stalled;
 }
 
+/* In reverse, so that a thread that waits for the first finds all unlocked. */
+static void unlock_batch(const struct flush_item *items, size_t n)
+{
+    while (n > 0) {
+        (void)pthread_mutex_unlock(&items[--n].file->flush_lock);
+    }
+}
+
 /* Choose files of one pool and policy for a batch, and lock them. Blocks only
  * for the first file's lock. No file overtakes an older one of its shard, so
- * that a crash loses only the latest writes. The chosen entries are set to
- * NULL. */
-static size_t choose_batch(struct file **files,
-                           size_t n,
-                           struct flush_item *ret_items,
-                           bool *ret_has_stalled)
+ * that a crash loses only the latest writes. Entries that have stalled are set
+ * to NULL. Returns the entry of a busy file that the batch needs, or NULL. */
+static struct file **try_batch(struct file **files,
+                               size_t n,
+                               struct choice *choice,
+                               bool *ret_has_stalled)
 {
-    struct choice choice = { .items = ret_items,
-                             .oldest = OP_POSITION_NONE,
-                             .limit = OP_POSITION_NONE };
     uint32_t shard = 0;
 
-    for (size_t i = 0; i < n && choice.n_items < FLUSH_FILES_MAX; i++) {
+    for (size_t i = 0; i < n && choice->n_items < FLUSH_FILES_MAX; i++) {
         struct file *file = files[i];
         int rc = 0;
 
-        if (file == NULL || (choice.n_items > 0 && file_shard(file) != shard)) {
+        if (file == NULL ||
+            (choice->n_items > 0 && file_shard(file) != shard)) {
             continue;
         }
-        if (choice.n_items == 0 && !file_lock_unless_stalled(file)) {
+        if (choice->n_items == 0 && !file_lock_unless_stalled(file)) {
             files[i] = NULL;
             *ret_has_stalled = true;
             continue;
         }
-        if (choice.n_items == 0) {
+        if (choice->n_items == 0) {
             shard = file_shard(file);
         } else {
-            rc = lock_next(&choice, file);
+            rc = lock_next(choice, file);
         }
         if (rc == 0) {
-            choose(&choice, file);
-            files[i] = NULL;
-        } else if (rc == -EAGAIN) {
+            files[i] = choose(choice, file) ? file : NULL;
+        } else if (rc == -EBUSY && choice->is_interleaved && choice->may_wait) {
+            return &files[i];
+        } else if (rc == -E2BIG || file->order.hold != HOLD_NONE) {
+            break;
+        } else {
             uint64_t since = file->since;
 
-            choice.limit = MIN(choice.limit, since);
-        } else {
-            break;
+            choice->limit = MIN(choice->limit, since);
         }
     }
-    return choice.n_items;
+    return NULL;
+}
+
+/* As try_batch(), waiting for busy files. The chosen entries are set to NULL.
+ */
+static size_t choose_batch(const struct file_list *left,
+                           struct flush_item *ret_items,
+                           bool *ret_has_stalled)
+{
+    for (size_t n_waits = 0;; n_waits++) {
+        struct choice choice = { .items = ret_items,
+                                 .oldest = OP_POSITION_NONE,
+                                 .limit = OP_POSITION_NONE,
+                                 .last = left->last,
+                                 .may_wait = n_waits < ATTEMPTS_MAX };
+        struct file **busy =
+            try_batch(left->files, left->n, &choice, ret_has_stalled);
+
+        if (busy == NULL) {
+            for (size_t i = 0, n = 0; n < choice.n_items; i++) {
+                if (left->files[i] == ret_items[n].file) {
+                    left->files[i] = NULL;
+                    n++;
+                }
+            }
+            return choice.n_items;
+        }
+        unlock_batch(ret_items, choice.n_items);
+        if (file_lock_unless_stalled(*busy)) {
+            (void)pthread_mutex_unlock(&(*busy)->flush_lock);
+        } else {
+            *busy = NULL;
+            *ret_has_stalled = true;
+        }
+    }
 }
 
 int file_flush_many(struct file_store *store,
-                    struct file *const *files,
-                    size_t n,
+                    const struct file_list *list,
                     enum flush_how how)
 {
     struct flush_item items[FLUSH_FILES_MAX];
-    struct file **left = calloc(n + 1, sizeof(struct file *));
+    struct file_list left = *list;
     bool has_stalled = false;
     size_t n_items;
     int first_rc = 0;
 
-    if (left == NULL) {
+    left.files = calloc(list->n + 1, sizeof(struct file *));
+    if (left.files == NULL) {
         return -ENOMEM;
     }
-    memcpy(left, files, n * sizeof(struct file *));
-    while ((n_items = choose_batch(left, n, items, &has_stalled)) > 0) {
+    memcpy(left.files, list->files, list->n * sizeof(struct file *));
+    while ((n_items = choose_batch(&left, items, &has_stalled)) > 0) {
         uint32_t pool = file_pool(items[0].file);
         int rc = flush_batch(store, items, n_items, how);
 
-        for (size_t i = 0; i < n_items; i++) {
-            (void)pthread_mutex_unlock(&items[i].file->flush_lock);
-        }
+        unlock_batch(items, n_items);
         /* The shard is unreachable: its other files would time out as well. */
-        for (size_t i = 0; file_error_is_transient(rc) && i < n; i++) {
-            if (left[i] != NULL && file_pool(left[i]) == pool) {
-                left[i] = NULL;
+        for (size_t i = 0; file_error_is_transient(rc) && i < left.n; i++) {
+            if (left.files[i] != NULL && file_pool(left.files[i]) == pool) {
+                left.files[i] = NULL;
             }
         }
         first_rc = file_flush_combine(first_rc, rc);
     }
-    free(left);
+    free(left.files);
     return file_flush_combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
 }
 
-int file_flush_waiting(struct file *file, enum flush_how how)
+/* With the shard's own errors. `last`: for file_order_freeze(). */
+static int flush_alone(struct file *file, uint64_t last, enum flush_how how)
 {
-    int rc;
+    LOCK_GUARD(&file->flush_lock);
+    return file_order_freeze(file, last) ? flush_one(file, how, LOG_WAIT_FULL)
+                                         : 0;
+}
 
-    (void)pthread_mutex_lock(&file->flush_lock);
-    rc = flush_one(file, how, LOG_WAIT_FULL);
-    (void)pthread_mutex_unlock(&file->flush_lock);
+int file_flush_waiting(struct file *file, uint64_t last, enum flush_how how)
+{
+    int rc = flush_alone(file, last, how);
+
     if (rc != 0) {
         note_error(file, rc);
     }
@@ -375,10 +430,11 @@ static int flush_in_order(struct file *file, enum flush_how how)
     int rc = FLUSH_POSTPONED;
 
     for (unsigned i = 0; i < ATTEMPTS_MAX && rc == FLUSH_POSTPONED; i++) {
-        rc = file_store_commit_older(file);
+        uint64_t last;
+
+        rc = file_store_commit_older(file, &last);
         if (rc == 0) {
-            LOCK_GUARD(&file->flush_lock);
-            rc = flush_one(file, how, LOG_WAIT_FULL);
+            rc = flush_alone(file, last, how);
         }
     }
     return rc;
@@ -443,8 +499,14 @@ static void limit_backlog(struct file_store *store, uint32_t shard)
 int file_close(struct file *file)
 {
     bool is_promised;
-    int rc = 0;
+    int rc = file->since != OP_POSITION_NONE && file->order.hold == HOLD_NONE
+                 ? session_order_await_turn(file->store->config.session,
+                                            file_shard(file))
+                 : 0;
 
+    if (file_error_is_transient(rc)) {
+        return rc;
+    }
     (void)pthread_mutex_lock(&file->lock);
     is_promised = file_promise_locked(file);
     if (is_promised) {

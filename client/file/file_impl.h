@@ -36,8 +36,10 @@
 #include "client/data/unsynced.h"
 #include "client/data/write_memory.h"
 #include "client/file/file.h"
+#include "client/file/file_list.h"
 #include "client/meta/lost_reply.h"
 #include "client/meta/session.h"
+#include "client/meta/session_order.h"
 #include "client/meta/session_promise.h"
 
 #define FILE_SIZE_MAX   ((uint64_t)INT64_MAX)
@@ -71,6 +73,25 @@ enum flush_how {
     FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
+/* Why a file keeps its shard open (session_order_hold()). */
+enum file_hold {
+    HOLD_NONE,
+    HOLD_ACTIVE, /* a promise has not been taken by a flush yet */
+    HOLD_TAKEN,
+};
+
+/* The promises that precede a file's pending changes: see file_order.c. Guarded
+ * by the store's lock. */
+struct file_order {
+    _Atomic uint64_t follows;     /* session_order.last at the latest change */
+    _Atomic uint64_t op_position; /* at that time */
+    _Atomic bool is_interleaved;  /* some are younger than its oldest change */
+    bool is_frozen;               /* a flush relies on these members */
+    /* Guarded by the file's lock instead. */
+    _Atomic enum file_hold hold;
+    _Atomic uint64_t own; /* those after `follows` up to this are the file's */
+};
+
 struct file {
     struct file_store *store; /* borrowed */
     uint64_t ino;
@@ -81,6 +102,7 @@ struct file {
     /* The position of the oldest pending data, or OP_POSITION_NONE. It changes
      * under both the store's and the file's lock. */
     _Atomic uint64_t since;
+    struct file_order order;
 
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;
@@ -99,15 +121,15 @@ struct file {
     uint32_t log_policy;      /* the policy of log.env */
     _Atomic bool is_stream;   /* see file_expect_stream() */
     struct layout_map layout; /* committed extents; empty unless layout_valid */
-    struct extent_map inlined; /* committed inline since the last packing */
-    struct file_attr attr;     /* latest from the shard, if attr_known */
-    struct file_basis base;    /* see file_set_base_locked() */
-    uint64_t checked_version;  /* known not to overtake the late data */
-    uint64_t layout_version;   /* data version of layout */
-    uint64_t layout_base;      /* see layout_fetch.c */
-    uint64_t loading_offset;   /* of the first page, while is_loading */
-    uint64_t inlined_end;      /* of the last inline write */
-    uint64_t active_since;     /* `since` of active alone */
+    struct extent_map inlined;     /* committed inline since the last packing */
+    struct file_attr attr;         /* latest from the shard, if attr_known */
+    struct file_basis base;        /* see file_set_base_locked() */
+    uint64_t checked_version;      /* known not to overtake the late data */
+    uint64_t layout_version;       /* data version of layout */
+    uint64_t layout_base;          /* see layout_fetch.c */
+    uint64_t loading_offset;       /* of the first page, while is_loading */
+    uint64_t inlined_end;          /* of the last inline write */
+    _Atomic uint64_t active_since; /* `since` of active alone */
     uint64_t removed_at;     /* see file_store_discard(); or OP_POSITION_NONE */
     int64_t pack_after_ms;   /* earliest next packing; clock_mono_ms() */
     uint64_t fetched_size;   /* file size when layout was fetched */
@@ -179,6 +201,7 @@ struct file_store {
     struct log_limit sync_limit;    /* for background sync failures */
     pthread_mutex_t lock;           /* guards all below */
     TAILQ_HEAD(, file) dirty;       /* counted, oldest first */
+    uint64_t followed;              /* the greatest file_order.follows */
     struct hash_table policies;     /* owned: never shrinks */
     struct hash_table files;        /* by inode number */
 };
@@ -360,15 +383,16 @@ MUST_CHECK int file_store_fetch(struct file_store *store,
  * its next caller. Returns a transient error if there is one, otherwise the
  * first error. */
 MUST_CHECK int file_flush_many(struct file_store *store,
-                               struct file *const *files,
-                               size_t n,
+                               const struct file_list *list,
                                enum flush_how how);
 
 /* The error to report for several flushes, as file_flush_many() chooses it. */
 int file_flush_combine(int first_rc, int rc);
 
 /* As file_flush_many() for one file, but wait for the nodes. */
-MUST_CHECK int file_flush_waiting(struct file *file, enum flush_how how);
+MUST_CHECK int file_flush_waiting(struct file *file,
+                                  uint64_t last,
+                                  enum flush_how how);
 
 /* Take the file's flush_lock. Returns false, and leaves the file behind, if its
  * holder waits for nodes. */
@@ -392,6 +416,27 @@ bool file_may_inline_locked(const struct file *file);
 uint32_t file_pool(const struct file *file);
 uint32_t file_shard(const struct file *file);
 
+/* Call before a pending change, with no lock held. Records the promises that it
+ * must follow, or keeps them first. Errors: those of session_order_flush() that
+ * file_error_is_transient() matches */
+MUST_CHECK int file_order_change(struct file *file);
+
+/* As file_order_change(), before a change that is a promise itself. */
+MUST_CHECK int file_order_promise(struct file *file);
+
+/* Later changes in any shard must follow the file's pending ones. Returns false
+ * if it is another shard's turn. */
+MUST_CHECK bool file_order_hold_locked(struct file *file);
+void file_order_release_locked(struct file *file);
+
+/* Call with the flush_lock held, for a flush that has dealt with the promises
+ * up to `last`. Returns false if the file is to be skipped: another flush has
+ * committed it since, and its new changes follow later promises. */
+bool file_order_freeze(struct file *file, uint64_t last);
+
+/* A flush takes the pending changes, if there are any. */
+void file_order_taken_locked(struct file *file);
+
 struct flush_item;
 
 /* Choose the position up to which deferred namespace changes are sent with the
@@ -410,12 +455,13 @@ uint64_t file_order_position(const struct flush_item *items,
 MUST_CHECK int file_store_wait_memory(struct file_store *store,
                                       uint64_t changes);
 
-/* Commit data that was written before the namespace changes that this file's
- * commit will carry, and all older data if the commit destroys any. Call before
- * flushing the file on its own. No lock may be held. Errors: those that
- * file_error_is_transient() matches; other errors are reported to the callers
- * of the affected files. */
-MUST_CHECK int file_store_commit_older(struct file *file);
+/* Commit what this file's commit must follow: earlier promises, data that was
+ * written before the namespace changes that it will carry, and all older data
+ * if it destroys any. That may commit the file too. Call before flushing the
+ * file on its own, with no lock held. `*ret_last`: for file_order_freeze().
+ * Errors: those that file_error_is_transient() matches; other errors are
+ * reported to the callers of the affected files. */
+MUST_CHECK int file_store_commit_older(struct file *file, uint64_t *ret_last);
 
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */

@@ -57,7 +57,8 @@ bool file_promise_locked(struct file *file)
     if (file->promised == 0) {
         file->promise_shard = file_shard(file);
     }
-    if (!is_certain_locked(file) ||
+    if (!is_certain_locked(file) || !file->is_dirty ||
+        !file_order_hold_locked(file) ||
         !session_promise(file->store->config.session, file->promise_shard, more,
                          file_destroys_locked(file, &file->active))) {
         return false;

@@ -19,102 +19,35 @@
 /* Minimum interval between messages about background failures. */
 #define LOG_PERIOD_MS 10000
 
+/* How long small writes go inline after a lock has been handed over. */
+#define HAND_OVER_MS 1000
+
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
 
 /* ---------------------------------------------------------------- writeback */
 
-/* A selection of dirty files. */
-struct wanted {
-    uint32_t shard;        /* UINT32_MAX: all shards */
-    int64_t before_ms;     /* files dirty since this time or earlier */
-    size_t max;            /* limit on the number of those files */
-    uint64_t before;       /* also all files with an earlier `since` */
-    uint64_t below_number; /* also all with a lower dirty_number */
-    bool omits_stuck;
-};
+static const struct file_selection all_dirty = { .shard = UINT32_MAX,
+                                                 .before = OP_POSITION_NONE };
 
-/* `*n_due` counts those that are selected because of their age. */
-static bool is_wanted_locked(const struct file *file,
-                             const struct wanted *wanted,
-                             size_t *n_due)
+static bool has_file(const struct file_list *list, const struct file *file)
 {
-    bool is_due =
-        *n_due < wanted->max && file->dirty_since_ms <= wanted->before_ms;
-
-    if ((wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard) ||
-        (wanted->omits_stuck && file->is_stuck)) {
-        return false;
-    }
-    *n_due += is_due;
-    return is_due || file->since < wanted->before ||
-           file->dirty_number < wanted->below_number;
-}
-
-/* Files, each with a reference. */
-struct file_list {
-    struct file **files; /* owned; NULL: out of memory */
-    size_t n;
-};
-
-static const struct wanted all_dirty = { .shard = UINT32_MAX,
-                                         .before = OP_POSITION_NONE };
-
-/* Stable sort by `since`. The store's lock must be held. */
-static void sort_locked(struct file **files, size_t n)
-{
-    /* Insertion sort: only files that were flushed before are out of order. */
-    for (size_t i = 1; i < n; i++) {
-        struct file *file = files[i];
-        size_t at = i;
-
-        for (; at > 0 && files[at - 1]->since > file->since; at--) {
-            files[at] = files[at - 1];
-        }
-        files[at] = file;
-    }
-}
-
-/* List the selected files and all older ones, oldest first. */
-static struct file_list collect(struct file_store *store, struct wanted wanted)
-{
-    struct file_list list = { .n = 0 };
-    struct file *file;
-    size_t n_due = 0;
-    size_t n = 0;
-
-    LOCK_GUARD(&store->lock);
-    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (is_wanted_locked(file, &wanted, &n_due)) {
-            wanted.before = MAX(wanted.before, file->since);
-        }
-        n++;
-    }
-    list.files = calloc(n + 1, sizeof(struct file *));
-    n_due = 0;
-    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (list.files != NULL && is_wanted_locked(file, &wanted, &n_due)) {
-            file->refs++;
-            list.files[list.n++] = file;
+    for (size_t i = 0; i < list->n; i++) {
+        if (list->files[i] == file) {
+            return true;
         }
     }
-    sort_locked(list.files, list.n);
-    return list;
+    return false;
 }
 
-static void release(struct file_list list)
-{
-    for (size_t i = 0; list.files != NULL && i < list.n; i++) {
-        file_put(list.files[i]);
-    }
-    free(list.files);
-}
-
-/* Flush the dirty files of all shards one by one, in the order of their
+/* Flush the wanted files and all promised ones singly, in the order of their
  * dirty_number, in which none has to wait for a later one. */
-static int flush_by_number(struct file_store *store, enum flush_how how)
+static int flush_by_number(struct file_store *store,
+                           const struct file_list *wanted,
+                           enum flush_how how)
 {
-    struct file_list list = collect(store, all_dirty);
+    struct file_list list = file_list_collect(store, all_dirty);
+    struct file_list one = { .n = 1, .last = list.last };
     int rc = 0;
 
     if (list.files == NULL) {
@@ -129,10 +62,13 @@ static int flush_by_number(struct file_store *store, enum flush_how how)
                 list.files[i] = other;
             }
         }
-        rc = file_flush_combine(rc,
-                                file_flush_many(store, &list.files[i], 1, how));
+        if (list.files[i]->promised == 0 && !has_file(wanted, list.files[i])) {
+            continue;
+        }
+        one.files = &list.files[i];
+        rc = file_flush_combine(rc, file_flush_many(store, &one, how));
     }
-    release(list);
+    file_list_release(list);
     return rc;
 }
 
@@ -142,21 +78,24 @@ static int flush_list(struct file_store *store,
                       enum flush_how how,
                       enum log_wait wait)
 {
-    int rc = list.files != NULL
-                 ? file_flush_many(store, list.files, list.n, how)
-                 : -ENOMEM;
+    int rc = list.follows_other_shard
+                 ? session_order_flush(store->config.session)
+                 : 0;
 
+    if (!file_error_is_transient(rc)) {
+        rc = list.files != NULL ? file_flush_many(store, &list, how) : -ENOMEM;
+    }
     /* This repeats only if programs change the order meanwhile. */
     while (rc == FLUSH_POSTPONED) {
-        rc = flush_by_number(store, how);
+        rc = flush_by_number(store, &list, how);
     }
     if (rc == FLUSH_STALLED && wait == LOG_WAIT_FULL) {
         rc = 0;
         for (size_t i = 0; i < list.n && rc == 0; i++) {
-            rc = file_flush_waiting(list.files[i], how);
+            rc = file_flush_waiting(list.files[i], list.last, how);
         }
     }
-    release(list);
+    file_list_release(list);
     return rc;
 }
 
@@ -167,26 +106,32 @@ static int commit_oldest(struct file_store *store,
                          enum log_wait wait,
                          size_t *ret_n)
 {
-    const struct wanted wanted = { .shard = UINT32_MAX,
-                                   .before_ms = before_ms,
-                                   .max = FLUSH_FILES_MAX,
-                                   .omits_stuck = wait == LOG_WAIT_BRIEF };
-    struct file_list list = collect(store, wanted);
+    const struct file_selection wanted = { .shard = UINT32_MAX,
+                                           .before_ms = before_ms,
+                                           .max = FLUSH_FILES_MAX,
+                                           .omits_stuck =
+                                               wait == LOG_WAIT_BRIEF };
+    struct file_list list = file_list_collect(store, wanted);
 
     *ret_n = list.n;
     return flush_list(store, list, FLUSH_COMMIT, wait);
 }
 
-int file_store_commit_older(struct file *file)
+int file_store_commit_older(struct file *file, uint64_t *ret_last)
 {
     struct file_store *store = file->store;
-    struct wanted wanted = { .shard = file_shard(file), .omits_stuck = true };
+    struct file_selection wanted = { .shard = file_shard(file),
+                                     .also = file,
+                                     .omits_stuck = true };
+    struct file_list list;
     int rc;
 
-    if (file->since != OP_POSITION_NONE) {
-        wanted.before = session_last_deferred_on(store->config.session,
-                                                 file->ino, OP_POSITION_NONE);
+    *ret_last = file->order.follows;
+    if (file->since == OP_POSITION_NONE) {
+        return 0;
     }
+    wanted.before = session_last_deferred_on(store->config.session, file->ino,
+                                             OP_POSITION_NONE);
     (void)pthread_mutex_lock(&file->lock);
     if (store->promised > file->promised &&
         file_destroys_locked(file, &file->active)) {
@@ -194,11 +139,13 @@ int file_store_commit_older(struct file *file)
         wanted.below_number = file->dirty_number;
     }
     (void)pthread_mutex_unlock(&file->lock);
-    if (wanted.before == 0 && wanted.below_number == 0) {
-        return 0;
+    list = file_list_collect(store, wanted);
+    *ret_last = list.last;
+    if (list.n > 0 && list.files[list.n - 1] == file &&
+        (list.n == 1 || !file->order.is_interleaved)) {
+        file_put(list.files[--list.n]); /* the caller flushes it */
     }
-    rc =
-        flush_list(store, collect(store, wanted), FLUSH_COMMIT, LOG_WAIT_BRIEF);
+    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF);
     return file_error_is_transient(rc) ? rc : 0;
 }
 
@@ -243,7 +190,12 @@ static int retry_stuck(struct file_store *store)
 
     while (clock_mono_ms() >= store->retry_ms &&
            (file = oldest_stuck(store)) != NULL) {
-        rc = file_flush_many(store, &file, 1, FLUSH_COMMIT);
+        const struct file_selection wanted = { .shard = file_shard(file),
+                                               .also = file,
+                                               .omits_stuck = true };
+
+        rc = flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
+                        LOG_WAIT_BRIEF);
         if (file->is_stuck) {
             store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
         }
@@ -463,7 +415,7 @@ void file_store_get_stats(struct file_store *store,
 
 static uint64_t count_pending(struct file_store *store)
 {
-    struct file_list list = collect(store, all_dirty);
+    struct file_list list = file_list_collect(store, all_dirty);
     uint64_t sum = 0;
 
     for (size_t i = 0; i < list.n; i++) {
@@ -472,13 +424,13 @@ static uint64_t count_pending(struct file_store *store)
         LOCK_GUARD(&file->lock);
         sum += file->active.map.bytes + file->flushing.map.bytes;
     }
-    release(list);
+    file_list_release(list);
     return sum;
 }
 
 void file_store_session_lost(struct file_store *store)
 {
-    struct file_list list = collect(store, all_dirty);
+    struct file_list list = file_list_collect(store, all_dirty);
 
     if (list.files == NULL) {
         log_error("out of memory: data written before the session expired may "
@@ -488,17 +440,59 @@ void file_store_session_lost(struct file_store *store)
     for (size_t i = 0; i < list.n; i++) {
         file_set_late(list.files[i]);
     }
-    release(list);
+    file_list_release(list);
 }
 
 int file_store_commit(struct file_store *store, uint32_t shard)
 {
-    const struct wanted wanted = { .shard = shard,
-                                   .before = OP_POSITION_NONE,
-                                   .omits_stuck = true };
+    const struct file_selection wanted = { .shard = shard,
+                                           .before = OP_POSITION_NONE,
+                                           .omits_stuck = true };
 
-    return flush_list(store, collect(store, wanted), FLUSH_COMMIT,
+    return flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
                       LOG_WAIT_BRIEF);
+}
+
+/* The data of an open file may have been written under the lock. A few pages go
+ * inline, which needs no storage nodes. Returns whether to flush the file. */
+static bool prepare_hand_over(struct file *file, uint64_t flushed)
+{
+    struct session *session = file->store->config.session;
+
+    if (file->promised == 0) {
+        file->syncs_until_ms =
+            MAX(file->syncs_until_ms, clock_mono_ms() + HAND_OVER_MS);
+    }
+    file_store_disowned(file->store, file->ino);
+    if (session_order_reach(session, file_shard(file)) != SESSION_IS_DOWN &&
+        !(file->ino == flushed && file->has_failed)) {
+        return true;
+    }
+    file_set_late(file);
+    return false;
+}
+
+int file_store_hand_over(struct file_store *store, uint64_t flushed)
+{
+    const struct file_selection wanted = { .shard = UINT32_MAX,
+                                           .before = OP_POSITION_NONE,
+                                           .omits_stuck = true };
+    struct file_list list = file_list_collect(store, wanted);
+    size_t n = list.n;
+    int rc;
+
+    list.n = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (prepare_hand_over(list.files[i], flushed)) {
+            list.files[list.n++] = list.files[i];
+        } else {
+            file_put(list.files[i]);
+        }
+    }
+    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF);
+    return file_error_is_transient(rc)
+               ? rc
+               : session_order_flush(store->config.session);
 }
 
 int file_store_commit_closed(struct file_store *store, uint64_t ino)
@@ -564,8 +558,8 @@ void file_store_discard(struct file_store *store, uint64_t ino)
 
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
-    int rc =
-        flush_list(store, collect(store, all_dirty), FLUSH_SYNC, LOG_WAIT_FULL);
+    int rc = flush_list(store, file_list_collect(store, all_dirty), FLUSH_SYNC,
+                        LOG_WAIT_FULL);
     int sync_rc = unsynced_sync(&store->unsynced, UNSYNCED_ALL);
 
     rc = rc != 0 ? rc : sync_rc;

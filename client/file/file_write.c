@@ -261,12 +261,14 @@ static void expedite(struct file *file)
 /* Keep the number of pending extents in bounds. */
 static void limit_extents(struct file *file, size_t n)
 {
+    uint64_t last;
+
     if (n < EXTENTS_MANY) {
         return;
     }
     expedite(file);
-    if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
-        int rc = file_flush_waiting(file, FLUSH_COMMIT);
+    if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file, &last) == 0) {
+        int rc = file_flush_waiting(file, last, FLUSH_COMMIT);
 
         (void)rc; /* recorded for the next call */
     }
@@ -311,11 +313,12 @@ int file_write(struct file *file,
                const uint8_t *source,
                bool append)
 {
-    int rc = 0;
+    int rc;
 
     if (!append && offset > FILE_SIZE_MAX - length) {
         return -EFBIG;
     }
+    rc = file_order_change(file);
     while (rc == 0 && length > 0) {
         struct request request = { .offset = offset,
                                    .length = MIN(length, PIECE_MAX),

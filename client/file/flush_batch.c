@@ -101,6 +101,7 @@ static void take(struct flush *flush, struct flush_item *item)
     struct file *file = item->file;
 
     LOCK_GUARD(&file->lock);
+    file_order_taken_locked(file);
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
@@ -537,6 +538,10 @@ static void finish_item(struct flush *flush, struct flush_item *item)
     file->is_stuck = (item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
                      file->promised == 0 && file->active.basis.is_late;
     file_end_flush_locked(file);
+    if (file->order.hold == HOLD_TAKEN && file->promised == 0 &&
+        item->rc != -ERESTART && !file_error_is_transient(item->rc)) {
+        file_order_release_locked(file);
+    }
     if (pending_is_empty(&file->active)) {
         file_set_clean_locked(file);
     } else {

@@ -5,6 +5,7 @@ client_sources += files(
   'file_flush.c',
   'file_inline.c',
   'file_layout.c',
+  'file_list.c',
   'file_order.c',
   'file_outcome.c',
   'file_promise.c',

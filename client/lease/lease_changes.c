@@ -261,6 +261,35 @@ bool leases_can_rename(struct leases *leases, const Gabion__Rename *rename)
     return can;
 }
 
+/* Wait until the op's shard may get promises (W5). An op across shards can join
+ * the queue of any of them. Errors: those of session_order_await_turn() */
+static int await_turn(struct leases *leases, const Gabion__Op *op)
+{
+    struct meta_client *meta = leases->config.meta;
+    uint32_t open = session_order_get(leases->config.session).shard;
+    uint64_t first = 0;
+    uint64_t second = lease_op_subject(op, &first);
+    uint64_t named = 0;
+    const ProtobufCBinaryData *name =
+        op->body_case == GABION__OP__BODY_UNLINK   ? &op->unlink->name
+        : op->body_case == GABION__OP__BODY_RENAME ? &op->rename->name
+                                                   : NULL;
+    uint32_t shard;
+
+    if (first != 0 && !leases_has(leases, first)) {
+        return 0;
+    }
+    shard = meta_client_shard(meta, first != 0 ? first : second);
+    if (shard != open &&
+        ((second != 0 && meta_client_shard(meta, second) == open) ||
+         (name != NULL &&
+          leases_find(leases, first, (char *)name->data, &named) == 0 &&
+          meta_client_shard(meta, named) == open))) {
+        shard = open;
+    }
+    return session_order_await_turn(leases->config.session, shard);
+}
+
 int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
 {
     uint64_t file = 0; /* a regular file that has lost a name */
@@ -275,6 +304,10 @@ int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
             return -EREMOTE;
         }
         lease_load_default_acl(leases, op.create->parent);
+    }
+    rc = await_turn(leases, &op);
+    if (rc != 0 || !leases_are_valid(leases)) {
+        return rc != 0 ? rc : -EREMOTE;
     }
     (void)pthread_mutex_lock(&leases->change_lock);
     op.now_ns = op.now_ns != 0 ? op.now_ns : clock_real_ns();

@@ -97,16 +97,33 @@ static int give_part(struct leases *leases,
                         : GABION__LEASE_KINDS__LEASES_ALL);
     for (size_t i = 0; i < n && rc == 0; i++) {
         given[i]->kind = LEASE_NOTHING;
+        given[i]->had_locks = has_locks;
     }
     return rc;
 }
 
-/* After an error the leases stay in the table (L6), until they are idle or
+static bool passes_locks(const struct lease_batch *batch)
+{
+    for (size_t i = 0; i < batch->n; i++) {
+        if (batch->leases[i]->had_locks && !batch->leases[i]->has_locks) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The leased inodes reveal nothing about the promises for another shard, which
+ * are younger than their changes (W5). A lock stands for everything.
+ *
+ * After an error the leases stay in the table (L6), until they are idle or
  * recalled again. */
 static int release(struct leases *leases, const struct lease_batch *batch)
 {
     int rc = stop_using(leases, batch);
 
+    if (rc == 0 && passes_locks(batch)) {
+        rc = file_store_hand_over(leases->config.files, 0);
+    }
     if (rc == 0) {
         rc = leases_flush_shard(leases, batch->shard); /* L3 */
     }
@@ -137,19 +154,20 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     return rc;
 }
 
-void leases_release_locks(struct leases *leases, uint64_t ino, bool is_flushed)
+void leases_release_locks(struct leases *leases, uint64_t ino, bool is_urgent)
 {
     struct lease *lease = lease_table_begin_return(leases->table, ino);
 
     if (lease != NULL) {
         bool is_given =
-            is_flushed &&
+            is_urgent && file_store_hand_over(leases->config.files, 0) == 0 &&
             give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_LOCKS) == 0;
 
         if (!is_given && lease->kind == LEASE_NOTHING) {
             lease->kind = LEASE_UNUSED;
         }
         lease->has_locks = false;
+        lease->had_locks = !is_given;
         lease_settle(leases, lease);
     }
 }

@@ -40,6 +40,7 @@ struct lease {
     uint64_t ino;
     enum lease_kind kind;
     bool has_locks;
+    bool had_locks;      /* the shard may still have the lease of its locks */
     uint64_t n_changes;  /* counted by lease_table_use() */
     struct inode *inode; /* counted, so that a file stays owned; or NULL */
     struct lease_grant *grant; /* owned: of a directory leased ahead; or NULL */

@@ -70,6 +70,7 @@ static int accept_grant(struct leases *leases,
     assert(grant->attr.ino == lease->ino);
     if (wish->kind == LEASE_NOTHING) {
         lease->has_locks = true;
+        lease->had_locks = true;
         wish->locks_taken(wish->context, grant->session, grant->request_stamp,
                           &grant->attr);
         return 0;

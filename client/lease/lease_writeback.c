@@ -129,43 +129,44 @@ static void want_round_locked(struct leases *leases, uint32_t shard)
     worker_wake(&leases->writeback);
 }
 
-/* Whether to stop waiting for a slow round: the caller needs only one shard, or
- * shards are unreachable. */
-static bool is_held_up(const struct leases *leases,
-                       uint32_t shard,
-                       int64_t now_ms)
+/* Whether to stop waiting for a slow round. */
+static bool is_held_up(const struct leases *leases, bool is_patient)
 {
     const struct flush_state *flush_state = &leases->flush_state;
 
     return flush_state->n_done != flush_state->n_begun &&
-           now_ms - flush_state->since_ms >= PATIENCE_MS &&
-           (shard != UINT32_MAX || file_error_is_transient(flush_state->rc) ||
-
+           clock_mono_ms() - flush_state->since_ms >= PATIENCE_MS &&
+           (!is_patient || file_error_is_transient(flush_state->rc) ||
             session_has_unreachable_shard(leases->config.session));
 }
 
-int lease_writeback_flush(struct leases *leases, uint32_t shard)
+int lease_writeback_flush(struct leases *leases,
+                          uint32_t shard,
+                          bool is_patient)
 {
     struct flush_state *flush_state = &leases->flush_state;
     uint64_t round;
-    int rc = 0;
 
     if (worker_is_current(&leases->writeback)) {
-        return leases_flush_shard(leases, shard);
+        return -EAGAIN;
     }
     LOCK_GUARD(&leases->lock);
     want_round_locked(leases, shard);
     round = flush_state->n_begun + 1;
-    while (rc == 0 && flush_state->n_done < round && !leases->is_stopping) {
-        if (is_held_up(leases, shard, clock_mono_ms())) {
-            rc = -EAGAIN;
-        } else {
-            (void)clock_cond_wait(&flush_state->done, &leases->lock,
-                                  clock_mono_ms() + LOOK_MS);
+    while (flush_state->n_done < round) {
+        if (leases->is_stopping || is_held_up(leases, is_patient)) {
+            return -EAGAIN;
         }
+        (void)clock_cond_wait(&flush_state->done, &leases->lock,
+                              clock_mono_ms() + LOOK_MS);
     }
-    rc = rc == 0 ? flush_state->rc : rc;
-    return file_error_is_transient(rc) ? -EAGAIN : rc;
+    return file_error_is_transient(flush_state->rc) ? -EAGAIN : flush_state->rc;
+}
+
+bool lease_writeback_is_stopped(struct leases *leases)
+{
+    LOCK_GUARD(&leases->lock);
+    return leases->is_stopping;
 }
 
 int lease_writeback_start(struct leases *leases)

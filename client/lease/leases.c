@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 #include "client/lease/leases_internal.h"
 #include "client/meta/session_promise.h"
@@ -19,58 +20,28 @@
 
 /* ---------------------------------------------------------------- flushing */
 
-/* A shard is diverted only while it has no dirty data, so its data is newer
- * than the carrier's ops and must follow them. Flush these first. */
-static int flush_diversion(struct leases *leases, uint32_t shard)
+/* The ops of a diverted shard follow the older data of their carrier. */
+static int commit_carrier(struct leases *leases, uint32_t shard)
 {
+    struct session *session = leases->config.session;
     uint32_t carrier;
-    uint64_t diverted =
-        session_last_diversion(leases->config.session, shard, &carrier);
+    uint64_t diverted = session_last_diversion(session, shard, &carrier);
     uint64_t since[SHARDS_MAX];
-    int rc = 0;
 
-    if (diverted == 0) {
+    if (diverted == 0 || session_order_get(session).shard != carrier) {
         return 0;
     }
-    /* Commit the carrier's data, if some is older than the diverted op. */
     file_store_dirty_since(leases->config.files, since);
-    if (since[carrier] < diverted) {
-        rc = file_store_commit(leases->config.files, carrier);
-    }
-    return file_error_is_transient(rc)
-               ? rc
-               : session_flush(leases->config.session, shard, diverted);
-}
-
-/* Flush the diversions of the shards that have dirty data. */
-static int flush_diversions_before_data(struct leases *leases)
-{
-    size_t n_shards = meta_client_n_shards(leases->config.meta);
-    uint64_t since[SHARDS_MAX];
-    bool has_since = false;
-    int rc = 0;
-
-    for (uint32_t i = 0; i < n_shards && !file_error_is_transient(rc); i++) {
-        uint32_t carrier;
-
-        if (session_last_diversion(leases->config.session, i, &carrier) == 0) {
-            continue;
-        }
-        if (!has_since) {
-            file_store_dirty_since(leases->config.files, since);
-            has_since = true;
-        }
-        rc = since[i] != UINT64_MAX ? flush_diversion(leases, i) : 0;
-    }
-    return rc;
+    return since[carrier] < diverted
+               ? file_store_commit(leases->config.files, carrier)
+               : 0;
 }
 
 int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
     /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
-    int rc = shard != UINT32_MAX ? flush_diversion(leases, shard)
-                                 : flush_diversions_before_data(leases);
+    int rc = shard != UINT32_MAX ? commit_carrier(leases, shard) : 0;
 
     if (!file_error_is_transient(rc)) {
         rc = file_store_commit(leases->config.files, shard);
@@ -83,18 +54,53 @@ int leases_flush_shard(struct leases *leases, uint32_t shard)
     return session_flush(leases->config.session, shard, last);
 }
 
-/* Flush everything. If shards are unreachable, send only the namespace
- * changes, and only to the reachable shards. */
-static int flush_all(struct leases *leases)
+/* Flush the open shard on this thread. A request to a shard that does not reply
+ * cannot be abandoned when that shard turns out to be down, so none is sent. */
+static int keep_promises_here(struct leases *leases, int64_t deadline_ms)
 {
-    uint64_t last = session_last_deferred(leases->config.session);
-    int rc = lease_writeback_flush(leases, UINT32_MAX);
+    struct session *session = leases->config.session;
+    struct backoff backoff = backoff_until(deadline_ms, STALL_POLL_MS);
+    int rc = 0;
 
-    if (rc == -EAGAIN) {
-        session_flush_reachable(leases->config.session, last);
-        rc = 0;
+    while (rc == 0) {
+        uint32_t shard = session_order_get(session).shard;
+        enum session_reach reach = session_order_reach(session, shard);
+
+        if (shard == SESSION_NO_SHARD || reach == SESSION_IS_DOWN) {
+            return 0;
+        }
+        if (reach == SESSION_REACHES || session_is_evicted(session) ||
+            lease_writeback_is_stopped(leases)) {
+            return leases_flush_shard(leases, shard);
+        }
+        rc = meta_client_is_interrupted(leases->config.meta)
+                 ? -EINTR
+                 : backoff_wait(&backoff);
     }
     return rc;
+}
+
+/* Flush the open shard, or with UINT32_MAX all shards. While one is
+ * unreachable, only the promises are waited for. */
+static int keep_promises(struct leases *leases, uint32_t shard)
+{
+    int64_t deadline_ms = meta_client_deadline_ms(leases->config.meta);
+    int rc = lease_writeback_flush(leases, shard, true);
+
+    return rc == -EAGAIN ? keep_promises_here(leases, deadline_ms) : rc;
+}
+
+int leases_keep_promises(struct leases *leases)
+{
+    uint32_t shard = leases != NULL
+                         ? session_order_get(leases->config.session).shard
+                         : SESSION_NO_SHARD;
+
+    return shard != SESSION_NO_SHARD &&
+                   session_order_reach(leases->config.session, shard) !=
+                       SESSION_IS_DOWN
+               ? keep_promises(leases, shard)
+               : 0;
 }
 
 /* Whether there are deferred ops, or data that close(2) would have committed
@@ -107,7 +113,7 @@ static bool has_unflushed(struct leases *leases)
 
 int leases_flush(struct leases *leases)
 {
-    return has_unflushed(leases) ? flush_all(leases) : 0;
+    return has_unflushed(leases) ? keep_promises(leases, UINT32_MAX) : 0;
 }
 
 static bool may_have_data(const struct leases *leases, uint64_t ino)
@@ -175,7 +181,7 @@ int leases_flush_inode(struct leases *leases, uint64_t ino)
         return 0;
     }
     shard = meta_client_shard(leases->config.meta, ino);
-    rc = lease_writeback_flush(leases, shard);
+    rc = lease_writeback_flush(leases, shard, false);
     return rc == -EAGAIN ? leases_flush_shard(leases, shard) : rc;
 }
 
@@ -321,8 +327,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     return file_store_commit_closed(leases->config.files, ino);
 }
 
-/* The inodes whose local state depends on the op. Sets `*directory` if any. */
-static uint64_t subject_of(const Gabion__Op *op, uint64_t *directory)
+uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
@@ -357,7 +362,7 @@ static const char *describe_refusal(int rc)
 void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
 {
     uint64_t directory = 0;
-    uint64_t subject = subject_of(op, &directory);
+    uint64_t subject = lease_op_subject(op, &directory);
     uint64_t dropped;
 
     if (log_limit_allow(&leases->refusals, REFUSALS_MS, &dropped)) {

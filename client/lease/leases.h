@@ -61,10 +61,13 @@ void leases_free(struct leases *leases); /* stop first; NULL is allowed */
  * without the earlier ones.
  *
  * Data that no close has promised is left behind if it cannot be stored.
- * Nothing is sent to unresponsive shards. While a shard is unreachable, the
- * other shards get namespace changes first, and removals and data about a
- * second later. Errors: those of file_store_commit() and session_flush() */
+ * So are the promises for a shard that is down (SESSION_IS_DOWN).
+ * Errors: those of file_store_commit() and session_flush() */
 MUST_CHECK int leases_flush(struct leases *leases);
+
+/* The session_config.keep_promises callback: as leases_flush(), but only for
+ * the shard that has promises. */
+MUST_CHECK int leases_keep_promises(struct leases *leases);
 
 /* As leases_flush(), before a shard removes a name or data of the inode
  * `victim` (0: not known). That must wait until all promises have been kept,
@@ -102,10 +105,9 @@ void leases_acquire_locks(struct leases *leases,
                           leases_lock_acquired *taken,
                           void *context);
 
-/* Release the lease on the file's locks. A failure is retried in the
- * background. Unless `is_flushed`, the file may have unwritten data, and the
- * lease is returned after a flush, once it is idle or recalled. */
-void leases_release_locks(struct leases *leases, uint64_t ino, bool is_flushed);
+/* Release the lease on the file's locks, after file_store_hand_over(). After a
+ * failure, or unless `is_urgent`, that happens once it is idle or recalled. */
+void leases_release_locks(struct leases *leases, uint64_t ino, bool is_urgent);
 
 /* The callbacks of lease_renewer_config. */
 void leases_recall(struct leases *leases,
@@ -175,7 +177,7 @@ bool leases_has(struct leases *leases, uint64_t directory);
  * A SetAttr changes only the mode, owner and times. A Rename replaces a name
  * only if its `ino` is set, and its `data_version` is then that of
  * file_prepare_replace(), or 0.
- * Errors: -EREMOTE, -ENOMEM; those of the system call */
+ * Errors: -EREMOTE, -ENOMEM; those of the system call and of leases_flush() */
 MUST_CHECK int leases_apply(struct leases *leases,
                             Gabion__Op op,
                             Gabion__Attr *ret_attr);

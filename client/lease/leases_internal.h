@@ -10,6 +10,7 @@
 
 #include "client/lease/lease_table.h"
 #include "client/lease/leases.h"
+#include "client/meta/session_order.h"
 
 /* Size of the table of recently changed or recalled inodes. */
 #define LEASE_HISTORY_SLOTS 256u
@@ -77,6 +78,9 @@ struct leases {
 
 /* Whether two inodes are stored in the same shard. */
 bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b);
+
+/* The inodes whose local state depends on the op. Sets `*directory` if any. */
+uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory);
 
 /* Commit all file data to `shard` (UINT32_MAX: all shards), then send all
  * namespace changes. Errors: -ETIMEDOUT, -EHOSTUNREACH, -EINTR the data was not
@@ -221,7 +225,12 @@ void lease_trim_schedule(struct leases *leases);
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_writeback_start(struct leases *leases);
 
-/* Run leases_flush_shard() on the writeback thread and wait for it.
- * Errors: -EAGAIN the thread is waiting for other shards; those of
- * leases_flush_shard() */
-MUST_CHECK int lease_writeback_flush(struct leases *leases, uint32_t shard);
+/* Run leases_flush_shard() on the writeback thread and wait for it. A caller
+ * that `is_patient` waits for a slow round too, unless a shard is unreachable.
+ * Errors: -EAGAIN the caller must flush: that thread is waiting for shards, has
+ * stopped, or is the caller; those of leases_flush_shard() */
+MUST_CHECK int lease_writeback_flush(struct leases *leases,
+                                     uint32_t shard,
+                                     bool is_patient);
+
+bool lease_writeback_is_stopped(struct leases *leases);

@@ -25,6 +25,7 @@ struct held {
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
     bool is_releasing;               /* being released */
+    bool is_for_append;              /* it guards only its own file */
     bool is_admitted;                /* see file_locks_admit() */
     int64_t due_ms;                  /* if closed: next release attempt */
 };
@@ -187,7 +188,7 @@ void leased_locks_extend_run_locked(struct file_locks *locks,
 /* Release a lease that no recall is releasing: see leases_release_locks(). */
 void leased_locks_release_locked(struct file_locks *locks,
                                  struct leased_file *file,
-                                 bool is_flushed);
+                                 bool is_urgent);
 
 /* Drop all leased locks because the session is lost. */
 void leased_locks_session_lost_locked(struct file_locks *locks);

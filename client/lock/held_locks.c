@@ -45,6 +45,7 @@ struct held *held_get_locked(struct file_locks *locks,
         held->owner = lock->owner;
         held->whole = lock->whole;
         held->holder = holder;
+        held->is_for_append = lock->whole && lock->last != INT64_MAX;
         hash_table_insert(&locks->held, &held->link, hash_u64(lock->ino));
         holder->has_locks = true;
     }
@@ -113,6 +114,18 @@ void held_mark_locked(struct file_locks *locks,
     }
 }
 
+static bool guards_other_files_locked(const struct file_locks *locks,
+                                      const Gabion__LockFile *lock)
+{
+    const struct held *held = held_first(locks, lock->ino);
+
+    while (held != NULL && (!held_matches(held, lock->owner, lock->whole) ||
+                            held->is_for_append)) {
+        held = held_next(held);
+    }
+    return held != NULL && locks->config.files != NULL;
+}
+
 int held_release_locked(struct file_locks *locks,
                         uint64_t ino,
                         uint64_t owner,
@@ -120,6 +133,7 @@ int held_release_locked(struct file_locks *locks,
 {
     Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
     struct file *file = file_locks_find_file(locks, ino);
+    bool guards;
     int rc;
 
     if (file != NULL) {
@@ -132,8 +146,10 @@ int held_release_locked(struct file_locks *locks,
     lock.last = INT64_MAX;
     held_admit_locked(locks, &lock);
     held_mark_locked(locks, &lock, true, -EINPROGRESS);
+    guards = guards_other_files_locked(locks, &lock);
     (void)pthread_mutex_unlock(&locks->lock);
-    rc = held_submit(locks, &lock, false, NULL);
+    rc = guards ? file_store_hand_over(locks->config.files, ino) : 0; /* W5 */
+    rc = rc != 0 ? rc : held_submit(locks, &lock, false, NULL);
     if (rc != 0) {
         log_warn("cannot release a file lock, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));

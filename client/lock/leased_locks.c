@@ -150,12 +150,12 @@ static bool may_lease_locked(struct file_locks *locks,
 
 void leased_locks_release_locked(struct file_locks *locks,
                                  struct leased_file *file,
-                                 bool is_flushed)
+                                 bool is_urgent)
 {
     assert(file->state == LOCKS_LEASED);
     state_move(&machine, &file->state, LOCKS_CHANGING);
     (void)pthread_mutex_unlock(&locks->lock);
-    leases_release_locks(locks->config.leases, file->ino, is_flushed);
+    leases_release_locks(locks->config.leases, file->ino, is_urgent);
     (void)pthread_mutex_lock(&locks->lock);
     remove_locked(locks, file);
 }

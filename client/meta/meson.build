@@ -13,6 +13,7 @@ client_sources += files(
   'session_heartbeat.c',
   'session_marker.c',
   'session_numbers.c',
+  'session_order.c',
   'session_promise.c',
   'session_queue.c',
   'session_replay.c',

@@ -58,6 +58,9 @@ struct session_config {
      * deferred op affects, before an op on its locks, lease or atime, and by
      * session_flush_all(). NULL if nothing is deferred. */
     int (*flush_deferred)(void *context, uint64_t ino);
+    /* Send all promises to their shard: see session_order.h. NULL if nothing is
+     * deferred. */
+    int (*keep_promises)(void *context);
     /* Called with each heartbeat: no shard expires the session before
      * `until_ms` (clock_boot_ms()). May be NULL. */
     void (*alive)(void *context, int64_t until_ms);
@@ -239,9 +242,9 @@ uint64_t session_last_deferred_on(struct session *session,
  * uncommitted data, or UINT64_MAX if there is none.
  *
  * Errors: -EAGAIN submit the op directly instead: the queue is full; the op
- * cannot be promised (session_promise.h); the shard is diverted; the ops after
- * `last` may be in flight, or it is 0; more than one of the shards has pending
- * work. -ENOMEM */
+ * cannot be promised (session_promise.h, session_order.h); the shard is
+ * diverted; the ops after `last` may be in flight, or it is 0; more than one of
+ * the shards has pending work. -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
@@ -287,11 +290,6 @@ MUST_CHECK int session_flush_all(struct session *session);
 
 /* The latest op that has been deferred, for session_flush(). */
 uint64_t session_last_deferred(struct session *session);
-
-/* Submit the deferred ops up to `last` to the responsive shards, without
- * waiting for the other shards. Each queue stops before an op that has a
- * victim. */
-void session_flush_reachable(struct session *session, uint64_t last);
 
 /* Submit the deferred ops up to `last` to `shard` (UINT32_MAX: all shards). On
  * success they are durable, except those that session_n_lost() counts.

@@ -479,36 +479,6 @@ int session_flush(struct session *session, uint32_t shard, uint64_t last)
     return first_rc;
 }
 
-/* The position up to which the queue has no op with a victim. */
-static uint64_t last_harmless_locked(const struct session_shard *shard)
-{
-    const struct deferred *next = TAILQ_FIRST(&shard->queue);
-
-    while (next != NULL && session_op_victim(next->op) == 0) {
-        next = TAILQ_NEXT(next, link);
-    }
-    return next != NULL ? next->order - 1 : UINT64_MAX;
-}
-
-void session_flush_reachable(struct session *session, uint64_t last)
-{
-    for (uint32_t i = 0; i < session->n_shards; i++) {
-        uint64_t harmless;
-        bool is_stuck;
-
-        (void)pthread_mutex_lock(&session->lock);
-        is_stuck = session_queue_is_stuck_locked(&session->shards[i]);
-        harmless = last_harmless_locked(&session->shards[i]);
-        (void)pthread_mutex_unlock(&session->lock);
-        if (!is_stuck) {
-            int rc = flush_queue(session, i, MIN(last, harmless),
-                                 clock_mono_ms() + SESSION_SLOW_MS, NULL);
-
-            (void)rc; /* they stay deferred */
-        }
-    }
-}
-
 int session_flush_inode(struct session *session,
                         uint64_t ino,
                         bool with_data,

@@ -168,6 +168,7 @@ static void set_next_beat(struct session *session,
     int64_t pause_ms = RETRY_MS;
 
     LOCK_GUARD(&session->lock);
+    session_order_note_beat_locked(shard, beat->rc == 0 || beat->rc == -ESTALE);
     if (beat->rc == 0 && !session->is_evicted) {
         if (beat->reply->expiry_ms > 0) {
             shard->expiry_ms = beat->reply->expiry_ms;
@@ -364,6 +365,7 @@ static void attach_again(struct session *session, uint32_t index)
 
     if (rc != 0) {
         LOCK_GUARD(&session->lock);
+        session_order_note_beat_locked(&session->shards[index], false);
         session->shards[index].next_beat_ms = clock_mono_ms() + RETRY_MS;
     }
 }

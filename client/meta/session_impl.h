@@ -36,6 +36,26 @@ struct session_diversion {
     int64_t wanted_until_ms; /* no new op diverts the shard before this */
 };
 
+/* The latest run of heartbeats with the same outcome; clock_mono_ms(). */
+struct session_beats {
+    bool are_missed;
+    int64_t first_ms;
+    int64_t last_ms;
+};
+
+/* The turn of the open shard: see session_order.h. Times: clock_mono_ms(). */
+struct session_turn {
+    uint32_t shard;
+    size_t n_holds; /* deferred ops, and files with promises */
+    uint64_t first; /* as in struct session_order */
+    uint64_t last;
+    int64_t since_ms;
+    int64_t used_ms;           /* time of the latest promise */
+    int64_t reserved_until_ms; /* until then, only `next` gets a promise */
+    uint32_t next;
+    unsigned n_impatient; /* calls that will not wait for a pause */
+};
+
 /* The session's state for one shard. */
 struct session_shard {
     /* Guarded by the session's lock. Atomic ones may be read without it. */
@@ -52,6 +72,7 @@ struct session_shard {
     _Atomic uint32_t feature_level; /* see session_feature_level() */
     _Atomic uint32_t n_writers;     /* see session_n_writers() */
     int64_t next_beat_ms;           /* when the worker next serves this shard */
+    struct session_beats beats;
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */
@@ -152,6 +173,7 @@ struct session {
     _Atomic uint64_t n_data_losses;
     int protect_rc; /* see session_check_destroy() */
     int64_t protect_until_ms;
+    struct session_turn turn;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
     uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
 };
@@ -292,6 +314,18 @@ bool session_queue_is_stuck_locked(const struct session_shard *shard);
 /* Remove a synchronous op from the queue when its submitter stops waiting. */
 void session_queue_withdraw_locked(struct session_shard *shard,
                                    struct deferred *op);
+
+/* session_order.c -----------------------------------------------------------
+ */
+
+/* The two halves of session_order_hold(), and session_order_release(). */
+bool session_order_admits_locked(const struct session *session, uint32_t shard);
+void session_order_hold_locked(struct session *session, uint32_t shard);
+void session_order_release_locked(struct session *session);
+
+/* Record the outcome of a heartbeat, or of an attempt to attach. */
+void session_order_note_beat_locked(struct session_shard *shard,
+                                    bool has_reply);
 
 /* session_promise.c ---------------------------------------------------------
  */

@@ -148,6 +148,9 @@ void session_queue_take_locked(struct session *session,
     session_divert_end_locked(session, (uint32_t)(shard - session->shards),
                               first);
     session_promise_end_locked(session, shard, first->promised);
+    if (first->result == NULL) {
+        session_order_release_locked(session);
+    }
 }
 
 /* Whether the current send has had no reply for this long. */
@@ -240,6 +243,7 @@ static int enqueue_locked(struct session *session,
                           uint64_t last)
 {
     struct deferred *before = TAILQ_LAST(&shard->queue, deferred_queue);
+    uint32_t index = (uint32_t)(shard - session->shards);
     const struct deferred *next = NULL;
 
     while (before != NULL && before->order > last) {
@@ -249,9 +253,11 @@ static int enqueue_locked(struct session *session,
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
         session_divert_excludes_locked(shard) ||
         (next != NULL && (shard->is_sending || next->op->sequence != 0)) ||
+        !session_order_admits_locked(session, index) ||
         !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;
     }
+    session_order_hold_locked(session, index);
     insert_locked(session, shard, before, deferred);
     deferred->order = last != UINT64_MAX ? last : ++session->last_order;
     return 0;

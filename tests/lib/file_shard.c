@@ -7,6 +7,7 @@
 
 #include "client/data/pending.h"
 #include "client/meta/session.h"
+#include "client/meta/session_order.h"
 #include "client/meta/session_promise.h"
 
 static struct file_fake *fake_of(struct file_meta *meta)
@@ -333,6 +334,33 @@ __typeof__(session_n_data_losses) __wrap_session_n_data_losses;
 uint64_t __wrap_session_n_data_losses(struct session *session)
 {
     (void)session;
+    return 0;
+}
+
+__typeof__(session_order_get) __wrap_session_order_get;
+struct session_order __wrap_session_order_get(struct session *session)
+{
+    (void)session;
+    return (struct session_order){ .shard = SESSION_NO_SHARD, .first = 1 };
+}
+
+__typeof__(session_order_hold) __wrap_session_order_hold;
+bool __wrap_session_order_hold(struct session *session, uint32_t shard)
+{
+    (void)session, (void)shard;
+    return true;
+}
+
+__typeof__(session_order_release) __wrap_session_order_release;
+void __wrap_session_order_release(struct session *session)
+{
+    (void)session;
+}
+
+__typeof__(session_order_await_turn) __wrap_session_order_await_turn;
+int __wrap_session_order_await_turn(struct session *session, uint32_t shard)
+{
+    (void)session, (void)shard;
     return 0;
 }
 

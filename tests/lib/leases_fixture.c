@@ -31,6 +31,7 @@ int listing_error;
 int __wrap_file_store_commit(struct file_store *store, uint32_t shard);
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino);
 bool __wrap_file_store_has_closed(struct file_store *store);
+int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed);
 int __wrap_file_store_refusal(struct file_store *store);
 void __wrap_file_store_disowned(struct file_store *store, uint64_t ino);
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino);
@@ -60,6 +61,13 @@ bool __wrap_file_store_has_closed(struct file_store *store)
 {
     (void)store;
     return false;
+}
+
+int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed)
+{
+    (void)flushed;
+    (void)store;
+    return 0;
 }
 
 int __wrap_file_store_refusal(struct file_store *store)

@@ -17,7 +17,6 @@ class Sqlite:
     def __init__(self, path, mode):
         self.db = sqlite3.connect(path, timeout=60, isolation_level=None)
         self.db.execute(f"PRAGMA journal_mode={mode}")
-        self.db.execute("PRAGMA synchronous=EXTRA")  # also sync the removal of a journal
         self.db.execute("CREATE TABLE IF NOT EXISTS saved(row TEXT PRIMARY KEY, filling BLOB)")
 
     def add(self, row):

@@ -276,6 +276,7 @@ unit_tests = {
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_cross.c': mount_sim,
   '../sim/mount/test_mount_turns.c': mount_sim + ['sim/mount/pair_sim.c'],
+  '../sim/mount/test_mount_progress.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_order.c': mount_sim,
   '../sim/mount/test_mount_sim.c': mount_sim,
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
@@ -296,12 +297,13 @@ unit_tests = {
 thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_trylock',
               'pthread_mutex_unlock', 'pthread_cond_wait', 'pthread_cond_timedwait',
               'pthread_cond_signal', 'pthread_cond_broadcast', 'nanosleep', 'clock_gettime',
-              'pthread_getspecific', 'pthread_setspecific', 'pthread_mutex_clocklock']
+              'pthread_getspecific', 'pthread_setspecific', 'pthread_mutex_clocklock', 'pthread_self',
+              'pthread_setname_np']
 
 # What lib/file_shard.c replaces.
 fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferred', 'session_last_deferred_on',
   'session_message_limit', 'session_n_data_losses', 'session_number', 'session_promise', 'session_promise_broken',
-  'session_promise_end']
+  'session_promise_end', 'session_order_await_turn', 'session_order_get', 'session_order_hold', 'session_order_release']
 
 # Functions of the product that a test looks in on.
 wrapped = {
@@ -320,7 +322,7 @@ wrapped = {
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64', 'shard_is_lagging'],
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
-             'file_store_disowned', 'file_store_refusal', 'meta_client_read_dir'],
+             'file_store_disowned', 'file_store_hand_over', 'file_store_refusal', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'map_watch_time',
@@ -348,6 +350,9 @@ wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_nam
   'meta_client_peek_name', 'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
+wrapped += { 'mount_progress': wrapped['mount_order'] + [
+  'file_order_change', 'file_store_hand_over',
+  'session_order_hold', 'session_order_hold_locked', 'session_order_release', 'session_order_release_locked'] }
 wrapped += { 'mount_turns': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/feature.h"
+#include "common/hash_table.h"
 #include "fusefs/ops/ops.h"
 #include "proto/cluster_client.h"
 #include "proto/link_faults.h"
@@ -308,7 +309,7 @@ int mount_sim_chdir(struct mount_sim *mount, const char *path)
 
 static pthread_mutex_t *lock_of(struct mount_sim *mount, fuse_ino_t directory)
 {
-    return &mount->locks[directory % LOCKS];
+    return &mount->locks[hash_u64(directory) % LOCKS];
 }
 
 /* The kernel looks a path up again when something is stale. */

@@ -311,15 +311,14 @@ START_TEST(data_follows_a_move_into_its_shard)
 
     memset(data, 2, sizeof data);
     begin(1);
-    /* Empty, because a call that destroys data waits for other shards (W2). */
     ck_assert_int_eq(mount_sim_write(mover, path(1, 2), true, false, data, 0),
                      0);
     put(0, 7);
     sync_mover();
     move(0, 1, 7);
+    ck_assert_uint_eq(seen.n_crossing, 0);
     ck_assert_int_eq(
         mount_sim_write(mover, path(1, 2), false, false, data, sizeof data), 0);
-    ck_assert_uint_eq(seen.n_crossing, 0);
     sync_mover();
     ck_assert_uint_eq(seen.n_crossing_at_commit, 1);
     end();

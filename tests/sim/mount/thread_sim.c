@@ -387,6 +387,21 @@ int __wrap_pthread_create(pthread_t *ret_thread,
     return 0;
 }
 
+__typeof__(pthread_self) __real_pthread_self, __wrap_pthread_self;
+
+pthread_t __wrap_pthread_self(void)
+{
+    return self != NULL ? self->number : __real_pthread_self();
+}
+
+__typeof__(pthread_setname_np) __wrap_pthread_setname_np;
+
+int __wrap_pthread_setname_np(pthread_t thread, const char *name)
+{
+    (void)thread, (void)name;
+    return 0;
+}
+
 static size_t place_of(pthread_t number)
 {
     size_t i = 0;

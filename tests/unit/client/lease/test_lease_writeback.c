@@ -13,10 +13,15 @@
  * to them end long after this test has been given up. */
 START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
 {
+    uint64_t ino;
+
     tear_down();
     timeout_ms = 600000;
+    n_shards = 2;
     set_up();
     timeout_ms = 30000;
+    n_shards = 1;
+    ck_assert_int_eq(session_new_ino(session, METADATA_SLOTS - 1, &ino), 0);
     know(DIR);
     know(900);
     work_in(DIR);

@@ -303,18 +303,17 @@ START_TEST(a_flush_ends_where_it_was_told_to)
 }
 END_TEST
 
-START_TEST(a_shard_that_stands_still_keeps_no_other_from_its_ops)
+START_TEST(only_one_shard_has_deferred_ops)
 {
     uint64_t far = ino_make(METADATA_SLOTS - 1, 5);
 
     connect_to(1, 2);
     ck_assert_uint_eq(meta_client_shard(meta, far), 1);
     ck_assert_int_eq(defer(far), 0);
-    ck_assert_int_eq(defer(1), 0);
+    ck_assert_int_eq(defer(1), -EAGAIN); /* W5 */
     meta_fake_lead(&fake, 1, 0);
     ck_assert_int_eq(session_flush(session, 0, session_last_deferred(session)),
                      0);
-    check_applied((const uint64_t[]){ 1 }, 1);
     meta_fake_set_timeout(meta, 300);
     ck_assert_int_eq(flush(), -ETIMEDOUT);
 }
@@ -633,8 +632,7 @@ int main(void)
     tcase_add_test(tcase, a_flush_ends_where_it_was_told_to);
     tcase_add_test(tcase, a_lock_takes_no_names_along_without_their_bytes);
     tcase_add_test(tcase, a_limited_client_defers_what_takes_a_second);
-    tcase_add_test(tcase,
-                   a_shard_that_stands_still_keeps_no_other_from_its_ops);
+    tcase_add_test(tcase, only_one_shard_has_deferred_ops);
     tcase_add_test(tcase, bytes_take_along_what_they_need_and_no_more);
     tcase_add_test(tcase, bytes_take_along_nothing_that_came_after_them);
     tcase_add_test(tcase, files_fit_into_a_message_with_their_names);

@@ -1,0 +1,36 @@
+/* Choosing the dirty files of a flush. Private to this folder. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct file;
+struct file_store;
+
+/* A selection of dirty files. */
+struct file_selection {
+    uint32_t shard;          /* UINT32_MAX: all shards */
+    int64_t before_ms;       /* files dirty since this time or earlier */
+    size_t max;              /* limit on the number of those files */
+    uint64_t before;         /* also all files with an earlier `since` */
+    uint64_t held_before;    /* as `before`, for files with promises */
+    uint64_t below_number;   /* also all with a lower dirty_number */
+    const struct file *also; /* also this one, even if stuck; or NULL */
+    bool omits_stuck;
+    bool has_open_shard; /* private: with promises whose slot has moved */
+};
+
+/* Files, each with a reference. */
+struct file_list {
+    struct file **files; /* owned; NULL: out of memory */
+    size_t n;
+    uint64_t last;            /* for file_order_freeze() */
+    bool follows_other_shard; /* session_order_flush() must precede the flush */
+};
+
+/* List the selected files and those of their shards that they must follow,
+ * oldest first. The caller releases the list. */
+struct file_list file_list_collect(struct file_store *store,
+                                   struct file_selection wanted);
+void file_list_release(struct file_list list);
