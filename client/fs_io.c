@@ -75,6 +75,10 @@ static int write_data(const struct fs_caller *caller,
     if (rc == 0) {
         rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
     }
+    if (rc == 0 && !io->is_append && !handle->locks.has_locks) {
+        leases_announce_write(handle->client->leases,
+                              inode_number(handle->inode));
+    }
     if (rc == 0) {
         rc = io->is_append
                  ? fs_append_data(caller, handle, io, data)

@@ -137,6 +137,10 @@ bool leases_cover_files(struct leases *leases, uint64_t ino);
  * is owned, so that the change may be deferred. */
 bool leases_acquire_inode(struct leases *leases, uint64_t ino);
 
+/* Call before buffering a write, with no lock held, so that no other mount's
+ * file lease blocks its commit. A lock on the file has the same effect. */
+void leases_announce_write(struct leases *leases, uint64_t ino);
+
 /* ------------------------------------------------------------------- names */
 
 /* Look up a name in a leased directory, without an RPC.

@@ -25,6 +25,14 @@ struct lease_history {
     uint32_t n_skipped;
 };
 
+#define LEASE_WRITES_SLOTS 4096u
+
+/* An announcement: see lease_writes.c. */
+struct lease_writes {
+    uint64_t ino;
+    int64_t until_ms; /* a later write renews it */
+};
+
 /* Maximum number of leases that one message takes. */
 #define LEASE_REQUEST_MAX 256u
 
@@ -71,6 +79,7 @@ struct leases {
     struct flush_state flush_state;
     struct lease_returner returners[SHARDS_MAX];
     struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
+    struct lease_writes writes[LEASE_WRITES_SLOTS]; /* by that hash too */
 };
 
 /* leases.c ------------------------------------------------------------------

@@ -10,5 +10,6 @@ client_sources += files(
   'lease_table.c',
   'lease_take.c',
   'lease_writeback.c',
+  'lease_writes.c',
   'leases.c',
 )

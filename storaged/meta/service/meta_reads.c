@@ -431,6 +431,10 @@ static void enqueue(struct pending *pending,
     const Gabion__GetAttrRequest *request =
         (const void *)rpc_request_message(pending->rpc);
 
+    if (pending->call->read == read_attr && request->announces_writes) {
+        lease_queue_note_writer(lease_service_queue(leases), request->ino,
+                                request->session);
+    }
     if (pending->call->read == read_attr && request->awaits_turn) {
         if (clock_mono_ms() >= pending->deadline_ms) {
             reply.attr->error = EBUSY;

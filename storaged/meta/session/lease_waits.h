@@ -2,7 +2,9 @@
  *
  * A mount sends its pending changes in order before it releases a lease. One of
  * them may be blocked by another mount's lease on a file, for example if two
- * mounts write the same two files and each has leased one. The leader records
+ * mounts write the same two files and each has leased one. Mounts avoid that by
+ * announcing their writes, but those of 0.3.0 and earlier do not, and a new
+ * leader has lost the announcements. The leader records
  * which session's ops wait for which holder. If the waits form a cycle, it lets
  * one session's ops pass (Op.overrides).
  *

@@ -392,8 +392,14 @@ static void await_turn(const struct leader *leader,
 {
     int64_t pause_ms = 50;
 
-    if (request->base.descriptor != &gabion__get_attr_request__descriptor ||
-        !request->awaits_turn) {
+    if (request->base.descriptor != &gabion__get_attr_request__descriptor) {
+        return;
+    }
+    if (request->announces_writes) {
+        lease_queue_note_writer(shares_sim_queue(leader->shard), request->ino,
+                                request->session);
+    }
+    if (!request->awaits_turn) {
         return;
     }
     if (thread_sim_now_ns() + pause_ms * NS_PER_MS >= leader->until_ns) {

@@ -24,6 +24,7 @@
 #include "tests/run_suite.h"
 #include "tests/sim/mount/calls_sim.h"
 #include "tests/sim/mount/shards_sim.h"
+#include "tests/sim/mount/shares_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
 #include "client/file/file_impl.h"
@@ -443,6 +444,8 @@ START_TEST(mounts_that_write_each_others_leased_files_do_not_deadlock)
         handles[i] = open_file(i, paths[i], O_WRONLY);
         OK(fs_write(&callers[i], handles[i], 0, "new", 3));
     }
+    /* As after an election, the leader knows of no writers. */
+    lease_queue_lead(shares_sim_queue(0), true);
     lease(0, "g");
     lease(1, "f");
     for (size_t i = 0; i < 2; i++) {
@@ -451,6 +454,48 @@ START_TEST(mounts_that_write_each_others_leased_files_do_not_deadlock)
     for (size_t i = 0; i < 2; i++) {
         OK(pthread_join(threads[i], NULL));
     }
+    expect_text(0, "g", "new");
+    expect_text(1, "f", "new");
+    end();
+}
+END_TEST
+
+/* Each mount changes one file often, before or after the other writes to it. */
+START_TEST(crossed_writers_neither_wait_nor_overtake)
+{
+    static const char *const paths[] = { "f", "g" };
+    struct fs_file *handles[2];
+    pthread_t threads[2];
+    int64_t since_ns;
+
+    begin(1, 1);
+    for (size_t i = 0; i < 2; i++) {
+        make_file(paths[i], "old");
+    }
+    thread_sim_sleep_ms(5000);
+    for (size_t i = 0; i < 2; i++) {
+        handles[i] = open_file(i, paths[i], O_WRONLY);
+        OK(fs_write(&callers[i], handles[i], 0, "old", 3));
+    }
+    thread_sim_sleep_ms(5000);
+    for (size_t i = 0; i < 2 && _i == 0; i++) {
+        lease(1 - i, paths[i]);
+        set_attr(1 - i, paths[i], (struct fs_setattr){ .valid = FS_SET_SIZE });
+    }
+    since_ns = thread_sim_now_ns();
+    for (size_t i = 0; i < 2; i++) {
+        OK(fs_write(&callers[i], handles[i], 0, "new", 3));
+    }
+    for (size_t i = 0; i < 8 && _i == 1; i++) {
+        OK(mount_sim_chmod(mounts[1 - i % 2], paths[i % 2], 0600));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        OK(pthread_create(&threads[i], NULL, close_file, handles[i]));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        OK(pthread_join(threads[i], NULL));
+    }
+    ck_assert_int_lt(thread_sim_now_ns() - since_ns, INT64_C(1500000000));
     expect_text(0, "g", "new");
     expect_text(1, "f", "new");
     end();
@@ -616,6 +661,7 @@ int main(void)
     suite_add_tcase(suite, seeds);
     tcase_add_test(cases,
                    mounts_that_write_each_others_leased_files_do_not_deadlock);
+    tcase_add_loop_test(cases, crossed_writers_neither_wait_nor_overtake, 0, 2);
     tcase_add_test(cases,
                    a_write_through_an_old_handle_follows_a_deferred_truncation);
     tcase_add_test(cases, a_truncation_of_a_lost_session_spares_newer_data);
