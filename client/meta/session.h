@@ -242,9 +242,9 @@ uint64_t session_last_deferred_on(struct session *session,
  * uncommitted data, or UINT64_MAX if there is none.
  *
  * Errors: -EAGAIN submit the op directly instead: the queue is full; the op
- * cannot be promised (session_promise.h, session_order.h); the shard is
- * diverted; the ops after `last` may be in flight, or it is 0; more than one of
- * the shards has pending work. -ENOMEM */
+ * cannot be promised (session_promise.h, session_order.h); the ops after `last`
+ * may be in flight, or it is 0; more than one of the shards has pending work.
+ * -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,

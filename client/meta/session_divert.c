@@ -6,31 +6,16 @@
  *
  * 1. A shard is diverted only while it has no ops and no dirty data of its own,
  *    and to one queue at a time.
- * 2. No op joins the queue of a diverted shard.
+ * 2. No op joins the queue of a diverted shard, which is not the open one.
  * 3. Flushing a diverted shard flushes the ops of its carrier.
  *
  * An op that these rules exclude is submitted directly, after a flush that ends
- * all diversions. A shard whose own op was excluded is not diverted for a
- * while, so that one program's renames do not slow another's local work. */
+ * all diversions. */
 #include <errno.h>
-
-#include "common/clock.h"
 
 #include "client/meta/session_impl.h"
 
-/* How long a shard is not diverted after a diversion has excluded one of its
- * ops. */
-#define WANTED_MS 1000
-
 #define NO_QUEUE UINT32_MAX
-
-bool session_divert_excludes_locked(struct session_shard *shard)
-{
-    if (shard->diversion.n_ops > 0) {
-        shard->diversion.wanted_until_ms = clock_mono_ms() + WANTED_MS;
-    }
-    return shard->diversion.n_ops > 0;
-}
 
 /* Ops that went ahead of their data, for lack of nodes, keep the diversion open
  * until that data is committed. */
@@ -67,8 +52,7 @@ int session_divert_choose_locked(const struct session *session,
             return -EAGAIN;
         }
         if (shard->n_deferred > 0 || shard->is_sending ||
-            dirty_since[i] != UINT64_MAX ||
-            clock_mono_ms() < shard->diversion.wanted_until_ms) {
+            dirty_since[i] != UINT64_MAX) {
             is_possible = require(&queue, i);
         }
         if (is_possible && is_diverted(&shard->diversion, dirty_since)) {

@@ -33,7 +33,6 @@ struct session_diversion {
     size_t n_ops;   /* in the carrier's queue, once per inode in this shard */
     uint64_t first; /* order of the op that began the diversion */
     uint64_t last; /* order of its latest op; 0: the shard was never diverted */
-    int64_t wanted_until_ms; /* no new op diverts the shard before this */
 };
 
 /* The latest run of heartbeats with the same outcome; clock_mono_ms(). */
@@ -399,10 +398,6 @@ bool session_rename_conflict(struct session *session,
 
 /* session_divert.c -----------------------------------------------------------
  */
-
-/* Whether the shard is diverted, so that an op of its own cannot be deferred.
- * Call only for such an op. */
-bool session_divert_excludes_locked(struct session_shard *shard);
 
 /* Choose the queue of an op that involves several shards. `*index` is
  * the preferred one on entry. `dirty_since`: as in session_defer().

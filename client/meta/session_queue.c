@@ -251,12 +251,12 @@ static int enqueue_locked(struct session *session,
         before = TAILQ_PREV(before, deferred_queue, link);
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
-        session_divert_excludes_locked(shard) ||
         (next != NULL && (shard->is_sending || next->op->sequence != 0)) ||
         !session_order_admits_locked(session, index) ||
         !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;
     }
+    assert(shard->diversion.n_ops == 0);
     session_order_hold_locked(session, index);
     insert_locked(session, shard, before, deferred);
     deferred->order = last != UINT64_MAX ? last : ++session->last_order;
