@@ -518,6 +518,20 @@ static void describe_unsaved(size_t n_names,
     }
 }
 
+int fs_sync(struct client *client)
+{
+    uint64_t unused;
+    int names_rc = leases_sync(client->leases, NULL);
+    int rc = file_store_sync(client->files, &unused);
+
+    return rc != 0 ? rc : names_rc;
+}
+
+uint64_t fs_n_losses(struct client *client)
+{
+    return session_n_lost(client->session) + file_store_n_losses(client->files);
+}
+
 int fs_syncfs(struct client *client, struct errmsg *msg)
 {
     uint64_t error_seq = leases_error_seq(client->leases);

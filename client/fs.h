@@ -104,8 +104,16 @@ int fs_disconnect(struct client *client);
  * and no lock request or append may follow. fs_disconnect() does this, too. */
 void fs_cancel_waits(struct client *client);
 
-/* syncfs(2): make all data and metadata changes durable. Changes that cannot be
- * written back stay pending. Errors: described in `msg`, with their amount */
+/* Make all data and metadata changes durable. Changes that cannot be written
+ * back stay pending. An earlier loss is no error, and is still reported to
+ * fs_fsync(). Errors: those of fs_fsync() */
+MUST_CHECK int fs_sync(struct client *client);
+
+/* A count that grows whenever a change that had succeeded is lost. */
+uint64_t fs_n_losses(struct client *client);
+
+/* As fs_sync(), but also report a lost change that no fs_fsync() has reported.
+ * Errors: described in `msg`, with their amount */
 MUST_CHECK int fs_syncfs(struct client *client, struct errmsg *msg);
 
 /* statvfs(3), reduced to the directory quotas that apply to `ino`, unless 0. */

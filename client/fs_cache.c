@@ -1,5 +1,8 @@
 /* Coherence of a front end's cache: see fs_cache.h. Cached pages stay valid for
  * as long as the file keeps the data version from which they were read. */
+#include <semaphore.h>
+#include <stdlib.h>
+
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -177,6 +180,31 @@ void fs_cache_write_mapped(struct client *client,
         done(argument);
     }
     inode_put(inode);
+}
+
+static void post_written(const void *argument)
+{
+    (void)sem_post(*(void *const *)argument);
+}
+
+int fs_cache_write_all_mapped(struct client *client)
+{
+    sem_t written;
+    void *argument = &written;
+    uint64_t *inos;
+    size_t n;
+    int rc = inode_pages_list_mapped(client->inodes, &inos, &n);
+
+    (void)sem_init(&written, 0, 0);
+    for (size_t i = 0; i < n; i++) {
+        fs_cache_write_mapped(client, inos[i], post_written, &argument,
+                              sizeof argument);
+        while (sem_wait(&written) != 0) {
+        }
+    }
+    (void)sem_destroy(&written);
+    free(inos);
+    return rc;
 }
 
 /* ------------------------------------------------------------------- write */

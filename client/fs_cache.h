@@ -84,6 +84,10 @@ void fs_cache_write_mapped(struct client *client,
                            const void *argument,
                            size_t size);
 
+/* fs_cache_write_mapped() for all files. As an exception, this waits, so the
+ * caller must not hold up any other request. Errors: -ENOMEM */
+MUST_CHECK int fs_cache_write_all_mapped(struct client *client);
+
 /* A read or write by the cache. Its flags replace those of fs_open(), which
  * fcntl(2) may have changed since. */
 struct fs_io {

@@ -12,8 +12,10 @@
  * explicit sync retries it. */
 #define TRIES_MAX 10u
 
-/* `tries` of an entry whose loss has been reported. */
-#define TRIES_REPORTED (TRIES_MAX + 1)
+/* `tries` of an entry whose loss has been reported: only to a sync of all
+ * files, or to a sync of its own file. */
+#define TRIES_REPORTED_ALL (TRIES_MAX + 1)
+#define TRIES_REPORTED     (TRIES_MAX + 2)
 
 struct unsynced_entry {
     TAILQ_ENTRY(unsynced_entry) link;
@@ -150,6 +152,7 @@ static int sync_one(struct unsynced *list,
 /* Record the result of sync_one(). The files of a pack share its success. */
 static void conclude_locked(struct unsynced *list,
                             const struct unsynced_entry *tried,
+                            uint64_t ino,
                             enum log_wait wait,
                             int rc)
 {
@@ -164,7 +167,9 @@ static void conclude_locked(struct unsynced *list,
             (e->object == tried->object && e->object->is_synced)) {
             remove_locked(list, e);
         } else if (is_tried && rc == -EIO && wait == LOG_WAIT_FULL) {
-            e->tries = TRIES_REPORTED;
+            list->n_lost += e->tries <= TRIES_MAX;
+            e->tries =
+                ino == UNSYNCED_ALL ? TRIES_REPORTED_ALL : TRIES_REPORTED;
         } else if (is_tried && rc == -EIO && e->tries < TRIES_MAX &&
                    ++e->tries == TRIES_MAX) {
             log_error("cannot sync committed data, the next fsync will retry "
@@ -201,7 +206,7 @@ static int sync_all(struct unsynced *list,
             (void)pthread_mutex_unlock(&list->lock);
             rc = sync_one(list, &copy, wait);
             (void)pthread_mutex_lock(&list->lock);
-            conclude_locked(list, &copy, wait, rc);
+            conclude_locked(list, &copy, ino, wait, rc);
             log_object_unref(copy.object);
             next = TAILQ_FIRST(&list->entries);
         }
@@ -210,9 +215,21 @@ static int sync_all(struct unsynced *list,
     return rc;
 }
 
+uint64_t unsynced_n_lost(struct unsynced *list)
+{
+    return list->n_lost;
+}
+
 int unsynced_sync(struct unsynced *list, uint64_t ino)
 {
-    return sync_all(list, ino, INT64_MAX, TRIES_REPORTED, LOG_WAIT_FULL);
+    unsigned tries_max =
+        ino == UNSYNCED_ALL ? TRIES_REPORTED_ALL : TRIES_REPORTED;
+    int first_rc = sync_all(list, ino, INT64_MAX, tries_max, LOG_WAIT_FULL);
+
+    for (int rc = first_rc; rc == -EIO && ino == UNSYNCED_ALL;) {
+        rc = sync_all(list, ino, INT64_MAX, tries_max, LOG_WAIT_FULL);
+    }
+    return first_rc;
 }
 
 int unsynced_sync_strict(struct unsynced *list, uint64_t ino)

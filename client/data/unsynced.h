@@ -23,6 +23,7 @@ struct unsynced {
     pthread_mutex_t lock;                 /* guards all below */
     TAILQ_HEAD(, unsynced_entry) entries; /* owned, oldest first */
     _Atomic size_t count;                 /* entries */
+    _Atomic uint64_t n_lost;              /* see unsynced_n_lost() */
     uint64_t n_added;                     /* the number of the last one */
 };
 
@@ -39,6 +40,9 @@ MUST_CHECK int unsynced_add(struct unsynced *list,
 
 bool unsynced_is_empty(struct unsynced *list);
 
+/* How many objects an explicit sync has found to be lost. */
+uint64_t unsynced_n_lost(struct unsynced *list);
+
 /* Record that `ino` shares extents of the file `source`, so that syncing either
  * file syncs the unsynced objects of `source`. Errors: -ENOMEM */
 MUST_CHECK int unsynced_add_clone(struct unsynced *list,
@@ -53,7 +57,8 @@ MUST_CHECK int unsynced_add_clone(struct unsynced *list,
  *
  * Stops at the first failure. Unsynced objects stay listed for a retry, except
  * those that can never become durable (-EIO), which are reported once.
- * Errors: those of object_writer_sync() and get_layout(); -ENOMEM */
+ * UNSYNCED_ALL continues after those, and the file's own sync still reports
+ * them. Errors: those of object_writer_sync() and get_layout(); -ENOMEM */
 MUST_CHECK int unsynced_sync(struct unsynced *list, uint64_t ino);
 
 /* As unsynced_sync(), but also fails for objects whose loss has been reported

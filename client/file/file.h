@@ -57,6 +57,9 @@ void file_store_free(struct file_store *store);
  * That data stays pending, and the call may be retried. */
 MUST_CHECK int file_store_sync(struct file_store *store, uint64_t *ret_lost);
 
+/* A count that grows whenever written data of any file is lost. */
+uint64_t file_store_n_losses(struct file_store *store);
+
 /* Commit the pending data of all files in `shard` (UINT32_MAX: all shards),
  * oldest first. Data that no close has promised is left behind while it waits
  * for nodes. Returns a transient error if there is one, otherwise the first

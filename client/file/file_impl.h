@@ -187,6 +187,7 @@ struct file_store {
     int64_t retry_ms;             /* when writeback next retries a stuck file */
     _Atomic bool is_failing;      /* the last commit attempt failed */
     _Atomic uint64_t n_dirtied;   /* the last dirty_number */
+    _Atomic uint64_t n_losses;    /* of all files, also the freed ones */
     _Atomic int refusal_rc;       /* see file_store_refusal() */
     _Atomic size_t n_refused;     /* files with is_refused set */
     _Atomic uint64_t promised;    /* the sum over the files */

@@ -23,6 +23,7 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
               " reason=\"%s\"",
               file->ino, size, reason);
     file->n_losses++;
+    file->store->n_losses++;
     if (file->promised > 0) {
         session_promise_broken(file->store->config.session, file->since, -EIO,
                                true);

@@ -566,3 +566,8 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
     *ret_lost = rc != 0 ? count_pending(store) : 0;
     return rc;
 }
+
+uint64_t file_store_n_losses(struct file_store *store)
+{
+    return store->n_losses + unsynced_n_lost(&store->unsynced);
+}

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/worker.h"
 #include "proto/ino.h"
@@ -166,6 +167,27 @@ bool inode_pages_mark_mapped(struct inode *inode)
         mark_locked(&inode->pages, 0);
     }
     return may_be_mapped;
+}
+
+int inode_pages_list_mapped(struct inode_table *table,
+                            uint64_t **ret_inos,
+                            size_t *ret_n)
+{
+    *ret_inos = NULL;
+    *ret_n = 0;
+    LOCK_GUARD(&table->lock);
+    HASH_TABLE_FOR_EACH (link, &table->inodes) {
+        const struct inode *inode = HASH_ENTRY(link, struct inode, link);
+
+        if (inode->pages.n_read_write == 0) {
+            continue;
+        }
+        if (ARRAY_GROW(ret_inos, *ret_n) != 0) {
+            return -ENOMEM;
+        }
+        (*ret_inos)[(*ret_n)++] = inode->ino;
+    }
+    return 0;
 }
 
 void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr)
@@ -378,8 +400,8 @@ static void start_revalidation_locked(struct inode *inode)
 
 /* The kernel ignores a GETATTR that crosses an invalidation, which matters
  * while it may have a new size to learn. And a thread that waits for the page
- * of a READ cannot be killed: it would keep the device open with no worker left
- * to reply. So the scanner prefers a quiet moment. */
+ * of a READ cannot be killed (see fusefs/guard.h). So the scanner prefers a
+ * quiet moment. */
 static bool is_due_locked(const struct inode *inode)
 {
     const struct inode_pages *pages = &inode->pages;

@@ -68,6 +68,12 @@ void inode_pages_mark_stale(struct inode *inode, uint64_t offset);
  * them back. Returns whether one may have. */
 bool inode_pages_mark_mapped(struct inode *inode);
 
+/* List the inodes whose pages may have been dirtied through a mapping. The
+ * caller frees `*ret_inos`, also after an error. Errors: -ENOMEM */
+MUST_CHECK int inode_pages_list_mapped(struct inode_table *table,
+                                       uint64_t **ret_inos,
+                                       size_t *ret_n);
+
 /* The kernel is about to be given these attributes, which include the pending
  * changes. */
 void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr);

@@ -160,6 +160,9 @@ int leases_sync(struct leases *leases, uint64_t *seq)
     if (rc != 0 || leases == NULL) {
         return rc;
     }
+    if (seq == NULL) {
+        return file_store_refusal(leases->config.files);
+    }
     n_lost = session_n_lost(leases->config.session);
     LOCK_GUARD(&leases->lock);
     if (*seq < n_lost) {

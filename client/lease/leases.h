@@ -83,7 +83,7 @@ uint64_t leases_error_seq(struct leases *leases);
  * report the loss of changes that had already returned success to applications.
  * `seq` is the handle's counter, set to leases_error_seq() at open. Each
  * loss is reported once per handle. A loss that has not been reported yet is
- * also reported to handles opened later.
+ * also reported to handles opened later. If `seq` is NULL, none is reported.
  * Errors: -EIO a change was lost; those of leases_flush() and
  * file_store_refusal() */
 MUST_CHECK int leases_sync(struct leases *leases, uint64_t *seq);

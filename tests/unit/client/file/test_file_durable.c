@@ -238,6 +238,28 @@ START_TEST(a_file_with_lost_blocks_replaces_no_other_until_rewritten)
 }
 END_TEST
 
+START_TEST(a_sync_of_all_files_passes_a_loss_and_leaves_it_to_fsync)
+{
+    struct file_store *store = file_fake_store(fake);
+    struct file *file = create_file(INO);
+    struct file *other = create_file(INO + 1);
+    uint64_t lost;
+
+    write_and_lose(file, 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(write_at(other, 0, STRIPE), 0);
+    ck_assert_int_eq(file_flush(other), 0);
+    ck_assert_int_eq(file_store_sync(store, &lost), -EIO);
+    ck_assert_uint_gt(file_store_n_losses(store), 0);
+    file_fake_restart_all(fake, true);
+    check_stored(INO + 1, STRIPE);
+    ck_assert_int_eq(file_store_sync(store, &lost), 0);
+    ck_assert_int_eq(file_fsync(file), -EIO);
+    file_put(file);
+    file_put(other);
+}
+END_TEST
+
 /* The source is unsynced on this mount, on another, and on this one while the
  * target has been truncated. */
 START_TEST(a_clone_over_durable_data_is_durable)
@@ -342,6 +364,8 @@ int main(void)
         tcase, a_lost_append_is_reported_and_spares_what_was_synced, 0, 2);
     tcase_add_test(tcase,
                    a_file_with_lost_blocks_replaces_no_other_until_rewritten);
+    tcase_add_test(tcase,
+                   a_sync_of_all_files_passes_a_loss_and_leaves_it_to_fsync);
     tcase_add_loop_test(tcase, a_clone_over_durable_data_is_durable, 0, 3);
     tcase = new_case(suite, "session", setup_without_writeback);
     tcase_add_test(tcase,
