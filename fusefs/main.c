@@ -4,11 +4,13 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/buf.h"
 #include "common/log.h"
 #include "fusefs/daemon.h"
+#include "fusefs/guard.h"
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
@@ -117,6 +119,9 @@ int main(int argc, char **argv)
     struct errmsg msg = { "" };
     int code;
 
+    if (argc == 1 && strcmp(argv[0], GUARD_NAME) == 0) {
+        guard_run();
+    }
     /* For ps(1) and top(1), also when mount(8) has called it mount.gabion. */
     (void)pthread_setname_np(pthread_self(), "gabion-fusefs");
     buf_tune_malloc();

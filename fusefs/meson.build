@@ -1,5 +1,7 @@
 fusefs_sources = files(
   'daemon.c',
+  'fuseblk.c',
+  'guard.c',
   'syslog_forwarder.c',
   'mount.c',
   'mountpoint.c',
@@ -24,3 +26,5 @@ foreach type : ['gabion', 'fuse.gabion']
 endforeach
 executable('umount.fuse.gabion', 'umount.c',
   include_directories: root, install: true, install_dir: get_option('sbindir'))
+install_symlink('umount.fuseblk.gabion', install_dir: get_option('sbindir'),
+  pointing_to: 'umount.fuse.gabion')

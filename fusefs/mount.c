@@ -24,6 +24,8 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/metrics_http.h"
+#include "fusefs/fuseblk.h"
+#include "fusefs/guard.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/ops.h"
@@ -54,6 +56,7 @@ struct mount {
     struct ops_context ops;
     struct mountpoint_line own;   /* this mount in the mount table */
     struct metrics_http *metrics; /* owned; NULL if disabled */
+    pid_t guard;                  /* 0: none */
     pthread_t main_thread;
     pthread_t signal_thread;
     pthread_mutex_t lock; /* guards is_attached; held while mounting */
@@ -81,7 +84,10 @@ static void log_fuse(enum fuse_log_level level,
     log_debug("libfuse: %s", line);
 }
 
-static int add_options(const struct mount *mount, char **list)
+/* `blk` is NULL for a plain mount. */
+static int add_options(const struct mount *mount,
+                       const struct fuseblk *blk,
+                       char **list)
 {
     const struct options *options = mount->options;
     bool is_root = geteuid() == 0;
@@ -89,9 +95,13 @@ static int add_options(const struct mount *mount, char **list)
               fuse_opt_add_opt(list, "default_permissions") == 0;
     char *name = NULL;
 
-    if (ok && asprintf(&name, "fsname=%s", options->source) >= 0) {
+    if (ok && asprintf(&name, "fsname=%s",
+                       blk != NULL ? blk->source : options->source) >= 0) {
         ok = fuse_opt_add_opt_escaped(list, name) == 0;
         free(name);
+    }
+    if (ok && blk != NULL) {
+        ok = fuse_opt_add_opt(list, "blkdev,blksize=4096") == 0;
     }
     if (ok && is_root) {
         ok = fuse_opt_add_opt(list, "dev") == 0 &&
@@ -109,11 +119,11 @@ static int add_options(const struct mount *mount, char **list)
     return ok ? 0 : -ENOMEM;
 }
 
-static int new_session(struct mount *mount)
+static int new_session(struct mount *mount, const struct fuseblk *blk)
 {
     struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
     char *list = NULL;
-    int rc = add_options(mount, &list);
+    int rc = add_options(mount, blk, &list);
 
     if (rc == 0 && (fuse_opt_add_arg(&args, "gabion-fusefs") != 0 ||
                     fuse_opt_add_arg(&args, "-o") != 0 ||
@@ -205,6 +215,21 @@ static int mount_session(struct mount *mount)
     return rc == 0 ? 0 : -EIO;
 }
 
+/* Create the session and mount it. After an error there is no session. */
+static int mount_as(struct mount *mount, const struct fuseblk *blk)
+{
+    int rc;
+
+    complaint.text[0] = '\0';
+    rc = new_session(mount, blk);
+    rc = rc != 0 ? rc : mount_session(mount);
+    if (rc != 0 && mount->ops.session != NULL) {
+        fuse_session_destroy(mount->ops.session);
+        mount->ops.session = NULL;
+    }
+    return rc;
+}
+
 /* inflight_config.reply */
 static void reply_early(void *context, uint64_t unique, int rc)
 {
@@ -275,33 +300,84 @@ static int remove_dead(const char *mountpoint)
     return -EBUSY;
 }
 
+static void warn_no_sync(const struct mount *mount, const struct errmsg *why)
+{
+    log_warn("sync and syncfs will not save this mount, use fsync or umount "
+             "mountpoint=%s reason=\"%s\"",
+             mount->mountpoint, why->text);
+}
+
+/* Returns whether to mount with the type fuseblk, and then initializes `blk`.
+ */
+static bool prepare_fuseblk(const struct mount *mount, struct fuseblk *blk)
+{
+    const struct options *options = mount->options;
+    struct errmsg why = { "" };
+    bool is_needed = false;
+    int rc =
+        options->syncfs == SYNCFS_YES ? fuseblk_is_needed(&is_needed, &why) : 0;
+
+    if (rc == 0 && is_needed) {
+        rc = fuseblk_init(blk, options->source, options->subdir, &why);
+    }
+    if (rc != 0) {
+        warn_no_sync(mount, &why);
+    }
+    return rc == 0 && is_needed;
+}
+
+/* A plain mount is the fallback, so that one fstab line suits all machines. */
+static int replace_mount(struct mount *mount)
+{
+    struct fuseblk blk;
+    bool is_blk = prepare_fuseblk(mount, &blk);
+    int rc = remove_dead(mount->mountpoint);
+
+    if (is_blk) {
+        if (rc == 0 && mount_as(mount, &blk) != 0) {
+            warn_no_sync(mount, &complaint);
+        }
+        fuseblk_close(&blk);
+    }
+    return rc != 0 || mount->ops.session != NULL ? rc : mount_as(mount, NULL);
+}
+
+static void start_guard(struct mount *mount)
+{
+    int rc = mountpoint_is_gabion(&mount->own)
+                 ? guard_start(&mount->own, &mount->guard)
+                 : -ENOENT;
+
+    if (rc != 0) {
+        log_info("cannot start " GUARD_NAME
+                 ", which needs /sys/fs/fuse/connections error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
 static int attach(struct mount *mount, struct errmsg *msg)
 {
     int rc;
 
     fuse_set_log_func(log_fuse);
-    rc = new_session(mount);
-    if (rc == 0) {
-        rc = ops_attach_cache(&mount->ops);
-    }
     (void)pthread_mutex_lock(&mount->lock);
-    if (rc == 0) {
-        rc = remove_dead(mount->mountpoint);
-    }
-    if (rc == 0) {
-        rc = mount_session(mount);
-    }
+    rc = replace_mount(mount);
     if (rc == 0 && mountpoint_find(mount->mountpoint, &mount->own) != 0) {
         log_warn("mount not found in /proc/self/mountinfo, it will not be "
                  "unmounted on a signal mountpoint=%s",
                  mount->mountpoint);
     }
     mount->is_attached = rc == 0;
+    if (rc == 0) {
+        rc = ops_attach_cache(&mount->ops);
+    }
     (void)pthread_mutex_unlock(&mount->lock);
     if (rc == 0) {
+        start_guard(mount);
         rc = watch_callers(mount);
     }
     if (rc == 0) {
+        mount->ops.channel.wants_syncfs = mount->options->syncfs != SYNCFS_NO;
         mount->ops.channel.ready = ready;
         mount->ops.channel.context = mount;
         rc = fuse_session_custom_io(mount->ops.session, &device_io,
@@ -318,6 +394,7 @@ static void detach(struct mount *mount)
 {
     if (mount->ops.session != NULL) {
         fs_cache_detach(mount->ops.client);
+        guard_stop(mount->guard);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
         /* libfuse unmounts whatever is at the original path. */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/wait.h>
@@ -101,8 +102,7 @@ static bool is_mounted(const char *path)
 {
     struct mountpoint_line mount;
 
-    return mountpoint_find(path, &mount) == 0 &&
-           strcmp(mount.type, MOUNTPOINT_TYPE) == 0;
+    return mountpoint_find(path, &mount) == 0 && mountpoint_is_gabion(&mount);
 }
 
 /* Exit with 0 if the mount is dead. The kernel never caches statfs(2). */
@@ -267,8 +267,9 @@ void mountpoint_set_readahead(const char *path, unsigned kib)
     if (mountpoint_find(path, &mount) != 0) {
         return;
     }
-    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u/read_ahead_kb",
-                   mount.device_major, mount.device_minor);
+    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u%s/read_ahead_kb",
+                   mount.device_major, mount.device_minor,
+                   mount.device_major != 0 ? "-fuseblk" : "");
     fd = open(name, O_WRONLY | O_CLOEXEC);
     if (fd < 0 || dprintf(fd, "%u", kib) < 0) {
         log_debug("cannot set the kernel's read-ahead file=%s error=%s", name,
@@ -277,4 +278,22 @@ void mountpoint_set_readahead(const char *path, unsigned kib)
     if (fd >= 0) {
         (void)close(fd);
     }
+}
+
+int mountpoint_open_private(const char *type, const char *const *options)
+{
+    int context = fsopen(type, FSOPEN_CLOEXEC);
+    int rc = 0;
+
+    if (context < 0) {
+        return -errno;
+    }
+    for (; rc == 0 && options != NULL && *options != NULL; options += 2) {
+        rc = fsconfig(context, FSCONFIG_SET_STRING, options[0], options[1], 0);
+    }
+    rc = rc != 0 ? rc : fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0);
+    rc = rc != 0 ? rc : fsmount(context, FSMOUNT_CLOEXEC, 0);
+    rc = rc >= 0 ? rc : -errno;
+    (void)close(context);
+    return rc;
 }

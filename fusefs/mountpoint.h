@@ -47,3 +47,10 @@ MUST_CHECK int mountpoint_locate(struct mountpoint_line *mount);
  * `path`; FUSE itself cannot request more than the default. Has no effect
  * without the required privilege. Does not access the mount. */
 void mountpoint_set_readahead(const char *path, unsigned kib);
+
+/* Mount a filesystem without a mount point, and return a descriptor of its
+ * root. It lasts as long as it is in use. `options` is NULL, or has keys and
+ * values in turn and ends with NULL.
+ * Errors: -EPERM no privilege; those of fsopen(2) and fsconfig(2) */
+MUST_CHECK int mountpoint_open_private(const char *type,
+                                       const char *const *options);

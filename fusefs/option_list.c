@@ -199,6 +199,22 @@ static int set_dir_placement(void *field, const char *value, struct errmsg *msg)
     return 0;
 }
 
+static int set_syncfs(void *field, const char *value, struct errmsg *msg)
+{
+    enum option_syncfs *syncfs = field;
+    bool is_on = true;
+
+    if (value != NULL && config_is_word(value, "auto")) {
+        *syncfs = SYNCFS_AUTO;
+    } else if (value == NULL || config_parse_bool(value, &is_on) == 0) {
+        *syncfs = is_on ? SYNCFS_YES : SYNCFS_NO;
+    } else {
+        errmsg_set(msg, "'%s' is not valid; use yes, no or auto", value);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 static int set_metrics(void *field, const char *value, struct errmsg *msg)
 {
     char **address = field;
@@ -274,6 +290,7 @@ static const struct option_spec {
     { "soft", FORM_FLAG, set_false, FIELD(hard) },
     { "retry", FORM_VALUE, set_retry, FIELD(retry_ms) },
     { "leases", FORM_EITHER, set_bool, FIELD(leases) },
+    { "syncfs", FORM_EITHER, set_syncfs, FIELD(syncfs) },
     { "dir_placement", FORM_VALUE, set_dir_placement, FIELD(dir_placement) },
     { "identity", FORM_VALUE, set_path, FIELD(identity) },
     { "cache_size", FORM_VALUE, set_cache_size, FIELD(cache_size) },

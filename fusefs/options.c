@@ -36,6 +36,7 @@ CLIENT_OPTION(timeout)
 CLIENT_OPTION(hard)
 CLIENT_OPTION(retry)
 CLIENT_OPTION(leases)
+CLIENT_OPTION(syncfs)
 CLIENT_OPTION(dir_placement)
 CLIENT_OPTION(identity)
 CLIENT_OPTION(cache_size)
@@ -54,6 +55,7 @@ static const struct config_key config_keys[] = {
     { "client", "hard", set_hard },
     { "client", "retry", set_retry },
     { "client", "leases", set_leases },
+    { "client", "syncfs", set_syncfs },
     { "client", "dir_placement", set_dir_placement },
     { "client", "identity", set_identity },
     { "client", "cache_size", set_cache_size },
@@ -68,7 +70,7 @@ static const struct config_key config_keys[] = {
     { "client", "metrics", set_metrics },
 };
 
-static const char *const config_flags[] = { "hard", "leases",
+static const char *const config_flags[] = { "hard", "leases", "syncfs",
                                             "legacy_inode_numbers", NULL };
 
 static const struct config_format config_format = {

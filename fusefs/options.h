@@ -19,6 +19,13 @@
 
 #define OPTIONS_DEFAULT_CONF "/etc/gabion/client.conf"
 
+/* Whether sync(2) and syncfs(2) reach the mount. */
+enum option_syncfs {
+    SYNCFS_AUTO, /* if the kernel offers that to a plain FUSE mount */
+    SYNCFS_YES,  /* also if it takes a mount of type fuseblk */
+    SYNCFS_NO,
+};
+
 struct options {
     char *source; /* owned: as given, shown by findmnt(8) */
     char **seeds; /* owned: addresses, "host:port" */
@@ -48,6 +55,7 @@ struct options {
     bool legacy_inode_numbers; /* st_ino is the stored number */
     enum log_level log_level;
     enum option_dir_placement dir_placement;
+    enum option_syncfs syncfs;
     enum option_atime atime;
     bool nodiratime; /* no access times for directories */
 

@@ -38,7 +38,8 @@ struct arguments {
 /* The process that serves the mount. */
 struct server {
     int fd;               /* its pidfd; -1: do not wait for it */
-    unsigned mount_minor; /* of the filesystem's device number */
+    unsigned mount_major; /* the filesystem's device number */
+    unsigned mount_minor;
 };
 
 static bool parse_arguments(int argc,
@@ -90,6 +91,7 @@ static bool save(const char *dir, struct server *ret_server)
         return true;
     }
     reply[n] = '\0';
+    ret_server->mount_major = root.stx_dev_major;
     ret_server->mount_minor = root.stx_dev_minor;
     if (find_server(reply, ret_server)) {
         return true;
@@ -131,8 +133,9 @@ static bool is_still_mounted(const struct server *server)
 {
     char name[64];
 
-    (void)snprintf(name, sizeof name, "/sys/class/bdi/0:%u",
-                   server->mount_minor);
+    (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u%s",
+                   server->mount_major, server->mount_minor,
+                   server->mount_major != 0 ? "-fuseblk" : "");
     return access(name, F_OK) == 0;
 }
 

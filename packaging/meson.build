@@ -41,7 +41,7 @@ if meson.can_run_host_binaries()
 endif
 install_man('man/gabion.7', 'man/gabion-cluster.conf.5', 'man/gabion-storaged.conf.5',
   'man/gabion-client.conf.5')
-foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion']
+foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
   install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
 endforeach
 install_symlink('gabion-transfer.1', pointing_to: 'gabion.1', install_dir: get_option('mandir') / 'man1')

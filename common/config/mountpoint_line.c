@@ -39,6 +39,23 @@ static bool parse_device(const char *text, struct mountpoint_line *ret_line)
     return end > text && *end == '\0';
 }
 
+bool mountpoint_is_gabion(const struct mountpoint_line *line)
+{
+    return strcmp(line->type, "fuse.gabion") == 0 ||
+           strcmp(line->type, "fuseblk.gabion") == 0;
+}
+
+/* The source of a fuseblk mount cannot end in a slash: see fusefs/fuseblk.h. */
+static void complete_source(struct mountpoint_line *line)
+{
+    size_t n = strlen(line->source);
+
+    if (mountpoint_is_gabion(line) && n > 0 && n + 1 < sizeof line->source &&
+        line->source[n - 1] == ':' && strchr(line->source, '/') == NULL) {
+        memcpy(line->source + n, "/", 2);
+    }
+}
+
 int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
 {
     const char *type = strstr(line, " - ");
@@ -58,5 +75,6 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
     unescape(ret_line->root);
     unescape(ret_line->path);
     unescape(ret_line->source);
+    complete_source(ret_line);
     return 0;
 }

@@ -1,9 +1,9 @@
 /* The parser of the kernel's list of mounts. */
 #pragma once
 
-#include "common/err.h"
+#include <stdbool.h>
 
-#define MOUNTPOINT_TYPE "fuse.gabion"
+#include "common/err.h"
 
 /* One line of /proc/self/mountinfo. */
 struct mountpoint_line {
@@ -11,12 +11,15 @@ struct mountpoint_line {
     unsigned parent_id; /* of the mount that it is attached to */
     unsigned device_major;
     unsigned device_minor;
-    char path[4096]; /* where it is mounted, unescaped */
-    char root[4096]; /* the directory of the filesystem that it shows */
-    char source[4096];
-    char type[64]; /* "fuse.gabion" */
+    char path[4096];   /* where it is mounted, unescaped */
+    char root[4096];   /* the directory of the filesystem that it shows */
+    char source[4096]; /* of a Gabion mount: HOSTS:/[SUBDIR] */
+    char type[64];     /* "fuse.gabion" */
 };
 
 /* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */
 MUST_CHECK int mountpoint_parse_line(const char *line,
                                      struct mountpoint_line *ret_line);
+
+/* Whether the mount has one of the types of a Gabion filesystem. */
+bool mountpoint_is_gabion(const struct mountpoint_line *line);

@@ -87,8 +87,7 @@ static const char *find_mount(const char *path,
     }
     free(line);
     (void)fclose(file);
-    return rest != NULL && strcmp(ret_mount->type, MOUNTPOINT_TYPE) == 0 ? rest
-                                                                         : NULL;
+    return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
 }
 
 int local_path_translate(const char *operand,

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
@@ -20,6 +22,10 @@
 
 /* Fields of /proc/TID/stat between the command name and the flags. */
 #define FIELDS_BEFORE_FLAGS 6
+
+/* A caller may not be asleep yet when its request is served. Its system call is
+ * visible only then, and is polled for this long. */
+#define FALL_ASLEEP_MS 1000
 
 /* The part of /proc/TID/status that matters here. */
 struct status {
@@ -120,4 +126,24 @@ enum caller_state caller_state(uint32_t tid)
         return CALLER_RUNNING;
     }
     return was_signaled(tid) ? CALLER_KILLED : CALLER_EXITING;
+}
+
+bool caller_is_in_sync(uint32_t tid)
+{
+    char text[16] = "";
+
+    for (int i = 0; i < FALL_ASLEEP_MS && is_proc_ours(); i++) {
+        FILE *file = open_proc(tid, "syscall");
+
+        if (file == NULL) {
+            return false;
+        }
+        text[fread(text, 1, sizeof text - 1, file)] = '\0';
+        (void)fclose(file);
+        if (!has_key(text, "running")) {
+            break;
+        }
+        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+    }
+    return strtol(text, NULL, 10) == SYS_sync;
 }

@@ -1,7 +1,8 @@
 /* The state of the thread that made a system call, as /proc shows it.
- * Thread-safe; does not wait for that thread. */
+ * Thread-safe; does not wait for that call. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum caller_state {
@@ -14,3 +15,6 @@ enum caller_state {
 /* `tid` is a thread id in this process's pid namespace, as FUSE reports it: 0
  * for a thread outside that namespace. */
 enum caller_state caller_state(uint32_t tid);
+
+/* Whether the thread is known to be in sync(2). */
+bool caller_is_in_sync(uint32_t tid);

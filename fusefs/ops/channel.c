@@ -1,5 +1,6 @@
 #include "fusefs/ops/channel.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
 #include <sched.h>
@@ -77,6 +78,7 @@ static const char *const names[] = {
     [FUSE_FALLOCATE] = "fallocate",
     [FUSE_LSEEK] = "lseek",
     [FUSE_COPY_FILE_RANGE] = "copy_file_range",
+    [FUSE_SYNCFS] = "syncfs",
 };
 
 static void begin_request(const struct channel *channel,
@@ -155,6 +157,8 @@ static void parse_init(struct channel *channel,
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
     channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
+    channel->has_syncfs = channel->wants_syncfs && init != NULL &&
+                          (init->flags2 & CHANNEL_HAS_SYNCFS) != 0;
 }
 
 static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
@@ -277,6 +281,16 @@ static bool track(const struct channel *channel,
     return rc == 0;
 }
 
+/* Rewrite a SYNCFS as a request that libfuse knows. Returns its length. */
+static ssize_t translate_syncfs(struct fuse_in_header *header, size_t capacity)
+{
+    header->opcode = FUSE_FSYNCDIR;
+    header->len = sizeof *header + sizeof(struct fuse_fsync_in);
+    assert(header->len <= capacity);
+    memset(header + 1, 0, sizeof(struct fuse_fsync_in));
+    return header->len;
+}
+
 ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
 {
     const struct fuse_in_header *header = buf;
@@ -295,7 +309,7 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
     begin_request(channel, header);
     must_kill_suidgid =
         channel->kills_priv && wants_kill(header->opcode, buf, (size_t)n);
-    return n;
+    return channel_is_syncfs() ? translate_syncfs(buf, size) : n;
 }
 
 static bool is_init_reply(const struct channel *channel,
@@ -319,6 +333,10 @@ static void add_capabilities(const struct channel *channel,
     if (channel->maps_direct) {
         init->flags |= FUSE_INIT_EXT;
         init->flags2 |= MAPS_DIRECT;
+    }
+    if (channel->has_syncfs) {
+        init->flags |= FUSE_INIT_EXT;
+        init->flags2 |= CHANNEL_HAS_SYNCFS;
     }
 }
 
@@ -351,4 +369,9 @@ ssize_t channel_writev(struct channel *channel,
 bool channel_must_kill_suidgid(void)
 {
     return must_kill_suidgid;
+}
+
+bool channel_is_syncfs(void)
+{
+    return serving.opcode == FUSE_SYNCFS;
 }

@@ -2,10 +2,11 @@
  *
  * libfuse 3.14 does not expose some features that this filesystem needs: the
  * INIT capability FUSE_HANDLE_KILLPRIV_V2, without which the kernel requests
- * security.capability before every write; the related per-request flags; and
- * the capability FUSE_DIRECT_IO_ALLOW_MMAP. So this module reads requests and
- * writes replies (fuse_session_custom_io), and counts them. They pass
- * unchanged, except for those flags in the INIT reply. INTERRUPT requests go to
+ * security.capability before every write; the related per-request flags;
+ * the capabilities FUSE_DIRECT_IO_ALLOW_MMAP and FUSE_HAS_SYNCFS; and the
+ * request SYNCFS. So this module reads requests and writes replies
+ * (fuse_session_custom_io), and counts them. They pass unchanged, except for
+ * those flags in the INIT reply and for SYNCFS. INTERRUPT requests go to
  * fusefs/ops/inflight.h instead of libfuse. */
 #pragma once
 
@@ -16,6 +17,9 @@
 
 #include "client/cluster/client_load.h"
 
+/* FUSE_HAS_SYNCFS of protocol 7.47 (bit 44), as a bit of `flags2`. */
+#define CHANNEL_HAS_SYNCFS (1u << 12)
+
 struct inflight;
 struct metric_table;
 
@@ -23,6 +27,8 @@ struct channel {
     uint64_t init_unique; /* of the INIT request; 0 before it */
     bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
     bool maps_direct;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
+    bool wants_syncfs;    /* accept FUSE_HAS_SYNCFS; set before INIT */
+    bool has_syncfs;      /* it was negotiated */
     /* Called once, when the kernel has received the INIT reply and the mount is
      * usable. May be NULL. */
     void (*ready)(void *context);
@@ -54,3 +60,7 @@ int channel_prune(int fd, const uint64_t *nodes, size_t n);
  * open) requires the filesystem to clear set-user-ID, set-group-ID (if the
  * group may execute) and security.capability. */
 bool channel_must_kill_suidgid(void);
+
+/* Whether the request that the calling thread read last is a SYNCFS. libfuse
+ * receives it as an FSYNCDIR without a handle. */
+bool channel_is_syncfs(void);

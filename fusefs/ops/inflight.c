@@ -57,6 +57,7 @@ static bool is_read_only(uint32_t opcode)
     case FUSE_READDIR:
     case FUSE_READDIRPLUS:
     case FUSE_FSYNCDIR:
+    case FUSE_SYNCFS:
     case FUSE_GETLK:
     case FUSE_LSEEK:
         return true;

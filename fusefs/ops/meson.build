@@ -10,4 +10,5 @@ fusefs_sources += files(
   'ops_name.c',
   'ops_snapshot.c',
   'ops_xattr.c',
+  'syncfs.c',
 )

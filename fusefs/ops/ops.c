@@ -238,6 +238,18 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     conn->congestion_threshold = BACKGROUND_MAX * 3 / 4;
 }
 
+static void fsyncdir_or_syncfs(fuse_req_t req,
+                               fuse_ino_t node,
+                               int datasync,
+                               struct fuse_file_info *fi)
+{
+    if (channel_is_syncfs()) {
+        ops_syncfs(req);
+    } else {
+        ops_fsyncdir(req, node, datasync, fi);
+    }
+}
+
 const struct fuse_lowlevel_ops ops_table = {
     .init = ops_init,
     .lookup = ops_lookup,
@@ -263,7 +275,7 @@ const struct fuse_lowlevel_ops ops_table = {
     .opendir = ops_opendir,
     .readdir = ops_readdir,
     .readdirplus = ops_readdirplus,
-    .fsyncdir = ops_fsyncdir,
+    .fsyncdir = fsyncdir_or_syncfs,
     .releasedir = ops_releasedir,
     .statfs = ops_statfs,
     .setxattr = ops_setxattr,

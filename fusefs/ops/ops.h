@@ -21,6 +21,7 @@ struct ops_context {
     struct client *client;        /* borrowed */
     struct fuse_session *session; /* borrowed: for notifications */
     struct channel channel;
+    _Atomic uint64_t n_losses_reported; /* of fs_n_losses(), by syncfs(2) */
 };
 
 /* All operations. */
@@ -97,6 +98,9 @@ static inline void *ops_snapshot_handle(const struct fuse_file_info *fi)
 
 /* Drop references to a live inode or to one of a snapshot. */
 void ops_forget_ino(struct client *client, uint64_t ino, uint64_t n);
+
+/* Serve SYNCFS: see channel_is_syncfs(). */
+void ops_syncfs(fuse_req_t req);
 
 /* The members of ops_table, each with the type that libfuse gives it. */
 #define OPS_TYPE(member) __typeof__(*ops_table.member)

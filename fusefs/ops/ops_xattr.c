@@ -50,7 +50,7 @@ static void reply_value(fuse_req_t req,
     }
 }
 
-/* The kernel does not pass on syncfs(2), and reports umount(2) too late. */
+/* The kernel may not pass on syncfs(2), and reports umount(2) too late. */
 static void flush_for_unmount(fuse_req_t req,
                               struct client *client,
                               size_t size)

@@ -40,7 +40,21 @@ expect_end() {
     [ "$(count_mounts)" = 0 ] || fail "$1: still mounted"
 }
 
+# A READ waits for the stopped nodes, and an invalidation waits for its page.
+block_invalidation() {
+    exec python3 -c 'import os, signal, sys, time
+file = os.open(sys.argv[1], os.O_RDWR)
+os.read(file, 1)
+for node in sys.argv[2:]:
+    os.kill(int(node), signal.SIGSTOP)
+    while "State:\tT" not in open(f"/proc/{node}/status").read():
+        time.sleep(0.01)
+os.posix_fadvise(file, 15 << 20, 4096, os.POSIX_FADV_WILLNEED)
+os.utime(file, (1, 1))' "$mnt/large" "$@" 2>/dev/null
+}
+
 up_and_mount
+head -c 16M /dev/urandom >"$mnt/large"
 echo kept >"$mnt/file"
 sync "$mnt/file"
 
@@ -54,6 +68,25 @@ crash
 mount_with
 exec 3<&-
 works || fail "a dead mount that is in use is not replaced"
+
+mapfile -t node_pids < <(cat "$work"/cluster/node*/pid)
+ulimit -c 0
+for signal in KILL SYS; do # the second is one that dumps core
+    crash
+    mount_with hard
+    client=$(mount_pid)
+    block_invalidation "${node_pids[@]}" &
+    wait_until 60 sh -c "grep -qs fuse_reverse_inval_inode /proc/$client/task/*/stack" ||
+        fail "no invalidation waits"
+    kill -$signal "$client"
+    if ! wait_until 60 has_ended "$client"; then
+        umount -icf "$mnt" || true
+        fail "the client does not end on SIG$signal while an invalidation waits"
+    fi
+    wait $! || true
+    kill -CONT "${node_pids[@]}"
+    mount_with
+done
 
 crash
 mount_with_respawn

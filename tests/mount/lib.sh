@@ -24,6 +24,8 @@ chmod 711 "$work" # for tests as other users
 
 export PYTHONDONTWRITEBYTECODE=1 # helpers import each other
 export GABION_TEST_TOOL=$build/ctl/gabion
+# Tests stop clients and clusters, for which every sync(2) on the machine would wait.
+export GABION_SYNCFS=${GABION_SYNCFS:-no}
 
 # Tests start python3 hundreds of times, and a version manager's wrapper takes four
 # times as long as the system's interpreter.

@@ -1,0 +1,216 @@
+#include "fusefs/fuseblk.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <linux/loop.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "fusefs/mountpoint.h"
+#include "fusefs/ops/channel.h"
+
+/* Linux 6.18 has protocol 7.45. */
+#define FUSEBLK_SYNCS_MINOR 45u
+
+/* Another process may take a free loop device first. */
+#define LOOP_ATTEMPTS_MAX 64u
+
+#define LOOP_PATH_SIZE 32
+
+/* ---------------------------------------------------------------- the kernel
+ */
+
+/* The kernel lists its capabilities only in the INIT request of a mount. */
+static int read_init(int device, struct fuse_init_in *ret_init)
+{
+    char number[16];
+    const char *const options[] = { "fd",       number,    "rootmode",
+                                    "40000",    "user_id", "0",
+                                    "group_id", "0",       NULL };
+    uint8_t request[FUSE_MIN_READ_BUFFER] = { 0 };
+    int root;
+    int rc;
+
+    (void)snprintf(number, sizeof number, "%d", device);
+    root = mountpoint_open_private("fuse", options);
+    if (root < 0) {
+        return root;
+    }
+    rc = read(device, request, sizeof request) >= 0 ? 0 : -errno;
+    memcpy(ret_init, request + sizeof(struct fuse_in_header), sizeof *ret_init);
+    (void)close(root);
+    return rc;
+}
+
+int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg)
+{
+    struct fuse_init_in init = { 0 };
+    int device = open("/dev/fuse", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    int rc = device >= 0 ? read_init(device, &init) : -errno;
+
+    if (device >= 0) {
+        (void)close(device);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "%s",
+                   rc == -EPERM ? "that needs a mount by root" : err_text(rc));
+        return rc;
+    }
+    if (init.minor < FUSEBLK_SYNCS_MINOR) {
+        errmsg_set(msg, "that needs Linux 6.18 or later");
+        return -EOPNOTSUPP;
+    }
+    *ret_is_needed = (init.flags2 & CHANNEL_HAS_SYNCFS) == 0;
+    return 0;
+}
+
+/* ---------------------------------------------------------------- the device
+ */
+
+/* Returns a descriptor, or a negative errno. */
+static int take_free_loop(int control, int file, char ret_path[LOOP_PATH_SIZE])
+{
+    const struct loop_config config = { .fd = (uint32_t)file,
+                                        .info.lo_flags = LO_FLAGS_AUTOCLEAR };
+    int number = ioctl(control, LOOP_CTL_GET_FREE);
+    int fd;
+
+    if (number < 0) {
+        return -errno;
+    }
+    (void)snprintf(ret_path, LOOP_PATH_SIZE, "/dev/loop%d", number);
+    fd = open(ret_path, O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (ioctl(fd, LOOP_CONFIGURE, &config) != 0) {
+        int rc = -errno;
+
+        (void)close(fd);
+        return rc;
+    }
+    return fd;
+}
+
+/* Returns a descriptor of a new, empty loop device, or a negative errno. */
+static int open_loop(char ret_path[LOOP_PATH_SIZE])
+{
+    const struct timespec pause = { .tv_nsec = 10 * 1000000L };
+    int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
+    int file = control >= 0 ? memfd_create("gabion", MFD_CLOEXEC) : -1;
+    int fd = file >= 0 ? take_free_loop(control, file, ret_path) : -errno;
+
+    for (unsigned i = 1;
+         i < LOOP_ATTEMPTS_MAX && (fd == -EBUSY || fd == -ENXIO); i++) {
+        (void)nanosleep(&pause, NULL);
+        fd = take_free_loop(control, file, ret_path);
+    }
+    if (file >= 0) {
+        (void)close(file);
+    }
+    if (control >= 0) {
+        (void)close(control);
+    }
+    return fd;
+}
+
+/* ---------------------------------------------------------------- the source
+ */
+
+/* Hosts that do not fit in a file name are left out. */
+static int set_source(struct fuseblk *blk,
+                      const char *source,
+                      const char *subdir)
+{
+    const char *end = strstr(source, ":/");
+
+    if (end != NULL && end - source >= NAME_MAX) {
+        end = memrchr(source, ',', NAME_MAX);
+    }
+    return end != NULL && snprintf(blk->source, sizeof blk->source, "%.*s:%s%s",
+                                   (int)(end - source), source,
+                                   *subdir != '\0' ? "/" : "",
+                                   subdir) < (int)sizeof blk->source
+               ? 0
+               : -ENAMETOOLONG;
+}
+
+/* Change to a private directory in which the source leads to `device`. */
+static int link_source(struct fuseblk *blk, const char *device)
+{
+    int dir = mountpoint_open_private("tmpfs", NULL);
+    int rc = 0;
+
+    if (dir < 0) {
+        return dir;
+    }
+    for (char *slash = strchr(blk->source, '/'); slash != NULL;
+         slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        (void)mkdirat(dir, blk->source, 0700); /* or else the link fails */
+        *slash = '/';
+    }
+    blk->old_cwd_fd = open(".", O_PATH | O_CLOEXEC);
+    if (blk->old_cwd_fd < 0 || symlinkat(device, dir, blk->source) != 0 ||
+        fchdir(dir) != 0) {
+        rc = -errno;
+    }
+    (void)close(dir);
+    return rc;
+}
+
+/* ---------------------------------------------------------------------- life
+ */
+
+/* Unmounting a fuseblk filesystem waits for the client. If a killed client is
+ * the last process of its mount namespace, the kernel unmounts before it has
+ * released the client's files, so the client would wait for itself. A
+ * descriptor that is never closed keeps the namespace until that release. */
+static int pin_namespace(void)
+{
+    return open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC) >= 0 ? 0 : -errno;
+}
+
+int fuseblk_init(struct fuseblk *blk,
+                 const char *source,
+                 const char *subdir,
+                 struct errmsg *msg)
+{
+    char device[LOOP_PATH_SIZE] = "";
+    int rc;
+
+    blk->old_cwd_fd = -1;
+    blk->device_fd = open_loop(device);
+    if (blk->device_fd < 0) {
+        errmsg_set(msg, "cannot create a loop device: %s",
+                   err_text(blk->device_fd));
+        return blk->device_fd;
+    }
+    rc = set_source(blk, source, subdir);
+    rc = rc != 0 ? rc : link_source(blk, device);
+    rc = rc != 0 ? rc : pin_namespace();
+    if (rc != 0) {
+        errmsg_set(msg, "cannot prepare a fuseblk mount: %s", err_text(rc));
+        fuseblk_close(blk);
+    }
+    return rc;
+}
+
+void fuseblk_close(struct fuseblk *blk)
+{
+    if (blk->old_cwd_fd >= 0) {
+        if (fchdir(blk->old_cwd_fd) != 0) {
+            log_debug("cannot restore the working directory error=%s",
+                      err_text(errno));
+        }
+        (void)close(blk->old_cwd_fd);
+    }
+    (void)close(blk->device_fd);
+}

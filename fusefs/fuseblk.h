@@ -1,0 +1,35 @@
+/* What a mount of type fuseblk needs. Linux 6.18 and later pass sync(2) and
+ * syncfs(2) to such a mount even if they lack FUSE_HAS_SYNCFS.
+ *
+ * Its block device is an empty loop device, which the kernel frees together
+ * with the filesystem, also after a crash of the client. The kernel shows the
+ * path of the device as the mount's source. mount(8) and the gabion command
+ * expect the cluster there, so that path is a symbolic link with the relative
+ * name HOSTS:/SUBDIR, or HOSTS: for the root, in a private directory. */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+
+#include "common/err.h"
+
+struct fuseblk {
+    char source[PATH_MAX]; /* the path of the device, for mount(2) */
+    int device_fd;
+    int old_cwd_fd;
+};
+
+/* Find out whether only a fuseblk mount receives FUSE_SYNCFS on this kernel.
+ * Errors, described in `msg`: no mount of this process would receive it */
+MUST_CHECK int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg);
+
+/* Create the device for `source` and `subdir` of struct options. The process
+ * has another working directory until fuseblk_close().
+ * Errors: described in `msg` */
+MUST_CHECK int fuseblk_init(struct fuseblk *blk,
+                            const char *source,
+                            const char *subdir,
+                            struct errmsg *msg);
+
+/* Call after the attempt to mount. */
+void fuseblk_close(struct fuseblk *blk);
