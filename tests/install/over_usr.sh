@@ -11,7 +11,7 @@ if [ -z "${GABION_TEST_NAMESPACE:-}" ]; then
     GABION_TEST_NAMESPACE=1 exec unshare -m "$0" "$@"
 fi
 # The mounts of other tests would not end as long as this namespace has them, too.
-findmnt -rno TARGET -t fuse.gabion | xargs -rd '\n' umount -l
+findmnt -rno TARGET -t fuse.gabion,fuseblk.gabion | xargs -rd '\n' umount -l
 
 # install_over_usr BUILD-FOLDER DIR: DIR takes the files; sets $prefix
 install_over_usr() {

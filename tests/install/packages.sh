@@ -76,7 +76,7 @@ done
     commands "apt install ./gabion-common_*.deb ./gabion-client"
 } >"$root/srv/client"
 inside sh -euc 'cd /srv; . ./client' >"$work/said" 2>&1 || fail "mounting"
-[ "$(inside findmnt -no FSTYPE /mnt/gabion)" = fuse.gabion ] || fail "nothing is mounted"
+[[ $(inside findmnt -no FSTYPE /mnt/gabion) == fuse*.gabion ]] || fail "nothing is mounted"
 inside journalctl -t gabion-fusefs -o cat | grep '^mounted source=host1' >/dev/null ||
     fail "the mount does not log"
 end=$((SECONDS + 60)) # the shards choose their leaders

@@ -107,6 +107,7 @@ unit_tests = {
   'transfer/test_replication_stream.c': ['lib/stream_memory.c'],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
+  'fusefs/ops/test_channel.c': [],
   'fusefs/ops/test_inflight.c': [],
   'proto/test_agreed_time.c': ['lib/host_dirs.c'],
   'proto/test_block_client.c': [],
