@@ -1,7 +1,9 @@
 #include "common/rpc/rpc_caller.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <grpc/grpc.h>
@@ -41,16 +43,42 @@ int rpc_caller_find(struct grpc_call *call, struct rpc_caller *ret_caller)
     return rc;
 }
 
+/* gRPC names a peer by a URI, such as "ipv6:%5B::1%5D:7700". Decode it in
+ * place. A relay may have done so already, and a "%" then begins the zone. */
+static void decode_address(char *text)
+{
+    const char *from = text;
+
+    if (strchr(text, '[') != NULL) {
+        return;
+    }
+    while (*from != '\0') {
+        if (from[0] == '%' && isxdigit((unsigned char)from[1]) &&
+            isxdigit((unsigned char)from[2])) {
+            const char digits[] = { from[1], from[2], '\0' };
+
+            *text++ = (char)strtoul(digits, NULL, 16);
+            from += 3;
+        } else {
+            *text++ = *from++;
+        }
+    }
+    *text = '\0';
+}
+
 void rpc_caller_address(const struct rpc_caller *caller, char *text)
 {
     char *peer = grpc_call_get_peer(caller->call);
+    size_t length = 0;
 
     if (caller->forwarded_from != NULL) {
-        (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s,via=%s",
-                       caller->forwarded_from, peer);
-    } else {
-        (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s", peer);
+        (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE,
+                       "%s,via=", caller->forwarded_from);
+        decode_address(text);
+        length = strlen(text);
     }
+    decode_address(peer);
+    (void)snprintf(text + length, RPC_CALLER_ADDRESS_SIZE - length, "%s", peer);
     gpr_free(peer);
 }
 

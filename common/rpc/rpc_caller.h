@@ -24,8 +24,9 @@ struct rpc_caller {
 MUST_CHECK int rpc_caller_find(struct grpc_call *call,
                                struct rpc_caller *ret_caller);
 
-/* Format the caller's address, such as "ipv4:10.0.0.7:51234". For a
- * forwarded call, ",via=" and the address of the relay follow. */
+/* Format the caller's address, such as "ipv4:10.0.0.7:51234" or
+ * "ipv6:[::1]:51234". For a forwarded call, ",via=" and the address of the
+ * relay follow. */
 void rpc_caller_address(const struct rpc_caller *caller, char *text);
 
 /* The caller's certificate as PEM text, which the caller of this function

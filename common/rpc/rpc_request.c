@@ -20,7 +20,6 @@
 #include <grpc/byte_buffer.h>
 #include <grpc/grpc.h>
 #include <grpc/slice.h>
-#include <grpc/support/alloc.h>
 #include <grpc/support/time.h>
 
 #include "common/clock.h"
@@ -315,17 +314,18 @@ size_t rpc_request_payload_iov(const struct rpc_request *request,
 
 static void log_malformed(const struct rpc_request *request)
 {
+    char peer[RPC_CALLER_ADDRESS_SIZE];
+    struct rpc_caller caller;
     uint64_t n_dropped;
-    char *peer;
 
     if (log_limit_allow(request->lane->malformed_limit, MALFORMED_PERIOD_MS,
                         &n_dropped) == 0) {
         return;
     }
-    peer = grpc_call_get_peer(request->call);
+    (void)!rpc_request_caller(request, &caller); /* only for the address */
+    rpc_caller_address(&caller, peer);
     log_warn("malformed request refused method=%s peer=%s more=%llu",
              request->method->path, peer, (unsigned long long)n_dropped);
-    gpr_free(peer);
 }
 
 static void serve(struct rpc_request *request)
