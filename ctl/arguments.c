@@ -43,6 +43,8 @@ enum operand {
     ARG_NODES,  /* ids or hosts */
     ARG_MOUNTS, /* ids or hosts */
     ARG_SETTING,
+    ARG_IDENTITY,
+    ARG_IDENTITY_FILE,
     ARG_OLD_DISK,
     ARG_N_SHARDS,
     ARG_SLOTS,
@@ -71,6 +73,8 @@ static const char *const operand_names[] = {
     [ARG_N_SHARDS] = "the number of shards",
     [ARG_SLOTS] = "the slots, such as 7,32-47",
     [ARG_SHARD] = "the shard to which the slots are to move",
+    [ARG_IDENTITY] = "admin/NAME, a serial number or an identity file",
+    [ARG_IDENTITY_FILE] = "the identity file",
     [ARG_SETTING] = "a setting and its value",
 };
 
@@ -137,6 +141,9 @@ static const struct syntax commands[] = {
     { "node", "zone", COMMAND_NODE_ZONE, { ARG_NODES, ARG_WORDS } },
     { "disk", "add", COMMAND_DISK_ADD, { ARG_DISK, ARG_DISKS } },
     { "disk", "replace", COMMAND_DISK_REPLACE, { ARG_OLD_DISK, ARG_NEW_DISK } },
+    { "identity", "list", COMMAND_IDENTITY_LIST, { ARG_NONE } },
+    { "identity", "add", COMMAND_IDENTITY_ADD, { ARG_IDENTITY_FILE } },
+    { "identity", "revoke", COMMAND_IDENTITY_REVOKE, { ARG_IDENTITY } },
     { S3_GROUP, "list", COMMAND_S3_USER_LIST, { ARG_NONE } },
     { S3_GROUP, "add", COMMAND_S3_USER_ADD, { ARG_USER } },
     { S3_GROUP, "show", COMMAND_S3_USER_SHOW, { ARG_USER } },
@@ -204,7 +211,8 @@ static void describe_unknown(const char *word, struct errmsg *msg)
 }
 
 /* Find the command that the first words of argv name. A group that is also a
- * command needs no subcommand. Returns NULL after an error. */
+ * command needs no subcommand, and a word with a slash is its operand. Returns
+ * NULL after an error. */
 static const struct syntax *parse_command(int argc,
                                           char *const *argv,
                                           struct errmsg *msg)
@@ -215,7 +223,8 @@ static const struct syntax *parse_command(int argc,
 
     if (*group == '\0' || strchr(argv[1], ' ') != NULL ||
         find_command(group, NULL) == NULL ||
-        (syntax != NULL && (argc == 2 || argv[2][0] == '-'))) {
+        (syntax != NULL &&
+         (argc == 2 || argv[2][0] == '-' || strchr(argv[2], '/') != NULL))) {
         if (syntax == NULL) {
             describe_unknown(argv[1], msg);
         }
@@ -327,7 +336,7 @@ static const struct {
     { "metadata", 'E', true, SET_UP_HOST | IN(DISK_ADD) },
     { "no-start", 'S', false, SET_UP_HOST | ON_DISKS },
     { "dry-run", 'y', false, MOVE_SLOTS },
-    { "yes", 'Y', false, IN(CONFIG_SET) | IN(BACKUP) },
+    { "yes", 'Y', false, IN(CONFIG_SET) | IN(BACKUP) | IN(IDENTITY_REVOKE) },
     { "no-wait", 'W', false, MOVE_SLOTS | IN(SHARDS_CANCEL) },
     { "weight", 'w', true, IN(NODE_ADD) },
     { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
@@ -538,6 +547,8 @@ static int take_operand(struct arguments *arguments,
     case ARG_NODES:
     case ARG_MOUNTS:
     case ARG_SETTING:
+    case ARG_IDENTITY:
+    case ARG_IDENTITY_FILE:
     case ARG_OLD_DISK:
     case ARG_N_SHARDS:
     case ARG_SLOTS:
@@ -730,7 +741,7 @@ int arguments_parse(int argc,
         rc = read_environment(ret_arguments, msg);
     } else if (rc == 0 &&
                is_in(syntax->command, IN(IDENTITY) | IN(NODE_TOKEN))) {
-        struct errmsg ignored; /* a cluster only supplies the time */
+        struct errmsg ignored; /* the cluster is optional */
 
         (void)read_environment(ret_arguments, &ignored);
     }

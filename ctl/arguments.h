@@ -54,6 +54,9 @@ enum command {
     COMMAND_CLUSTER_CREATE,
     COMMAND_CLUSTER_SPREAD,
     COMMAND_IDENTITY,
+    COMMAND_IDENTITY_LIST,
+    COMMAND_IDENTITY_ADD,
+    COMMAND_IDENTITY_REVOKE,
     COMMAND_RECOVER, /* takes the arguments of gabion-storaged --recover */
     COMMAND_EXTRACT, /* arguments go to gabion-storaged */
     COMMAND_RESTORE, /* arguments go to gabion-storaged */
@@ -92,8 +95,8 @@ struct arguments {
     char *subtree;         /* owned: --path; like "/home/ann" */
     struct role role;      /* identity */
 
-    /* config, mounts evict, node maintenance, node zone, disk replace, shards:
-     * the operands. The array is owned.
+    /* config, mounts evict, node maintenance, node zone, disk replace, shards,
+     * identity add and revoke: the operands. The array is owned.
      */
     const char **words;
     size_t n_words;
@@ -127,7 +130,7 @@ struct arguments {
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain, node maintenance: end it */
     bool release;              /* backup: free the data kept for backups */
-    bool yes;                  /* config set, backup: do not ask */
+    bool yes;                  /* do not ask for consent */
     bool no_start;             /* cluster create, node join, disk */
     bool dry_run;              /* shards: only print the plan */
     bool no_wait;              /* shards: do not wait for the moves */

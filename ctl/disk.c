@@ -13,7 +13,7 @@
 #include "ctl/node_files.h"
 #include "ctl/status/status.h"
 #include "proto/cluster_client.h"
-#include "proto/renewal.h"
+#include "proto/identity/renewal.h"
 
 #define MAP_TIMEOUT_MS   4000
 #define STATS_TIMEOUT_MS 3000

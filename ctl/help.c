@@ -43,7 +43,7 @@ static const char overview[] =
     "  disk       add or replace a disk of this machine\n"
     "  client     list, add, limit and remove the clients that may mount\n"
     "  s3         list, add, rotate and remove the users of the S3 gateway\n"
-    "  identity   create a certificate for an administrator or a node\n"
+    "  identity   create, list and revoke identities of administrators and gateways\n"
     "  policy     show or set erasure coding, replication and encryption of a path\n"
     "\n"
     "Directory trees:\n"
@@ -388,7 +388,6 @@ static const char create_page[] =
     "gabion cluster create DIR HOST... [--data DIR,...] [--metadata DIR]\n"
     "                      [--policy POLICY] [--disks N] [--zone ZONE]\n"
     "gabion cluster spread [--json]\n"
-    "gabion identity node/ID|admin/NAME FILE [--authority FILE]\n"
     "\n"
     "Nodes, clients and administrators authenticate with TLS 1.3. Each needs an\n"
     "identity: a file with a private key and a certificate that is signed by the\n"
@@ -404,8 +403,6 @@ static const char create_page[] =
     "                  cluster survives, and a join command for each other host\n"
     "  cluster spread  spread blocks and metadata replicas over the hosts, online.\n"
     "                  This is needed only if gabion status warns about it\n"
-    "  identity        create an identity, valid for ten years, for an administrator\n"
-    "                  or for a node that does not join with a token\n"
     "\n"
     "Options of cluster create:\n"
     DATA_OPTIONS
@@ -423,8 +420,35 @@ static const char create_page[] =
     "Examples:\n"
     "  gabion cluster create /etc/gabion host1 host2 host3 host4 host5 host6\n"
     "  gabion cluster create /etc/gabion host1 host2 host3,disks=3 \\\n"
-    "      --data /srv/disk1,/srv/disk2\n"
-    "  gabion identity admin/ann ann.pem --authority /etc/gabion/authority.pem\n";
+    "      --data /srv/disk1,/srv/disk2\n";
+
+static const char identity_page[] =
+    "gabion identity node/ID|admin/NAME FILE [--authority FILE]\n"
+    "gabion identity list [--json]\n"
+    "gabion identity revoke admin/NAME|SERIAL|FILE [--yes] [--json]\n"
+    "gabion identity add FILE [--json]\n"
+    "\n"
+    "Manage the identities of administrators and S3 gateways. The first form writes\n"
+    "one to the new file FILE, valid for ten years, and adds it if the cluster is\n"
+    "reachable. It also serves for a node that does not join with a token.\n"
+    "\n"
+    "Commands:\n"
+    "  list    list the identities that have been added, used or revoked\n"
+    "  revoke  revoke all identities of a name, or one by its serial number or file.\n"
+    "          Their mounts and gateways fail within seconds and lose their unwritten\n"
+    "          data. This cannot be undone, and an identity cannot revoke itself\n"
+    "  add     list an identity that was created without the cluster. If its name was\n"
+    "          ever revoked, it works only after this\n"
+    "\n"
+    "Options:\n"
+    CLUSTER_OPTIONS JSON_OPTION AUTHORITY_OPTION
+    "  --yes            revoke: accept a name or a file that is not listed\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion identity admin/ann ann.pem --authority /etc/gabion/authority.pem\n"
+    "  gabion identity revoke admin/ann --cluster host1\n";
 
 static const char client_page[] =
     "gabion client list [--json]\n"
@@ -692,8 +716,12 @@ const char *help_text(enum command help_topic)
         return s3_page;
     case COMMAND_CLUSTER_CREATE:
     case COMMAND_CLUSTER_SPREAD:
-    case COMMAND_IDENTITY:
         return create_page;
+    case COMMAND_IDENTITY:
+    case COMMAND_IDENTITY_LIST:
+    case COMMAND_IDENTITY_ADD:
+    case COMMAND_IDENTITY_REVOKE:
+        return identity_page;
     case COMMAND_DISK_ADD:
     case COMMAND_DISK_REPLACE:
         return disk_page;

@@ -17,6 +17,7 @@
 #include "ctl/disk.h"
 #include "ctl/fsck/fsck.h"
 #include "ctl/help.h"
+#include "ctl/identities.h"
 #include "ctl/join.h"
 #include "ctl/maintenance.h"
 #include "ctl/mounts.h"
@@ -312,6 +313,9 @@ static int run_with_operands(struct rpc_client *rpc,
                              const struct arguments *arguments)
 {
     static int (*const runs[])(const struct invocation *, struct errmsg *) = {
+        [COMMAND_IDENTITY_LIST] = identities_list,
+        [COMMAND_IDENTITY_ADD] = identities_add,
+        [COMMAND_IDENTITY_REVOKE] = identities_revoke,
         [COMMAND_MOUNTS_LIST] = mounts_list,
         [COMMAND_MOUNTS_EVICT] = mounts_evict,
         [COMMAND_SHARDS_LIST] = shards_list,
@@ -453,6 +457,9 @@ static int run_command(struct rpc_client *rpc,
         return run_status(rpc, map, arguments);
     case COMMAND_TOP:
         return run_top(rpc, map, arguments->once);
+    case COMMAND_IDENTITY_LIST:
+    case COMMAND_IDENTITY_ADD:
+    case COMMAND_IDENTITY_REVOKE:
     case COMMAND_MOUNTS_LIST:
     case COMMAND_MOUNTS_EVICT:
     case COMMAND_SHARDS_LIST:
@@ -536,6 +543,9 @@ static int run_creation(const struct arguments *arguments)
     if (arguments->command == COMMAND_IDENTITY) {
         rc = create_identity(arguments->authority, &arguments->role,
                              arguments->path, &msg);
+        if (rc == 0 && arguments->role.kind == ROLE_ADMIN) {
+            identities_try_add(arguments);
+        }
     } else {
         rc = join_make_token(arguments->authority, arguments->node,
                              arguments->n_disks, arguments->valid_s, token,

@@ -6,6 +6,7 @@ ctl_sources = files(
   'disk.c',
   'help.c',
   'host_setup.c',
+  'identities.c',
   'join.c',
   'local_cluster.c',
   'maintenance.c',

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/mix64.h"
+#include "proto/cluster_admins.h"
 #include "proto/cluster_slots.h"
 #include "proto/failure_domain.h"
 #include "proto/validate.h"
@@ -240,6 +241,9 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     }
     if (rc == 0) {
         rc = decode_clients(message, map);
+    }
+    if (rc == 0) {
+        rc = cluster_admins_decode(message, map);
     }
     if (rc == 0) {
         rc = decode_placement(message, map);
@@ -553,6 +557,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
         encode_keys(map, message) != 0 || encode_evicted(map, message) != 0 ||
         encode_mirrored(map, message) != 0 ||
+        cluster_admins_encode(map, message) != 0 ||
         encode_placement(map, message) != 0) {
         gabion__cluster_map__free_unpacked(message, NULL);
         return NULL;
@@ -586,6 +591,7 @@ void cluster_map_unref(struct cluster_map *map)
         free(map->clients[i].confines.path);
     }
     free(map->clients);
+    free(map->admins);
     free(map->shards);
     placement_unref(map->placement);
     free(map);

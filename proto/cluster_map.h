@@ -123,6 +123,8 @@ struct cluster_map {
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
     size_t n_clients;
+    struct cluster_admin *admins; /* owned; see proto/cluster_admins.h */
+    size_t n_admins;
     bool has_mirrored;
     bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* by realm */
     bool has_confined;                     /* some client is confined */

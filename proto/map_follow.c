@@ -14,6 +14,8 @@
 #define REST_MAX_MS   3000
 #define REST_EARLY_MS 500
 
+#define REFUSAL_PERIOD_MS 600000
+
 /* The next node to poll, or NULL if there is no other node. */
 static const struct cluster_node *find_node(struct map_follow *follow,
                                             const struct cluster_map *map)
@@ -65,6 +67,18 @@ static int take_reply(const Gabion__GetMapReply *reply,
     return 0;
 }
 
+/* Every long-running program follows the map, so it reports here why its
+ * identity has stopped working. */
+static void log_refusal(const struct cluster_node *node, const char *reason)
+{
+    static struct log_limit limit;
+    uint64_t n_more;
+
+    if (log_limit_allow(&limit, REFUSAL_PERIOD_MS, &n_more) != 0) {
+        log_warn("access denied by=%s reason=\"%s\"", node->address, reason);
+    }
+}
+
 static int ask(struct map_follow *follow,
                const struct cluster_node *node,
                const struct cluster_map *known,
@@ -96,6 +110,8 @@ static int ask(struct map_follow *follow,
     if (rc == 0) {
         rc = take_reply((const Gabion__GetMapReply *)call.reply, known,
                         ret_newer);
+    } else if (rc == -EACCES) {
+        log_refusal(node, rpc_call_reason(&call));
     }
     rpc_call_clear(&call);
     return rc;

@@ -22,6 +22,7 @@ endforeach
 proto_sources = files(
   'initial_attr.c',
   'block_client.c',
+  'cluster_admins.c',
   'cluster_client.c',
   'cluster_map.c',
   'cluster_map_load.c',
@@ -29,6 +30,7 @@ proto_sources = files(
   'cluster_slots.c',
   'cluster_space.c',
   'failure_domain.c',
+  'identity/renewal.c',
   'join_address.c',
   'key_client.c',
   'hold_client.c',
@@ -36,7 +38,6 @@ proto_sources = files(
   'legacy_map.c',
   'link_faults.c',
   'map_follow.c',
-  'renewal.c',
   'shard_plan.c',
   'snapshot/cluster_pause.c',
   'snapshot/shard_calls.c',

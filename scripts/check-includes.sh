@@ -8,7 +8,7 @@ bad=0
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program, except that
 # gabion-transfer has the command line of gabion.
-shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,time,trash,usage,snapshot})
+shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,identity,time,trash,usage,snapshot})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)

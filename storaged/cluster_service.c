@@ -55,7 +55,7 @@ static void refuse(struct rpc_request *rpc, int error, struct errmsg *msg)
 }
 
 /* Remove the other clients from a client's copy of the map, because their
- * entries contain directory names. */
+ * entries contain directory names, and the administrators. */
 static void hide_clients(struct rpc_request *rpc, Gabion__ClusterMap *message)
 {
     struct rpc_caller caller;
@@ -73,6 +73,10 @@ static void hide_clients(struct rpc_request *rpc, Gabion__ClusterMap *message)
         }
     }
     message->n_client = n;
+    while (message->n_admin > 0) {
+        gabion__admin_identity__free_unpacked(
+            message->admin[--message->n_admin], NULL);
+    }
 }
 
 /* Reply with the map, or without it if the caller has this version. */

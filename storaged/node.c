@@ -29,6 +29,7 @@
 #include "proto/time/agreed_time.h"
 #include "proto/validate.h"
 #include "storaged/access/access.h"
+#include "storaged/access/admin_recorder.h"
 #include "storaged/access/identity_renewer.h"
 #include "storaged/access/throttle.h"
 #include "storaged/block/block_store.h"
@@ -71,6 +72,7 @@ struct node {
     struct block_store *store;           /* owned */
     struct block_service *blocks;        /* owned */
     struct rpc_client *rpc;              /* owned */
+    struct admin_recorder *admins;       /* owned */
     struct agreed_time *time;            /* owned */
     struct data_keys *keys;              /* owned */
     struct restore_service *restores;    /* owned */
@@ -391,6 +393,9 @@ static int make_report(struct node *node, const char *data)
 {
     int rc = callers_new(&node->callers);
 
+    if (rc == 0) {
+        rc = admin_recorder_new(node->rpc, node->maps, &node->admins);
+    }
     if (node->identity != NULL) {
         expiry_set(&node->expiry, node->identity);
     }
@@ -483,6 +488,8 @@ static int make_server(struct node *node,
     methods = registrar_methods(node->registrar, &n);
     add_methods(node, methods, n);
     node->access.callers = node->callers;
+    node->access.admins = node->admins;
+    node->access.time = node->time;
     node->access.maps = node->maps;
     node->access.throttle = node->throttle;
     for (size_t i = 0; node->identity != NULL && i < node->n_methods; i++) {
@@ -648,6 +655,9 @@ int node_start(struct node *node, struct errmsg *msg)
         rc = throttle_start(node->throttle);
     }
     if (rc == 0) {
+        rc = admin_recorder_start(node->admins);
+    }
+    if (rc == 0) {
         rc = rpc_server_start(node->server);
     }
     if (rc == 0) {
@@ -730,6 +740,7 @@ void node_stop(struct node *node)
     }
     node->is_started = false;
     throttle_stop(node->throttle);
+    admin_recorder_stop(node->admins);
     identity_renewer_stop(node->identities);
     registrar_stop(node->registrar);
     scrub_service_stop(node->scrub_service);
@@ -750,6 +761,7 @@ void node_free(struct node *node)
     assert(!node->is_started);
     conf_watch_stop(node->conf_watch);
     rpc_server_free(node->server);
+    admin_recorder_free(node->admins);
     callers_free(node->callers);
     data_watch_free(node->watch);
     throttle_free(node->throttle);

@@ -5,6 +5,7 @@
 
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/rpc/rpc_caller.h"
 #include "proto/cluster_space.h"
 #include "proto/link_faults.h"
 
@@ -36,7 +37,7 @@ static void send_with_callers(const struct node_report *report,
         if (receiver->kind != ROLE_CLIENT || receiver->id == list[i].role.id) {
             gabion__caller_certificate__init(&messages[i]);
             messages[i].identity = list[i].name;
-            messages[i].ends_s = list[i].ends_s;
+            messages[i].ends_s = list[i].certificate.ends_s;
             reply->caller[reply->n_caller++] = &messages[i];
         }
     }
@@ -141,7 +142,8 @@ void node_report_write_metrics(const struct node_report *report, FILE *page)
     for (size_t i = 0; i < n; i++) {
         const struct metric_label label = { "identity", list[i].name };
 
-        metric_sample(page, CALLER_EXPIRY, &label, 1, (double)list[i].ends_s);
+        metric_sample(page, CALLER_EXPIRY, &label, 1,
+                      (double)list[i].certificate.ends_s);
     }
     free(list);
 }

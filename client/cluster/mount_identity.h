@@ -6,7 +6,7 @@
 
 #include "common/thread/worker.h"
 #include "common/tls/expiry.h"
-#include "proto/renewal.h"
+#include "proto/identity/renewal.h"
 
 struct mount_identity {
     const char *path;            /* borrowed: the file */

@@ -82,16 +82,28 @@ void rpc_caller_address(const struct rpc_caller *caller, char *text)
     gpr_free(peer);
 }
 
-char *rpc_caller_certificate(const struct rpc_caller *caller)
+static int read_certificate(grpc_call *call,
+                            struct certificate *ret_certificate)
 {
-    grpc_auth_context *context = grpc_call_auth_context(caller->call);
+    grpc_auth_context *context = grpc_call_auth_context(call);
     grpc_auth_property_iterator all = grpc_auth_context_find_properties_by_name(
         context, GRPC_X509_PEM_CERT_PROPERTY_NAME);
     const grpc_auth_property *pem = grpc_auth_property_iterator_next(&all);
-    char *text = pem != NULL && caller->forwarded_from == NULL
-                     ? strndup(pem->value, pem->value_length)
-                     : NULL;
+    int rc =
+        pem != NULL ? certificate_read(pem->value, ret_certificate) : -EINVAL;
 
     grpc_auth_context_release(context);
-    return text;
+    return rc;
+}
+
+int rpc_caller_certificate(const struct rpc_caller *caller,
+                           struct certificate *ret_certificate)
+{
+    if (caller->forwarded_from == NULL) {
+        return read_certificate(caller->call, ret_certificate);
+    }
+    (void)snprintf(ret_certificate->serial, sizeof ret_certificate->serial,
+                   "%s", caller->forwarded_serial);
+    ret_certificate->ends_s = 0;
+    return 0;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "common/err.h"
+#include "common/tls/certificate.h"
 #include "common/tls/role.h"
 
 /* Buffer size for any address as text, including the NUL. */
@@ -15,6 +16,7 @@ struct rpc_caller {
     /* Borrowed: the caller's address if a node has forwarded the call, and
      * vouches for `role`. NULL: the call is direct. */
     const char *forwarded_from;
+    const char *forwarded_serial; /* private; borrowed */
 };
 
 /* Identify the caller of `call`. For the rpc_* modules only.
@@ -29,7 +31,8 @@ MUST_CHECK int rpc_caller_find(struct grpc_call *call,
  * relay follow. */
 void rpc_caller_address(const struct rpc_caller *caller, char *text);
 
-/* The caller's certificate as PEM text, which the caller of this function
- * frees. NULL if there is none, if the call is forwarded, or when out of
- * memory. */
-char *rpc_caller_certificate(const struct rpc_caller *caller);
+/* Describe the caller's certificate. For a forwarded call, `ends_s` is 0,
+ * because the relay has checked it, and the serial number is "" if the relay
+ * does not support feature level 4. Errors: those of certificate_read() */
+MUST_CHECK int rpc_caller_certificate(const struct rpc_caller *caller,
+                                      struct certificate *ret_certificate);

@@ -263,6 +263,17 @@ void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange)
     (void)pthread_mutex_unlock(&link->lock);
 }
 
+bool rpc_link_has_moved(struct rpc_link *link,
+                        const struct rpc_exchange *exchange)
+{
+    bool has_moved;
+
+    (void)pthread_mutex_lock(&link->lock);
+    has_moved = link->current != NULL && link->current != exchange->channel;
+    (void)pthread_mutex_unlock(&link->lock);
+    return has_moved;
+}
+
 grpc_status_code rpc_link_end(struct rpc_link *link,
                               struct rpc_exchange *exchange,
                               grpc_status_code status)

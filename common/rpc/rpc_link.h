@@ -66,6 +66,11 @@ MUST_CHECK int rpc_link_begin(struct rpc_link *link,
 /* Cancel an exchange that has begun. Does nothing if it has ended. */
 void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange);
 
+/* Whether new exchanges use another channel than this one, which is in flight.
+ */
+bool rpc_link_has_moved(struct rpc_link *link,
+                        const struct rpc_exchange *exchange);
+
 /* End an exchange whose batches have completed with `status`. Returns the
  * status that counts, which differs if this side has aborted the call. The
  * caller then releases `exchange->call`. */

@@ -52,6 +52,7 @@ struct envelope {
     char header[RPC_HEADER_SIZE];
     char role[ROLE_TEXT_SIZE]; /* of rpc_request_serve_for() */
     char address[RPC_CALLER_ADDRESS_SIZE];
+    char serial[CERTIFICATE_SERIAL_SIZE];
 };
 
 struct rpc_request {
@@ -283,6 +284,7 @@ int rpc_request_caller(const struct rpc_request *request,
     }
     ret_caller->call = request->call;
     ret_caller->forwarded_from = request->envelope->address;
+    ret_caller->forwarded_serial = request->envelope->serial;
     return role_parse(request->envelope->role, &ret_caller->role) == 0
                ? 0
                : -EACCES;
@@ -535,7 +537,8 @@ void rpc_request_reply_raw(struct rpc_request *request,
 void rpc_request_serve_for(struct rpc_request *request,
                            const char *method,
                            const char *role,
-                           const char *address)
+                           const char *address,
+                           const char *serial)
 {
     const struct rpc_method *found =
         rpc_server_find_method(request->lane->server, method);
@@ -544,6 +547,7 @@ void rpc_request_serve_for(struct rpc_request *request,
     assert(is_raw(request->method));
     (void)snprintf(envelope->role, sizeof envelope->role, "%s", role);
     (void)snprintf(envelope->address, sizeof envelope->address, "%s", address);
+    (void)snprintf(envelope->serial, sizeof envelope->serial, "%s", serial);
     request->method = is_raw(found) ? NULL : found;
     serve(request);
 }

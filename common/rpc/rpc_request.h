@@ -73,8 +73,10 @@ void rpc_request_reply_raw(struct rpc_request *request,
                            grpc_byte_buffer *message);
 
 /* Authorize and serve the request as a call of `method`, which must not be raw,
- * by a caller with this role, as text, and this address. */
+ * by a caller with this role, as text, this address, and the certificate with
+ * this serial number. */
 void rpc_request_serve_for(struct rpc_request *request,
                            const char *method,
                            const char *role,
-                           const char *address);
+                           const char *address,
+                           const char *serial);

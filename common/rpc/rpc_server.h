@@ -41,9 +41,10 @@ struct rpc_guard {
     struct identity *identity;
 
     /* Authorize `caller` for `method`, the path of an rpc_method or
-     * rpc_stream_method. Returns 0, or -EACCES with the reason in `why`, which
-     * is sent to the caller. Runs on a poller and must be short. If NULL, any
-     * peer may call any method, even without an identity. */
+     * rpc_stream_method. It is called again every second while a stream
+     * delivers frames. Returns 0, or -EACCES or -ENOMEM with the reason in
+     * `why`, which is sent to the caller. Runs on a poller and must be short.
+     * If NULL, any peer may call any method, even without an identity. */
     int (*admit)(void *context,
                  const struct rpc_caller *caller,
                  const char *method,

@@ -21,12 +21,16 @@
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/slice.h>
 
+#include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_server_internal.h"
 
 #define ARMED_PER_LANE 4u
 #define OPEN_MAX       256u
+
+/* How long the authorization of a stream lasts. */
+#define AUTHORIZED_MS 1000
 
 struct server_stream;
 
@@ -66,6 +70,7 @@ struct server_stream {
     bool is_ended;                  /* the status is being sent */
     bool is_over;                   /* `close` has completed */
     unsigned n_batches;
+    int64_t authorized_until_ms; /* clock_mono_ms() */
 
     struct stream_event arrival;
     struct stream_event receive;
@@ -203,6 +208,21 @@ static void end(struct server_stream *stream, int error)
 
 /* ------------------------------------------------------------------- events */
 
+/* A stream can outlast its caller's certificate and rights. */
+static int authorize(struct server_stream *stream)
+{
+    const struct stream_lane *lane = stream->lane;
+    int64_t now_ms = clock_mono_ms();
+    struct errmsg why;
+
+    if (now_ms < stream->authorized_until_ms) {
+        return 0;
+    }
+    stream->authorized_until_ms = now_ms + AUTHORIZED_MS;
+    return rpc_server_authorize(lane->streams->server, stream->call,
+                                lane->method.path, &why);
+}
+
 static bool enlist(struct server_stream *stream)
 {
     struct rpc_server_streams *streams = stream->lane->streams;
@@ -223,7 +243,6 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     struct stream_lane *lane = stream->lane;
     struct rpc_server *server = lane->streams->server;
     bool is_served = is_ok && rpc_server_enter(server);
-    struct errmsg why;
     int rc;
 
     lane->n_armed--;
@@ -243,7 +262,7 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     lane->n_open++;
     (void)arm(lane);
     await_close(stream);
-    rc = rpc_server_authorize(server, stream->call, lane->method.path, &why);
+    rc = authorize(stream);
     if (rc == 0) {
         rc = lane->method.opened(lane->method.context, &stream->state);
     }
@@ -318,7 +337,10 @@ static void on_received(struct rpc_event *event, bool is_ok)
         /* The client has ended the stream, or it broke. */
         end(stream, 0);
     } else {
-        rc = deliver(stream, frame);
+        rc = authorize(stream);
+        if (rc == 0) {
+            rc = deliver(stream, frame);
+        }
         grpc_byte_buffer_destroy(frame);
         if (rc == 0) {
             receive(stream, !stream->is_welcome);

@@ -14,6 +14,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <time.h>
 
@@ -234,14 +235,12 @@ static struct rpc_link *link_of(const struct rpc_stream *stream)
     return &stream->config.peer->links[RPC_CONTROL];
 }
 
-static void pause(struct rpc_stream *stream)
+static void start_pause(struct rpc_stream *stream)
 {
     stream->state = STREAM_PAUSING;
     stream->pause_end_ms = clock_mono_ms() + stream->pause_ms;
-    stream->pause_ms *= 2;
-    if (stream->pause_ms > PAUSE_MS_MAX) {
-        stream->pause_ms = PAUSE_MS_MAX;
-    }
+    stream->pause_ms =
+        MIN(MAX(2 * stream->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
 }
 
 static void connect_stream(struct rpc_stream *stream)
@@ -249,7 +248,7 @@ static void connect_stream(struct rpc_stream *stream)
     struct buf *opening;
 
     if (stream->config.opening(stream->config.context, &opening) != 0) {
-        pause(stream);
+        start_pause(stream);
         return;
     }
     stream->exchange = (struct rpc_exchange){ .method = stream->config.method,
@@ -257,7 +256,7 @@ static void connect_stream(struct rpc_stream *stream)
                                               .deadline_ms = INT64_MAX };
     if (rpc_link_begin(link_of(stream), &stream->exchange) != 0) {
         buf_unref(opening);
-        pause(stream);
+        start_pause(stream);
         return;
     }
     stream->state = STREAM_CONNECTING;
@@ -292,7 +291,7 @@ static void release_connection(struct rpc_stream *stream)
     grpc_byte_buffer_destroy(stream->opening);
     grpc_call_unref(stream->exchange.call);
     stream->exchange.call = NULL;
-    pause(stream);
+    start_pause(stream);
 }
 
 static void finish_batch(struct rpc_stream *stream)
@@ -396,7 +395,8 @@ static bool is_connecting(const struct rpc_streams *streams)
     return false;
 }
 
-/* Connect the streams whose pause is over. */
+/* Connect the streams whose pause is over. A stream also follows its link to a
+ * connection with a renewed certificate, before the old one expires. */
 static void reconnect(struct rpc_streams *streams)
 {
     int64_t now_ms = clock_mono_ms();
@@ -406,6 +406,10 @@ static void reconnect(struct rpc_streams *streams)
         if (stream->state == STREAM_PAUSING && now_ms >= stream->pause_end_ms &&
             !stream->is_closing) {
             connect_stream(stream);
+        } else if (stream->state == STREAM_UP && !stream->is_write_due &&
+                   rpc_link_has_moved(link_of(stream), &stream->exchange)) {
+            stream->pause_ms = 0;
+            rpc_link_cancel(link_of(stream), &stream->exchange);
         }
     }
 }

@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/tls/certificate.h"
 #include "common/tls/pem_file.h"
 
 struct identity {
@@ -424,17 +425,9 @@ int64_t identity_authority_expires_s(const struct identity *identity)
 
 int64_t identity_pem_expires_s(const char *pem)
 {
-    BIO *text = BIO_new_mem_buf(pem, -1);
-    X509 *certificate =
-        text != NULL ? PEM_read_bio_X509(text, NULL, pem_no_password, NULL)
-                     : NULL;
-    int64_t end_s =
-        certificate != NULL ? to_seconds(X509_get0_notAfter(certificate)) : 0;
+    struct certificate certificate;
 
-    X509_free(certificate);
-    (void)BIO_free(text);
-    ERR_clear_error();
-    return end_s;
+    return certificate_read(pem, &certificate) == 0 ? certificate.ends_s : 0;
 }
 
 const char *identity_certificate(const struct identity *identity)

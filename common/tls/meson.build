@@ -1,5 +1,6 @@
 common_sources += files(
   'authority.c',
+  'certificate.c',
   'expiry.c',
   'trust_bootstrap.c',
   'identity.c',

@@ -7,7 +7,7 @@ if ((CURRENT == 2)); then
 elif [[ $PREFIX == -* ]]; then
     words_told=(${(fu)"$(gabion $words[2] --help 2>/dev/null | grep -o -- '--[a-z-]*')"})
     compadd -a words_told
-elif [[ $words[2] == (client|cluster|config|disk|mirror|mounts|node|quota|shards|snapshot|trash|volume) ]] && ((CURRENT == 3)); then
+elif [[ $words[2] == (client|cluster|config|disk|identity|mirror|mounts|node|quota|shards|snapshot|trash|volume) ]] && ((CURRENT == 3)); then
     words_told=(${(f)"$(gabion $words[2] --help | sed -n "s/^gabion $words[2] \([a-z]\{1,\}\) .*/\1/p")"})
     compadd -a words_told
 elif [[ $words[2] == s3 ]] && ((CURRENT <= 4)); then

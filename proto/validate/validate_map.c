@@ -5,6 +5,7 @@
 #include "common/object/placement.h"
 #include "common/rpc_address.h"
 #include "common/tls/role.h"
+#include "proto/cluster_admins.h"
 #include "proto/cluster_map.h"
 #include "proto/ino.h"
 #include "proto/validate_internal.h"
@@ -454,6 +455,9 @@ int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
 
     if (rc == 0) {
         rc = validate_clients(map, msg);
+    }
+    if (rc == 0) {
+        rc = cluster_admins_validate(map, msg);
     }
     if (rc == 0) {
         rc = validate_nodes(map, &ids, msg);

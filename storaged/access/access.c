@@ -3,9 +3,14 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
+#include "proto/cluster_admins.h"
 #include "proto/cluster_map.h"
+#include "proto/time/agreed_time.h"
+#include "storaged/access/admin_recorder.h"
 #include "storaged/access/authorize.h"
 #include "storaged/access/callers.h"
 #include "storaged/access/throttle.h"
@@ -138,9 +143,36 @@ static const char *find_client_denial(const struct cluster_map *map,
                : NULL;
 }
 
+/* Without an agreed time, both the local clock and the last agreed time,
+ * counted on, must be past the end. One wrong clock thus ends no connection. */
+static bool has_expired(struct access *access,
+                        const struct certificate *certificate)
+{
+    int64_t now_ns;
+
+    if (agreed_time_get(access->time, &now_ns) == 0) {
+        access->agreed_boot_ns = now_ns - clock_boot_ns();
+    } else {
+        now_ns =
+            MIN(clock_local_ns(), access->agreed_boot_ns + clock_boot_ns());
+    }
+    return certificate->ends_s != 0 &&
+           now_ns / 1000000000 >= certificate->ends_s;
+}
+
+/* The calls with which a cluster recovers after most clocks were set far ahead.
+ * Renew grants nothing that the connection could not get before the expiry. */
+static bool outlasts_expiry(const struct role *role, const char *method)
+{
+    return strcmp(method, "/gabion.Cluster/Renew") == 0 ||
+           (role->kind == ROLE_NODE &&
+            strcmp(method, "/gabion.Block/NodeStats") == 0);
+}
+
 /* Returns the reason for denying the caller, or NULL. */
 static const char *find_denial(const struct access *access,
                                const struct role *role,
+                               const char *serial,
                                enum level level)
 {
     struct cluster_map *map = map_tracker_get(access->maps);
@@ -150,6 +182,10 @@ static const char *find_denial(const struct access *access,
         fault = is_removed(map, role) ? "it has been removed" : NULL;
     } else if (role->kind == ROLE_CLIENT) {
         fault = find_client_denial(map, role, level);
+    } else if (cluster_admins_is_revoked(map, role->name, serial)) {
+        fault = cluster_admins_find(map, role->name, serial) != NULL
+                    ? "it has been revoked"
+                    : "its name has been revoked, see gabion identity --help";
     }
     if (fault == NULL && role->kind != ROLE_NODE && level == LEVEL_NODES) {
         fault = "only nodes may do that";
@@ -178,15 +214,19 @@ static void refuse(struct access *access,
     }
 }
 
-/* Every program calls one of these methods, and none calls them often. */
+/* Every program calls GetMap or NodeStats, and none calls them often. */
 static void note_caller(struct access *access,
-                        const struct rpc_caller *caller,
+                        const struct role *role,
+                        const struct certificate *certificate,
                         const char *method)
 {
-    if (access->callers != NULL && caller->role.kind != ROLE_NODE &&
+    if (role->kind == ROLE_ADMIN) {
+        admin_recorder_note(access->admins, role->name, certificate);
+    }
+    if (access->callers != NULL && role->kind != ROLE_NODE &&
         (strcmp(method, "/gabion.Cluster/GetMap") == 0 ||
          strcmp(method, "/gabion.Block/NodeStats") == 0)) {
-        callers_note(access->callers, caller);
+        callers_note(access->callers, role, certificate);
     }
 }
 
@@ -196,19 +236,31 @@ int access_admit(void *context,
                  struct errmsg *why)
 {
     struct access *access = context;
-    const char *fault = find_denial(access, &caller->role, find_level(method));
+    const struct role *role = &caller->role;
+    struct certificate certificate;
+    const char *fault;
 
+    if (rpc_caller_certificate(caller, &certificate) != 0) {
+        errmsg_set(why, "cannot read the certificate");
+        return -ENOMEM; /* TLS has verified it */
+    }
+    fault = find_denial(access, role, certificate.serial, find_level(method));
+    if (has_expired(access, &certificate) && !outlasts_expiry(role, method)) {
+        fault = "its certificate has expired";
+    }
     /* Otherwise a node could obtain the certificate of any role. */
     if (caller->forwarded_from != NULL &&
         strcmp(method, "/gabion.Cluster/Renew") == 0) {
         fault = "a certificate is renewed only over a direct connection";
     }
-    if (fault == NULL) {
-        note_caller(access, caller, method);
-        return 0;
+    if (fault != NULL) {
+        refuse(access, caller, method, fault, why);
+        return -EACCES;
     }
-    refuse(access, caller, method, fault, why);
-    return -EACCES;
+    if (caller->forwarded_from == NULL) {
+        note_caller(access, role, &certificate, method);
+    }
+    return 0;
 }
 
 /* Return the map's entry for the calling client. Returns NULL if the caller is

@@ -6,15 +6,21 @@
 #include "common/log.h"
 #include "common/rpc/rpc_server.h"
 
+struct admin_recorder;
+struct agreed_time;
 struct callers;
 struct map_tracker;
 struct throttle;
 
 struct access {
-    struct map_tracker *maps;  /* borrowed */
-    struct throttle *throttle; /* borrowed */
-    struct callers *callers;   /* borrowed; may be NULL */
-    struct log_limit refusals; /* zero-initialize */
+    struct map_tracker *maps;      /* borrowed */
+    struct throttle *throttle;     /* borrowed */
+    struct callers *callers;       /* borrowed; may be NULL */
+    struct admin_recorder *admins; /* borrowed */
+    struct agreed_time *time;      /* borrowed */
+    struct log_limit refusals;     /* zero-initialize */
+    /* The last agreed time less clock_boot_ns(); at first 0. */
+    _Atomic int64_t agreed_boot_ns;
 };
 
 /* rpc_guard.admit; the context is a struct access. */

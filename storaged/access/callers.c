@@ -8,8 +8,7 @@
 #include <time.h>
 
 #include "common/array.h"
-#include "common/checksum.h"
-#include "common/tls/identity.h"
+#include "proto/cluster_admins.h"
 
 /* Twice the number of clients that a cluster can have. */
 #define ENTRIES_MAX 4096u
@@ -41,32 +40,32 @@ static struct callers_entry *get_entry_locked(struct callers *callers,
     return &callers->entries[callers->n++];
 }
 
-void callers_note(struct callers *callers, const struct rpc_caller *caller)
+void callers_note(struct callers *callers,
+                  const struct role *role,
+                  const struct certificate *certificate)
 {
-    char *pem = rpc_caller_certificate(caller);
     struct callers_entry *entry;
-    uint32_t checksum;
 
-    if (pem == NULL) {
-        return;
-    }
-    checksum = checksum_crc32c(pem, strlen(pem));
     (void)pthread_mutex_lock(&callers->lock);
-    entry = get_entry_locked(callers, &caller->role);
-    if (entry != NULL && (entry->ends_s == 0 || entry->checksum != checksum)) {
-        entry->role = caller->role;
-        entry->ends_s = identity_pem_expires_s(pem);
-        entry->checksum = checksum;
+    entry = get_entry_locked(callers, role);
+    if (entry != NULL) {
+        entry->role = *role;
+        entry->certificate = *certificate;
     }
     (void)pthread_mutex_unlock(&callers->lock);
-    free(pem);
 }
 
-static bool is_removed(const struct cluster_map *map, const struct role *role)
+static bool is_removed(const struct cluster_map *map,
+                       const struct callers_entry *entry)
 {
+    const struct role *role = &entry->role;
     const struct cluster_client_entry *client =
         role->kind == ROLE_CLIENT ? cluster_map_client(map, role->id) : NULL;
 
+    if (role->kind == ROLE_ADMIN) {
+        return cluster_admins_is_revoked(map, role->name,
+                                         entry->certificate.serial);
+    }
     return client != NULL && client->is_removed;
 }
 
@@ -83,7 +82,7 @@ struct callers_entry *callers_list(struct callers *callers,
     for (size_t i = 0; list != NULL && i < callers->n; i++) {
         const struct callers_entry *entry = &callers->entries[i];
 
-        if (entry->ends_s > now_s && !is_removed(map, &entry->role)) {
+        if (entry->certificate.ends_s > now_s && !is_removed(map, entry)) {
             list[(*ret_n)++] = *entry;
         }
     }

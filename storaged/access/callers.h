@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc/rpc_caller.h"
+#include "common/tls/certificate.h"
 #include "proto/cluster_map.h"
 
 struct callers;
@@ -15,8 +15,7 @@ struct callers;
 struct callers_entry {
     struct role role;
     char name[ROLE_TEXT_SIZE]; /* "client/NAME" or "admin/NAME" */
-    int64_t ends_s;            /* since the epoch */
-    uint32_t checksum;         /* of the certificate, to parse it only once */
+    struct certificate certificate;
 };
 
 /* Errors: -ENOMEM */
@@ -24,9 +23,11 @@ MUST_CHECK int callers_new(struct callers **ret_callers);
 void callers_free(struct callers *callers); /* NULL is allowed */
 
 /* Record the certificate of a client or administrator, if memory allows. */
-void callers_note(struct callers *callers, const struct rpc_caller *caller);
+void callers_note(struct callers *callers,
+                  const struct role *role,
+                  const struct certificate *certificate);
 
-/* List the certificates that have not expired, except those of clients that are
+/* List the certificates that have not expired, except those that are revoked or
  * removed in `map`. The caller frees the array, which is empty when out of
  * memory. */
 struct callers_entry *callers_list(struct callers *callers,

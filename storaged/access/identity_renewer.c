@@ -10,7 +10,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "common/tls/authority.h"
-#include "proto/renewal.h"
+#include "proto/identity/renewal.h"
 #include "storaged/state/map_tracker.h"
 
 #define NAME "identity.pem"

@@ -1,5 +1,6 @@
 storaged_sources += files(
   'access.c',
+  'admin_recorder.c',
   'authorize_usage.c',
   'call_cost.c',
   'callers.c',

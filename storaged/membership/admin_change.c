@@ -9,6 +9,7 @@
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/cluster_settings.h"
+#include "storaged/membership/identity_change.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/slot_change.h"
 
@@ -211,6 +212,9 @@ int admin_change_apply(Gabion__ClusterMap *map,
         break;
     case GABION__ADMINISTER_REQUEST__BODY_EVICT:
         rc = evict(map, request->evict, msg);
+        break;
+    case GABION__ADMINISTER_REQUEST__BODY_IDENTITY:
+        rc = identity_change_apply(map, request->identity, msg);
         break;
     case GABION__ADMINISTER_REQUEST__BODY_SHARDS:
         rc = slot_change_set_target(map, request->shards, msg);

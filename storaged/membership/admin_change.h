@@ -17,7 +17,7 @@
  *
  * Errors, described in `msg`: -EOPNOTSUPP the feature level is too low; -ENOENT
  * no such node; -ENOSPC too few nodes for the policy; -EINVAL; -EALREADY
- * nothing would change; -ENOMEM, -EIO */
+ * nothing would change; -ENOMEM, -EIO; those of identity_change_apply() */
 MUST_CHECK int admin_change_apply(Gabion__ClusterMap *map,
                                   const Gabion__AdministerRequest *request,
                                   uint64_t now_ms,

@@ -3,6 +3,7 @@ storaged_sources += files(
   'announce.c',
   'client_change.c',
   'group_step.c',
+  'identity_change.c',
   'link_view.c',
   'map_edit.c',
   'map_place.c',

@@ -52,6 +52,8 @@ kept=$(fingerprint "$mnt/kept")
 python3 "$here/backup_steps.py" run "$mnt" "$work/stop" >"$work/steps" 2>"$work/load.steps" &
 loads+=($!)
 wait_until 60 test -e "$mnt/steps-3/token" || fail "the load does not begin"
+gabion identity admin/ann "$work/ann.pem" --authority "$identities/authority.pem"
+gabion identity revoke admin/ann
 gabion backup "$work/first" >"$work/said" || fail "no backup: $(cat "$work/said")"
 check_loads "during the first backup"
 expect_error "already exists" gabion backup "$work/first"
@@ -85,6 +87,7 @@ check_all "first backup"
 write_files "$mnt/after" # under new numbers
 sleep 10                 # longer than orphan_after
 python3 "$here/content.py" verify "$mnt/after" || fail "what was written after the restore is damaged"
+expect_error "it has been revoked" gabion df --identity "$work/ann.pem"
 first_step=$(cat "$work/step")
 stop_all
 

@@ -48,9 +48,20 @@ wait_until 120 openssl x509 -noout -checkend $year -in "$work/pc.pem" >/dev/null
 are_dated 0 "$work/pc.pem" || fail "a renewed certificate has the time of the authority's node"
 [ ! -e "${renewed[0]}" ] || fail "a node has renewed its certificate by its own clock"
 
+echo "one wrong clock ends no connection"
+short=$work/mnt-short
+mkdir "$short"
+"$build/tests/cluster/expire_identity" "$authority" "$work/ann.pem" $day "$work/short.pem"
+cluster mount "$short" "identity=$work/short.pem" >/dev/null
+head -c 1M /dev/urandom | dd of="$short/early" conv=fsync status=none
+! is_logged "its certificate has expired" || fail "a node goes by its own clock"
+
 echo "all clocks are ahead for a while"
 set_clocks $((6 * year)) 1 2 3 mount
 wait_until 120 are_dated $((6 * year)) "${renewed[@]}" || fail "certificates that are due are not renewed"
+wait_until 60 is_shut "$short" || fail "a mount outlasts its certificate"
+must_log 'who=admin/ann .*its certificate has expired'
+cluster umount "$short" >/dev/null 2>&1 || true
 set_clocks 0 1 2 3 mount
 wait_until 240 are_dated 0 "${renewed[@]}" || fail "certificates from the future remain"
 wait_healthy "after the clocks were corrected"

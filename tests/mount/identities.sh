@@ -44,6 +44,49 @@ cluster umount "$mnt" >/dev/null 2>&1 || true
 cluster mount "$mnt" "identity=$work/laptop.pem" >/dev/null
 cmp "$mnt/file" "$pc/file"
 
+# An administrator's identity is listed when it is created or, if that was offline, first used.
+issue() {
+    "${3:-gabion}" identity "admin/$1" "$work/$2.pem" --authority "$identities/authority.pem"
+}
+serial_of() {
+    openssl x509 -noout -serial -in "$work/$1.pem" | cut -d= -f2
+}
+is_listed() {
+    gabion identity list | grep "$(serial_of "$1") .* $2"
+}
+list_as() {
+    gabion identity list --json --identity "$work/$1.pem"
+}
+issue ann ann
+is_listed ann valid || fail "a new identity is not listed"
+issue ann lost "$build/ctl/gabion"
+issue ann unused "$build/ctl/gabion"
+cluster umount "$mnt" >/dev/null
+cluster mount "$mnt" "identity=$work/lost.pem" >/dev/null
+wait_until 60 is_listed lost valid || fail "an identity in use is not listed"
+expect_error "needs an administrator" list_as pc
+expect_error "lock you out" gabion identity revoke admin/root
+expect_error "lock you out" gabion identity revoke "$GABION_IDENTITY"
+expect_error "add --yes" gabion identity revoke admin/anne
+expect_error "gabion client remove" gabion identity revoke "$work/pc.pem"
+
+gabion identity revoke "$(serial_of lost)"
+wait_until 60 is_shut "$mnt" || fail "a revoked administrator still reads"
+list_as ann | python3 -c 'import json, sys
+rows = sorted((i["identity"], i["state"], i["own"]) for i in json.load(sys.stdin)["identities"])
+assert rows[:2] == [("admin/ann", "revoked", False), ("admin/ann", "valid", True)], rows'
+gabion identity revoke admin/ann
+must_log 'audit revoked=admin/ann serial=all'
+expect_error "it has been revoked" list_as ann
+expect_error "its name has been revoked" list_as unused
+expect_error "has been revoked" gabion identity add "$work/lost.pem"
+issue ann offline "$build/ctl/gabion"
+gabion identity add "$work/offline.pem"
+list_as offline
+issue ann new
+mv "$work/new.pem" "$work/lost.pem"
+wait_until 60 cmp "$work/file" "$mnt/file" || fail "the mount does not continue with a new identity"
+
 # A node that is added is one of them.
 id=$(cluster add)
 is_there() {

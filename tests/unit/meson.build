@@ -80,7 +80,7 @@ unit_tests = {
   'common/rpc/test_rpc_link.c': ['lib/cut_links.c', 'lib/rpc_world.c'],
   'common/rpc/test_rpc_message.c': [],
   'common/rpc/test_rpc_path.c': ['lib/rpc_world.c'],
-  'common/rpc/test_rpc_stream.c': [],
+  'common/rpc/test_rpc_stream.c': ['lib/identity_files.c'],
   'common/rpc/test_rpc_trouble.c': ['lib/rpc_world.c'],
   'common/thread/test_thread_pool.c': [],
   'common/thread/test_ticket_lock.c': [],

@@ -1,5 +1,6 @@
 /* The header of Forward is "NODE METHOD". That of Deliver is "METHOD ROLE
- * ADDRESS", where the role is "-" without TLS.
+ * ADDRESS SERIAL". Without TLS the role is "-". The serial number of the
+ * caller's certificate is missing then, and from releases up to 0.3.
  *
  * A forwarded RPC_PROBE_METHOD asks whether this node can be the relay:
  *
@@ -84,14 +85,17 @@ static void describe_caller(const struct rpc_request *request,
 {
     char address[RPC_CALLER_ADDRESS_SIZE];
     char role[ROLE_TEXT_SIZE] = "-";
+    struct certificate certificate = { .serial = "" };
     struct rpc_caller caller;
 
-    if (rpc_request_caller(request, &caller) == 0) {
+    if (rpc_request_caller(request, &caller) == 0 &&
+        rpc_caller_certificate(&caller, &certificate) == 0) {
         role_print(&caller.role, role);
     }
     rpc_caller_address(&caller, address);
-    (void)snprintf(ret_header, RPC_HEADER_SIZE, "%.63s %s %s", method, role,
-                   address);
+    (void)snprintf(ret_header, RPC_HEADER_SIZE, "%.63s %s %.80s%s%s", method,
+                   role, address, certificate.serial[0] != '\0' ? " " : "",
+                   certificate.serial);
 }
 
 /* Forwarded calls have a connection of their own, so that they cannot delay
@@ -161,15 +165,16 @@ static void handle_deliver(struct rpc_request *request, void *context)
     char address[RPC_CALLER_ADDRESS_SIZE];
     char method[METHOD_SIZE];
     char role[ROLE_TEXT_SIZE];
+    char serial[CERTIFICATE_SERIAL_SIZE] = "";
 
     (void)context;
-    if (sscanf(rpc_request_header(request), "%63s %63s %127s", method, role,
-               address) != 3) {
+    if (sscanf(rpc_request_header(request), "%63s %63s %127s %40s", method,
+               role, address, serial) < 3) {
         rpc_reject(request, -EINVAL, "malformed relay header");
     } else if (strcmp(method, RPC_PROBE_METHOD) == 0) {
         rpc_request_reply_raw(request, GRPC_STATUS_OK, NULL, NULL);
     } else {
-        rpc_request_serve_for(request, method, role, address);
+        rpc_request_serve_for(request, method, role, address, serial);
     }
 }
 

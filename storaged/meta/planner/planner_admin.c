@@ -1,10 +1,13 @@
 /* Serves "/gabion.Cluster/Administer", and ends maintenance at its time limit.
  */
+#include <errno.h>
 #include <inttypes.h>
 
 #include "common/log.h"
+#include "common/rpc/rpc_caller.h"
 #include "proto/cluster_settings.h"
 #include "storaged/membership/admin_change.h"
+#include "storaged/membership/identity_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 static uint64_t real_ms(const struct planner *planner)
@@ -12,13 +15,39 @@ static uint64_t real_ms(const struct planner *planner)
     return (uint64_t)(planner->config.real_ns() / 1000000);
 }
 
-/* planner_edit; the context is the request. */
+/* Errors: those of identity_change_check_caller(), -ENOMEM */
+static int check_caller(const Gabion__ClusterMap *map,
+                        const struct rpc_request *rpc,
+                        struct errmsg *msg)
+{
+    struct certificate certificate;
+    struct rpc_caller caller;
+
+    if (rpc_request_caller(rpc, &caller) != 0 ||
+        caller.role.kind != ROLE_ADMIN) {
+        return 0;
+    }
+    if (rpc_caller_certificate(&caller, &certificate) != 0) {
+        return -ENOMEM;
+    }
+    return identity_change_check_caller(map, caller.role.name,
+                                        certificate.serial, msg);
+}
+
+/* planner_edit; the context is the rpc_request. */
 static int edit_request(struct planner *planner,
                         Gabion__ClusterMap *map,
                         const void *context,
                         struct errmsg *msg)
 {
-    return admin_change_apply(map, context, real_ms(planner), msg);
+    const Gabion__AdministerRequest *request =
+        (const Gabion__AdministerRequest *)rpc_request_message(context);
+    int rc = check_caller(map, context, NULL);
+
+    if (rc == 0) {
+        rc = admin_change_apply(map, request, real_ms(planner), msg);
+    }
+    return rc == 0 ? check_caller(map, context, msg) : rc;
 }
 
 /* Errors: those of planner_slots_check_mounts() and planner_read_map() */
@@ -49,6 +78,14 @@ static void log_change(const Gabion__AdministerRequest *request)
     } else if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_SHARDS) {
         log_info("target of the slots changed shards=%" PRIu32,
                  request->shards->n_shards);
+    } else if (request->body_case ==
+               GABION__ADMINISTER_REQUEST__BODY_IDENTITY) {
+        static const char *const actions[] = { "seen", "added", "revoked" };
+        const Gabion__AdminIdentity *identity = request->identity->identity;
+
+        log_info("audit %s=admin/%s serial=%s",
+                 actions[request->identity->action], identity->name,
+                 identity->serial[0] != '\0' ? identity->serial : "all");
     } else {
         const Gabion__SetMaintenance *change = request->maintenance;
 
@@ -70,7 +107,7 @@ void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
                  : 0;
 
     if (rc == 0) {
-        rc = planner_change(planner, edit_request, request, &msg);
+        rc = planner_change(planner, edit_request, rpc, &msg);
     }
     if (rc == 0) {
         log_change(request);

@@ -15,7 +15,7 @@
 #include "common/clock.h"
 #include "ctl/join.h"
 #include "proto/cluster_client.h"
-#include "proto/renewal.h"
+#include "proto/identity/renewal.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"
 #include "tests/lib/loopback.h"

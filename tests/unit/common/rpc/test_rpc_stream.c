@@ -1,17 +1,21 @@
 /* Streams of frames, both ends. A frame begins with a struct mark. */
 #include <errno.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_server.h"
 #include "common/rpc/rpc_stream.h"
 #include "proto/block.pb-c.h"
+#include "tests/lib/identity_files.h"
 #include "tests/run_suite.h"
 
 #define METHOD   "/gabion.Test/Frames"
@@ -118,7 +122,7 @@ static void on_closed(void *state)
     (void)pthread_mutex_unlock(&hub.lock);
 }
 
-static void start_server(const char *listen)
+static void start_guarded(const struct rpc_guard *guard)
 {
     const struct rpc_stream_method method = { METHOD, on_opened, on_frame,
                                               on_closed, &hub };
@@ -128,14 +132,18 @@ static void start_server(const char *listen)
 
     /* The port may be in use for a moment after the last server. */
     do {
-        rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, NULL, 0, 2,
-                            &hub.server, &msg);
+        rc = rpc_server_new(guard, NULL, 0, 2, &hub.server, &msg);
     } while (rc == -EADDRINUSE && clock_mono_ms() < end);
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(rpc_server_add_stream(hub.server, &method), 0);
     ck_assert_int_eq(rpc_server_start(hub.server), 0);
     (void)snprintf(hub.address, sizeof hub.address, "127.0.0.1:%d",
                    rpc_server_port(hub.server));
+}
+
+static void start_server(const char *listen)
+{
+    start_guarded(&(struct rpc_guard){ .listen = listen });
 }
 
 static void stop_server(void)
@@ -542,6 +550,112 @@ START_TEST(threads_may_send_at_once)
 }
 END_TEST
 
+/* ----------------------------------------------------------------- with TLS */
+
+static _Atomic uint64_t refused_node;
+static uint64_t calling_node; /* under hub.lock, like the addresses */
+static char direct_address[RPC_CALLER_ADDRESS_SIZE];
+static char relayed_addresses[2][RPC_CALLER_ADDRESS_SIZE];
+
+/* rpc_guard.admit */
+static int admit(void *context,
+                 const struct rpc_caller *caller,
+                 const char *method,
+                 struct errmsg *why)
+{
+    struct rpc_caller relayed = *caller;
+
+    (void)context;
+    (void)method;
+    (void)why;
+    (void)pthread_mutex_lock(&hub.lock);
+    calling_node = caller->role.id;
+    rpc_caller_address(caller, direct_address);
+    relayed.forwarded_from = "ipv6:%5Bfe80::1%2512%5D:7"; /* by release 0.3 */
+    rpc_caller_address(&relayed, relayed_addresses[0]);
+    relayed.forwarded_from = "ipv6:[fe80::1%12]:7";
+    rpc_caller_address(&relayed, relayed_addresses[1]);
+    (void)pthread_mutex_unlock(&hub.lock);
+    return caller->role.id == refused_node ? -EACCES : 0;
+}
+
+static void become(const char *role)
+{
+    struct identity *identity = identity_make("ours", role);
+
+    ck_assert_int_eq(rpc_client_set_identity(client, identity), 0);
+    identity_unref(identity);
+}
+
+static void open_secure_stream(const char *host)
+{
+    struct rpc_guard guard = { .listen = hub.address, .admit = admit };
+
+    stop_server();
+    refused_node = 0;
+    guard.identity = identity_make("ours", "node/1");
+    (void)snprintf(hub.address, sizeof hub.address, "%s:0", host);
+    start_guarded(&guard);
+    identity_unref(guard.identity);
+    (void)snprintf(hub.address, sizeof hub.address, "%s:%d", host,
+                   rpc_server_port(hub.server));
+    become("node/2");
+    open_stream(0);
+    await_up(true);
+}
+
+START_TEST(a_stream_ends_with_the_rights_of_its_caller)
+{
+    int64_t end_ms;
+
+    open_secure_stream("127.0.0.1");
+    refused_node = 2;
+    end_ms = clock_mono_ms() + SOON_MS;
+    for (uint64_t i = 1; status().is_up; i++) {
+        (void)send_numbered(i, 100);
+        breathe(end_ms);
+    }
+}
+END_TEST
+
+START_TEST(a_stream_moves_to_a_new_certificate)
+{
+    open_secure_stream("127.0.0.1");
+    become("node/3");
+    await(&calling_node, 3);
+    await_up(true);
+    send_surely(1, 100);
+    await(&hub.n_frames, 1);
+}
+END_TEST
+
+static bool has_ipv6(void)
+{
+    struct sockaddr_in6 at = { .sin6_family = AF_INET6,
+                               .sin6_addr = IN6ADDR_LOOPBACK_INIT };
+    int fd = socket(AF_INET6, SOCK_STREAM, 0);
+    bool is_bound = bind(fd, (struct sockaddr *)&at, sizeof at) == 0;
+
+    (void)close(fd);
+    return is_bound;
+}
+
+START_TEST(addresses_are_not_percent_encoded)
+{
+    const char *host = has_ipv6() ? "[::1]" : "127.0.0.1";
+    char expected[2 * RPC_CALLER_ADDRESS_SIZE];
+
+    open_secure_stream(host);
+    (void)pthread_mutex_lock(&hub.lock);
+    ck_assert_msg(strstr(direct_address, host) != NULL, "%s", direct_address);
+    (void)snprintf(expected, sizeof expected, "ipv6:[fe80::1%%12]:7,via=%s",
+                   direct_address);
+    ck_assert_str_eq(relayed_addresses[0], expected);
+    ck_assert_str_eq(relayed_addresses[1], expected);
+    (void)pthread_mutex_unlock(&hub.lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rpc_stream");
@@ -561,6 +675,14 @@ int main(void)
     tcase_add_test(tc, streams_close_in_any_state);
     tcase_add_test(tc, calls_that_are_no_streams_are_refused);
     tcase_add_test(tc, threads_may_send_at_once);
+    suite_add_tcase(suite, tc);
+    tc = tcase_create("tls");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_checked_fixture(tc, identity_files_make, identity_files_remove);
+    tcase_set_timeout(tc, 100);
+    tcase_add_test(tc, a_stream_ends_with_the_rights_of_its_caller);
+    tcase_add_test(tc, a_stream_moves_to_a_new_certificate);
+    tcase_add_test(tc, addresses_are_not_percent_encoded);
     suite_add_tcase(suite, tc);
     /* gRPC's backup poller would hide a client that does not poll. */
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */

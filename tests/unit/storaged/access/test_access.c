@@ -14,6 +14,7 @@
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/client.h"
+#include "ctl/identities.h"
 #include "proto/cluster_client.h"
 #include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
@@ -659,6 +660,29 @@ static void check_forwarded_restrictions(const struct rpc_server *relay)
     rpc_client_free(admin);
 }
 
+/* The relay admits every caller, as if its map were outdated. */
+static void check_forwarded_revocation(const struct rpc_server *relay)
+{
+    struct rpc_client *kept =
+        connect_through(relay, identity_issue("ours", "admin/ann", DAY_S));
+    const char *path = identity_issue("ours", "admin/ann", DAY_S);
+    struct rpc_client *lost = connect_through(relay, path);
+    const struct arguments arguments = { .words = &path, .yes = true };
+    const struct invocation revoke = { kept, fetch_map(kept), &arguments,
+                                       stderr };
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+    struct errmsg msg = { "" };
+
+    while (identities_revoke(&revoke, &msg) != 0 ||
+           !is_refused(lost, "/gabion.Meta/Lookup")) {
+        ck_assert_msg(clock_mono_ms() < end_ms, "not refused: %s", msg.text);
+    }
+    ck_assert(!is_refused(kept, "/gabion.Meta/Lookup"));
+    cluster_map_unref(revoke.map);
+    rpc_client_free(lost);
+    rpc_client_free(kept);
+}
+
 START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
 {
     struct rpc_client *rpc =
@@ -682,6 +706,7 @@ START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
     ck_assert_int_eq(rpc_server_start(server), 0);
     check_forwarded_roles(server);
     check_forwarded_restrictions(server);
+    check_forwarded_revocation(server);
     relay_stop(relay);
     rpc_server_stop(server, 0);
     rpc_server_free(server);

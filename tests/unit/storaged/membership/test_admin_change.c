@@ -13,6 +13,7 @@
 #include "proto/cluster_settings.h"
 #include "proto/cluster_slots.h"
 #include "storaged/membership/admin_change.h"
+#include "storaged/membership/identity_change.h"
 #include "storaged/membership/slot_change.h"
 #include "storaged/state/conf_watch.h"
 #include "tests/run_suite.h"
@@ -351,6 +352,83 @@ START_TEST(an_impossible_target_gives_no_valid_map)
 }
 END_TEST
 
+#define RECORD GABION__IDENTITY_ACTION__IDENTITY_RECORD
+#define ADD    GABION__IDENTITY_ACTION__IDENTITY_ADD
+#define REVOKE GABION__IDENTITY_ACTION__IDENTITY_REVOKE
+
+static int change_identity(Gabion__IdentityAction action,
+                           const char *name,
+                           const char *serial)
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__ChangeIdentity change = GABION__CHANGE_IDENTITY__INIT;
+    struct cluster_admin admin = { .name = "" };
+    Gabion__AdminIdentity identity = cluster_admins_message(&admin);
+
+    (void)snprintf(admin.name, sizeof admin.name, "%s", name);
+    (void)snprintf(admin.certificate.serial, CERTIFICATE_SERIAL_SIZE, "%s",
+                   serial);
+    change.action = action;
+    change.identity = &identity;
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY;
+    request.identity = &change;
+    return apply(&request);
+}
+
+static bool is_revoked(const char *name, const char *serial)
+{
+    struct cluster_map *decoded = decode();
+    bool result = cluster_admins_is_revoked(decoded, name, serial);
+
+    cluster_map_unref(decoded);
+    ck_assert_int_eq(identity_change_check_caller(map, name, serial, &msg),
+                     result ? -EPERM : 0);
+    return result;
+}
+
+START_TEST(a_revoked_name_admits_only_what_is_added_later)
+{
+    ck_assert_int_eq(change_identity(REVOKE, "ann", ""), -EOPNOTSUPP);
+    map->feature_level = FEATURE_LEVEL_REVOCATION;
+    ck_assert_int_eq(change_identity(ADD, "ann", ""), -EINVAL);
+    ck_assert_int_eq(change_identity(ADD, "ann", "xy"), -EINVAL);
+    ck_assert_int_eq(change_identity(RECORD, "ann", "02"), 0);
+    ck_assert_int_eq(change_identity(REVOKE, "ann", "01"), 0);
+    ck_assert_int_eq(change_identity(RECORD, "ann", "01"), -EALREADY);
+    ck_assert(is_revoked("ann", "01") && !is_revoked("ann", "02"));
+    ck_assert_int_eq(change_identity(REVOKE, "ann", ""), 0);
+    ck_assert_int_eq(change_identity(REVOKE, "ann", ""), -EALREADY);
+    ck_assert_int_eq(change_identity(RECORD, "ann", "03"), -EALREADY);
+    ck_assert_int_eq(change_identity(ADD, "ann", "02"), -EKEYREVOKED);
+    ck_assert_int_eq(change_identity(ADD, "ann", "04"), 0);
+    ck_assert(is_revoked("ann", "02") && is_revoked("ann", "03"));
+    ck_assert(!is_revoked("ann", "04") && !is_revoked("anna", "05"));
+    ck_assert_int_eq(change_identity(REVOKE, "ann", ""), 0);
+    ck_assert(is_revoked("ann", "04"));
+}
+END_TEST
+
+START_TEST(a_full_list_of_identities_drops_no_revocation)
+{
+    map->feature_level = FEATURE_LEVEL_REVOCATION;
+    ck_assert_int_eq(change_identity(RECORD, "root", "01"), 0);
+    for (unsigned i = 0; i < CLUSTER_ADMINS_MAX; i++) {
+        char serial[16];
+
+        (void)snprintf(serial, sizeof serial, "%04X", i);
+        ck_assert_int_eq(change_identity(REVOKE, "ann", serial), 0);
+    }
+    ck_assert(is_revoked("ann", "0000") && !is_revoked("root", "01"));
+    if (_i == 0) {
+        ck_assert_int_eq(change_identity(REVOKE, "bob", ""), -ENOSPC);
+    } else {
+        ck_assert_int_eq(change_identity(REVOKE, "ann", ""), 0);
+        ck_assert_int_eq(change_identity(REVOKE, "bob", ""), 0);
+        ck_assert(is_revoked("ann", "0000") && is_revoked("bob", "01"));
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("admin_change");
@@ -370,6 +448,9 @@ int main(void)
     tcase_add_test(tcase, an_impossible_target_gives_no_valid_map);
     tcase_add_loop_test(tcase, an_edit_without_effect_gets_a_warning, 0,
                         N(edits));
+    tcase_add_test(tcase, a_revoked_name_admits_only_what_is_added_later);
+    tcase_add_loop_test(tcase, a_full_list_of_identities_drops_no_revocation, 0,
+                        2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,4 +1,4 @@
-#include "proto/renewal.h"
+#include "proto/identity/renewal.h"
 
 #include <errno.h>
 #include <stdlib.h>

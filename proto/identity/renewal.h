@@ -1,7 +1,8 @@
 /* Renewal of this program's certificate. When half of the certificate's
  * lifetime has passed, the program requests a new one (RPC Renew) from any node
  * that holds the cluster's certificate authority. An administrator's
- * certificate is not renewed, because expiry is the only way to revoke it. */
+ * certificate is not renewed, because its successor would escape a revocation.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -1,0 +1,26 @@
+/* What identifies a certificate, and when it ends. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* A serial number has at most 20 bytes (RFC 5280, 4.1.2.2). */
+#define CERTIFICATE_SERIAL_SIZE 41
+
+struct certificate {
+    /* As `openssl x509 -serial` prints it. Of a longer one, the last digits. */
+    char serial[CERTIFICATE_SERIAL_SIZE];
+    int64_t ends_s; /* since the epoch */
+};
+
+/* Read the first certificate in a PEM text, without verifying it. Results are
+ * cached, so this is cheap enough for every RPC. Thread-safe.
+ *
+ * Errors: -EINVAL  There is none, or OpenSSL is out of memory. */
+MUST_CHECK int certificate_read(const char *pem,
+                                struct certificate *ret_certificate);
+
+/* Whether `text` has the form of certificate.serial. */
+bool certificate_is_serial(const char *text);
