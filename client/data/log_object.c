@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/object/object_rebuild.h"
 
 #include "client/data/file_types.h"
 #include "client/data/log_impl.h"
@@ -311,15 +312,15 @@ static struct object_writer *finish_locked(struct log_object *object)
     return writer;
 }
 
-int log_object_sync(struct log_object *object, enum log_wait wait)
+static int make_durable(struct log_object *object,
+                        int (*how)(struct object_writer *writer))
 {
     struct object_writer *done = NULL;
     int rc = 0;
 
     (void)pthread_mutex_lock(&object->sync_lock);
     if (!object->is_synced) {
-        rc = wait == LOG_WAIT_FULL ? object_writer_sync(object->writer)
-                                   : object_writer_try_sync(object->writer);
+        rc = how(object->writer);
         object->needs_copy = rc != 0;
         if (rc == 0) {
             LOCK_GUARD(&object->lock);
@@ -330,6 +331,17 @@ int log_object_sync(struct log_object *object, enum log_wait wait)
     (void)pthread_mutex_unlock(&object->sync_lock);
     object_writer_free(done);
     return rc;
+}
+
+int log_object_sync(struct log_object *object, enum log_wait wait)
+{
+    return make_durable(object, wait == LOG_WAIT_FULL ? object_writer_sync
+                                                      : object_writer_try_sync);
+}
+
+int log_object_rebuild(struct log_object *object)
+{
+    return make_durable(object, object_rebuild);
 }
 
 bool log_object_pin(struct log_object *object)

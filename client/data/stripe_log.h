@@ -130,6 +130,10 @@ bool log_object_was_sent(struct log_object *object);
  * must be stored. Errors: those of object_writer_sync() */
 MUST_CHECK int log_object_sync(struct log_object *object, enum log_wait wait);
 
+/* Make a committed object durable after log_object_sync() has failed with -EIO.
+ * Errors: those of object_rebuild() */
+MUST_CHECK int log_object_rebuild(struct log_object *object);
+
 /* Make a durable copy of a sealed object whose stripes have all been stored,
  * for the files of `pool` (common/object_id.h). The object owns the copy, and
  * the next call continues with it, so retries take no more space.

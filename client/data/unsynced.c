@@ -145,6 +145,11 @@ static int sync_one(struct unsynced *list,
     do {
         rc = log_object_sync(entry->object, wait);
         rc = rc == -EIO ? check_unused(list->meta, entry->ino, id) : rc;
+        if (rc == -EIO && wait == LOG_WAIT_FULL) {
+            rc = log_object_rebuild(entry->object);
+            /* The shard may have moved the data meanwhile. */
+            rc = rc == -EIO ? check_unused(list->meta, entry->ino, id) : rc;
+        }
     } while (wait == LOG_WAIT_FULL && objio_must_retry(list->objio, rc));
     return rc;
 }

@@ -53,7 +53,8 @@ MUST_CHECK int unsynced_add_clone(struct unsynced *list,
 
 /* Sync the objects of one file, or of all files (UNSYNCED_ALL). An object whose
  * blocks are missing is dropped from the list if its file no longer refers to
- * it, because the blocks were then deleted deliberately.
+ * it, because the blocks were then deleted deliberately. Otherwise they are
+ * rebuilt from the remaining ones.
  *
  * Stops at the first failure. Unsynced objects stay listed for a retry, except
  * those that can never become durable (-EIO), which are reported once.

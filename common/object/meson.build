@@ -6,6 +6,7 @@ common_sources += files(
   'frame_cache.c',
   'get_merger.c',
   'object_read.c',
+  'object_rebuild.c',
   'object_sync.c',
   'object_write.c',
   'objio.c',

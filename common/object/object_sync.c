@@ -371,34 +371,6 @@ static bool can_use_spares(const struct sync *sync)
            fewest_blocks(writer, 1u << PLACED_DURABLE) >= writer->policy.k;
 }
 
-/* Nodes that have a block already only confirm it. After a failure, the
- * remaining stripes keep waiting for their nodes. */
-static void store_again(struct object_writer *writer)
-{
-    const struct objio_policy *policy = &writer->policy;
-    const struct object_info info = { .id = writer->id,
-                                      .size = writer->size,
-                                      .k = policy->k,
-                                      .m = policy->m,
-                                      .unit = objio_policy_object_unit(policy),
-                                      .may_be_deleted = true };
-    uint64_t capacity = (uint64_t)policy->k * policy->unit;
-    int rc = 0;
-
-    for (uint32_t i = 0; rc == 0 && i * capacity < info.size; i++) {
-        size_t length = (size_t)MIN(capacity, info.size - i * capacity);
-        struct buf *buf = buf_new(objio_stripe_buf_size(policy));
-
-        rc = buf != NULL ? objio_read(writer->objio, &info, i * capacity,
-                                      length, buf->data)
-                         : -ENOMEM;
-        if (rc == 0) {
-            rc = object_writer_put(writer, i, buf, length);
-        }
-        buf_unref(buf);
-    }
-}
-
 /* The result once the deadline has passed. */
 static int conclude(const struct sync *sync)
 {
@@ -428,7 +400,8 @@ static int run(struct sync *sync, bool is_patient)
         if (clock_mono_ms() >= replace_ms && can_use_spares(sync)) {
             replace_ms = INT64_MAX;
             end_syncs(sync);
-            store_again(writer);
+            /* After a failure, the other stripes wait for their nodes. */
+            (void)object_writer_store_again(writer);
             sync->deadline_ms =
                 MAX(sync->deadline_ms, clock_mono_ms() + SYNC_GRACE_MS);
             continue;

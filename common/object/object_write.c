@@ -508,7 +508,7 @@ static int store(struct put *put)
             return 0;
         } else if (put->writer->is_cancelled) {
             return -ECANCELED;
-        } else if (now_ms >= put->deadline_ms &&
+        } else if (now_ms >= put->deadline_ms && !put->writer->is_rebuild &&
                    objio_must_retry(put->writer->objio, put_error(put))) {
             put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;
         } else if (is_full(put) || now_ms >= put->deadline_ms) {

@@ -1,5 +1,5 @@
 /* The object writer's record of which node stored which block. Private to
- * object_write.c and object_sync.c. */
+ * object_write.c, object_sync.c and object_rebuild.c. */
 #pragma once
 
 #include "common/object/objio_impl.h"
@@ -34,6 +34,7 @@ struct object_writer {
     uint32_t n_nodes;
     uint32_t n_blocks; /* k + m */
     bool makes_room;   /* see object_writer_use_reserve() */
+    bool is_rebuild;   /* made by object_rebuild() */
     _Atomic bool is_cancelled;
     struct cipher_key key; /* if policy.is_encrypted */
 
@@ -46,6 +47,11 @@ struct object_writer {
                               atomic for readers */
     bool has_misplaced; /* Some block is on a spare node; atomic for readers. */
 };
+
+/* Read the stripes back and put them again, until one fails. A node that has a
+ * block already only confirms it.
+ * Errors: those of objio_read() and object_writer_put() */
+int object_writer_store_again(struct object_writer *writer);
 
 /* Map the `rc` of a put or sync to an error that callers may see. */
 int object_writer_error(int rc);

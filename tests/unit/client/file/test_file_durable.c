@@ -164,6 +164,24 @@ START_TEST(an_overwrite_is_sent_again_if_some_nodes_lose_it)
 }
 END_TEST
 
+START_TEST(committed_blocks_that_some_nodes_lose_are_rebuilt)
+{
+    struct file *file = create_file(INO);
+
+    file_fake_set_node(fake, 1, FAKE_FORGETS);
+    file_fake_set_node(fake, 2, FAKE_FORGETS);
+    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE + 1000), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(_i == 0 ? file_fsync(file) : file_sync_to_replace(file),
+                     0);
+    file_fake_restart_all(fake, true);
+    file_fake_set_node(fake, 3, FAKE_GONE);
+    file_fake_set_node(fake, 4, FAKE_GONE);
+    check_stored(INO, 2 * STRIPE + 1000);
+    file_put(file);
+}
+END_TEST
+
 /* This mount still takes the file for empty. */
 START_TEST(data_of_another_mount_is_not_overwritten_unsynced)
 {
@@ -357,6 +375,8 @@ int main(void)
     tcase_add_loop_test(
         tcase, data_of_another_mount_is_not_overwritten_unsynced, 0, 2);
     tcase_add_test(tcase, an_overwrite_is_sent_again_if_some_nodes_lose_it);
+    tcase_add_loop_test(
+        tcase, committed_blocks_that_some_nodes_lose_are_rebuilt, 0, 2);
     tcase_add_test(tcase, a_lost_rewrite_leaves_a_truncated_file_readable);
     tcase_add_test(tcase,
                    an_append_does_not_endanger_the_page_that_it_continues);

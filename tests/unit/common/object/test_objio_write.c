@@ -6,6 +6,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/object/object_rebuild.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
@@ -352,12 +353,14 @@ START_TEST(sync_does_without_one_node_but_not_two)
 }
 END_TEST
 
-START_TEST(sync_stops_waiting_for_nodes_that_are_declared_dead)
+/* The object is plain, or compressed and encrypted. */
+START_TEST(blocks_of_nodes_that_are_declared_dead_are_rebuilt)
 {
     struct cluster *c = new_cluster(8, &ec42);
     struct placement_node nodes[8];
     struct placement *without;
 
+    c->policy.is_encrypted = c->policy.is_compressed = _i == 1;
     begin_object(c, 2 * STRIPE);
     put_all(c);
     for (uint32_t i = 0; i < 8; i++) {
@@ -375,6 +378,15 @@ START_TEST(sync_stops_waiting_for_nodes_that_are_declared_dead)
     objio_set_placement(c->objio, without, LAYOUT + 1);
     ck_assert_int_eq(object_writer_sync(c->writer), -EIO);
     set_timeout(c, LONG_MS);
+    expect_readable(c);
+
+    ck_assert_int_eq(object_rebuild(c->writer), 0);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 0);
+    for (uint32_t node = 1; node <= 8; node++) {
+        block_fake_restart(c->fake, node, true);
+    }
+    block_fake_lose(c->fake, c->nodes[0]);
+    block_fake_lose(c->fake, c->nodes[3]);
     expect_readable(c);
     placement_unref(without);
     free_cluster(c);
@@ -464,7 +476,8 @@ int main(void)
     tcase_add_test(writes, sync_does_without_one_node_but_not_two);
     tcase_add_loop_test(
         writes, sync_uses_spares_for_two_nodes_that_fail_after_the_puts, 0, 2);
-    tcase_add_test(writes, sync_stops_waiting_for_nodes_that_are_declared_dead);
+    tcase_add_loop_test(
+        writes, blocks_of_nodes_that_are_declared_dead_are_rebuilt, 0, 2);
     tcase_add_loop_test(
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
     tcase_add_test(writes, what_sync_promised_outlives_a_power_cut);

@@ -1,0 +1,73 @@
+#include "common/object/object_rebuild.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "common/object/object_writer.h"
+
+int object_writer_store_again(struct object_writer *writer)
+{
+    const struct objio_policy *policy = &writer->policy;
+    const struct object_info info = { .id = writer->id,
+                                      .size = writer->size,
+                                      .k = policy->k,
+                                      .m = policy->m,
+                                      .unit = objio_policy_object_unit(policy),
+                                      .may_be_deleted = !writer->is_rebuild };
+    uint64_t capacity = (uint64_t)policy->k * policy->unit;
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i * capacity < info.size; i++) {
+        size_t length = (size_t)MIN(capacity, info.size - i * capacity);
+        struct buf *buf = buf_new(objio_stripe_buf_size(policy));
+
+        rc = buf != NULL ? objio_read(writer->objio, &info, i * capacity,
+                                      length, buf->data)
+                         : -ENOMEM;
+        if (rc == 0) {
+            rc = object_writer_put(writer, i, buf, length);
+        }
+        buf_unref(buf);
+    }
+    return rc;
+}
+
+/* A writer keeps the placement that it began with, so this takes a new one. It
+ * must use the object's key, and not be assigned the newest. */
+static int new_writer(const struct object_writer *old,
+                      struct object_writer **ret_writer)
+{
+    struct objio_policy keyless = old->policy;
+    struct object_id id = old->id;
+    int rc;
+
+    keyless.is_encrypted = false;
+    rc = object_writer_new(old->objio, &keyless, &id, ret_writer);
+    if (rc == 0) {
+        (*ret_writer)->policy = old->policy;
+        (*ret_writer)->key = old->key;
+        (*ret_writer)->size = old->size;
+        (*ret_writer)->is_rebuild = true;
+    }
+    return rc;
+}
+
+int object_rebuild(struct object_writer *writer)
+{
+    struct object_writer *again = NULL;
+    int rc = new_writer(writer, &again);
+
+    if (rc == 0) {
+        rc = object_writer_store_again(again);
+    }
+    if (rc == 0) {
+        rc = object_writer_sync(again);
+    }
+    if (rc == 0) {
+        __atomic_store_n(&writer->has_misplaced, true, __ATOMIC_RELAXED);
+        __atomic_store_n(&writer->missing, object_writer_missing(again),
+                         __ATOMIC_RELAXED);
+    }
+    object_writer_free(again);
+    return rc;
+}
