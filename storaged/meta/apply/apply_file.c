@@ -104,8 +104,11 @@ static int set_size(struct apply *apply,
                     struct meta_inode *inode,
                     uint64_t size)
 {
-    int rc = 0;
+    int rc = apply_check_no_appends(apply, inode->ino);
 
+    if (rc != 0) {
+        return rc;
+    }
     if (size < inode->size) {
         rc = punch(apply, inode, size, inode->size);
     }
@@ -313,6 +316,9 @@ static int check_file(struct apply *apply,
         return -ESTALE;
     }
     rc = apply_check_late_write(apply, file, &inode);
+    if (rc == 0 && file->end > inode.size) {
+        rc = apply_check_no_appends(apply, inode.ino);
+    }
     return rc != 0 ? rc : check_regular(&inode, -EINVAL);
 }
 
@@ -610,6 +616,9 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     if (rc == 0) {
         rc = check_allocate(op, &inode);
     }
+    if (rc == 0) {
+        rc = apply_check_no_appends(apply, inode.ino);
+    }
     if (rc == 0 && op->how != HOW_EXTEND) {
         rc = punch(apply, &inode, op->offset, end);
     } else if (rc == 0 && end <= inode.size) {
@@ -752,6 +761,9 @@ int apply_clone(struct apply *apply, const Gabion__Clone *op)
     }
     if (rc == 0) {
         rc = check_clone(op, &source, &inode, &length);
+    }
+    if (rc == 0) {
+        rc = apply_check_no_appends(apply, inode.ino);
     }
     if (rc == 0 && length > 0) {
         rc = clone_range(apply, op, &length, &inode);

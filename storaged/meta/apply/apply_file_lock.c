@@ -21,6 +21,9 @@
 #define TYPE_NONE   0u
 #define TYPE_SHARED 1u
 
+/* The byte that mounts lock for an append. flock(2) never covers it. */
+#define APPEND_BYTE 0
+
 /* Run a statement on the table, with its columns bound. */
 static int run_on_range(struct apply *apply,
                         enum meta_statement which,
@@ -257,8 +260,12 @@ int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Errors: -EBUSY another session has an exclusive lock of this kind */
-static int check_exclusive(struct apply *apply, uint64_t ino, bool whole)
+/* Errors: -EBUSY another session has an exclusive lock of this kind on any
+ * byte up to `limit` */
+static int check_exclusive(struct apply *apply,
+                           uint64_t ino,
+                           bool whole,
+                           int64_t limit)
 {
     Gabion__LockFile probe = GABION__LOCK_FILE__INIT;
     int64_t last = -1;
@@ -267,11 +274,11 @@ static int check_exclusive(struct apply *apply, uint64_t ino, bool whole)
     probe.ino = ino;
     probe.whole = whole;
     probe.type = TYPE_SHARED;
-    while (rc == 0 && last < INT64_MAX) {
+    while (rc == 0 && last < limit) {
         sqlite3_stmt *row;
 
-        rc = run_on_range(apply, META_FILE_LOCK_OTHER, &probe, last + 1,
-                          INT64_MAX, &row);
+        rc = run_on_range(apply, META_FILE_LOCK_OTHER, &probe, last + 1, limit,
+                          &row);
         if (rc == 0) {
             uint64_t session = (uint64_t)sqlite3_column_int64(row, 0);
 
@@ -288,9 +295,35 @@ int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino)
     int rc = check_lease(apply, ino);
 
     if (rc == 0) {
-        rc = check_exclusive(apply, ino, false);
+        rc = check_exclusive(apply, ino, false, INT64_MAX);
     }
-    return rc != 0 ? rc : check_exclusive(apply, ino, true);
+    return rc != 0 ? rc : check_exclusive(apply, ino, true, INT64_MAX);
+}
+
+/* An append gets its offset under the append lock. It is committed before that
+ * lock, or the lease under which it was granted, is released.
+ *
+ * A commit does not wait for the lock, because that would hold up the other
+ * files of its mount for as long as the append cannot be stored (W4). */
+int apply_check_no_appends(struct apply *apply, uint64_t ino)
+{
+    uint64_t holder = 0;
+    int rc;
+
+    if (apply->op->session == 0 ||
+        meta_db_feature_level(apply->db) < FEATURE_LEVEL_REVOCATION) {
+        return 0;
+    }
+    rc = get_lease(apply, ino, &holder);
+    if (rc == 0) {
+        return holder != apply->op->overrides ? check_lease(apply, ino) : 0;
+    }
+    if (rc != -ENOENT ||
+        apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    rc = check_exclusive(apply, ino, true, APPEND_BYTE);
+    return rc == -EBUSY ? -EINPROGRESS : rc;
 }
 
 int apply_release_file_locks(struct apply *apply, uint64_t ino)

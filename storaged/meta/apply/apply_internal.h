@@ -316,6 +316,10 @@ MUST_CHECK int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino);
  * -EINPROGRESS one has leased its locks */
 MUST_CHECK int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino);
 
+/* Check before a client's op changes the size of a regular file, or cuts its
+ * data. Errors: -EINPROGRESS another session may have uncommitted appends */
+MUST_CHECK int apply_check_no_appends(struct apply *apply, uint64_t ino);
+
 /* Handlers (apply_map.c). */
 MUST_CHECK int apply_set_map(struct apply *apply, const Gabion__SetMap *op);
 

@@ -140,7 +140,9 @@ static int check_target(struct apply *apply,
     if (ret_inode->policy != op->borrowed->policy) {
         return -EOPNOTSUPP;
     }
-    return op->borrowed->session == apply->op->session ? 0 : -ETIME;
+    return op->borrowed->session == apply->op->session
+               ? apply_check_no_appends(apply, op->ino)
+               : -ETIME;
 }
 
 int apply_clone_borrowed(struct apply *apply, const Gabion__Clone *op)
