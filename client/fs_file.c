@@ -297,6 +297,9 @@ int fs_sync_file(struct fs_file *handle)
     if (rc == 0) {
         rc = file_fsync(handle->file);
     }
+    if (rc != 0) {
+        file_set_late(handle->file);
+    }
     if (file_check_losses(handle->file, &handle->file_losses)) {
         return -EIO;
     }

@@ -189,6 +189,9 @@ int file_take_error_locked(struct file *file)
     int rc = file->is_gone ? -EIO : file->lost_error;
     int put_error = atomic_exchange(&file->put_error, 0);
 
+    if (put_error != 0) {
+        file_set_conditional_locked(file);
+    }
     file->lost_error = 0;
     return rc != 0 ? rc : put_error;
 }

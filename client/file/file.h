@@ -221,8 +221,8 @@ MUST_CHECK int file_flush_keep_errors(struct file *file);
  */
 MUST_CHECK int file_close(struct file *file);
 
-/* close(2) has failed, or a lease has ended during a change. The pending data
- * is committed only if no other client writes first. */
+/* A call has failed to save the pending data, or a lease has ended during a
+ * change. That data is committed only if no other client writes first. */
 void file_set_late(struct file *file);
 
 /* Call when fsync(2) begins, before it commits the data of closed files. A few

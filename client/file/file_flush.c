@@ -58,6 +58,15 @@ int file_flush_combine(int first_rc, int rc)
                : first_rc;
 }
 
+/* Whether the data has been refused, or its nodes have timed out. It may then
+ * be retried for any length of time, so it becomes late (W3). A mere stall does
+ * not count, or a brief outage would fail the writers of a shared file. */
+static bool cannot_be_stored(const struct flush_item *item)
+{
+    return item->rc == -ENOSPC || item->rc == -EDQUOT ||
+           (item->rc == FLUSH_STALLED && item->file->put_error != 0);
+}
+
 /* Flush the items, and record whether commits currently succeed. */
 static void run(struct file_store *store,
                 struct flush_item *items,
@@ -69,6 +78,9 @@ static void run(struct file_store *store,
     for (size_t i = 0; i < n; i++) {
         int rc = items[i].rc;
 
+        if (cannot_be_stored(&items[i])) {
+            file_set_late(items[i].file);
+        }
         if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
             store->is_failing =
                 rc != 0 && rc != -ERESTART && !flush_error_is_permanent(rc);

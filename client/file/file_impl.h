@@ -236,7 +236,8 @@ uint64_t file_size_locked(const struct file *file);
 /* The latest ctime that is known, apart from that of `active`. */
 int64_t file_ctime_locked(const struct file *file);
 
-/* Return and clear the error that is waiting to be reported; 0 if none. */
+/* Return and clear the error that is waiting to be reported; 0 if none. Data
+ * that could not be stored becomes late. */
 int file_take_error_locked(struct file *file);
 
 /* Store the attributes that the shard returned for a change by this mount. */

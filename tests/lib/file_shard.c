@@ -143,13 +143,25 @@ static bool is_layout_right(const struct object_info *info)
     return info->layout == (info->missing == 0 ? LAYOUT : 0);
 }
 
-/* Times do not matter here: every write of the fake changes them. */
-static bool is_overtaken(const struct file_fake *fake,
-                         const struct file_write *write)
+/* Call before a mount changes the inode. */
+static void note_writer(struct fake_inode *inode, const struct file_meta *meta)
 {
+    if (inode->writer != meta) {
+        inode->writer = meta;
+        inode->version_before = inode->attr.data_version;
+    }
+}
+
+/* As at a shard, a mount's own changes do not overtake its late data. */
+static bool is_overtaken(struct file_meta *meta, const struct file_write *write)
+{
+    const struct fake_inode *inode = &fake_of(meta)->inodes[write->ino];
+    uint64_t version = inode->writer == meta && !write->basis.must_match
+                           ? inode->version_before
+                           : inode->attr.data_version;
+
     return (write->basis.is_late || write->basis.must_match) &&
-           fake->inodes[write->ino].attr.data_version >
-               write->basis.data_version;
+           version > write->basis.data_version;
 }
 
 /* An object may be committed again: when the answer to its first commit was
@@ -399,7 +411,7 @@ static int commit(struct file_meta *meta,
         if (fake->inodes[what->writes[i].ino].is_gone) {
             rc = -ENOENT;
             apply = false;
-        } else if (is_overtaken(fake, &what->writes[i])) {
+        } else if (is_overtaken(meta, &what->writes[i])) {
             rc = -ESTALE;
             apply = false;
         }
@@ -408,6 +420,9 @@ static int commit(struct file_meta *meta,
         fake->n_failures--;
         rc = fake->failure_rc;
         apply = fake->failure_applied;
+    }
+    for (size_t i = 0; i < n && apply; i++) {
+        note_writer(&fake->inodes[what->writes[i].ino], meta);
     }
     if (apply) {
         apply_commit(fake, what, shard_of(meta, what->writes[0].ino));
@@ -475,6 +490,7 @@ static int set_size(struct file_meta *meta,
 
     (void)pthread_mutex_lock(&fake->meta_lock);
     fake->counts.n_set_sizes++;
+    note_writer(inode, meta);
     if (inode->attr.size != size) {
         (void)punch(fake, inode, size, UINT64_MAX);
         inode->attr.data_version++;
@@ -500,6 +516,7 @@ static int allocate(struct file_meta *meta,
     bool changes = false;
 
     (void)pthread_mutex_lock(&fake->meta_lock);
+    note_writer(inode, meta);
     if (how != 1) {
         uint64_t before = inode->attr.allocated;
 
@@ -570,6 +587,7 @@ static int clone_range(struct file_meta *meta,
     if (end > source_offset && offset + (end - source_offset) > to->attr.size) {
         to->attr.size = offset + (end - source_offset);
     }
+    note_writer(to, meta);
     to->attr.data_version++;
     reap(fake);
     *ret_attr = to->attr;

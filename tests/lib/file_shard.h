@@ -31,6 +31,8 @@ struct fake_inode {
     struct fake_extent *extents; /* ascending */
     size_t n, max;
     bool is_gone;
+    const struct file_meta *writer; /* of the last change; only compared */
+    uint64_t version_before;        /* that the previous writer has left */
 };
 
 /* One mount's view of the shard: object ids are its own. */

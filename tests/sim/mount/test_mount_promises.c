@@ -351,6 +351,32 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
 }
 END_TEST
 
+/* The file stays open, and is not leased. An fsync fails, or only write-back.
+ */
+START_TEST(data_that_has_failed_yields_to_a_later_write)
+{
+    static const uint8_t data[LARGE];
+    struct fs_file *file;
+
+    begin();
+    OK(pair_put(other, "/d/new", 'n', SMALL));
+    pair_set_nodes(2, failures[_i % 2]);
+    OK(fs_open(CALLER(other), ino_of(other, "/d/new"), O_RDWR, &file));
+    OK(fs_write(CALLER(other), file, 0, data, sizeof data));
+    if (_i / 2 == 0) {
+        ck_assert_int_ne(fs_fsync(file), 0);
+    } else {
+        pair_wait_s(70);
+    }
+    OK(pair_overwrite(writer, "new", 'x', SMALL));
+    OK(pair_sync());
+    pair_set_nodes(2, FAKE_OK);
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    ck_assert(pair_has("new", 'x', SMALL));
+    pair_end();
+}
+END_TEST
+
 /* The file is empty at the shard. It is truncated directly, or under a lease.
  */
 START_TEST(data_that_was_stuck_yields_to_a_later_truncation)
@@ -623,6 +649,8 @@ int main(void)
                         0, 2);
     tcase_add_loop_test(tcase, other_work_does_not_wait_for_a_stuck_write, 0,
                         2);
+    tcase_add_loop_test(tcase, data_that_has_failed_yields_to_a_later_write, 0,
+                        4);
     tcase_add_test(tcase, retries_store_no_new_objects);
     tcase_add_loop_test(tcase, the_source_of_a_lost_append_is_kept, 0, 6);
     tcase_add_loop_test(tcase, closed_data_whose_name_is_taken_gets_another, 0,

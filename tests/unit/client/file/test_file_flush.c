@@ -462,7 +462,7 @@ START_TEST(a_removed_file_frees_its_blocks_beside_data_that_does_not_fit)
     file_store_discard(store, INO);
     ck_assert_int_eq(file_store_commit(store, UINT32_MAX), -ENOSPC);
     ck_assert_uint_eq(counts_now().n_objects_committed, 1);
-    ck_assert_int_eq(file_store_commit(store, UINT32_MAX), 0);
+    ck_assert_int_eq(file_flush(other), 0); /* which is stuck by now */
     file_put(removed);
     file_put(other);
 }
