@@ -152,7 +152,7 @@ void fs_cache_getattr(struct client *client,
         done(context, rc, NULL);
         return;
     }
-    inode_pages_begin_read(result.inode);
+    inode_pages_begin_getattr(result.inode);
     rc = fs_revalidate(client, result.inode, true, &result.attr);
     if (rc != 0) {
         done(context, fs_stale_if_missing(rc), NULL);
@@ -162,7 +162,7 @@ void fs_cache_getattr(struct client *client,
     } else {
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
     }
-    inode_pages_end_read(result.inode);
+    inode_pages_end_getattr(result.inode);
     inode_put(result.inode);
 }
 

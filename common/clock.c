@@ -45,6 +45,15 @@ int64_t clock_mono_ns(void)
     return now < limit ? now : limit;
 }
 
+int64_t clock_skipped_ms(void)
+{
+    int64_t limit = __atomic_load_n(&limit_ns, __ATOMIC_ACQUIRE);
+    int64_t skipped = __atomic_load_n(&skipped_ns, __ATOMIC_ACQUIRE);
+    int64_t beyond = read_ns(CLOCK_MONOTONIC) - limit;
+
+    return (beyond > skipped ? beyond : skipped) / NS_PER_MS;
+}
+
 static void tick(void)
 {
     int64_t now = read_ns(CLOCK_MONOTONIC) - skipped_ns;

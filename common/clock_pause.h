@@ -24,3 +24,7 @@ MUST_CHECK int clock_skip_pauses(void);
  * an absolute deadline. INT64_MAX stays as it is. */
 int64_t clock_system_ms(int64_t mono_ms);
 struct timespec clock_system_timespec(int64_t mono_ms);
+
+/* The time that clock_mono_ms() has skipped so far. The sum of both advances as
+ * the kernel's timeouts do. */
+int64_t clock_skipped_ms(void);

@@ -39,6 +39,7 @@ struct inode_pages {
     int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */
     uint32_t n_read_write;    /* handles opened with O_RDWR */
     uint32_t n_reading;       /* see inode_pages_begin_read() */
+    uint32_t n_getattrs;      /* see inode_pages_begin_getattr() */
     uint32_t n_scans_stale;   /* scans that have found stale pages */
     bool was_opened;
     bool is_cached; /* the kernel may have pages */
@@ -107,6 +108,7 @@ struct inode {
     uint32_t n_deferred;              /* changes not yet at the shard */
     uint32_t n_owned_uses;            /* see inode_begin_owned() */
     int64_t attr_exported_ms; /* last cacheable reply of attr; 0: never */
+    int64_t attr_expires_ms;  /* see may_have_attr_locked() */
     int64_t named_until_ms;   /* expiry of its names in the kernel's cache */
     int64_t names_until_ms;   /* expiry of its entries in the kernel's cache */
     int64_t contended_until_ms; /* the kernel may cache no entries until then */

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/clock_pause.h"
 #include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
@@ -132,17 +133,30 @@ void inode_table_set_kernel(struct inode_table *table,
     table->kernel = context;
 }
 
-/* The part of `wanted_ms` that the inode's lease covers. */
-static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
+/* The clock of the kernel's timeouts. It runs while this process is paused, but
+ * not while the machine is suspended. */
+static int64_t kernel_now_ms(void)
+{
+    return clock_mono_ms() + clock_skipped_ms();
+}
+
+static int64_t lease_left_ms_locked(const struct inode *inode)
 {
     const struct inode_table *table = inode->table;
     int64_t until_ms = inode_is_owned_locked(inode)
                            ? table->owned_until_ms
                            : term_of(table, inode->ino)->until_ms;
-    int64_t ms = until_ms - KERNEL_LATE_MS - clock_boot_ms();
+
+    return until_ms - clock_boot_ms();
+}
+
+/* The part of `wanted_ms` that the inode's lease covers. */
+static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
+{
+    int64_t ms = lease_left_ms_locked(inode) - KERNEL_LATE_MS;
 
     ms = MIN(ms, wanted_ms);
-    ms = MIN(ms, table->attr_ms);
+    ms = MIN(ms, inode->table->attr_ms);
     return MAX(ms, 0);
 }
 
@@ -163,7 +177,12 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
         ms = 0;
     }
     if (ms > 0) {
+        int64_t left_ms = lease_left_ms_locked(inode);
+
         inode->attr_exported_ms = clock_mono_ms();
+        inode->attr_expires_ms =
+            kernel_now_ms() +
+            MIN(left_ms, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS);
     }
     return ms;
 }
@@ -220,10 +239,13 @@ static void await_expiry(struct inode_table *table, int64_t names_until_ms)
     }
 }
 
-static bool was_exported_locked(const struct inode *inode, int64_t within_ms)
+/* Whether the kernel may have valid attributes. They expire with the lease
+ * under which they were exported. An invalidation after that would void the
+ * GETATTR of a read that must see another mount's change. */
+static bool may_have_attr_locked(const struct inode *inode)
 {
     return inode != NULL && inode->attr_exported_ms != 0 &&
-           clock_mono_ms() - inode->attr_exported_ms < within_ms;
+           kernel_now_ms() < inode->attr_expires_ms;
 }
 
 static bool was_exported(struct inode_table *table,
@@ -231,7 +253,10 @@ static bool was_exported(struct inode_table *table,
                          int64_t within_ms)
 {
     LOCK_GUARD(&table->lock);
-    return was_exported_locked(inode_find_locked(table, ino), within_ms);
+    const struct inode *inode = inode_find_locked(table, ino);
+
+    return may_have_attr_locked(inode) &&
+           clock_mono_ms() - inode->attr_exported_ms < within_ms;
 }
 
 static int invalidate(struct inode_table *table, uint64_t ino)
@@ -250,7 +275,7 @@ void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
     struct inode *inode;
     int rc;
 
-    if (!was_exported(table, ino, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
+    if (!was_exported(table, ino, INT64_MAX)) {
         return;
     }
     while ((rc = invalidate(table, ino)) == -ENOENT &&
@@ -370,7 +395,7 @@ static uint64_t recall_next_locked(struct hash_link *link,
         inode->swept = term->recalled;
         inode_drop_xattrs_locked(inode);
         *names_until_ms = MAX(*names_until_ms, inode->names_until_ms);
-        if (was_exported_locked(inode, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
+        if (may_have_attr_locked(inode)) {
             return inode->ino;
         }
     }

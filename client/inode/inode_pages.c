@@ -142,6 +142,18 @@ void inode_pages_end_read(struct inode *inode)
     inode->pages.n_reading--;
 }
 
+void inode_pages_begin_getattr(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.n_getattrs++;
+}
+
+void inode_pages_end_getattr(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.n_getattrs--;
+}
+
 bool inode_pages_check(struct inode *inode, uint64_t data_version)
 {
     LOCK_GUARD(&inode->table->lock);
@@ -156,6 +168,7 @@ void inode_pages_mark_stale(struct inode *inode, uint64_t offset)
 {
     LOCK_GUARD(&inode->table->lock);
     mark_locked(&inode->pages, offset);
+    inode->pages.resized_version = 0; /* no earlier resize has dropped them */
 }
 
 bool inode_pages_mark_mapped(struct inode *inode)
@@ -208,7 +221,7 @@ bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr)
     LOCK_GUARD(&inode->table->lock);
     return attr->size != inode->pages.kernel_size ||
            (attr->data_version == inode->pages.resized_version &&
-            !inode->pages.is_marked && !inode->pages.is_invalidating);
+            !inode->pages.is_invalidating);
 }
 
 void inode_pages_extended(struct inode *inode, uint64_t end)
@@ -406,11 +419,15 @@ static bool is_due_locked(const struct inode *inode)
 {
     const struct inode_pages *pages = &inode->pages;
 
+    if (pages->n_getattrs > 0) {
+        return false;
+    }
     if (pages->n_reading > 0) {
         return pages->n_scans_stale > SCANS_READING;
     }
     if (inode_is_fresh_locked(inode) &&
-        pages->kernel_size == inode->attr.size) {
+        pages->kernel_size == inode->attr.size &&
+        pages->resized_version != inode->attr.data_version) {
         return pages->n_scans_stale > SCANS_SIZE_KNOWN;
     }
     return pages->n_scans_stale > SCANS_SIZE_UNKNOWN;

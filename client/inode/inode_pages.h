@@ -48,10 +48,15 @@ void inode_pages_join(struct inode_table *table);
 void inode_pages_open(struct inode *inode, bool is_read_write);
 void inode_pages_close(struct inode *inode, bool is_read_write);
 
-/* Bracket the handling of a READ of pages, or of a GETATTR that precedes a
- * read. The scanner avoids invalidating pages during those requests. */
+/* Bracket the handling of a READ of pages. The scanner avoids invalidating
+ * pages meanwhile. */
 void inode_pages_begin_read(struct inode *inode);
 void inode_pages_end_read(struct inode *inode);
+
+/* Bracket the handling of a GETATTR that precedes a read. The scanner leaves
+ * stale pages to that request, however long it takes. */
+void inode_pages_begin_getattr(struct inode *inode);
+void inode_pages_end_getattr(struct inode *inode);
 
 /* The kernel is about to cache data of `data_version`, or of a later one.
  * UINT64_MAX: data that a program has written. */

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from checks import eventually, run
 from forms import sized
@@ -98,6 +99,24 @@ def mapping_follows_after_the_lease_has_expired(there, here):
     eventually(lambda: pages[:] == content(2), "the next change")
 
 
+def reads_that_wait_for_a_paused_mount_see_the_new_size(there, here):
+    sizes = [SIZE // 2, SIZE * 2] * 8
+    fds = [open_cached(f"{there}{i}", f"{here}{i}") for i in range(len(sizes))]
+    for fd in fds:
+        os.fstat(fd)
+    with ThreadPoolExecutor(len(fds)) as pool:
+        os.kill(reader_pid, signal.SIGSTOP)
+        try:
+            for i, size in enumerate(sizes):
+                replace(f"{there}{i}", content(1, size))
+            reads = [pool.submit(os.pread, fd, SIZE * 3, 0) for fd in fds]
+        finally:
+            os.kill(reader_pid, signal.SIGCONT)
+    for fd, size, read in zip(fds, sizes, reads):
+        assert read.result() == content(1, size), (size, len(read.result()), set(read.result()))
+        os.close(fd)
+
+
 def busy_mappings_lose_nothing(there, here):
     """Invalidations cross faults and writeback on both mounts. Each mount has its own page."""
     script = """import mmap, os, sys, time
@@ -140,4 +159,5 @@ run([descriptor_reads_each_change_at_once, own_change_of_attributes_hides_nothin
      uncommitted_write_at_the_end_hides_nothing,
      mapping_follows_without_any_call, mapping_is_current_under_a_lock,
      mapping_follows_after_the_lease_has_expired, busy_mappings_lose_nothing,
+     reads_that_wait_for_a_paused_mount_see_the_new_size,
      set_mtime_survives_writeback], *sys.argv[1:3])

@@ -277,6 +277,38 @@ START_TEST(a_new_size_covers_only_its_own_version)
 }
 END_TEST
 
+/* An invalidation for a second reader would void the reply to the first. */
+START_TEST(a_new_size_covers_only_the_pages_that_were_stale_before)
+{
+    Gabion__Attr attr = attr_of(inode, 6);
+
+    inode_pages_stop(table);
+    inode_pages_mark_stale(inode, 0);
+    inode_pages_export_size(inode, &attr);
+    ck_assert(inode_pages_are_resized(inode, &attr));
+    inode_pages_mark_stale(inode, 0);
+    ck_assert(!inode_pages_are_resized(inode, &attr));
+}
+END_TEST
+
+/* The invalidations of another file count the scans. */
+START_TEST(the_scanner_waits_for_a_slow_getattr)
+{
+    struct inode *other = open_and_read(INO + 1);
+
+    inode_pages_begin_getattr(inode);
+    inode_pages_mark_stale(inode, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        read_pages(other);
+        inode_pages_mark_stale(other, 0);
+        wait_for(&invalidated);
+    }
+    ck_assert(!inode_pages_check(inode, 5));
+    inode_pages_end_getattr(inode);
+    wait_for(&invalidated);
+}
+END_TEST
+
 START_TEST(nothing_waits_after_the_stop)
 {
     inode_pages_stop(table);
@@ -306,6 +338,9 @@ int main(void)
                    further_appends_need_no_invalidation_until_the_next_read);
     tcase_add_test(tcase, only_a_read_write_handle_has_dirty_mappings);
     tcase_add_test(tcase, a_new_size_covers_only_its_own_version);
+    tcase_add_test(tcase,
+                   a_new_size_covers_only_the_pages_that_were_stale_before);
+    tcase_add_test(tcase, the_scanner_waits_for_a_slow_getattr);
     tcase_add_test(tcase, nothing_waits_after_the_stop);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
