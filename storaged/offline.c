@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "storaged/health/mount_record.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/state/data_dir.h"
@@ -62,8 +63,13 @@ int offline_restore(const struct daemon_options *options,
     int rc =
         superblock_open(options->data, map->id, options->id, &superblock, msg);
 
+    if (rc == 0 && options->metadata != NULL) {
+        rc = mount_record_check(options->metadata_record, options->metadata,
+                                msg);
+    }
     if (rc == 0) {
         restore->data = options->data;
+        restore->metadata = options->metadata;
         restore->cluster = map->id;
         restore->node = options->id;
         restore->incarnation = superblock_incarnation(superblock);

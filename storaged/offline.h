@@ -20,7 +20,8 @@ MUST_CHECK int offline_recover(const struct daemon_options *options,
                                struct errmsg *msg);
 
 /* Run restore_run(). The caller sets `backup` and `keep_ms` of `restore`; this
- * function sets the other members. */
+ * function sets the other members. Further errors: those of
+ * mount_record_check() for the disk of the metadata. */
 MUST_CHECK int offline_restore(const struct daemon_options *options,
                                const struct cluster_map *map,
                                struct restore *restore,

@@ -18,6 +18,7 @@
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/page_convert.h"
+#include "storaged/state/meta_dir.h"
 #include "storaged/state/state_file.h"
 
 /* The version of the new map exceeds the newest one known here by more changes
@@ -36,7 +37,7 @@ struct work {
     Gabion__Backup *list;          /* owned */
     char *meta;                    /* owned: the final metadata directory */
     char *dir;                     /* owned: the temporary directory */
-    char *new_meta;                /* owned: in `dir` */
+    char *new_meta;                /* owned: in `dir`; may be a link */
     uint64_t next_session;         /* of the backup's shard 0 */
     Gabion__ClusterMap *map;       /* owned: the new one */
     struct meta_restore shards;    /* for each shard's database */
@@ -85,8 +86,30 @@ static void remove_directory(const char *path)
  */
 static void remove_new(const struct work *work)
 {
-    remove_directory(work->new_meta);
+    char *real = realpath(work->new_meta, NULL);
+
+    if (real != NULL) {
+        remove_directory(real);
+    }
+    free(real);
     remove_directory(work->dir);
+}
+
+static int create_new(struct work *work)
+{
+    const struct restore *restore = work->restore;
+    int rc = mkdir(work->dir, 0700) == 0 ? 0 : -errno;
+
+    if (rc == 0 && restore->metadata != NULL) {
+        rc = meta_dir_create(restore->data, work->new_meta, restore->metadata,
+                             restore->node, work->msg);
+    } else if (rc == 0 && mkdir(work->new_meta, 0755) != 0) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        remove_new(work);
+    }
+    return fail(work, rc, work->new_meta);
 }
 
 /* A node that has started without its metadata has a log without replicas.
@@ -466,10 +489,7 @@ static int begin(struct work *work)
         return rc;
     }
     remove_new(work);
-    rc = mkdir(work->dir, 0700) == 0 && mkdir(work->new_meta, 0755) == 0
-             ? 0
-             : -errno;
-    return fail(work, rc, work->new_meta);
+    return create_new(work);
 }
 
 /* The node must not start with its previous map, which may have more shards. */

@@ -16,6 +16,7 @@ struct restore {
     const char *backup; /* the directory (backup_manifest.h) */
     /* the node's data directory, locked by superblock_open() */
     const char *data;
+    const char *metadata; /* see state/meta_dir.h; NULL: in `data` */
     uint64_t cluster;
     uint32_t node;
     uint64_t incarnation; /* of the data directory */
@@ -27,7 +28,8 @@ struct restore {
  * `*ret_taken_ns` is the backup's point in time.
  * Errors, described in `msg`: -EEXIST the node has metadata; -ESTALE the backup
  * is of another cluster; -ENOENT not a backup; -EBADMSG it is damaged; -EINVAL
- * it is from a newer Gabion; -EIO, -ENOSPC, -ENOMEM */
+ * it is from a newer Gabion; -EIO, -ENOSPC, -ENOMEM; those of meta_dir_create()
+ */
 MUST_CHECK int restore_run(const struct restore *restore,
                            int64_t *ret_taken_ns,
                            struct errmsg *msg);

@@ -216,20 +216,51 @@ static int change_owner(const struct scan *scan, int dir, const char *name)
     return rc;
 }
 
+/* Set `scan->owner`. Returns whether root acts for a node of another user. */
+static bool find_owner(struct scan *scan)
+{
+    (void)snprintf(scan->path, sizeof scan->path, "%s/superblock", scan->data);
+    return geteuid() == 0 && stat(scan->data, &scan->owner) == 0 &&
+           (scan->owner.st_uid != 0 || lstat(scan->path, &scan->owner) == 0) &&
+           scan->owner.st_uid != 0;
+}
+
 int data_dir_restore_owner(const char *data, struct errmsg *msg)
 {
     struct scan scan = { .data = data, .visit = change_owner, .msg = msg };
     int rc = 0;
 
-    (void)snprintf(scan.path, sizeof scan.path, "%s/superblock", data);
-    if (geteuid() != 0 || stat(data, &scan.owner) != 0 ||
-        (scan.owner.st_uid == 0 && lstat(scan.path, &scan.owner) != 0) ||
-        scan.owner.st_uid == 0) {
+    if (!find_owner(&scan)) {
         return 0;
     }
     for (size_t i = 0; i < N_CLASSES && rc == 0; i++) {
         rc = scan_class(&scan, &classes[i]);
     }
+    return rc;
+}
+
+int data_dir_give(const char *data, const char *parent, const char *name)
+{
+    static const struct file_class top = { .dir = "" };
+    struct scan scan = { .data = data, .class = &top };
+    struct stat status;
+    int dir;
+    int rc = -EACCES;
+
+    if (!find_owner(&scan)) {
+        return 0;
+    }
+    dir = open(parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0) {
+        return -errno;
+    }
+    if (fstat(dir, &status) != 0) {
+        rc = -errno;
+    } else if (status.st_uid != 0 ||
+               (status.st_mode & (S_IWGRP | S_IWOTH)) != 0) {
+        rc = change_owner(&scan, dir, name);
+    }
+    (void)close(dir);
     return rc;
 }
 

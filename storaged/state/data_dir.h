@@ -23,5 +23,14 @@ MUST_CHECK int data_dir_check_access(const char *data,
  * Errors, described in `msg`: those of open(2) and chown(2) */
 MUST_CHECK int data_dir_restore_owner(const char *data, struct errmsg *msg);
 
+/* Like data_dir_restore_owner(), for the entry `name` that this process has
+ * created in `parent`, outside `data`.
+ *
+ * Errors: -EACCES only root can write to `parent`, as is usual for a mount
+ * point without its disk; those of open(2) and chown(2) */
+MUST_CHECK int data_dir_give(const char *data,
+                             const char *parent,
+                             const char *name);
+
 /* Whether `path` is a readable directory with no entry but lost+found. */
 bool data_dir_is_empty(const char *path);

@@ -13,6 +13,7 @@
 
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "storaged/state/data_dir.h"
 
 #define NAME_SIZE 32 /* of "/meta" or "/node-65535-XXXXXX" */
 
@@ -101,6 +102,34 @@ static int link_in(struct paths *paths, uint32_t node)
                : -errno;
 }
 
+static int describe(int rc, const char *parent, struct errmsg *msg)
+{
+    errmsg_set(msg,
+               "cannot keep the metadata in %s: %s: mount its disk, and "
+               "make the directory writable for this node's user",
+               parent, err_text(rc));
+    return rc;
+}
+
+int meta_dir_create(const char *data,
+                    const char *link,
+                    const char *parent,
+                    uint32_t node,
+                    struct errmsg *msg)
+{
+    struct paths paths;
+    int rc = realpath(parent, paths.parent) != NULL ? 0 : -errno;
+
+    (void)snprintf(paths.link, sizeof paths.link, "%s", link);
+    if (rc == 0) {
+        rc = create(&paths, node);
+    }
+    if (rc == 0) {
+        rc = data_dir_give(data, paths.parent, strrchr(paths.target, '/') + 1);
+    }
+    return rc != 0 ? describe(rc, parent, msg) : 0;
+}
+
 int meta_dir_link(const char *data,
                   const char *parent,
                   uint32_t node,
@@ -114,11 +143,7 @@ int meta_dir_link(const char *data,
         rc = link_in(&paths, node);
     }
     if (rc != 0) {
-        errmsg_set(msg,
-                   "cannot keep the metadata in %s: %s: mount its disk, and "
-                   "make the directory writable for this node's user",
-                   parent, err_text(rc));
-        return rc;
+        return describe(rc, parent, msg);
     }
     report_unused(&paths, node);
     return 0;

@@ -20,3 +20,14 @@ MUST_CHECK int meta_dir_link(const char *data,
                              const char *parent,
                              uint32_t node,
                              struct errmsg *msg);
+
+/* For an offline tool: durably create a new directory in `parent` for the user
+ * of `data`, and the link `link` to it. The caller fills the directory and
+ * renames the link to `meta`. After an error it removes both, if they exist.
+ *
+ * Errors, described in `msg`: those of the filesystem and of data_dir_give() */
+MUST_CHECK int meta_dir_create(const char *data,
+                               const char *link,
+                               const char *parent,
+                               uint32_t node,
+                               struct errmsg *msg);

@@ -276,6 +276,72 @@ START_TEST(tools_run_by_root_leave_the_files_to_the_node)
 }
 END_TEST
 
+/* Restore with `metadata` set to the directory "ssd". */
+static int restore_to_ssd(void)
+{
+    struct daemon_options options = { .id = 1, .data = strdup(data_dir(0)) };
+    struct cluster_map *map = make_map(FIXTURE_CLUSTER, 1, "copies:1");
+    struct restore what = { .backup = backup };
+    struct errmsg msg = { "" };
+    int64_t taken_ns;
+    int rc;
+
+    ck_assert_int_gt(asprintf(&options.metadata, "%s/ssd", dir), 0);
+    ck_assert_int_gt(asprintf(&options.metadata_record, "%s/record", dir), 0);
+    rc = offline_restore(&options, map, &what, &taken_ns, &msg);
+    cluster_map_unref(map);
+    daemon_options_clear(&options);
+    return rc;
+}
+
+/* Commands that leave the data directory in some state. */
+static const char *const ssd_states[] = {
+    "cd %s",
+    /* The node has started without metadata. */
+    "cd %s && mkdir ../ssd/node-1-old && ln -s ../ssd/node-1-old meta",
+    /* The SSD has been replaced. */
+    "ln -s ../ssd/node-1-old %s/meta",
+    /* A restore was interrupted. */
+    ("cd %s && mkdir restoring ../ssd/node-1-old"
+     " && ln -s ../../ssd/node-1-old restoring/meta"
+     " && touch restoring/meta/shard-0.db"),
+};
+
+START_TEST(metadata_is_restored_to_its_own_disk)
+{
+    ck_assert_int_eq(restore_to_ssd(), -ENOENT); /* creates the superblock */
+    run("mkdir %s/ssd", dir);
+    run(ssd_states[_i], data_dir(0));
+    ck_assert_int_eq(restore_to_ssd(), 0);
+    run("cd %s && test meta -ef ../ssd/node-1-*", data_dir(0));
+    run("cd %s && test -s meta/shard-0.db -a ! -e restoring", data_dir(0));
+    ck_assert_int_eq(restore_to_ssd(), -EEXIST);
+}
+END_TEST
+
+START_TEST(a_failed_restore_leaves_nothing_on_the_metadata_disk)
+{
+    ck_assert_int_eq(restore_to_ssd(), -ENOENT);
+    run("cd %s && mkdir ssd && (echo data = $PWD/ssd;"
+        " echo mount_point = $PWD/ssd) >record",
+        dir);
+    ck_assert_int_eq(restore_to_ssd(), -ENODEV);
+    run("cd %s && rm record && echo >>backup/meta/shard-0.db", dir);
+    ck_assert_int_eq(restore_to_ssd(), -EBADMSG);
+    run("cd %s && rmdir ../ssd && test ! -L meta", data_dir(0));
+}
+END_TEST
+
+START_TEST(root_leaves_the_metadata_disk_to_the_node)
+{
+    run("cd %s && mkdir -m 755 ../ssd && chown 4711:4712 .", data_dir(0));
+    ck_assert_int_eq(restore_to_ssd(), -EACCES);
+    run("chown 4711:4712 %s/ssd", dir);
+    ck_assert_int_eq(restore_to_ssd(), 0);
+    run("! find %s/ssd ! -uid 4711 -o ! -gid 4712 | grep .", dir);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("restore");
@@ -288,7 +354,11 @@ int main(void)
     tcase_add_loop_test(tcase, a_backup_can_be_restored_again_and_again, 0, 2);
     tcase_add_test(
         tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
+    tcase_add_loop_test(tcase, metadata_is_restored_to_its_own_disk, 0,
+                        sizeof ssd_states / sizeof *ssd_states);
+    tcase_add_test(tcase, a_failed_restore_leaves_nothing_on_the_metadata_disk);
     if (geteuid() == 0) {
+        tcase_add_test(tcase, root_leaves_the_metadata_disk_to_the_node);
         tcase_add_test(tcase, tools_run_by_root_leave_the_files_to_the_node);
     }
     suite_add_tcase(suite, tcase);
