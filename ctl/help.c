@@ -293,6 +293,8 @@ static const char fsck_page[] =
     "States of a damaged file:\n"
     "  lost             too few blocks are left: restore it from another copy\n"
     "  unavailable      unreadable until unreachable nodes return\n"
+    "  abandoned        a clone that is readable until its data is freed: copy it\n"
+    "                   with cp --reflink=never and delete the original\n"
     "  parity mismatch  readable: copy the file and delete the original\n"
     "  degraded         readable, and being repaired: gabion repair waits for that\n"
     "\n"
@@ -367,11 +369,11 @@ static const char repair_page[] =
     "gabion rebalance [--now] [--json]\n"
     "\n"
     "Wait until no block is missing or misplaced. The cluster repairs and rebalances\n"
-    "automatically, and the two commands are identical. Progress is shown on standard\n"
-    "error.\n"
+    "automatically. Progress is shown on standard error.\n"
     "\n"
     "If a node is down, the command waits until it returns or is declared dead, by\n"
-    "gabion node dead or after `dead_after` (gabion config).\n"
+    "gabion node dead or after `dead_after` (gabion config). gabion rebalance also\n"
+    "waits until each added node has started, or has been removed again.\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --now            first check that the blocks of all objects exist, which is\n"
@@ -699,6 +701,7 @@ const char *help_text(enum command help_topic)
     case COMMAND_POLICY:
         return policy_page;
     case COMMAND_REPAIR:
+    case COMMAND_REBALANCE:
         return repair_page;
     case COMMAND_BACKUP:
         return backup_page;
