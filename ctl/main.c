@@ -143,7 +143,11 @@ static int run_repair(struct rpc_client *rpc,
     static const int exits[] = {
         [REPAIR_WAIT_DONE] = EXIT_HEALTHY, [REPAIR_WAIT_LOST] = EXIT_DEGRADED
     };
-    struct repair_wait_options options = { arguments->now, arguments->json };
+    struct repair_wait_options options = {
+        .now = arguments->now,
+        .json = arguments->json,
+        .awaits_new = arguments->command == COMMAND_REBALANCE,
+    };
     struct errmsg msg = { "" };
     enum repair_wait_result result =
         repair_wait(rpc, map, &options, progress_file(arguments), stdout, &msg);
@@ -450,6 +454,7 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_FSCK:
         return run_fsck(rpc, map, arguments);
     case COMMAND_REPAIR:
+    case COMMAND_REBALANCE:
         return run_repair(rpc, map, arguments);
     case COMMAND_SCRUB:
         return run_scrub(rpc, map, arguments);

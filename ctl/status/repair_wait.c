@@ -26,6 +26,7 @@ struct pass_request {
 struct waiter {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* counted: the newest */
+    bool awaits_new;         /* see struct repair_wait_options */
     struct progress progress;
     struct pass_request requests[SHARDS_MAX];
     uint64_t n_peak; /* most objects to repair since the repair last waited */
@@ -82,10 +83,12 @@ static const struct node_status *find_down(const struct cluster_status *status)
     return NULL;
 }
 
-/* The first node that has just started on a disk, and whose share of the data
- * the map does not reflect yet; 0: none. Below level 2, the leader of shard
- * 0 may be of a release that weighs no disk. */
-static uint32_t find_joining(const struct cluster_status *status)
+/* The first node with a new disk whose share of the data the map does not
+ * reflect yet; NULL: none. Below level 2, the leader of shard 0 may be of a
+ * release that weighs no disk. */
+static const struct node_status *find_joining(
+    const struct waiter *waiter,
+    const struct cluster_status *status)
 {
     const struct cluster_map *map = status->map;
 
@@ -95,12 +98,12 @@ static uint32_t find_joining(const struct cluster_status *status)
             node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING &&
             map->feature_level >= FEATURE_LEVEL_WHOLE_FILES;
 
-        if (status->nodes[i].up && !node->is_dead && !node->is_draining &&
-            (node->incarnation == 0 || is_unweighed)) {
-            return node->id;
+        if ((status->nodes[i].up || waiter->awaits_new) && !node->is_dead &&
+            !node->is_draining && (node->incarnation == 0 || is_unweighed)) {
+            return &status->nodes[i];
         }
     }
-    return 0;
+    return NULL;
 }
 
 /* Whether nothing is left to be done. */
@@ -119,7 +122,7 @@ static bool is_finished(const struct waiter *waiter,
             return false;
         }
     }
-    return find_joining(status) == 0 && find_down(status) == NULL &&
+    return find_joining(waiter, status) == NULL && find_down(status) == NULL &&
            status->repair.n_absent == 0 && status->repair.n_unverified == 0;
 }
 
@@ -127,7 +130,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
     const struct node_status *down = find_down(status);
-    uint32_t joining = find_joining(status);
+    const struct node_status *joining = find_joining(waiter, status);
     struct errmsg words;
 
     waiter->n_peak = status_find_obstacle(repair) == OBSTACLE_NONE
@@ -142,14 +145,20 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
             "waiting for node %" PRIu32
             " to return or to be declared dead (gabion node dead %" PRIu32 ")",
             down->id, down->id);
+    } else if (joining != NULL && !joining->up) {
+        errmsg_set(&words,
+                   "waiting for node %" PRIu32
+                   " to start or to be removed (gabion node remove %" PRIu32
+                   ")",
+                   joining->id, joining->id);
     } else if (repair->n_nodes_needed > 0) {
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
                    repair->n_nodes_needed,
                    repair->n_nodes_needed > 1 ? "s" : "");
-    } else if (joining != 0) {
+    } else if (joining != NULL) {
         errmsg_set(&words,
                    "waiting for node %" PRIu32 " to get its share of the data",
-                   joining);
+                   joining->id);
     } else {
         errmsg_set(&words, "checking block locations");
     }
@@ -211,7 +220,9 @@ enum repair_wait_result repair_wait(struct rpc_client *rpc,
                                     struct errmsg *msg)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
-    struct waiter waiter = { .rpc = rpc, .map = cluster_map_ref(map) };
+    struct waiter waiter = { .rpc = rpc,
+                             .map = cluster_map_ref(map),
+                             .awaits_new = options->awaits_new };
     enum repair_wait_result result = REPAIR_WAIT_FAILED;
     int rc;
 

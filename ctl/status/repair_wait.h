@@ -16,8 +16,9 @@ enum repair_wait_result {
 };
 
 struct repair_wait_options {
-    bool now;  /* first make the shards check the blocks of all objects */
-    bool json; /* print JSON */
+    bool now;        /* first make the shards check the blocks of all objects */
+    bool json;       /* print JSON */
+    bool awaits_new; /* wait for added nodes that have never started */
 };
 
 /* Wait for the repair to finish and print the result. There is no time limit,

@@ -1,6 +1,6 @@
 /* Waiting for nodes that have just been started to register with their cluster.
  * Until then, other commands cannot distinguish a busy new node from one that
- * was added but never set up, for which `gabion rebalance` must not wait. */
+ * was added but never set up, for which `gabion repair` must not wait. */
 #pragma once
 
 #include <stdbool.h>

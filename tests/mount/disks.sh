@@ -146,8 +146,16 @@ wait_whole "a zone"
 new_disk disk7 2G
 new_disk disk8 2G
 gabion disk add "$work/disk7" --dir "$etc" >/dev/null
+gabion repair >/dev/null # does not wait for a node that has never started
+"$build/ctl/gabion" rebalance >"$work/said" 2>&1 &
+rebalance=$!
+pids[0]=$rebalance loads+=("$rebalance")
+wait_until 120 eval 'grep -q "node 7 to start" "$work/said" || has_ended $rebalance'
+grep -q "node 7 to start" "$work/said" || fail "rebalance ignores a new node: $(cat "$work/said")"
 start_node 7
-expect_weights "100 100 100 100 100 100 100"
+wait "$rebalance" || fail "rebalance: $(cat "$work/said")"
+unset "pids[0]"
+has_weights "100 100 100 100 100 100 100" || fail "rebalance ends too early: $(gabion node list)"
 wait_healthy "a seventh disk"
 gabion node drain 4 >/dev/null
 wait_until 240 is_empty 4 || fail "node 4 is not drained: $(gabion status)"
