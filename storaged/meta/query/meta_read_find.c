@@ -66,7 +66,8 @@ static int list_objects(struct meta_reader *reader,
     if (request->after.len > 0) {
         object_id_decode(request->after.data, &after);
     }
-    rc = meta_read_used_objects(reader, request->after.len > 0 ? &after : NULL,
+    rc = meta_read_used_objects(reader, request->with_borrowed,
+                                request->after.len > 0 ? &after : NULL,
                                 request->limit, objects, &n);
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = add_object(reply, &objects[i]);

@@ -47,3 +47,15 @@ int meta_read_idle_sessions(struct meta_reader *reader,
     (void)sqlite3_finalize(rows);
     return rc == -ENOENT ? 0 : rc;
 }
+
+int meta_read_next_session(struct meta_reader *reader, uint64_t *ret_number)
+{
+    return meta_reader_integer(reader, READ_NEXT_SESSION, NULL, 0, ret_number);
+}
+
+int meta_read_highest_session(struct meta_reader *reader, uint64_t *ret_number)
+{
+    return meta_reader_integer(reader, READ_HIGHEST_SESSION,
+                               (int64_t[]){ OBJECT_SESSION_MAX }, 1,
+                               ret_number);
+}

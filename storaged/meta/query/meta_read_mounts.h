@@ -24,3 +24,14 @@ MUST_CHECK int meta_read_idle_sessions(struct meta_reader *reader,
                                        void (*visit)(void *context,
                                                      uint64_t session),
                                        void *context);
+
+/* Read the number from which shard 0 numbers new sessions. Errors: those of
+ * SQLite */
+MUST_CHECK int meta_read_next_session(struct meta_reader *reader,
+                                      uint64_t *ret_number);
+
+/* Read the highest number of an open or closed session; the shard accepts all
+ * higher ones. A client can claim any number, and must not use them up that
+ * way, so the last eighth of the range is ignored. Errors: those of SQLite */
+MUST_CHECK int meta_read_highest_session(struct meta_reader *reader,
+                                         uint64_t *ret_number);

@@ -38,12 +38,14 @@ static int read_rows(sqlite3_stmt *rows,
 
 static int read_objects(struct meta_reader *reader,
                         enum reader_statement which,
+                        bool with_borrowed,
                         const struct object_id *after,
                         size_t limit,
                         struct meta_stored_object *ret_objects,
                         size_t *ret_n)
 {
     static const struct object_id first = { 0, 0 };
+    int64_t owner = with_borrowed ? -1 : (int64_t)reader->db->id.shard;
 
     if (after == NULL) {
         after = &first;
@@ -51,8 +53,7 @@ static int read_objects(struct meta_reader *reader,
     return read_rows(meta_reader_statement(reader, which,
                                            (int64_t[]){ (int64_t)after->session,
                                                         (int64_t)after->serial,
-                                                        (int64_t)limit,
-                                                        reader->db->id.shard },
+                                                        (int64_t)limit, owner },
                                            4),
                      limit, ret_objects, ret_n);
 }
@@ -63,10 +64,12 @@ int meta_read_objects(struct meta_reader *reader,
                       struct meta_stored_object *ret_objects,
                       size_t *ret_n)
 {
-    return read_objects(reader, READ_OBJECTS, after, limit, ret_objects, ret_n);
+    return read_objects(reader, READ_OBJECTS, false, after, limit, ret_objects,
+                        ret_n);
 }
 
 int meta_read_used_objects(struct meta_reader *reader,
+                           bool with_borrowed,
                            const struct object_id *after,
                            size_t limit,
                            struct meta_stored_object *ret_objects,
@@ -78,7 +81,7 @@ int meta_read_used_objects(struct meta_reader *reader,
         return rc;
     }
     return read_objects(reader, rc == 0 ? READ_USED_OBJECTS : READ_OBJECTS,
-                        after, limit, ret_objects, ret_n);
+                        with_borrowed, after, limit, ret_objects, ret_n);
 }
 
 int meta_read_recent_objects(struct meta_reader *reader,

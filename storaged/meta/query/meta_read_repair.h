@@ -34,8 +34,10 @@ MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
-/* Like meta_read_objects(), without the objects that only a backup needs. */
+/* Like meta_read_objects(), without the objects that only a backup needs.
+ * `with_borrowed` adds those of other shards that extents here refer to. */
 MUST_CHECK int meta_read_used_objects(struct meta_reader *reader,
+                                      bool with_borrowed,
                                       const struct object_id *after,
                                       size_t limit,
                                       struct meta_stored_object *ret_objects,

@@ -92,6 +92,20 @@ int meta_read_loan_verdict(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+int meta_read_loan(struct meta_reader *reader,
+                   const struct object_id *id,
+                   uint32_t borrower)
+{
+    const int64_t key[] = { (int64_t)id->session, (int64_t)id->serial,
+                            borrower };
+    int rc = meta_reader_prepare_whole(reader);
+
+    if (rc != 0) {
+        return rc == -EOPNOTSUPP ? -ENOENT : rc;
+    }
+    return meta_reader_integer(reader, READ_LOAN, key, 3, NULL);
+}
+
 int meta_read_kept_until(struct meta_reader *reader, int64_t *ret_ns)
 {
     uint64_t ns = 0;

@@ -27,6 +27,12 @@ MUST_CHECK int meta_read_loan_verdict(struct meta_reader *reader,
                                       uint64_t loan,
                                       uint32_t *ret_verdict);
 
+/* Check that an object of this shard is lent to the shard `borrower`. Errors:
+ * -ENOENT it is not; -EIO, -EBADMSG */
+MUST_CHECK int meta_read_loan(struct meta_reader *reader,
+                              const struct object_id *id,
+                              uint32_t borrower);
+
 /* The time, in nanoseconds since the epoch, until which blocks of unknown
  * objects must be kept because the database was restored from a backup
  * (meta_restore.h); 0 if it was not. Errors: -EIO, -EBADMSG */

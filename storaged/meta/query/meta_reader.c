@@ -11,13 +11,14 @@
 
 #define READER_CACHE_KIB 16384u
 
-/* Up to ?3 objects `o` of shard ?4 after (?1, ?2) that meet the condition. */
+/* Up to ?3 objects `o` of shard ?4 after (?1, ?2) that meet the condition. With
+ * a negative ?4, those of all shards. */
 #define OWN_OBJECTS(condition)                                              \
     "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark," \
     " r.margin, o.missing FROM object o LEFT JOIN repair r"                 \
     " ON r.session = o.session AND r.serial = o.serial"                     \
     " WHERE (o.session, o.serial) > (?1, ?2) AND " condition                \
-    " AND o.serial >> 56 = ?4" /* OBJECT_SHARD_SHIFT */                     \
+    " AND (o.serial >> 56 = ?4 OR ?4 < 0)" /* OBJECT_SHARD_SHIFT */         \
     " ORDER BY o.session, o.serial LIMIT ?3"
 
 /* The pieces that a table has in the object (?1, ?2), if that is sparse. */
@@ -124,6 +125,11 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         "SELECT 1 FROM refused WHERE session = ?1 AND serial >= ?2",
     [READ_KEPT_UNTIL] = "SELECT value FROM meta WHERE key = 'kept_until'",
     [READ_SESSIONS] = "SELECT id FROM session ORDER BY id",
+    [READ_NEXT_SESSION] = "SELECT next_session FROM counter",
+    [READ_HIGHEST_SESSION] = "SELECT max(id) FROM (SELECT id FROM session"
+                             " UNION ALL SELECT id & ?1 FROM gone_session"
+                             " UNION ALL SELECT gone_below - 1 FROM counter)"
+                             " WHERE id BETWEEN 0 AND ?1 - ?1 / 8",
     [READ_MAP] = "SELECT map FROM cluster_map WHERE id = 1",
     [READ_STATS] = "SELECT n_inodes, n_objects, applied,"
                    " (SELECT count(*) FROM object INDEXED BY object_garbage"
@@ -169,6 +175,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " AND o.size > 2 * (o.live - o.size * (SELECT count(*) FROM loan"
         " WHERE session = l.session AND serial = l.serial))"
         " ORDER BY l.session, l.serial, l.borrower LIMIT ?4",
+    [READ_LOAN] = "SELECT 1 FROM loan"
+                  " WHERE session = ?1 AND serial = ?2 AND borrower = ?3",
     [READ_LOAN_REFUSAL] = META_LOAN_REFUSAL,
     [READ_CUT] = META_CUT_QUERY,
     [READ_CUT_FILE] =

@@ -118,6 +118,10 @@ void meta_mounts_serve(struct shard *shard,
     gabion__list_mounts_reply__init(&listing.reply);
     if (rc == 0) {
         rc = meta_read_mounts(reader, add_mount, &listing);
+        if (rc == 0) {
+            rc = meta_read_highest_session(reader,
+                                           &listing.reply.highest_session);
+        }
         shard_reader_release(shard, reader);
     }
     if (rc == 0) {

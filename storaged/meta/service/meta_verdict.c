@@ -22,6 +22,7 @@ struct inquiry {
     size_t n;
     struct object_id ids[CLASSIFY_OBJECTS_MAX];
     uint32_t verdicts[CLASSIFY_OBJECTS_MAX];
+    protobuf_c_boolean is_lent[CLASSIFY_OBJECTS_MAX];
     uint64_t layout;
     int64_t kept_until_ns;    /* meta_read_kept_until() */
     struct meta_holds holds;  /* read only after a restore */
@@ -68,7 +69,8 @@ static void end(struct inquiry *inquiry, int rc, const char *detail)
     free(inquiry);
 }
 
-/* Replace the verdicts on objects that other shards have lent to this one. */
+/* Replace the verdicts on objects that other shards have lent to this one, and
+ * look up the loans of its own objects if that is requested. */
 static int read_loan_verdicts(struct inquiry *inquiry,
                               struct meta_reader *reader)
 {
@@ -80,6 +82,10 @@ static int read_loan_verdicts(struct inquiry *inquiry,
             rc = meta_read_loan_verdict(reader, &inquiry->ids[i],
                                         request->object[i]->loan,
                                         &inquiry->verdicts[i]);
+        } else if (request->checks_loans) {
+            rc = meta_read_loan(reader, &inquiry->ids[i], request->borrower);
+            inquiry->is_lent[i] = rc == 0;
+            rc = rc == -ENOENT ? 0 : rc;
         }
     }
     return rc;
@@ -114,6 +120,8 @@ static void send_verdicts(struct inquiry *inquiry)
     gabion__judge_objects_reply__init(&reply);
     reply.n_verdict = inquiry->n;
     reply.verdict = inquiry->verdicts;
+    reply.n_is_lent = request_of(inquiry)->checks_loans ? inquiry->n : 0;
+    reply.is_lent = inquiry->is_lent;
     reply.layout = inquiry->layout;
     rpc_reply(inquiry->rpc, &reply.base, NULL, 0, 0);
     free(inquiry);
