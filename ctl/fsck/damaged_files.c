@@ -158,9 +158,10 @@ void damaged_files_clear(struct damaged_files *files)
 const char *data_state_name(enum data_state state)
 {
     static const char *const words[DATA_STATES] = {
-        [DATA_INTACT] = "sound",       [DATA_UNCHECKED] = "unchecked",
-        [DATA_DEGRADED] = "to_repair", [DATA_PARITY_MISMATCH] = "at_odds",
-        [DATA_UNAVAILABLE] = "away",   [DATA_LOST] = "lost",
+        [DATA_INTACT] = "sound",        [DATA_UNCHECKED] = "unchecked",
+        [DATA_DEGRADED] = "to_repair",  [DATA_PARITY_MISMATCH] = "at_odds",
+        [DATA_UNAVAILABLE] = "away",    [DATA_LOST] = "lost",
+        [DATA_ABANDONED] = "abandoned",
     };
 
     return words[state];
@@ -196,6 +197,10 @@ static void print_state(const struct damaged_file *file, FILE *out)
     case DATA_UNAVAILABLE:
         print_ranges(file, out);
         (void)fputs(" are unavailable until unreachable nodes return", out);
+        break;
+    case DATA_ABANDONED:
+        print_ranges(file, out);
+        (void)fputs(" are abandoned, and readable until they are freed", out);
         break;
     case DATA_PARITY_MISMATCH:
         (void)fputs("readable, parity mismatch in ", out);

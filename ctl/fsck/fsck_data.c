@@ -10,6 +10,8 @@
 #include "common/clock.h"
 #include "common/terminal/progress.h"
 #include "ctl/fsck/find_files.h"
+#include "ctl/fsck/loan_check.h"
+#include "ctl/fsck/object_states.h"
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/quick_check.h"
 #include "ctl/status/status.h"
@@ -36,6 +38,7 @@ struct fsck {
     struct cluster_map *map;            /* counted: the newest */
     const struct fsck_options *options; /* borrowed */
     struct block_client *client;        /* owned */
+    uint64_t client_version;            /* of the map that `client` has */
     struct errmsg msg;                  /* why the check is incomplete */
     struct progress progress;
     uint64_t n_all;          /* objects there were at the start */
@@ -48,6 +51,7 @@ struct fsck {
                                                     damages */
     size_t n_damaged[DATA_STATES];
     struct damaged_files files;
+    struct loan_check loans;
 };
 
 static uint64_t count_objects(const struct fsck *fsck)
@@ -58,6 +62,12 @@ static uint64_t count_objects(const struct fsck *fsck)
         n += fsck->n[i];
     }
     return n;
+}
+
+static bool is_clean(const struct fsck *fsck)
+{
+    return fsck->n[DATA_INTACT] == count_objects(fsck) &&
+           fsck->loans.n_restored == 0;
 }
 
 /* page_check.advanced */
@@ -102,6 +112,7 @@ static int list_page(struct fsck *fsck,
     request.cluster = fsck->map->id;
     request.shard = shard;
     request.limit = PAGE;
+    request.with_borrowed = true;
     if (after != NULL) {
         object_id_encode(after, id);
         request.after = (ProtobufCBinaryData){ sizeof id, id };
@@ -153,79 +164,36 @@ static bool is_suspect(const struct checked_object *object)
     return object->state > DATA_UNCHECKED || object->n_bad > 0;
 }
 
+static int update_client(struct fsck *fsck)
+{
+    if (fsck->client_version == fsck->map->version) {
+        return 0;
+    }
+    fsck->client_version = fsck->map->version;
+    return block_client_set_map(fsck->client, fsck->map);
+}
+
 /* Blocks may have moved. */
 static int follow_map(struct fsck *fsck)
 {
-    uint64_t version = fsck->map->version;
     int rc = newest_map(fsck->rpc, &fsck->map);
 
-    return rc == 0 && fsck->map->version != version
-               ? block_client_set_map(fsck->client, fsck->map)
-               : rc;
+    return rc != 0 ? rc : update_client(fsck);
 }
 
-/* A JudgeObjects request with its storage. */
-struct query {
-    Gabion__JudgeObjectsRequest request;
-    Gabion__HeldObject objects[PAGE];
-    Gabion__HeldObject *pointers[PAGE];
-    uint8_t ids[PAGE][OBJECT_ID_SIZE];
-    struct checked_object *about[PAGE]; /* borrowed */
-};
-
-static void add_object(struct query *query,
-                       struct checked_object *object,
-                       uint32_t damaged)
+/* Run the query, and clear those of its objects that have been deleted. */
+static int query_states(struct fsck *fsck, struct object_states *query)
 {
-    size_t i = query->request.n_object++;
-
-    gabion__held_object__init(&query->objects[i]);
-    object_id_encode(&object->info.id, query->ids[i]);
-    query->objects[i].id =
-        (ProtobufCBinaryData){ OBJECT_ID_SIZE, query->ids[i] };
-    query->objects[i].damaged = damaged;
-    query->pointers[i] = &query->objects[i];
-    query->about[i] = object;
-}
-
-/* Query the current state of the objects in the request. */
-static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
-{
-    const Gabion__JudgeObjectsReply *reply;
-    struct errmsg why = { "" };
-    ProtobufCMessage *message;
     int rc;
 
-    if (query->request.n_object == 0) {
-        return 0;
-    }
-    query->request.cluster = fsck->map->id;
-    query->request.shard = shard;
-    query->request.object = query->pointers;
-    rc =
-        shard_call(fsck->rpc, fsck->map,
-                   &(struct call_spec){
-                       shard, "/gabion.Meta/JudgeObjects", &query->request.base,
-                       &gabion__judge_objects_reply__descriptor },
-                   &message, &fsck->msg);
-    if (rc != 0) {
-        return rc;
-    }
-    reply = (const Gabion__JudgeObjectsReply *)message;
-    if (validate_classify_reply(reply, query->request.n_object, &why) != 0) {
-        errmsg_set(&fsck->msg, "shard %" PRIu32 ": invalid reply: %s", shard,
-                   why.text);
-        rc = -EPROTO;
-    }
-    for (size_t i = 0; i < query->request.n_object && rc == 0; i++) {
-        struct checked_object *object = query->about[i];
-
-        if (reply->verdict[i] > OBJECT_MISPLACED) { /* deleted */
-            checked_object_clear(object);
+    query->rpc = fsck->rpc;
+    query->map = fsck->map;
+    rc = object_states_query(query, &fsck->msg);
+    for (size_t i = 0; i < query->n && rc == 0; i++) {
+        if (!query->objects[i]->is_referenced) {
+            checked_object_clear(query->objects[i]);
         }
-        object->is_marked = reply->verdict[i] == OBJECT_MISPLACED;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
     return rc;
 }
 
@@ -233,15 +201,15 @@ static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
  * `*ret_any`: some suspects remain. */
 static int drop_deleted(struct fsck *fsck, uint32_t shard, bool *ret_any)
 {
-    struct query query = { .request = GABION__JUDGE_OBJECTS_REQUEST__INIT };
+    struct object_states query = { .shard = shard };
     int rc;
 
     for (size_t i = 0; i < fsck->n_objects; i++) {
         if (is_suspect(&fsck->objects[i])) {
-            add_object(&query, &fsck->objects[i], 0);
+            query.objects[query.n++] = &fsck->objects[i];
         }
     }
-    rc = query_states(fsck, shard, &query);
+    rc = query_states(fsck, &query);
     *ret_any = false;
     for (size_t i = 0; i < fsck->n_objects; i++) {
         *ret_any = *ret_any || is_suspect(&fsck->objects[i]);
@@ -305,7 +273,7 @@ static void report_block(const struct fsck *fsck, const struct bad_block *block)
  * the objects that it has not marked yet. */
 static int report(struct fsck *fsck, uint32_t shard)
 {
-    struct query query = { .request = GABION__JUDGE_OBJECTS_REQUEST__INIT };
+    struct object_states query = { .shard = shard, .reports_missing = true };
 
     for (size_t i = 0; i < fsck->n_objects; i++) {
         struct checked_object *object = &fsck->objects[i];
@@ -314,10 +282,10 @@ static int report(struct fsck *fsck, uint32_t shard)
             report_block(fsck, &object->bad[j]);
         }
         if (object->n_missing > 0 && !object->is_marked) {
-            add_object(&query, object, object->n_missing);
+            query.objects[query.n++] = object;
         }
     }
-    return query_states(fsck, shard, &query);
+    return query_states(fsck, &query);
 }
 
 /* Keep the damage of an object for the final report. */
@@ -339,14 +307,55 @@ static int record_damage(struct fsck *fsck, struct checked_object *object)
     return 0;
 }
 
+/* Several shards may list one abandoned object. */
+static bool is_recorded(const struct fsck *fsck, const struct object_id *id)
+{
+    for (size_t state = 0; state < DATA_STATES; state++) {
+        for (size_t i = 0; i < fsck->n_damaged[state]; i++) {
+            if (object_id_compare(&fsck->damaged[state][i].id, id) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static int record(struct fsck *fsck,
+                  uint32_t shard,
+                  struct checked_object *object)
+{
+    bool is_abandoned =
+        object_id_shard(&object->info.id) != shard && object->is_referenced;
+    int rc = is_abandoned ? loan_check_mark_abandoned(object) : 0;
+
+    if (rc != 0 || (object->state > DATA_UNCHECKED &&
+                    is_recorded(fsck, &object->info.id))) {
+        return rc;
+    }
+    fsck->n[object->state]++;
+    return record_damage(fsck, object);
+}
+
 /* ------------------------------------------------------------------ shards */
+
+static int check_loans(struct fsck *fsck, uint32_t shard)
+{
+    size_t n_listed = fsck->n_objects;
+
+    loan_check_page(&fsck->loans, shard, fsck->objects, &fsck->n_objects);
+    fsck->n_seen += n_listed - fsck->n_objects;
+    return update_client(fsck);
+}
 
 static int fsck_page(struct fsck *fsck, uint32_t shard)
 {
     bool any;
     int report_rc = 0; /* findings are printed even if this fails */
-    int rc;
+    int rc = check_loans(fsck, shard);
 
+    if (rc != 0 || fsck->n_objects == 0) {
+        return rc;
+    }
     if (fsck->options->quick) {
         quick_check_objects(fsck->rpc, fsck->map, fsck->objects,
                             fsck->n_objects);
@@ -365,8 +374,7 @@ static int fsck_page(struct fsck *fsck, uint32_t shard)
     }
     for (size_t i = 0; i < fsck->n_objects; i++) {
         if (rc == 0) {
-            fsck->n[fsck->objects[i].state]++;
-            rc = record_damage(fsck, &fsck->objects[i]);
+            rc = record(fsck, shard, &fsck->objects[i]);
         }
         checked_object_clear(&fsck->objects[i]);
     }
@@ -435,6 +443,7 @@ static int run(struct fsck *fsck)
     if (rc != 0) {
         return rc;
     }
+    fsck->client_version = fsck->map->version;
     block_client_set_background(fsck->client);
     count_all(fsck);
     for (size_t i = 0; i < fsck->map->n_shards; i++) {
@@ -442,6 +451,7 @@ static int run(struct fsck *fsck)
 
         rc = rc != 0 ? rc : shard_rc;
     }
+    rc = rc != 0 ? rc : fsck->loans.rc;
     files_rc = name_files(fsck);
     return rc != 0 ? rc : files_rc;
 }
@@ -466,12 +476,15 @@ static void print(const struct fsck *fsck, int rc, FILE *file)
     if (rc != 0) {
         (void)fprintf(file, ", check incomplete: %s\n", fsck->msg.text);
     } else {
-        (void)fprintf(file, "%s\n",
-                      fsck->n[DATA_INTACT] == n ? ": clean" : ":");
+        (void)fprintf(file, "%s\n", is_clean(fsck) ? ": clean" : ":");
     }
     print_count(fsck->n[DATA_LOST], "lost: too few blocks are left", file);
     print_count(fsck->n[DATA_UNAVAILABLE],
                 "unavailable until unreachable nodes return", file);
+    print_count(fsck->n[DATA_ABANDONED],
+                "abandoned: copy the files now with cp --reflink=never, and "
+                "delete the originals",
+                file);
     print_count(
         fsck->n[DATA_PARITY_MISMATCH],
         "with a parity mismatch: copy the files and delete the originals",
@@ -480,6 +493,8 @@ static void print(const struct fsck *fsck, int rc, FILE *file)
                 "degraded: readable, being repaired (see gabion repair)", file);
     print_count(fsck->n[DATA_UNCHECKED],
                 "partly checked: some blocks are on unreachable nodes", file);
+    print_count(fsck->loans.n_restored,
+                "of clones could have been freed too early: repaired", file);
     damaged_files_print(&fsck->files, file);
     if (n - fsck->n[DATA_INTACT] - fsck->n[DATA_UNCHECKED] > NAMED_MAX) {
         (void)fprintf(file,
@@ -503,6 +518,7 @@ static json_t *result_json(const struct fsck *fsck, int rc)
     json_put(&result, "quick", json_boolean(fsck->options->quick));
     json_put(&result, "bytes", json_uint(fsck->bytes));
     json_put(&result, "objects", counts);
+    json_put(&result, "restored_loans", json_uint(fsck->loans.n_restored));
     json_put(&result, "files", damaged_files_json(&fsck->files));
     if (fsck->files.n_snapshots > 0) {
         json_put(&result, "snapshots",
@@ -535,8 +551,7 @@ static enum fsck_result result_of(const struct fsck *fsck, int rc)
     if (rc != 0 || fsck->n[DATA_UNAVAILABLE] + fsck->n[DATA_UNCHECKED] > 0) {
         return FSCK_INCOMPLETE;
     }
-    return fsck->n[DATA_INTACT] == count_objects(fsck) ? FSCK_CLEAN
-                                                       : FSCK_ERRORS;
+    return is_clean(fsck) ? FSCK_CLEAN : FSCK_ERRORS;
 }
 
 enum fsck_result fsck_data(struct rpc_client *rpc,
@@ -558,6 +573,8 @@ enum fsck_result fsck_data(struct rpc_client *rpc,
     fsck->rpc = rpc;
     fsck->map = cluster_map_ref(map);
     fsck->options = options;
+    fsck->loans =
+        (struct loan_check){ .rpc = rpc, .map = &fsck->map, .msg = &fsck->msg };
     progress_init(&fsck->progress, progress);
     rc = run(fsck);
     if (rc != 0 && fsck->msg.text[0] == '\0') {

@@ -23,6 +23,7 @@ enum data_state {
     DATA_UNCHECKED,       /* readable; some blocks are on unreachable nodes */
     DATA_DEGRADED,        /* readable; some blocks are damaged or missing */
     DATA_PARITY_MISMATCH, /* readable; blocks with good checksums disagree */
+    DATA_ABANDONED,       /* readable; its owner may free it (loan_check.h) */
     DATA_UNAVAILABLE,     /* unreadable until unreachable nodes return */
     DATA_LOST,            /* too few blocks are left, or no valid frames */
     DATA_STATES

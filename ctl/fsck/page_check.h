@@ -13,6 +13,8 @@ struct checked_object {
     struct object_info info;
     bool needs_check;      /* to be checked by the next page_check() */
     bool is_marked;        /* its shard has marked it for repair */
+    bool is_referenced;    /* see object_states_query() */
+    bool is_lent;          /* borrowed, and its owner has the loan */
     enum data_state state; /* the rest as in struct object_check */
     uint32_t n_missing;
     struct data_damage *damages; /* owned */

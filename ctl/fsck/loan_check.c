@@ -1,0 +1,226 @@
+#include "ctl/fsck/loan_check.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "ctl/fsck/object_states.h"
+#include "ctl/util/newest_map.h"
+#include "ctl/util/shard_session.h"
+
+/* Ops in one request. Each lends one object, so that it fails alone. */
+#define LEND_OPS 256u
+
+/* ---------------------------------------------------------- restoring loans */
+
+static void lend(struct loan_check *check,
+                 struct shard_session *session,
+                 uint32_t borrower,
+                 struct checked_object *const *objects,
+                 size_t n)
+{
+    struct {
+        Gabion__Op op;
+        Gabion__LendObjects body;
+        ProtobufCBinaryData id;
+        uint8_t bytes[OBJECT_ID_SIZE];
+    } parts[LEND_OPS];
+    Gabion__Op *ops[LEND_OPS];
+    Gabion__SubmitReply *reply;
+    struct errmsg unused;
+
+    assert(n > 0 && n <= LEND_OPS);
+    for (size_t i = 0; i < n; i++) {
+        object_id_encode(&objects[i]->info.id, parts[i].bytes);
+        parts[i].id = (ProtobufCBinaryData){ OBJECT_ID_SIZE, parts[i].bytes };
+        gabion__lend_objects__init(&parts[i].body);
+        parts[i].body.borrower = borrower;
+        parts[i].body.id = &parts[i].id;
+        parts[i].body.n_id = 1;
+        ops[i] = &parts[i].op;
+        gabion__op__init(ops[i]);
+        ops[i]->acked = session->sequence;
+        ops[i]->body_case = GABION__OP__BODY_LEND_OBJECTS;
+        ops[i]->lend_objects = &parts[i].body;
+    }
+    if (shard_session_submit_all(session, ops, n, &reply, &unused) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        objects[i]->is_lent = reply->result[i]->error == 0;
+        check->n_restored += objects[i]->is_lent;
+    }
+    gabion__submit_reply__free_unpacked(reply, NULL);
+}
+
+/* An object that is not lent counts as abandoned, whatever the reason. */
+static void restore_loans(struct loan_check *check,
+                          uint32_t owner,
+                          const struct object_states *missing)
+{
+    struct shard_session first = { .rpc = check->rpc,
+                                   .map = *check->map,
+                                   .purpose = "restore loans" };
+    struct shard_session other = first;
+    struct errmsg unused;
+    int rc = shard_session_open(&first, &unused);
+
+    if (rc == 0 && owner != 0) {
+        other.shard = owner;
+        other.number = first.number;
+        rc = shard_session_open(&other, &unused);
+    }
+    for (size_t i = 0; rc == 0 && i < missing->n; i += LEND_OPS) {
+        lend(check, owner != 0 ? &other : &first, missing->borrower,
+             &missing->objects[i], MIN(missing->n - i, LEND_OPS));
+    }
+    shard_session_close(&other);
+    shard_session_close(&first);
+}
+
+/* ---------------------------------------------------- finding missing loans */
+
+static bool is_unlent(const struct checked_object *object)
+{
+    return !object->is_lent;
+}
+
+static bool lacks_loan(const struct checked_object *object)
+{
+    return object->is_referenced && !object->is_lent;
+}
+
+/* Run the query, and keep those of its objects that meet the condition. */
+static int narrow(struct loan_check *check,
+                  struct object_states *query,
+                  bool (*keeps)(const struct checked_object *))
+{
+    size_t n = 0;
+    int rc;
+
+    query->map = *check->map;
+    rc = object_states_query(query, check->msg);
+    for (size_t i = 0; rc == 0 && i < query->n; i++) {
+        if (keeps(query->objects[i])) {
+            query->objects[n++] = query->objects[i];
+        }
+    }
+    query->n = n;
+    return rc;
+}
+
+/* The target of a move has rows without loans until the last chunk arrives. */
+static int check_no_move(struct loan_check *check, uint32_t borrower)
+{
+    const struct cluster_map *map = *check->map;
+
+    for (size_t i = 0; i < map->n_moves; i++) {
+        if (map->moves[i].to == borrower) {
+            errmsg_set(check->msg, "slots are moving to shard %" PRIu32,
+                       borrower);
+            return -EBUSY;
+        }
+    }
+    return 0;
+}
+
+/* The map is fetched before the borrower is queried, so a move that the map
+ * does not show has removed its rows without loans by then. */
+static int check_owner(struct loan_check *check, struct object_states *query)
+{
+    uint32_t owner = query->shard;
+    int rc = narrow(check, query, is_unlent);
+
+    if (rc != 0 || query->n == 0) {
+        return rc;
+    }
+    query->shard = query->borrower;
+    query->checks_loans = false;
+    rc = newest_map(check->rpc, check->map);
+    if (rc == 0) {
+        rc = narrow(check, query, lacks_loan);
+    }
+    if (rc != 0 || query->n == 0) {
+        return rc;
+    }
+    rc = check_no_move(check, query->borrower);
+    if (rc == 0) {
+        restore_loans(check, owner, query);
+    }
+    return rc;
+}
+
+void loan_check_page(struct loan_check *check,
+                     uint32_t shard,
+                     struct checked_object *objects,
+                     size_t *n)
+{
+    size_t n_kept = 0;
+
+    assert(*n <= CLASSIFY_OBJECTS_MAX);
+    for (uint32_t owner = 0; owner < (*check->map)->n_shards; owner++) {
+        struct object_states query = { .rpc = check->rpc,
+                                       .shard = owner,
+                                       .checks_loans = true,
+                                       .borrower = shard };
+        int rc;
+
+        if (owner == shard || check->has_failed[owner]) {
+            continue;
+        }
+        for (size_t i = 0; i < *n; i++) {
+            if (object_id_shard(&objects[i].info.id) == owner) {
+                query.objects[query.n++] = &objects[i];
+            }
+        }
+        rc = check_owner(check, &query);
+        if (rc != 0) {
+            check->has_failed[owner] = true;
+            check->rc = rc;
+        }
+    }
+    for (size_t i = 0; i < *n; i++) {
+        uint32_t owner = object_id_shard(&objects[i].info.id);
+
+        if (owner == shard ||
+            (lacks_loan(&objects[i]) && !check->has_failed[owner])) {
+            objects[n_kept++] = objects[i];
+        }
+    }
+    *n = n_kept;
+}
+
+int loan_check_mark_abandoned(struct checked_object *object)
+{
+    struct data_damage *all = calloc(2 * object->n_damages + 1, sizeof *all);
+    uint64_t from = 0;
+    size_t n = 0;
+
+    if (all == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < object->n_damages; i++) {
+        const struct data_damage *damage = &object->damages[i];
+
+        if (damage->state < DATA_ABANDONED) {
+            continue;
+        }
+        if (from < damage->from) {
+            all[n++] =
+                (struct data_damage){ from, damage->from, DATA_ABANDONED };
+        }
+        all[n++] = *damage;
+        from = damage->end;
+    }
+    if (from < object->info.size) {
+        all[n++] =
+            (struct data_damage){ from, object->info.size, DATA_ABANDONED };
+    }
+    free(object->damages);
+    object->damages = all;
+    object->n_damages = n;
+    object->state = MAX(object->state, DATA_ABANDONED);
+    return 0;
+}
