@@ -37,6 +37,11 @@ static uint64_t skip(const struct range *range,
     return next + random % ((range->max - next) / 8 + 1);
 }
 
+uint64_t meta_skip_sessions(uint64_t highest, uint64_t random)
+{
+    return skip(&sessions, highest, 0, random);
+}
+
 /* Errors: -EOVERFLOW */
 static int draw_ids(const struct meta_counters *counters,
                     const struct meta_ids *previous,

@@ -63,3 +63,7 @@ MUST_CHECK int meta_restore(struct meta_db *db,
  *
  * Errors: -EOVERFLOW  A counter has no room left; nothing has changed. */
 MUST_CHECK int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed);
+
+/* Return the number from which sessions continue if a lost history has used
+ * `highest`, or 0 if there is no room. `random` selects the distance. */
+uint64_t meta_skip_sessions(uint64_t highest, uint64_t random);

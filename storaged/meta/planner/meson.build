@@ -4,6 +4,7 @@ storaged_sources += files(
   'planner_admin.c',
   'planner_feature.c',
   'planner_nodes.c',
+  'planner_recovery.c',
   'planner_slots.c',
   'planner_weights.c',
 )

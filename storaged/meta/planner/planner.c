@@ -394,6 +394,7 @@ static int64_t plan(void *context)
     struct planner *planner = context;
     struct job *job;
 
+    planner_recovery_run(planner);
     while (!worker_is_stopping(&planner->worker) &&
            (job = take_job(planner)) != NULL) {
         run_job(planner, job);

@@ -63,3 +63,8 @@ void planner_stop(struct planner *planner);
 void planner_serve(struct planner *planner,
                    enum planner_method method,
                    struct rpc_request *rpc);
+
+/* Whether requests for a session number must be retried, because shard 0 has
+ * been recovered and the other shards may know higher numbers. This lasts a few
+ * seconds at most. Any thread, while the replica serves. */
+bool planner_delays_sessions(struct planner *planner);

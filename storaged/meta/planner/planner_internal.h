@@ -5,12 +5,25 @@
 #pragma once
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <sys/queue.h>
 
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/planner/planner.h"
+
+/* The progress of planner_recovery.c since the node has started. */
+struct planner_recovery {
+    atomic_bool allows_sessions; /* read by any thread */
+    int64_t began_ms;            /* clock_mono_ms(); 0: not yet */
+    int64_t due_ms; /* of the next attempt; INT64_MAX: none is needed */
+    int64_t adopts_until_ms;       /* the content of other maps; 0: never */
+    bool is_reclaimed[SHARDS_MAX]; /* this planner has recorded its recovery */
+    uint32_t next_shard;           /* to query */
+    bool has_shard[SHARDS_MAX];    /* its session numbers have been passed */
+    uint8_t has_node[(UINT16_MAX + 1) / 8]; /* bits: its map has been passed */
+};
 
 struct planner {
     struct planner_config config;
@@ -24,6 +37,7 @@ struct planner {
     size_t polled; /* which replica of a move's destination to query next */
     uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
+    struct planner_recovery recovery;
 
     pthread_mutex_t lock;    /* guards what follows */
     STAILQ_HEAD(, job) jobs; /* owned: oldest first */
@@ -64,6 +78,10 @@ bool planner_nodes_is_up(const struct planner *planner, uint32_t node);
 int planner_nodes_mark_dead(struct planner *planner,
                             uint32_t node,
                             struct errmsg *msg);
+
+/* If shard 0 has been recovered, advance its map and its session numbers past
+ * those that the rest of the cluster knows. The caller retries periodically. */
+void planner_recovery_run(struct planner *planner);
 
 /* Raise the feature level if every node of `map` supports a higher one. The
  * caller retries periodically, so failures are not reported. */

@@ -373,6 +373,7 @@ void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_reclaim, request, &msg);
 
     if (rc == 0) {
+        planner->recovery.is_reclaimed[request->group] = true;
         log_warn("shard recovered manually, discarding its other replicas "
                  "shard=%" PRIu32 " node=%" PRIu32,
                  request->group, request->node);

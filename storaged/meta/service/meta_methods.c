@@ -18,9 +18,17 @@ static void reply_not_leader(const struct meta_service *service,
     meta_reply_not_leader(rpc, type, shard_leader_node(service->shard));
 }
 
+/* Whether the request is for a session number that cannot be chosen yet. */
+static bool is_premature(struct meta_service *service,
+                         const struct rpc_request *rpc)
+{
+    return service->planner != NULL && meta_mounts_session(rpc) == 0 &&
+           planner_delays_sessions(service->planner);
+}
+
 static void serve_submit(struct meta_service *service, struct rpc_request *rpc)
 {
-    if (serves(service)) {
+    if (serves(service) && !is_premature(service, rpc)) {
         meta_submit_serve(service->submit, rpc);
     } else {
         reply_not_leader(service, rpc, &gabion__submit_reply__descriptor);

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
+#include "proto/cluster_client.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/backup/backup.h"
@@ -481,6 +482,109 @@ START_TEST(two_of_five_replicas_recover_a_cluster)
 }
 END_TEST
 
+static void attach_to_shard_1(uint64_t session)
+{
+    Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
+    struct cluster_map *map = node_world_get_map(&world);
+    const struct leader_call call = {
+        .rpc = world.rpc,
+        .map = map,
+        .shard = 1,
+        .method = "/gabion.Meta/Submit",
+        .request = &request.base,
+        .reply_type = &gabion__submit_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
+    };
+    ProtobufCMessage *reply;
+    struct op_box box;
+
+    op_open(&box);
+    box.op.session = session;
+    request.op = &box.pointer;
+    request.n_op = 1;
+    leader_call_address(&request.base, map, 1);
+    ck_assert_int_eq(leader_call_run(&call, &reply), 0);
+    ck_assert_int_eq(leader_call_error(reply, NULL), 0);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    cluster_map_unref(map);
+}
+
+static void await_map_with_node_7(uint32_t node)
+{
+    struct cluster_map *newest = node_world_get_map(&world);
+    const struct cluster_query query = {
+        .nodes = cluster_map_node(newest, node),
+        .n_seeds = 1,
+        .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
+    };
+    bool has = false;
+
+    while (!has) {
+        struct cluster_map *map;
+
+        ck_assert_int_lt(clock_mono_ms(), query.deadline_ms);
+        ck_assert_int_eq(cluster_client_get_map(world.rpc, &query, &map, NULL),
+                         0);
+        has =
+            map->version >= newest->version && cluster_map_node(map, 7) != NULL;
+        cluster_map_unref(map);
+        (void)usleep(10000);
+    }
+    cluster_map_unref(newest);
+}
+
+/* Nodes a, b and c have shard 0, and three others have shard 1. Node c misses
+ * the recovery on a, and the addition of node 7. */
+START_TEST(a_replica_that_missed_a_recovery_is_recovered)
+{
+    const uint64_t seen = UINT64_C(1) << 47; /* beyond any first recovery */
+    const uint64_t claimed = (UINT64_C(1) << 48) - 2;
+    struct cluster_map *map;
+    uint32_t a, b, c, witness;
+    char text[1024];
+
+    node_world_init(&world, 6, 2, "replicas=3");
+    create_files("before", 3);
+    node_world_settle(&world);
+    map = node_world_get_map(&world);
+    a = map->shards[0].replicas[0];
+    b = map->shards[0].replicas[1];
+    c = map->shards[0].replicas[2];
+    witness = map->shards[1].replicas[0];
+    ck_assert_uint_eq(cluster_shard_replica_on(&map->shards[1], a), 0);
+    cluster_map_unref(map);
+    node_world_stop(&world, c);
+    node_world_stop(&world, b);
+    node_world_stop(&world, a);
+    recover(a, "0", text);
+    node_world_start(&world, a);
+    node_world_start(&world, b);
+    world.session = 0;
+    create_files("lost", 1);
+    add_node(7);
+    await_map_with_node_7(witness);
+    attach_to_shard_1(seen);
+    attach_to_shard_1(claimed);
+
+    node_world_stop(&world, a);
+    node_world_stop(&world, b);
+    node_world_wipe(&world, a);
+    node_world_wipe(&world, b);
+    recover(c, "0", text);
+    node_world_start(&world, c);
+    node_world_start(&world, a);
+    node_world_start(&world, b);
+    node_world_settle(&world);
+    world.session = 0;
+    check_files("before", 3);
+    ck_assert_uint_gt(world.session, seen);
+    ck_assert_uint_lt(world.session, seen + seen / 2);
+    map = node_world_get_map(&world);
+    ck_assert_ptr_nonnull(cluster_map_node(map, 7));
+    cluster_map_unref(map);
+}
+END_TEST
+
 /* The maps of the other nodes lead them only to each other. */
 START_TEST(a_backup_is_restored_on_a_node_without_a_replica_of_shard_0)
 {
@@ -552,6 +656,7 @@ int main(void)
     tcase_add_checked_fixture(restore, NULL, teardown);
     tcase_add_test(restore,
                    a_backup_is_restored_on_a_node_without_a_replica_of_shard_0);
+    tcase_add_test(restore, a_replica_that_missed_a_recovery_is_recovered);
     suite_add_tcase(suite, restore);
     return run_suite(suite);
 }
