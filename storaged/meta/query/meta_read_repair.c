@@ -36,13 +36,11 @@ static int read_rows(sqlite3_stmt *rows,
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int read_objects(struct meta_reader *reader,
-                        enum reader_statement which,
-                        bool with_borrowed,
-                        const struct object_id *after,
-                        size_t limit,
-                        struct meta_stored_object *ret_objects,
-                        size_t *ret_n)
+static sqlite3_stmt *select_objects(struct meta_reader *reader,
+                                    enum reader_statement which,
+                                    bool with_borrowed,
+                                    const struct object_id *after,
+                                    size_t limit)
 {
     static const struct object_id first = { 0, 0 };
     int64_t owner = with_borrowed ? -1 : (int64_t)reader->db->id.shard;
@@ -50,12 +48,11 @@ static int read_objects(struct meta_reader *reader,
     if (after == NULL) {
         after = &first;
     }
-    return read_rows(meta_reader_statement(reader, which,
-                                           (int64_t[]){ (int64_t)after->session,
-                                                        (int64_t)after->serial,
-                                                        (int64_t)limit, owner },
-                                           4),
-                     limit, ret_objects, ret_n);
+    return meta_reader_statement(reader, which,
+                                 (int64_t[]){ (int64_t)after->session,
+                                              (int64_t)after->serial,
+                                              (int64_t)limit, owner },
+                                 4);
 }
 
 int meta_read_objects(struct meta_reader *reader,
@@ -64,8 +61,8 @@ int meta_read_objects(struct meta_reader *reader,
                       struct meta_stored_object *ret_objects,
                       size_t *ret_n)
 {
-    return read_objects(reader, READ_OBJECTS, false, after, limit, ret_objects,
-                        ret_n);
+    return read_rows(select_objects(reader, READ_OBJECTS, false, after, limit),
+                     limit, ret_objects, ret_n);
 }
 
 int meta_read_used_objects(struct meta_reader *reader,
@@ -80,8 +77,10 @@ int meta_read_used_objects(struct meta_reader *reader,
     if (rc != 0 && rc != -EOPNOTSUPP) {
         return rc;
     }
-    return read_objects(reader, rc == 0 ? READ_USED_OBJECTS : READ_OBJECTS,
-                        with_borrowed, after, limit, ret_objects, ret_n);
+    return read_rows(select_objects(reader,
+                                    rc == 0 ? READ_USED_OBJECTS : READ_OBJECTS,
+                                    with_borrowed, after, limit),
+                     limit, ret_objects, ret_n);
 }
 
 int meta_read_recent_objects(struct meta_reader *reader,
