@@ -39,5 +39,8 @@ const char *err_text(int error)
     if (number == EREMCHG) {
         return "Replica is not the shard leader";
     }
+    if (number == ENOEXEC) {
+        return "Internal error: SQLite rejects a statement of this program";
+    }
     return text != NULL ? text : "unknown error";
 }

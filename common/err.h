@@ -16,6 +16,7 @@
  *   -EPROTO        The peer sent an invalid reply.
  *   -ECANCELED     Cancelled at the caller's request.
  *   -ENOKEY        The key for encryption or decryption is unavailable.
+ *   -ENOEXEC       SQLite rejects one of our statements. That is not damage.
  *   -EREMCHG       This replica is not, or no longer, the shard's leader.
  *
  * Start-up and command-line code also fills a `struct errmsg`, which explains

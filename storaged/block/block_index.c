@@ -14,8 +14,10 @@
 #include "common/hash_table.h"
 #include "storaged/block/block_index_internal.h"
 #include "storaged/sql/free_pages.h"
+#include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
+#include "storaged/sql/schema_check.h"
 
 /* Kept in PRAGMA user_version. */
 #define FORMAT 2
@@ -50,9 +52,10 @@ static_assert(FORMAT == 2, "the schema sets the format too");
 
 /* Releases that do not know this table can use the index too: the triggers
  * discard the size of any segment whose row they write. */
-static const char final_size_schema[] =
-    "CREATE TABLE IF NOT EXISTS final_size(number INTEGER PRIMARY KEY,"
+#define FINAL_SIZE_TABLE                                                \
+    "CREATE TABLE IF NOT EXISTS final_size(number INTEGER PRIMARY KEY," \
     " size INTEGER NOT NULL);"
+static const char final_size_schema[] = FINAL_SIZE_TABLE
     "CREATE TRIGGER IF NOT EXISTS segment_written AFTER INSERT ON segment"
     " BEGIN DELETE FROM final_size WHERE number=new.number; END;"
     "CREATE TRIGGER IF NOT EXISTS segment_removed AFTER DELETE ON segment"
@@ -109,23 +112,13 @@ uint64_t index_key_hash(const struct block_key *key)
 int index_error(int sqlite_rc)
 {
     switch (sqlite_rc & 0xff) {
-    case SQLITE_OK:
     case SQLITE_DONE:
     case SQLITE_ROW:
         return 0;
-    case SQLITE_FULL:
-        return -ENOSPC;
-    case SQLITE_NOMEM:
-        return -ENOMEM;
     case SQLITE_CANTOPEN:
         return -EMFILE;
-    case SQLITE_CORRUPT:
-    case SQLITE_NOTADB:
-    case SQLITE_CONSTRAINT:
-    case SQLITE_ERROR:
-        return -EBADMSG;
     default:
-        return -EIO;
+        return meta_sql_errno(sqlite_rc);
     }
 }
 
@@ -271,7 +264,7 @@ static int check_content(struct block_index *index)
 {
     struct stat status;
     int64_t format;
-    int64_t clean;
+    int64_t clean = 0;
     int rc = query_number(index->db, "PRAGMA user_version", &format);
 
     if (rc < 0) {
@@ -292,7 +285,10 @@ static int check_content(struct block_index *index)
     if (format != FORMAT) {
         return -EBADMSG;
     }
-    rc = query_number(index->db, "SELECT clean FROM state", &clean);
+    rc = schema_check(index->db, schema);
+    if (rc == 0) {
+        rc = query_number(index->db, "SELECT clean FROM state", &clean);
+    }
     if (rc == 0 && stat(index->path, &status) == 0) {
         if (status.st_size <= SMALL_SIZE) {
             rc = run_check(index->db, "PRAGMA integrity_check(1)");
@@ -333,6 +329,7 @@ static int open_writer(struct block_index *index)
     if (rc == 0) {
         rc = error_of(index->db,
                       sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+        rc = schema_classify(index->db, "", rc);
     }
     if (rc == 0) {
         rc = check_content(index);
@@ -345,6 +342,9 @@ static int open_writer(struct block_index *index)
         rc = error_of(index->db,
                       sqlite3_exec(index->db, "UPDATE state SET clean=0", NULL,
                                    NULL, NULL));
+    }
+    if (rc == 0) {
+        rc = schema_check(index->db, FINAL_SIZE_TABLE);
     }
     return rc < 0 ? rc : prepare_all(index);
 }
@@ -363,7 +363,8 @@ int block_index_open(const char *path,
     }
     if (rc < 0) {
         errmsg_set(msg, "cannot open the block index %s: %s", path,
-                   rc != -ENOSPC && index != NULL && index->db != NULL
+                   rc != -ENOSPC && rc != -EBADMSG && index != NULL &&
+                           index->db != NULL
                        ? sqlite3_errmsg(index->db)
                        : err_text(rc));
         block_index_close(index, false);

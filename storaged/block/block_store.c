@@ -47,6 +47,10 @@ int block_store_index_result(struct block_store *store, int rc)
     if (rc == -EMFILE) {
         return -EIO;
     }
+    if (rc == -ENOEXEC) {
+        log_error("cannot use the block index path=%s error=\"%s\"",
+                  store->index_path, err_text(rc));
+    }
     if (rc != -EBADMSG && rc != -EIO) {
         return rc;
     }

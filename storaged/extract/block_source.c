@@ -164,7 +164,7 @@ static int open_index(struct block_source *source,
         block_index_close(source->index, false);
         source->index = NULL;
     }
-    if (rc == -ENOSPC || rc == -ENOMEM) {
+    if (rc == -ENOSPC || rc == -ENOMEM || rc == -ENOEXEC) {
         return rc;
     }
     log_info(

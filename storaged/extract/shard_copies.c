@@ -264,7 +264,7 @@ static int open_copy(const struct shard_copies *copies,
     if (rc == 0) {
         replay(copy, saved, log_rc);
         rc = meta_db_check(copy->db);
-        copy->is_damaged = copy->is_damaged || rc != 0;
+        copy->is_damaged = copy->is_damaged || (rc != 0 && rc != -ENOEXEC);
     }
     return rc == -ENOSPC || rc == -ENOMEM || copy->db == NULL ? rc : 0;
 }

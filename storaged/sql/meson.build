@@ -13,5 +13,6 @@ storaged_sources += files(
   'page_vfs.c',
   'page_watch.c',
   'redo_log.c',
+  'schema_check.c',
   'wal_vfs.c',
 )

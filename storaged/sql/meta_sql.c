@@ -8,6 +8,7 @@
 #include "common/array.h"
 #include "common/log.h"
 #include "storaged/sql/page_vfs.h"
+#include "storaged/sql/schema_check.h"
 
 int meta_sql_errno(int code)
 {
@@ -21,9 +22,12 @@ int meta_sql_errno(int code)
     case SQLITE_CORRUPT:
     case SQLITE_NOTADB:
     case SQLITE_CONSTRAINT:
-    case SQLITE_SCHEMA:
-    case SQLITE_ERROR: /* a table or column is missing */
         return -EBADMSG;
+    case SQLITE_ERROR:
+    case SQLITE_SCHEMA:
+    case SQLITE_MISUSE:
+    case SQLITE_RANGE:
+        return -ENOEXEC;
     default:
         return -EIO;
     }
@@ -58,15 +62,20 @@ int meta_sql_integer(struct meta_sql *sql, const char *text, int64_t *ret_value)
             rc = code == SQLITE_DONE ? -EBADMSG : meta_sql_errno(code);
         }
     }
+    if (rc == -ENOEXEC) {
+        rc = meta_sql_fail(sql->handle, code);
+    }
     (void)sqlite3_finalize(statement);
     return rc;
 }
 
+/* From SQLite 3.46 on, an argument of pragma_quick_check or
+ * pragma_integrity_check is always the name of a table, never a limit. */
 int meta_sql_check(struct meta_sql *sql)
 {
     int64_t is_sound = 0;
     int rc = meta_sql_integer(
-        sql, "SELECT quick_check = 'ok' FROM pragma_quick_check(1)", &is_sound);
+        sql, "SELECT quick_check = 'ok' FROM pragma_quick_check", &is_sound);
 
     return rc == 0 && is_sound != 1 ? -EBADMSG : rc;
 }
@@ -98,7 +107,7 @@ int meta_sql_open(const char *path,
                    ret_sql->handle != NULL ? sqlite3_errmsg(ret_sql->handle)
                                            : "out of memory");
     }
-    return meta_sql_errno(code);
+    return schema_classify(ret_sql->handle, "", meta_sql_errno(code));
 }
 
 int meta_sql_prepare(struct meta_sql *sql, const char *const texts[], size_t n)

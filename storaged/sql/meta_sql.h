@@ -36,14 +36,16 @@ MUST_CHECK int meta_sql_open(const char *path,
 
 /* Prepare the first `n` statements, unless an earlier call has done so:
  * `sql->statements[i]` is compiled from `texts[i]`.
- * Errors: those of meta_sql_open(); -EBADMSG also for an unexpected schema. */
+ * Errors: those of meta_sql_open(); -ENOEXEC SQLite rejects a text. */
 MUST_CHECK int meta_sql_prepare(struct meta_sql *sql,
                                 const char *const texts[],
                                 size_t n);
 
 void meta_sql_close(struct meta_sql *sql);
 
-/* The errno of an SQLite result code. */
+/* The errno of an SQLite result code: -EBADMSG for damage, -ENOEXEC for a
+ * statement that SQLite rejects (see schema_check.h), -ENOSPC, -ENOMEM or -EIO.
+ * Every function that runs SQL can return each of them. */
 int meta_sql_errno(int code);
 
 /* Log the connection's last error and return its errno. That is -EREMCHG once

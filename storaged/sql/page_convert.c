@@ -10,6 +10,7 @@
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
+#include "storaged/sql/schema_check.h"
 
 #define CACHE_KIB 16384u
 
@@ -44,7 +45,7 @@ static int check_integrity(struct meta_sql *sql)
 {
     int64_t is_ok = 0;
     int rc = meta_sql_integer(
-        sql, "SELECT integrity_check = 'ok' FROM pragma_integrity_check(1)",
+        sql, "SELECT integrity_check = 'ok' FROM pragma_integrity_check",
         &is_ok);
 
     return rc == 0 && is_ok != 1 ? -EBADMSG : rc;
@@ -227,6 +228,7 @@ int page_convert_shard_copy(const char *path)
     if (rc == 0) {
         rc = meta_sql_integer(
             &sql, "SELECT value FROM meta WHERE key = 'format'", &format);
+        rc = schema_classify(sql.handle, "CREATE TABLE meta(key, value)", rc);
     }
     meta_sql_close(&sql);
     remove_wal_index(path);

@@ -28,7 +28,8 @@
 
 bool apply_is_fatal(int rc)
 {
-    return rc == -EIO || rc == -ENOSPC || rc == -EBADMSG || rc == -ENOMEM;
+    return rc == -EIO || rc == -ENOSPC || rc == -EBADMSG || rc == -ENOMEM ||
+           rc == -ENOEXEC;
 }
 
 static void result_free(Gabion__OpResult *result)

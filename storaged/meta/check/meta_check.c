@@ -55,7 +55,7 @@
 /* clang-format off */
 static const char sqlite_rule[] =
     "SELECT 'sqlite: ' || integrity_check"
-    " FROM pragma_integrity_check(100)"
+    " FROM pragma_integrity_check"
     " WHERE integrity_check <> 'ok'";
 
 static const char *const rules[] = {
@@ -552,7 +552,7 @@ int meta_check(struct meta_db *db,
     memset(ret_findings, 0, sizeof *ret_findings);
     meta_db_pin(db);
     if (rc == 0) {
-        rc = run_rules(&check);
+        rc = meta_migrate_classify(&check.sql, run_rules(&check));
     }
     meta_sql_close(&check.sql);
     meta_db_unpin(db);

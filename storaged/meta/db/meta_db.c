@@ -306,7 +306,7 @@ static int open_writer(struct meta_db *db, uint64_t cluster, struct errmsg *msg)
                    sqlite3_errmsg(db->writer.handle));
     }
     (void)sqlite3_wal_hook(db->writer.handle, note_wal_pages, db);
-    return rc;
+    return meta_db_classify(db, rc);
 }
 
 static int open_syncer(struct meta_db *db, struct errmsg *msg)

@@ -470,6 +470,9 @@ static inline bool meta_db_owns(const struct meta_db *db, uint64_t ino)
     return meta_slots_serve(&db->slots, ino);
 }
 
+/* The statements that create the tables of META_FORMAT_BASE. */
+extern const char meta_base_schema[];
+
 /* The SQL text of each enum meta_statement (meta_schema.c). */
 extern const char *const meta_statement_texts[META_STATEMENTS];
 

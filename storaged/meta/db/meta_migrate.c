@@ -6,6 +6,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/sql/schema_check.h"
 
 /* The SQL that leads to each level from the one below. It must be
  * deterministic, and it never changes once it has been released. */
@@ -120,6 +121,47 @@ int meta_migrate_read_level(struct meta_sql *sql, uint32_t *ret_level)
     }
     *ret_level = (uint32_t)(format - META_FORMAT_BASE);
     return 0;
+}
+
+/* The statements that create all tables of a level. NULL if out of memory;
+ * release with sqlite3_free(). */
+static char *schema_of(uint32_t level)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+
+    sqlite3_str_appendf(text, "%s;", meta_base_schema);
+    for (uint32_t next = FEATURE_LEVEL_BASE + 1; next <= level; next++) {
+        sqlite3_str_appendf(text, "%s;", migrations[next]);
+        if (next == FEATURE_LEVEL_HISTORY) {
+            for (size_t i = 0; i < HISTORY_TABLES; i++) {
+                sqlite3_str_appendf(text, "%s;", history_tables[i].create);
+            }
+            sqlite3_str_appendf(text, "%s;", history_schema);
+        }
+    }
+    return sqlite3_str_finish(text);
+}
+
+int meta_migrate_classify(struct meta_sql *sql, int rc)
+{
+    uint32_t level;
+    char *schema;
+
+    if (rc != -ENOEXEC) {
+        return rc;
+    }
+    if (meta_migrate_read_level(sql, &level) != 0) {
+        level = FEATURE_LEVEL_BASE;
+    }
+    schema = schema_of(level);
+    rc = schema != NULL ? schema_classify(sql->handle, schema, rc) : -ENOMEM;
+    sqlite3_free(schema);
+    return rc;
+}
+
+int meta_db_classify(struct meta_db *db, int rc)
+{
+    return meta_migrate_classify(&db->writer, rc);
 }
 
 int meta_migrate_load_level(struct meta_db *db)

@@ -38,6 +38,12 @@ struct meta_sql;
 MUST_CHECK int meta_migrate_read_level(struct meta_sql *sql,
                                        uint32_t *ret_level);
 
+/* schema_classify() with the schema of the level that a connection sees. */
+MUST_CHECK int meta_migrate_classify(struct meta_sql *sql, int rc);
+
+/* meta_migrate_classify() for the writer's connection, on its thread. */
+MUST_CHECK int meta_db_classify(struct meta_db *db, int rc);
+
 /* Load the level, after opening the database or rolling back, and prepare the
  * writer's statements for it. Errors: -EIO, -EBADMSG, -ENOMEM */
 MUST_CHECK int meta_migrate_load_level(struct meta_db *db);

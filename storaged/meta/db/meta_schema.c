@@ -15,12 +15,13 @@
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/sql/meta_create.h"
+#include "storaged/sql/schema_check.h"
 
 #define META_APPLICATION_ID 0x4761624d /* "GabM" */
 
 /* Tables keyed by bytes or by several columns are WITHOUT ROWID: one tree
  * instead of two. */
-static const char schema[] =
+const char meta_base_schema[] =
     "CREATE TABLE meta(key TEXT PRIMARY KEY, value) WITHOUT ROWID;"
     "CREATE TABLE counter(id INTEGER PRIMARY KEY CHECK (id = 1), applied,"
     " next_sequence, next_session, next_orphan, n_inodes, n_objects,"
@@ -592,9 +593,10 @@ int meta_schema_create(const char *path,
         "INSERT INTO counter VALUES (1, 0, %u, 1, 1, %d, 0, 1, 1, 1, 0, 0,"
         " 1);"
         "%s;%s",
-        META_APPLICATION_ID, schema, META_FORMAT_BASE, (long long)cluster,
-        id->shard, id->first_slot, id->last_slot, META_ROOT_INO + 1,
-        id->shard == 0, root, first_map != NULL ? first_map : "");
+        META_APPLICATION_ID, meta_base_schema, META_FORMAT_BASE,
+        (long long)cluster, id->shard, id->first_slot, id->last_slot,
+        META_ROOT_INO + 1, id->shard == 0, root,
+        first_map != NULL ? first_map : "");
     int rc = -ENOMEM;
 
     if (root != NULL && first_map != NULL && sql != NULL) {
@@ -654,6 +656,17 @@ static int read_keys(struct meta_sql *sql, int64_t ret_values[N_KEYS])
             break; /* the others may be called otherwise there */
         }
     }
+    return schema_classify(sql->handle, meta_base_schema, rc);
+}
+
+/* Describe an error of read_keys(), and return it. */
+static int refuse_unreadable(const char *path, int rc, struct errmsg *msg)
+{
+    errmsg_set(msg, "%s %s (%s)", path,
+               rc == -ENOEXEC
+                   ? "cannot be read"
+                   : "is not a metadata database of Gabion, or is damaged",
+               err_text(rc));
     return rc;
 }
 
@@ -667,10 +680,7 @@ int meta_schema_check(struct meta_sql *sql,
     int rc = read_keys(sql, found);
 
     if (rc != 0) {
-        errmsg_set(
-            msg, "%s is not a metadata database of Gabion, or is damaged (%s)",
-            path, err_text(rc));
-        return rc;
+        return refuse_unreadable(path, rc, msg);
     }
     if (!is_known_format(found[KEY_FORMAT])) {
         return refuse_format(path, found[KEY_FORMAT], msg);
@@ -740,9 +750,7 @@ int meta_db_identify(const char *path,
     }
     meta_sql_close(&sql);
     if (rc != 0 && msg->text[0] == '\0') {
-        errmsg_set(msg,
-                   "%s is not a metadata database of Gabion, or is damaged",
-                   path);
+        rc = refuse_unreadable(path, rc, msg);
     }
     *ret_cluster = (uint64_t)found[KEY_CLUSTER];
     *ret_id = (struct meta_shard_id){ (uint32_t)found[KEY_SHARD],

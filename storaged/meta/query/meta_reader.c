@@ -233,6 +233,7 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
         rc = meta_sql_prepare(&reader->sql, reader_texts, READ_BASE_STATEMENTS);
     }
     if (rc != 0) {
+        rc = meta_migrate_classify(&reader->sql, rc);
         meta_reader_close(reader);
         return page_scrub_probe(db->path) == -EBADMSG ? -EREMCHG : rc;
     }
@@ -493,7 +494,8 @@ int meta_reader_check(struct meta_reader *reader,
 
 static bool is_logical(int rc)
 {
-    return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
+    return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM &&
+           rc != -ENOEXEC;
 }
 
 int meta_reader_finish(int rc,

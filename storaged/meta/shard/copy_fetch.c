@@ -364,6 +364,7 @@ static int check_content(struct take *take, struct meta_sql *sql)
     }
     if (rc == 0) {
         rc = meta_sql_integer(sql, "SELECT applied FROM counter", &applied);
+        rc = meta_migrate_classify(sql, rc);
     }
     if (rc == 0 && (uint64_t)applied != take->applied) {
         rc = -EBADMSG;
@@ -371,10 +372,11 @@ static int check_content(struct take *take, struct meta_sql *sql)
     if (is_cancelled(take)) {
         rc = -ECANCELED;
     }
-    return rc == 0 ? 0
-                   : fail(take, rc,
-                          why.text[0] != '\0' ? why.text
-                                              : "its database is damaged");
+    if (rc != 0 && why.text[0] == '\0') {
+        errmsg_set(&why, "its database %s",
+                   rc == -EBADMSG ? "is damaged" : "cannot be checked");
+    }
+    return rc == 0 ? 0 : fail(take, rc, why.text);
 }
 
 /* The file is closed while SQLite has it open: closing it would drop SQLite's

@@ -12,6 +12,7 @@
 #include "common/log.h"
 #include "common/memory/arena.h"
 #include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
 /* Entries in one transaction, and their size. */
@@ -362,7 +363,7 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
     }
     arena_close(&arena);
     if (rc != 0) {
-        fail_to_apply(shard, rc);
+        fail_to_apply(shard, meta_db_classify(db, rc));
     }
     return n > 0 && rc == 0;
 }

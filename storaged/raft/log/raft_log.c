@@ -16,6 +16,7 @@
 #include "storaged/raft/log/raft_members.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_vfs.h"
+#include "storaged/sql/schema_check.h"
 #include "storaged/sql/wal_vfs.h"
 
 #define LOG_APPLICATION_ID 0x4761624c /* "GabL" */
@@ -150,7 +151,7 @@ static int check_store(struct raft_log *log,
     if (rc == 0 && !is_good) {
         rc = -EBADMSG;
     }
-    if (rc != 0) {
+    if (rc != 0 && rc != -ENOEXEC) {
         errmsg_set(msg, "%s is not a Raft log of Gabion, or is damaged (%s)",
                    path, err_text(rc));
     }
@@ -222,6 +223,7 @@ int raft_log_open(const char *path,
         rc = log_replay(log);
     }
     if (rc != 0) {
+        rc = schema_classify(log->sql.handle, schema, rc);
         log->failed = true;
         if (msg != NULL && msg->text[0] == '\0') {
             errmsg_set(msg, "cannot open the Raft log %s: %s", path,

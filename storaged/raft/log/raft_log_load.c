@@ -217,8 +217,9 @@ static int load_group(struct raft_log *log,
         rc = raft_saved_check(&saved, &why);
     }
     if (rc != 0) {
-        errmsg_set(msg, "the Raft log of group %" PRIu32 " is damaged: %s",
-                   group, why.text[0] != '\0' ? why.text : err_text(rc));
+        errmsg_set(msg, "the Raft log of group %" PRIu32 " %s: %s", group,
+                   rc == -ENOEXEC ? "cannot be read" : "is damaged",
+                   why.text[0] != '\0' ? why.text : err_text(rc));
         raft_saved_close(&saved);
         return rc;
     }

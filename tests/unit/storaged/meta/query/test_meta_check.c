@@ -5,7 +5,9 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/check/meta_check.h"
+#include "storaged/meta/db/meta_db_internal.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
@@ -166,6 +168,40 @@ START_TEST(many_findings_are_counted_and_some_told)
 }
 END_TEST
 
+START_TEST(an_error_in_our_sql_is_not_damage)
+{
+    static const char *const mistakes[] = { "SELEC 1", "SELECT 1 FROM absent",
+                                            "SELECT absent FROM inode",
+                                            "SELECT absent(1)" };
+
+    meta_fixture_migrate(&f, (uint32_t)_i);
+    for (size_t i = 0; i < sizeof mistakes / sizeof mistakes[0]; i++) {
+        int64_t value;
+        int rc = meta_sql_integer(&f.db->writer, mistakes[i], &value);
+
+        ck_assert_int_eq(meta_db_classify(f.db, rc), -ENOEXEC);
+        ck_assert(apply_is_fatal(rc)); /* or replicas would diverge */
+    }
+}
+END_TEST
+
+static const char *const losses[] = {
+    "DROP TABLE xattr",
+    "DROP TABLE retention",
+    "DROP TABLE old_dentry",
+    "ALTER TABLE dentry RENAME COLUMN type TO typo",
+};
+
+START_TEST(a_lost_table_or_column_is_damage)
+{
+    struct meta_findings findings;
+
+    meta_fixture_migrate(&f, FEATURE_LEVEL_MAX);
+    spoil(losses[_i]);
+    ck_assert_int_eq(meta_check(f.db, NULL, NULL, &findings), -EBADMSG);
+}
+END_TEST
+
 static bool at_once(void *context)
 {
     ++*(unsigned *)context;
@@ -197,6 +233,10 @@ int main(void)
     tcase_add_loop_test(tcase, each_contradiction_is_found, 0,
                         sizeof damages / sizeof damages[0]);
     tcase_add_test(tcase, many_findings_are_counted_and_some_told);
+    tcase_add_loop_test(tcase, an_error_in_our_sql_is_not_damage,
+                        FEATURE_LEVEL_BASE, FEATURE_LEVEL_MAX + 1);
+    tcase_add_loop_test(tcase, a_lost_table_or_column_is_damage, 0,
+                        sizeof losses / sizeof losses[0]);
     tcase_add_test(tcase, a_check_can_be_stopped);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
