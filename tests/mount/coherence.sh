@@ -5,7 +5,7 @@
 #
 #   coherence.sh BUILD-FOLDER [CALLS]
 #   SEED=s
-#   EARLIER_MOUNTS=1: two of the mounts are those of the earlier releases
+#   EARLIER_MOUNTS: mounts of earlier releases; see lib.sh
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 3 4
@@ -24,18 +24,19 @@ phase() {
 }
 
 builds=("$build")
-for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
+read -ra releases <<<"current $(earlier_mounts)"
+for release in "${releases[@]:1}"; do
     # shellcheck source=tests/mount/previous.bash
     . "$here/previous.bash" "$release"
     builds+=("$old")
 done
 
-# 92a8e1c has neither of the options that the others need to match it or to spread directories.
+# 0.1 has neither of the options that the others need to match it or to spread directories.
 do_mount() {
     if [ -z "${EARLIER_MOUNTS:-}" ]; then
         cluster mount "$work/mnt$1" "$options" >/dev/null
-    elif [ "$1" -lt 2 ]; then
-        with "${builds[$1]}" mount "$work/mnt$1" "dir_placement=spread,legacy_inode_numbers${options:+,$options}"
+    elif [ "${releases[$1]:-}" != 0.1 ]; then
+        with "${builds[$1]:-$build}" mount "$work/mnt$1" "dir_placement=spread,legacy_inode_numbers${options:+,$options}"
     else
         with "${builds[$1]}" mount "$work/mnt$1" "$options"
     fi

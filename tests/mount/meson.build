@@ -44,7 +44,7 @@ foreach name : ['damage_sweep', 's3_faults']
   test(name, files(name + '.sh'), args: [meson.project_build_root()],
     depends: skew_clock, suite: 'extended', priority: 50, timeout: 600)
 endforeach
-# Its seven nodes and 18 programs need two cores.
+# Its seven nodes and 27 programs need two cores.
 test('combined_faults', files('combined_faults.sh'), args: [meson.project_build_root()],
   depends: skew_clock, suite: 'extended', is_parallel: false, priority: 200, timeout: 600)
 test('fault_checker', find_program('python3'),
@@ -52,8 +52,8 @@ test('fault_checker', find_program('python3'),
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
 # From the earlier releases, which are built first.
-foreach name, release : {'previous': 'f6ad5198', 'oldest': '92a8e1c'}
-  test(name, files('upgrade.sh'), args: [meson.project_build_root(), release],
+foreach release : ['0.3.0', '0.2', '0.1']
+  test('from_' + release, files('upgrade.sh'), args: [meson.project_build_root(), release],
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],

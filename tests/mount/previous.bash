@@ -1,10 +1,17 @@
-# Sourced after lib.sh by the tests of upgrades, with the tag or commit of an earlier
+# Sourced after lib.sh by the tests of upgrades, with the number or commit of an earlier
 # release as its argument. Sets $old to the build folder of that release, which is
 # built from git unless GABION_PREVIOUS_BUILD names a build to use instead.
+# Its gateway is built only if $needs_old_gateway is set.
 #
 # shellcheck shell=bash disable=SC2154
 
-previous=$1
+case $1 in
+0.1) previous=92a8e1c ;;
+0.2) previous=f6ad5198 ;;
+0.3.0) previous=0b74f580 ;;
+*) previous=$1 ;;
+esac
+newest_level=4
 
 build_previous() {
     local source=$build/previous/$previous
@@ -19,7 +26,7 @@ build_previous() {
     [ -e "$source/build/build.ninja" ] ||
         PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
     local targets=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
-    [ ! -d "$source/gateway" ] || targets+=(gateway/gabion-s3)
+    [ -z "${needs_old_gateway:-}" ] || targets+=(gateway/gabion-s3)
     ninja -C "$source/build" --quiet "${targets[@]}"
     local rc=$?
     exec 201>&-
@@ -39,6 +46,19 @@ fi
 # Whether $old has no feature levels. `gabion shards` came with them.
 old_is_92a8e1c() {
     ! "$old/ctl/gabion" shards --help >/dev/null 2>&1
+}
+
+# The feature level that a cluster of $old reaches.
+old_level() {
+    if [ "$old" = "$build" ]; then
+        echo $newest_level
+    elif old_is_92a8e1c; then
+        echo 0
+    elif [[ $("$old/ctl/gabion" --version) == *0.1.0* ]]; then # as 0.2 reports
+        echo 2
+    else
+        echo 3
+    fi
 }
 
 # with BUILD COMMAND...: dev-cluster, with the programs of that build

@@ -14,7 +14,7 @@
 short_form_cluster 6 2
 
 # shellcheck source=tests/mount/previous.bash
-. "$here/previous.bash" "${2:-f6ad5198}"
+. "$here/previous.bash" "${2:-0.3.0}"
 
 # replace NODE BUILD: as installing a package does
 replace() {
@@ -59,10 +59,12 @@ superblock_formats() {
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 with "$old" up --shards "$N_SHARDS" --set-node "keys=$work/data.key"
-old_is_92a8e1c || wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"
+level=$(old_level)
+[ "$level" -eq 0 ] || wait_until 120 shards_have_level "$level" || fail "the old feature level does not rise"
 old_format=$(superblock_formats)
 with "$old" mount "$mnt"
 write_files
+[ "$level" -lt 3 ] || "$old/ctl/gabion" snapshot create /kept old
 mkdir -p "$work/journal" "$mnt/load/shared"
 # A new mount works beside the old one, at first with old nodes alone.
 cluster mount "$work/new" >/dev/null
@@ -80,10 +82,17 @@ replace 2 "$old"
 replace 2 "$build"
 [ "$(superblock_formats)" = "$old_format" ] ||
     fail "formats changed beside an old node: $(superblock_formats)"
-[ "$old" = "$build" ] || expect_error "upgrade all nodes" gabion snapshot create /kept early
+if [ "$level" -lt 3 ]; then
+    expect_error "upgrade all nodes" gabion snapshot create /kept early
+    snapshots=(upgraded)
+else
+    wait_until 120 gabion snapshot create /kept early || fail "no snapshot beside an old node"
+    snapshots=(old early upgraded)
+fi
 replace 6 "$build"
-wait_until 120 shards_have_level 3 || fail "the shards are not migrated"
-[ "$(superblock_formats)" = 5 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
+wait_until 120 shards_have_level $newest_level || fail "the shards are not migrated"
+[ "$(superblock_formats)" = $((2 + newest_level)) ] ||
+    fail "superblock formats after the upgrade: $(superblock_formats)"
 if [ "$old" != "$build" ]; then
     cluster stop 6
     expect_error "upgrade this node" "$old/storaged/gabion-storaged" --config "$work/cluster/node6/storaged.conf"
@@ -110,7 +119,9 @@ fingerprint "$mnt/kept" >"$work/kept"
 with "$old" umount "$mnt"
 cluster mount "$mnt" >/dev/null
 check_files "a new mount"
-fingerprint "$mnt/kept/.snapshots/upgraded" | diff "$work/snapshot" - || fail "the snapshot has changed"
+for name in "${snapshots[@]}"; do
+    fingerprint "$mnt/kept/.snapshots/$name" | diff "$work/snapshot" - || fail "snapshot $name has changed"
+done
 check_usage "$mnt/kept"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 

@@ -4,6 +4,7 @@
 #   upgrade.sh BUILD-FOLDER
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh"
+needs_old_gateway=1
 # shellcheck source=tests/mount/previous.bash
 . "$top/tests/mount/previous.bash" f6ad5198
 
@@ -19,6 +20,6 @@ build=$old cluster mount "$mnt" >/dev/null
 GABION_BUILD=$old python3 -B "$top/tests/s3/upgrade.py" Before || fail "the old release"
 build=$old cluster down
 up_and_mount
-wait_until 120 shards_have_level 3 || fail "the shards are not migrated"
+wait_until 120 shards_have_level $newest_level || fail "the shards are not migrated"
 GABION_BUILD=$build python3 -B "$top/tests/s3/upgrade.py" After || fail "after the upgrade"
 check_metadata
