@@ -10,9 +10,10 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import content, tools
-from .history import Op
-from .workload import AREAS, MOUNTS
+from . import content, database, markers, tools
+from .checker import JOURNAL_SUFFIX
+from .history import MOUNTS, Op
+from .workload import AREAS
 
 PARALLEL_FILES = 8
 PARALLEL_READS = 32
@@ -22,9 +23,10 @@ Snapshot = dict[str, list[content.Run]]
 
 def prepare(directory: Path) -> None:
     """Create the directories of a round, durably."""
-    parents = ("pages", "renames", "staging")
+    parents = ("pages", "renames", "staging", "guarded", "markers")
     for name in (*AREAS, "staging", "renames/shared",
                  *(f"{parent}/{mount}" for parent in parents for mount in MOUNTS),
+                 *(name for mount in MOUNTS for name in markers.part_directories(mount)),
                  *(f"tools/{mount}/{name}" for mount in MOUNTS for name in tools.DIRECTORIES)):
         (directory / name).mkdir(parents=True)
     fd = os.open(directory, os.O_RDONLY)
@@ -57,11 +59,18 @@ def listing_problem(directory: Path) -> str | None:
 
 
 def snapshot(directory: Path) -> Snapshot:
-    """Read all files below `directory`."""
+    """Read all files below `directory`. The content of a database is its rows."""
+    # First, since this rolls back unfinished transactions and removes their journals.
+    databases = {f"sqlite/{path.name}": database.read_checked(path)
+                 for path in directory.glob(f"sqlite/*{database.SUFFIX}")}
     files = [str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file()]
     with ThreadPoolExecutor(PARALLEL_FILES) as pool:
         runs = pool.map(lambda file: _read_file(directory / file, content.unit_size(file)), files)
-        return dict(zip(files, runs))
+        found = dict(zip(files, runs))
+    for file, rows in databases.items():
+        is_lost = _has_unreadable(found[file] + found.get(file + JOURNAL_SUFFIX, []))
+        found[file] = [content.Run(content.UNREADABLE, 0, 1)] if is_lost else rows
+    return found
 
 
 def local_snapshot(directory: Path) -> Snapshot:
@@ -78,12 +87,15 @@ def final_reads(found: Snapshot, ops: list[Op]) -> list[Op]:
 
 def remove_unreadable(directory: Path, found: Snapshot) -> int:
     """Remove the files with permitted losses, which would keep the cluster unhealthy."""
-    files = [file for file, runs in found.items()
-             if any(run.op == content.UNREADABLE for run in runs)]
+    files = [file for file, runs in found.items() if _has_unreadable(runs)]
     for file in files:
         (directory / file).unlink()
         del found[file]
     return len(files)
+
+
+def _has_unreadable(runs: list[content.Run]) -> bool:
+    return any(run.op == content.UNREADABLE for run in runs)
 
 
 def _read_whole(path: Path) -> list[content.Run]:

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from . import audit, checker, history
 from .admin import Admin
+from .history import MOUNTS
 from .host import Host
 from .machines import Client, Server
 from .mount import Mount
@@ -21,14 +22,15 @@ from .nemesis import CRASHES, M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lastin
 from .process import Failure, run_main, wait_clear
 from .snapshots import Snapshots
 from .tools import TOOLS
-from .workload import AREAS, LOCAL_DIRECTORY, MOUNTS
+from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
 
 N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
-MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
-EARLIER_RELEASES = ("0.2", "0.1")  # in the order of --earlier-mount
-# Earlier mounts lose refused or late changes, and have no relays or agreed time. Those of 0.1 keep
-# slots from moving, and commit an overwrite whose blocks a power failure has taken.
+# The first mount creates the directories. The second has the default options.
+MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread"], [],
+                 ["attr_timeout=0", "hard"])
+# Mounts before 0.3.0 lose refused or late changes, and have no relays or agreed time. Those of 0.1
+# keep slots from moving, and commit an overwrite whose blocks a power failure has taken.
 BEYOND_EARLIER_MOUNTS = (*REFUSALS, "pause_write_back", "expire_session", "partition_mount",
                          "packet_loss", "large_packets_lost", "clock_jump_mount", "move_slots",
                          "power_cut")
@@ -54,6 +56,7 @@ class CombinedTest:
         self._n_violations = 0
         self._n_failed_checks = 0
         self._options = options
+        self._is_short = options.faults < sum(ROUND.values())
         self._histories = options.work / "histories"
         self._archive: dict[str, audit.Snapshot] = {}
         self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build)
@@ -71,8 +74,7 @@ class CombinedTest:
             await server.node.start()
         await self._admin.wait_healthy()
         await asyncio.gather(*(client.mount.start() for client in self._clients))
-        is_short = self._options.faults < sum(ROUND.values())
-        await self._snapshots.take(N_SNAPSHOTS_SHORT if is_short else N_SNAPSHOTS)
+        await self._snapshots.take(N_SNAPSHOTS_SHORT if self._is_short else N_SNAPSHOTS)
         number = 0
         while (n_left := self._options.faults - self.faults.total()) > 0:
             number += 1
@@ -112,9 +114,9 @@ class CombinedTest:
     async def _run_round(self, name: str, n_faults: int, crashes_first: bool) -> None:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
-        # Earlier mounts wait for a leader that only they cannot reach, and for two nodes that have
+        # Early mounts wait for a leader that only they cannot reach, and for two nodes that have
         # failed after their writes.
-        is_mixed = bool(self._options.earlier_mount)
+        is_mixed = _has_early_mount(self._options)
         lasting = plan_lasting([kind for kind in kinds if kind != "partition" or not is_mixed],
                                n_faults - min(n_faults, len(kinds)), 1 if is_mixed else M, random)
         lasting = [] if self._options.dense else lasting
@@ -130,7 +132,7 @@ class CombinedTest:
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
         await wait_clear(lambda: _idle_workloads(histories), RECOVERY_SECONDS)
         for group in lasting:
-            if problem := await nemesis.run_lasting(group):
+            if problem := await nemesis.run_lasting(group, is_patient=self._is_short):
                 self._report(f"{name}: {problem}")
             self.faults.update(group)
             await self._admin.wait_healthy(RECOVERY_SECONDS)
@@ -244,24 +246,30 @@ class CombinedTest:
 
     def _client(self, index: int) -> Client:
         host, work = self._host(101 + index), self._options.work
-        options = f"identity={work}/cluster/identities/admin.pem,{MOUNT_OPTIONS[index]}"
-        build = dict(enumerate(self._options.earlier_mount, 1)).get(index, self._options.build)
-        options += ",dir_placement=spread" if build == self._options.build else ""
-        options += ",log_level=debug" if self._options.debug else ""
-        mount = Mount(work / MOUNTS[index], build, f"{self._admin.seeds}:/", options, host.prefix)
-        release = "current" if build == self._options.build else EARLIER_RELEASES[index - 1]
+        earlier = dict(enumerate(self._options.earlier_mount, 1))
+        release, build = earlier.get(index, ("current", self._options.build))
+        options = [f"identity={work}/cluster/identities/admin.pem", *MOUNT_OPTIONS[index]]
+        options += ["attr_timeout=0"] if index in earlier and not MOUNT_OPTIONS[index] else []
+        options += ["log_level=debug"] if self._options.debug else []
+        mount = Mount(work / MOUNTS[index], Path(build), f"{self._admin.seeds}:/",
+                      ",".join(options), host.prefix)
         return Client(host, mount, self._options.seed, release)
 
 
+def _has_early_mount(options: argparse.Namespace) -> bool:
+    return any(release in ("0.1", "0.2") for release, _ in options.earlier_mount)
+
+
 def _outcome(op: history.Op) -> str:
-    area = op.file.partition("/")[0]
+    area = "mapped" if op.mapped else op.area
     return f"{op.kind if area == 'tools' else area} {'ok' if op.ok else op.error or 'killed'}"
 
 
 async def _idle_workloads(histories: Path) -> str | None:
     """Faults begin only when each workload has data that they could harm."""
     ops = history.load(histories.glob("*.jsonl"))
-    active = {op.file.partition("/")[0] for op in ops if op.ok and op.synced}
+    active = {op.area for op in ops if op.ok and op.kind != "read"
+              and (op.synced or op.area in HANDOVER_WORKLOADS)}
     stocked = {op.mount for op in ops if op.kind in TOOLS}
     idle = (set(AREAS) - active) | (set(MOUNTS) - stocked)
     return f"no durable data of {sorted(idle)}" if idle else None
@@ -276,8 +284,8 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
-    parser.add_argument("--earlier-mount", action="append", default=[], type=Path,
-                        help="the build of an earlier release for the next mount after the first")
+    parser.add_argument("--earlier-mount", action="append", default=[], nargs=2,
+                        metavar=("RELEASE", "BUILD"), help="for the next mount after the first")
     parser.add_argument("--interval", type=float, default=3,
                         help="the longest time between two faults, in seconds")
     parser.add_argument("--dense", action="store_true",
@@ -285,7 +293,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
     options = parser.parse_args()
-    options.without += BEYOND_EARLIER_MOUNTS if options.earlier_mount else ()
+    options.without += BEYOND_EARLIER_MOUNTS if _has_early_mount(options) else ()
     return options
 
 

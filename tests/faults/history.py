@@ -10,13 +10,15 @@ from pathlib import Path
 
 from .content import Run
 
+MOUNTS = ("mount1", "mount2", "mount3")
+
 
 @dataclass
 class Op:
     """One open-to-close use of a file. Offsets and lengths are in units of content."""
 
     id: int
-    kind: str  # read, write, truncate, punch, append, rename; store, sync or a tool
+    kind: str  # read, write, truncate, punch, append, rename, insert; store, sync or a tool
     file: str  # relative to the round's directory; the first component names the workload
     mount: str
     start: float
@@ -28,12 +30,17 @@ class Op:
     runs: list[Run] = field(default_factory=list)  # what a read has returned
     error: str = ""
     call_ends: list[int] = field(default_factory=list)  # where each system call of a read has ended
+    mapped: bool = False  # a write through a shared mapping
 
     def __str__(self) -> str:
         outcome = ("ok, synced" if self.synced else "ok") if self.ok else self.error or "killed"
         extent = "" if self.kind == "read" else f" {self.offset}+{self.length}"
-        return (f"{self.kind} {self.id}{extent} on {self.mount} "
+        return (f"{'mapped ' if self.mapped else ''}{self.kind} {self.id}{extent} on {self.mount} "
                 f"[{self.start:.3f}, {self.end:.3f}] ({outcome})")
+
+    @property
+    def area(self) -> str:
+        return self.file.partition("/")[0].partition("-")[0]
 
     def to_json(self) -> str:
         return json.dumps(vars(self))
@@ -47,6 +54,9 @@ class Crash:
     end: float
     mount: str | None
     is_expiry: bool = False  # the mount has lost its session, but not its memory
+
+    def overlaps(self, start: float, end: float) -> bool:
+        return start < self.end and self.start < end
 
 
 def load(logs: Iterable[Path]) -> list[Op]:

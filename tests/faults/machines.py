@@ -10,7 +10,7 @@ from .host import Host
 from .mount import Mount
 from .node import Node
 from .process import Failure, send_signal, spawn, wait_clear, wait_exit
-from .workload import WORKLOADS
+from .workload import HANDOVER_WORKLOADS, WORKLOADS
 
 
 class Server:
@@ -47,8 +47,9 @@ class Client:
 
     async def start_programs(self) -> None:
         """Start the programs that are not running."""
+        skipped = () if self._release == "current" else HANDOVER_WORKLOADS
         await asyncio.gather(*(self._start(workload) for workload in WORKLOADS
-                               if workload not in self._programs))
+                               if workload not in (*self._programs, *skipped)))
 
     async def stop_programs(self, number: int, workloads: tuple[str, ...] = WORKLOADS) -> None:
         """End programs with SIGTERM, which lets them finish their operation, or SIGKILL."""

@@ -24,7 +24,7 @@ from .host import Host
 from .machines import Client, Server
 from .process import Failure
 from .progress import wait_for_progress
-from .workload import SYNCING_WORKLOADS, WORKLOADS
+from .workload import FLUSHING_WORKLOADS, SYNCING_WORKLOADS, WORKLOADS
 
 # As combined_faults.sh configures the cluster.
 M = 2
@@ -106,7 +106,7 @@ class Nemesis:
         # Set in run_lasting(). The faults meet there when all are injected, and again to end.
         self._lasting: asyncio.Barrier | None = None
 
-    async def run_lasting(self, kinds: list[str]) -> str | None:
+    async def run_lasting(self, kinds: list[str], is_patient: bool) -> str | None:
         """Keep these faults until all programs have made progress. Return the problem, if any."""
         problem = None
         self._lasting = asyncio.Barrier(len(kinds) + 1)
@@ -116,7 +116,7 @@ class Nemesis:
                 faults.create_task(self._inject(kind, target))
             await self._lasting.wait()
             try:
-                await wait_for_progress(self._histories)
+                await wait_for_progress(self._histories, is_patient)
             except Failure as failure:
                 problem = f"during {' and '.join(kinds)}, {failure}"
             await self._lasting.wait()
@@ -318,6 +318,9 @@ class Nemesis:
     # Faults of clients
 
     async def kill_mount(self, client: Client) -> None:
+        if self._random.random() < 0.5:  # with more deferred changes
+            client.signal_programs(signal.SIGSTOP, SYNCING_WORKLOADS)
+            await self._wait_for_tools(client.name)
         with self._crash(client.name):
             client.mount.signal(signal.SIGKILL)
             await client.stop_programs(signal.SIGKILL)
@@ -345,17 +348,17 @@ class Nemesis:
 
     async def pause_write_back(self, client: Client) -> None:
         """The session expires while the mount has deferred changes, which any fsync would send."""
-        client.signal_programs(signal.SIGSTOP, SYNCING_WORKLOADS)
+        client.signal_programs(signal.SIGSTOP, FLUSHING_WORKLOADS)
         await self._wait_for_tools(client.name)
         with self._crash(client.name, is_expiry=True):
             await self.pause_mount(client, SESSION_SECONDS + 2)
-        client.signal_programs(signal.SIGCONT, SYNCING_WORKLOADS)
+        client.signal_programs(signal.SIGCONT, FLUSHING_WORKLOADS)
 
     async def clock_jump_mount(self, client: Client) -> None:
         await self._jump_clock(client.host)
 
     async def kill_program(self, client: Client) -> None:
-        await client.stop_programs(signal.SIGKILL, tuple(self._random.sample(WORKLOADS, 2)))
+        await client.stop_programs(signal.SIGKILL, tuple(self._random.sample(WORKLOADS, 3)))
         await client.start_programs()
 
     async def pause_program(self, client: Client) -> None:

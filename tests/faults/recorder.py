@@ -4,6 +4,7 @@ import ctypes
 import errno
 import itertools
 import os
+import sqlite3
 import subprocess
 import time
 from collections.abc import Iterator
@@ -46,8 +47,11 @@ class Recorder:
         self._ids = itertools.count(number * OPS_PER_PROGRAM)
         self._log = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 
+    def new_id(self) -> int:
+        return next(self._ids)
+
     def new(self, kind: str, file: str) -> Op:
-        return Op(next(self._ids), kind, file, self.mount, start=0)
+        return Op(self.new_id(), kind, file, self.mount, start=0)
 
     @contextlib.contextmanager
     def logged(self, op: Op) -> Iterator[Op]:
@@ -60,6 +64,8 @@ class Recorder:
         except OSError as error:
             name = f"{error.strerror}: " if error.strerror in ("fsync", "close") else ""
             op.error = name + errno.errorcode[error.errno]
+        except sqlite3.DatabaseError as error:
+            op.error = error.sqlite_errorname
         except subprocess.CalledProcessError:
             op.error = "failed"
         op.end = min(op.end, time.monotonic())

@@ -4,10 +4,11 @@ import unittest
 
 from .checker import check
 from .content import GARBAGE, PAGE, UNREADABLE, ZEROS, Run, decode, encode
-from .history import Crash, Op
+from .history import MOUNTS, Crash, Op
+from .markers import parts_of
 from .progress import SYNCED_OPS, stalled
 from .tools import TOOLS
-from .workload import MOUNTS, SYNCING_WORKLOADS
+from .workload import SYNCING_WORKLOADS
 
 
 class HistoryTest(unittest.TestCase):
@@ -273,6 +274,92 @@ class Tools(HistoryTest):
         self.crash()
         self.rejects("lost")
         sync.ok = False
+        self.accepts()
+
+
+class Guarded(HistoryTest):
+    file = "guarded/mount1/file"
+
+    def test_the_next_holder_sees_a_write_unless_its_unlock_or_close_fails(self) -> None:
+        write = self.add("write", 1, synced=False)
+        self.accepts(write)
+        self.rejects("wrong size")
+        write.ok = False
+        self.accepts()
+
+    def test_a_write_survives_its_mount_once_the_lock_has_passed_on(self) -> None:
+        write = self.add("write", 1, synced=False)
+        read = self.add("read", 0, mount="mount3")
+        read.runs = [Run(write.id, 0, 1)]
+        self.crash("mount1")
+        self.rejects("wrong size")
+        read.mount = "mount1"
+        self.accepts()
+
+    def test_passing_the_lock_does_not_sync(self) -> None:
+        write = self.add("write", 1, synced=False)
+        self.add("read", 0, mount="mount3").runs = [Run(write.id, 0, 1)]
+        self.rejects("lost", Run(UNREADABLE, 0, 1))
+        self.crash()
+        self.accepts(Run(UNREADABLE, 0, 1))
+
+
+class Markers(HistoryTest):
+    marker = "markers/mount1/7"
+    file = parts_of(marker)[-1]
+
+    def see_marker(self) -> None:
+        self.add("read", 0, mount="mount3").file = self.marker
+
+    def test_a_part_may_be_lost_only_together_with_its_marker(self) -> None:
+        write = self.add("write", 2, synced=False)
+        self.crash("mount1")
+        self.accepts()
+        self.see_marker()
+        self.accepts(write)
+        self.accepts(during=write)
+        self.rejects("incomplete")
+        self.rejects("incomplete", Run(write.id, 0, 1))
+        self.rejects("incomplete", Run(UNREADABLE, 0, 2))
+
+    def test_a_power_cut_may_make_a_part_unreadable_but_not_absent(self) -> None:
+        write = self.add("write", 2, synced=False)
+        self.see_marker()
+        self.crash()
+        self.accepts(Run(UNREADABLE, 0, 1), Run(write.id, 1, 1))
+        self.rejects("incomplete")
+        self.rejects("incomplete", Run(ZEROS, 0, 2))
+
+
+class Database(HistoryTest):
+    file = "sqlite/1.db"
+
+    def test_a_commit_survives_every_crash(self) -> None:
+        row = self.add("insert", 2)
+        self.crash()
+        self.crash("mount1")
+        self.crash("mount1", is_expiry=True)
+        self.accepts(row)
+        self.accepts(during=row)
+        self.rejects("lost")
+        self.rejects("twice", row, row)
+        for run in (Run(row.id, 0, 1), Run(GARBAGE, 0, 1), Run(UNREADABLE, 0, 1)):
+            self.rejects("damaged", run)
+
+    def test_the_row_of_a_failed_commit_stays_once_it_has_been_read(self) -> None:
+        row = self.add("insert", 1, ok=False)
+        self.accepts()
+        self.add("read", 0).runs = [Run(row.id, 0, 1)]
+        self.accepts(row)
+        self.rejects("lost")
+
+    def test_only_a_transaction_that_outlives_its_lock_excuses_a_loss(self) -> None:
+        self.add("insert", 1)
+        failed = self.add("insert", 1, ok=False)
+        for mount, is_expiry in ((None, False), ("mount1", False), ("mount2", True)):
+            self.crashes.append(Crash(failed.start, failed.end, mount, is_expiry))
+        self.rejects("lost")
+        self.crashes.append(Crash(failed.start, failed.end, "mount1", is_expiry=True))
         self.accepts()
 
 

@@ -15,22 +15,30 @@ import time
 from pathlib import Path
 from random import Random
 
-from . import content
-from .checker import SOURCE_PREFIX
-from .history import Op
+from . import content, database, mapping
+from .checker import LOCK_SUFFIX, SOURCE_PREFIX
+from .history import MOUNTS, Op
+from .markers import Markers
 from .recorder import Recorder, call, libc, opened, write_content
 from .tools import Tools
 
 SYNCING_WORKLOADS = ("pages", "appends", "renames", "locks")
-WORKLOADS = (*SYNCING_WORKLOADS, "tools", "reuse")
+# Mounts of earlier releases do not run these.
+HANDOVER_WORKLOADS = ("guarded", "markers", "sqlite")
+# These keep their mount from deferring changes, by fsync or by passing on a lock.
+FLUSHING_WORKLOADS = (*SYNCING_WORKLOADS, "guarded", "sqlite")
+WORKLOADS = (*SYNCING_WORKLOADS, *HANDOVER_WORKLOADS, "tools", "reuse")
 # The top directories of a round. `reuse` works in that of `tools`.
-AREAS = (*SYNCING_WORKLOADS, "tools")
-MOUNTS = ("mount1", "mount2", "mount3")
+AREAS = (*SYNCING_WORKLOADS, *HANDOVER_WORKLOADS, "tools")
 LOCAL_DIRECTORY = "local"  # beside the logs: for the files outside the mounts
 PUNCH_HOLE_KEEP_SIZE = 3  # the mode of fallocate(2)
+# Sizes that are stored inline, in part of a stripe and in several.
+PAGE_SCALES = (2, 2, 16, 16, 16, 64, 64, 300)
 
 # Programs move on to new files at this interval, so that files are also created under faults.
 GENERATION_SECONDS = 8
+# After a longer wait, a lock may have expired by the time that its program learns of it.
+LOCK_WAIT_SECONDS = 5
 
 
 def _read_all(fd: int, op: Op) -> None:
@@ -45,18 +53,34 @@ def _read_all(fd: int, op: Op) -> None:
     op.runs = content.decode(data, unit)
 
 
-def _punch(fd: int, op: Op) -> None:
+def _fallocate(fd: int, mode: int, op: Op) -> None:
     offset, length = (ctypes.c_int64(n * content.PAGE) for n in (op.offset, op.length))
-    if libc.fallocate64(fd, PUNCH_HOLE_KEEP_SIZE, offset, length) != 0:
+    if libc.fallocate64(fd, mode, offset, length) != 0:
         raise OSError(ctypes.get_errno(), "fallocate")
+
+
+def _apply(fd: int, op: Op, unmap: contextlib.ExitStack) -> None:
+    if op.kind == "truncate":
+        os.ftruncate(fd, op.length * content.PAGE)
+    elif op.kind == "punch":
+        _fallocate(fd, PUNCH_HOLE_KEEP_SIZE, op)
+    elif op.mapped:
+        if os.fstat(fd).st_size < (op.offset + op.length) * content.PAGE:
+            _fallocate(fd, 0, op)
+        data = content.encode(op.id, op.length, content.PAGE)
+        unmap.enter_context(mapping.stored(fd, op.offset * content.PAGE, data))
+    else:
+        os.lseek(fd, op.offset * content.PAGE, os.SEEK_SET)
+        write_content(fd, op)
 
 
 class Program:
     """Each public method performs one random step of the workload of that name."""
 
-    def __init__(self, directory: Path, recorder: Recorder, random: Random,
-                 append_limits: tuple[int, ...]) -> None:
-        self._append_limits = append_limits
+    def __init__(self, directory: Path, recorder: Recorder, random: Random, release: str) -> None:
+        # Mounts of 0.1 split an append at the end of a page.
+        self._append_limits = (1,) if release == "0.1" else (4, 100, 400)
+        self._mapped_share = 0.3 if release == "current" else 0
         self._directory = directory
         self._recorder = recorder
         self._mount = recorder.mount
@@ -71,7 +95,7 @@ class Program:
             self._read(f"pages/{owner}/{name}", keep_open=self._random.random() < 0.5)
             return
         with self._recorder.logged(self._new_change(f"pages/{self._mount}/{name}")) as op:
-            with opened(self._directory / op.file, os.O_WRONLY | os.O_CREAT) as fd:
+            with self._opened_for(op) as fd:
                 self._change(fd, op)
 
     def locks(self) -> None:
@@ -91,6 +115,37 @@ class Program:
                 change.end = time.monotonic()
                 if self._random.random() < 0.5:
                     lock(fd, fcntl.LOCK_UN)
+
+    def guarded(self) -> None:
+        """Under a lock on a separate file, read the others' files and change this mount's."""
+        generation = self._generation()
+        lock = (fcntl.lockf, fcntl.flock)[generation % 2]
+        files = {mount: f"guarded/{mount}/file{generation}" for mount in MOUNTS}
+        change = self._new_change(files.pop(self._mount), scales=(2, 16))
+        path = self._directory / f"guarded/{generation}{LOCK_SUFFIX}"
+        with contextlib.suppress(OSError), opened(path, os.O_RDWR | os.O_CREAT) as lock_fd:
+            requested_at = time.monotonic()
+            lock(lock_fd, fcntl.LOCK_EX)
+            now = time.monotonic()
+            start = now if now < requested_at + LOCK_WAIT_SECONDS else requested_at
+            for file in files.values():
+                self._read(file, keep_open=self._random.random() < 0.5, start=start)
+            with self._recorder.logged(change), self._opened_for(change) as fd:
+                with contextlib.ExitStack() as unmap:
+                    _apply(fd, change, unmap)
+                change.end = time.monotonic()
+                lock(lock_fd, fcntl.LOCK_UN)
+                time.sleep(0.5)  # the next holder reads the file while it is still open here
+
+    def sqlite(self) -> None:
+        """Add a row to a database that all mounts share, or read all rows."""
+        file = f"sqlite/{self._generation()}{database.SUFFIX}"
+        if self._random.random() < 0.5:
+            database.insert(self._directory, file, self._random.randint(1, 100), self._recorder)
+        else:
+            with self._recorder.logged(self._recorder.new("read", file)) as op:
+                op.runs = database.read(self._directory / file)
+        time.sleep(0.3)
 
     def appends(self) -> None:
         """Append a record to a file that all mounts share, or read that file."""
@@ -138,35 +193,35 @@ class Program:
         """In two of three generations programs keep to their directories, which get leased."""
         return self._generation() % 3 == 0
 
-    def _new_change(self, file: str) -> Op:
-        """Choose among the sizes that are stored inline, in part of a stripe and in several."""
+    def _new_change(self, file: str, scales: tuple[int, ...] = PAGE_SCALES) -> Op:
         (kind,) = self._random.choices(("write", "truncate", "punch"), (7, 2, 1))
         op = self._recorder.new(kind, file)
-        scale = self._random.choice((2, 2, 16, 16, 16, 64, 64, 300))
+        scale = self._random.choice(scales)
         if op.kind != "truncate":
             op.offset = self._random.randrange(min(scale, 64))
         op.length = self._random.randint(0 if op.kind == "truncate" else 1, scale)
+        op.mapped = kind == "write" and self._random.random() < self._mapped_share
         return op
 
+    def _opened_for(self, change: Op) -> contextlib.AbstractContextManager[int]:
+        access = os.O_RDWR if change.mapped else os.O_WRONLY
+        return opened(self._directory / change.file, access | os.O_CREAT)
+
     def _change(self, fd: int, op: Op) -> None:
-        if op.kind == "truncate":
-            os.ftruncate(fd, op.length * content.PAGE)
-        elif op.kind == "punch":
-            _punch(fd, op)
-        else:
-            os.lseek(fd, op.offset * content.PAGE, os.SEEK_SET)
-            write_content(fd, op)
-        if self._random.random() < 0.2:
-            time.sleep(self._random.uniform(0, 0.6))  # exposes data in flight to the faults
-        self._maybe_sync(fd, op)
+        with contextlib.ExitStack() as unmap:
+            _apply(fd, op, unmap)
+            if self._random.random() < 0.2:
+                time.sleep(self._random.uniform(0, 0.6))  # exposes data in flight to the faults
+            self._maybe_sync(fd, op)
 
     def _maybe_sync(self, fd: int, op: Op) -> None:
         op.synced = self._random.random() < 0.6
         if op.synced:
             call("fsync", fd)
 
-    def _read(self, file: str, keep_open: bool) -> None:
+    def _read(self, file: str, keep_open: bool, start: float | None = None) -> None:
         with self._recorder.logged(self._recorder.new("read", file)) as op:
+            op.start = start or op.start
             fd = self._kept.pop(file, None)
             try:
                 fd = fd or os.open(self._directory / file, os.O_RDONLY)
@@ -186,16 +241,15 @@ def main(workload: str, directory: str, mount: str, number: str, seed: str, log:
     stop_requests = []
     signal.signal(signal.SIGTERM, lambda *_: stop_requests.append(True))
     signal.signal(signal.SIGUSR1, lambda *_: None)
-    append_limits: tuple[int, ...] = (4, 100, 400)
-    if release == "0.1":
-        # Its mounts split an append at the end of a page, and a signal interrupts their close.
-        append_limits = (1,)
+    if release == "0.1":  # a signal interrupts a close on its mounts
         signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGUSR1))
     random = Random(f"{seed} {number}")
     # The log's existence shows that the signal handlers are installed.
     recorder = Recorder(mount, int(number), Path(log))
-    if workload in SYNCING_WORKLOADS:
-        step = getattr(Program(Path(directory), recorder, random, append_limits), workload)
+    if workload in FLUSHING_WORKLOADS:
+        step = getattr(Program(Path(directory), recorder, random, release), workload)
+    elif workload == "markers":
+        step = Markers(Path(directory), recorder, random).step
     else:
         local = Path(log).with_name(LOCAL_DIRECTORY)
         step = getattr(Tools(Path(directory), local, recorder, random), workload)

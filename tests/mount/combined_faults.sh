@@ -5,7 +5,7 @@
 #   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--dense] [--debug]
 #
 # Without arguments: one lasting fault, then one of each kind in quick succession.
-# With EARLIER_MOUNTS=1, two of the mounts are those of the earlier releases.
+# EARLIER_MOUNTS selects mounts of earlier releases: see lib.sh.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -28,10 +28,10 @@ fi
 
 # Earlier mounts fail an fsync whose blocks have been collected as orphans.
 orphan_after=${EARLIER_MOUNTS:+60}
-for release in ${EARLIER_MOUNTS:+f6ad5198 92a8e1c}; do
+for release in $(earlier_mounts); do
     # shellcheck source=tests/mount/previous.bash
     . "$here/previous.bash" "$release"
-    set -- "$@" --earlier-mount "$old"
+    set -- "$@" --earlier-mount "$release" "$old"
 done
 
 make_faulty_network

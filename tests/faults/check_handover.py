@@ -1,0 +1,71 @@
+"""Checks that work which one mount has handed to another is complete, and stays so."""
+import math
+from collections.abc import Iterator
+
+from . import markers
+from .content import UNREADABLE, Run
+from .history import Crash, FileHistory, Op
+
+
+class GuardedHistory(FileHistory):
+    """Of a file that is read under a lock on another file. A change ends at its unlock.
+
+    Once the lock has passed to another mount, the writer's mount can no longer lose the change.
+    """
+
+    def _find_threats(self, change: Op, crashes: list[Crash]) -> list[Crash]:
+        passed_at = min((read.end for read in self.reads
+                         if read.mount != change.mount and read.start > change.end),
+                        default=math.inf)
+        return [crash for crash in super()._find_threats(change, crashes)
+                if crash.mount is None or crash.start < passed_at]
+
+
+def check_markers(ops: list[Op], crashes: list[Crash]) -> Iterator[str]:
+    """After a marker has been seen, its parts are complete, whatever happens to their mount."""
+    writes = {op.file: op for op in ops if op.kind == "write"}
+    reads = [op for op in ops if op.kind == "read" and op.ok]
+    first_sights = {part: read for read in sorted(reads, key=lambda op: -op.end)
+                    if markers.is_marker(read.file) for part in markers.parts_of(read.file)}
+    for read in reads:
+        sight = first_sights.get(read.file)
+        if sight and sight.end <= read.start:
+            write = writes[read.file]
+            if not _is_complete(read, write, crashes):
+                yield (f"{read.file}: incomplete: {read} returns {read.runs} of {write}, "
+                       f"although {sight} has found the marker")
+
+
+def _is_complete(read: Op, write: Op, crashes: list[Crash]) -> bool:
+    may_be_unreadable = any(crash.mount is None and crash.overlaps(write.start, read.end)
+                            for crash in crashes)
+    offset = 0
+    for run in read.runs:
+        if (run.op, run.first) != (write.id, offset):
+            if run.op != UNREADABLE or not may_be_unreadable:
+                return False
+        offset += run.length
+    return offset == write.length
+
+
+def check_database(history: FileHistory, crashes: list[Crash]) -> Iterator[str]:
+    """A row that has been committed or read is never lost, and every row is whole."""
+    inserts = {Run(op.id, 0, op.length): op for op in history.changes}
+    proofs = {row: op for row, op in inserts.items() if op.ok}
+    broken = [(op, crash) for op in history.changes for crash in crashes
+              if not op.ok and crash.overlaps(op.start, op.end)]
+    # Only the locked file is fenced: a transaction that outlives its lock can write the journal.
+    unfenced_at = min((crash.start for op, crash in broken
+                       if crash.is_expiry and crash.mount == op.mount), default=math.inf)
+    may_be_unreadable = any(crash.mount is None for _, crash in broken)
+    for read in sorted(history.reads, key=lambda op: op.end):
+        if read.end > unfenced_at or (may_be_unreadable and read.runs == [Run(UNREADABLE, 0, 1)]):
+            return
+        rows = set(read.runs)
+        if len(rows) < len(read.runs) or not rows <= inserts.keys():
+            yield f"{read}: damaged: {sorted(rows - inserts.keys()) or 'a row appears twice'}"
+            continue
+        for row, proof in proofs.items():
+            if proof.end < read.start and row not in rows:
+                yield f"{read}: lost: row {row.op}, which existed after {proof}"
+        proofs = dict.fromkeys(rows, read) | proofs
