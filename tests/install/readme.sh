@@ -6,6 +6,8 @@
 #                                 runs the basic mount test; needs the network
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=tests/install/debian.bash
+. "$top/tests/install/debian.bash"
 work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 trap 'rm -rf --one-file-system "$work"' EXIT
 
@@ -16,12 +18,21 @@ fail() {
     exit 1
 }
 
-# copy_tree DIR: also writes the README's commands, except scripts/test, to DIR/commands.
-copy_tree() {
-    mkdir -p "$1"
-    git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$1" -x
+# write_commands DIR: those of the README, except scripts/test, to DIR/commands. The README's diff could
+# be served from caches, so a new mount repeats it while the two nodes are dead.
+write_commands() {
     sed -n '/^## Quick start/,/^## /s/^    //p' "$top/README.md" | grep -v '^scripts/test' >"$1/commands"
-    grep -q '^diff ' "$1/commands" || fail "the quick start of the README compares no files"
+    [ "$(sed '/^diff /q' "$1/commands" | grep -cE '^(diff |scripts/dev-cluster kill )')" -eq 3 ] ||
+        fail "the quick start of the README compares no files with two nodes dead"
+    sed -i -f - "$1/commands" <<'SED'
+/^cp -a common /i\
+cp -a docs build/ctl/gabion /mnt/gabion/
+/^diff /a\
+mkdir /mnt/uncached\
+scripts/dev-cluster mount /mnt/uncached retry=120s\
+for path in common docs build/ctl/gabion; do diff -r $path /mnt/uncached/${path##*/}; done\
+scripts/dev-cluster umount /mnt/uncached
+SED
 }
 
 # No process or mount outlives these namespaces, and the README's ports are free in them.
@@ -31,7 +42,9 @@ isolated() {
 }
 
 with_build() {
-    copy_tree "$work/gabion"
+    mkdir "$work/gabion"
+    git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$work/gabion" -x
+    write_commands "$work/gabion"
     mkdir "$work/gabion/build" "$work/mnt"
     ln -s "$(realpath "$1")"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
     printf '#!/bin/sh\n' >"$work/gabion/scripts/build"
@@ -43,17 +56,12 @@ with_build() {
 
 on_debian() {
     local root=$work/root
-    # procps and iproute2 are part of a normal installation.
-    mmdebstrap --quiet --variant=minbase --include=procps,iproute2 "$1" "$root" ||
-        fail "cannot make a Debian $1"
+    make_debian "$1" "$root" || fail "cannot make a Debian $1"
     copy_tree "$root/srv/gabion"
-    mknod -m 666 "$root/dev/fuse" c 10 229
+    write_commands "$root/srv/gabion"
     # The first step of scripts/quickstart, and the only one that needs the network.
-    unshare --mount --pid --fork --kill-child --mount-proc="$root/proc" \
-        chroot "$root" env -i PATH=/usr/sbin:/usr/bin /srv/gabion/scripts/setup build ||
-        fail "scripts/setup failed on Debian $1"
-    isolated bash -euc 'mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; exec chroot "$0" "$@"' "$root" \
-        env -i -C /srv/gabion PATH=/usr/sbin:/usr/bin bash -euxc '. ./commands; tests/mount/basic.sh build' ||
+    in_debian "$root" scripts/setup build || fail "scripts/setup failed on Debian $1"
+    in_debian "$root" "${offline[@]}" bash -euxc '. ./commands; tests/mount/basic.sh build' ||
         fail "a command failed on Debian $1"
     echo "passed on Debian $(cat "$root/etc/debian_version")"
 }

@@ -392,6 +392,12 @@ durations = {
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
              'placement', 'placement_change']
 
+# The suite `sqlite` repeats these with a newer SQLite, except those that use none or take long.
+database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',
+                    'storaged/meta/history', 'storaged/meta/query', 'storaged/meta/trash', 'storaged/sql']
+database_tests = ['block_store', 'catalog', 'crossings', 'db_files', 'raft_log', 'shard_store']
+not_repeated = ['apply_file_lock', 'apply_model', 'history_model', 'redo_log']
+
 foreach source, shared : unit_tests
   t = fs.stem(source).substring(5) # without test_
   link_args = []
@@ -412,11 +418,15 @@ foreach source, shared : unit_tests
     endif
     objects += shared_objects[f]
   endforeach
-  test(t, executable('test_' + t, source, objects: objects,
+  program = executable('test_' + t, source, objects: objects,
     dependencies: [everything, check], link_args: link_args,
     override_options: t in optimized ? [] : ['optimization=0'],
-    c_args: t == 'meta_migrate' ? [source_dir_arg] : []),
-    env: env, suite: 'unit', priority: durations.get(t, 0), timeout: 300)
+    c_args: t == 'meta_migrate' ? [source_dir_arg] : [])
+  test(t, program, env: env, suite: 'unit', priority: durations.get(t, 0), timeout: 300)
+  if t in database_tests or (fs.parent(source) in database_folders and t not in not_repeated)
+    test(t + '_sqlite', files('newer_sqlite.sh'), args: [meson.project_build_root() / 'newer-sqlite', program],
+      env: env, suite: 'sqlite', priority: durations.get(t, 0), timeout: 300)
+  endif
 endforeach
 
 test('durability', files('test_durability.py'), suite: 'extended', priority: 20, timeout: 300)
