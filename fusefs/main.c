@@ -77,6 +77,11 @@ static int remount(const struct options *options)
     if (asprintf(&flags, "remount,%s%s%s", options->read_only ? "ro" : "rw",
                  options->mount_flags[0] != '\0' ? "," : "",
                  options->mount_flags) >= 0) {
+        /* libmount repeats the current options, such as user_id. FUSE ignores
+         * them in mount(2), but refuses them in fsconfig(2), which libmount
+         * prefers from 2.39 on. */
+        /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
+        (void)setenv("LIBMOUNT_FORCE_MOUNT2", "always", 1);
         (void)execlp("mount", "mount", "--internal-only", "-o", flags, "--",
                      options->mountpoint, NULL);
         errmsg_set(&msg, "cannot run mount(8): %s", err_text(errno));
