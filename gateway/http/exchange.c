@@ -292,6 +292,14 @@ static struct MHD_Response *create_response(struct exchange *exchange)
                                            MHD_RESPMEM_PERSISTENT);
 }
 
+/* From 1.0 on, libmicrohttpd sends no "100 Continue" for an empty body.
+ * botocore then takes the status of this response for that of the next upload
+ * on the connection, even if that fails. */
+static bool expects_continue_in_vain(const struct http_request *request)
+{
+    return request->body_size == 0 && http_header(request, "expect") != NULL;
+}
+
 static bool queue_response(struct exchange *exchange)
 {
     unsigned status = exchange->request.status;
@@ -302,7 +310,8 @@ static bool queue_response(struct exchange *exchange)
     if (response == NULL) {
         return false;
     }
-    if (connection_set_is_shedding(exchange->connection->set)) {
+    if (connection_set_is_shedding(exchange->connection->set) ||
+        expects_continue_in_vain(&exchange->request)) {
         http_set_header(&exchange->request, "Connection", "close");
     }
     for (const struct response_header *header = exchange->headers;

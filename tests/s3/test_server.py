@@ -97,7 +97,15 @@ class Protocol(ServerTestCase):
     def test_a_raw_nul_does_not_shorten_the_key(self):
         bucket = self.new_bucket(ACL="public-read-write")
         connection = self.send_head(f"{s3test.ENDPOINT}/{bucket}/a\0b", {"Content-Length": "0"})
-        self.assertError(read_response(connection), 400, "InvalidURI")
+        if connection.recv(1, socket.MSG_PEEK):  # libmicrohttpd 1.0 closes the connection instead
+            self.assertError(read_response(connection), 400, "InvalidURI")
+        self.assertEqual(self.s3.list_objects_v2(Bucket=bucket)["KeyCount"], 0)
+
+    def test_an_empty_upload_that_expects_continue_ends_its_connection(self):
+        bucket = self.new_bucket(ACL="public-read-write")
+        response = read_response(self.send_head(f"{s3test.ENDPOINT}/{bucket}/empty",
+                                                {"Content-Length": "0", "Expect": "100-continue"}))
+        self.assertEqual((response.status, response.headers["Connection"]), (200, "close"))
 
     def test_an_error_is_well_formed_whatever_the_key(self):
         response = request("GET", f"/{self.bucket}/%3Ca%26%01%EF%BF%BE%EF%BF%BF", user=self.user)
