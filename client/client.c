@@ -467,6 +467,9 @@ int fs_connect(const struct client_config *config,
         rc = rename_guard_new(client->inodes, &client->renames);
     }
     if (rc == 0) {
+        rc = lost_creates_new(client->inodes, &client->lost_creates);
+    }
+    if (rc == 0) {
         rc = connect_all(client, msg);
     }
     if (rc != 0) {
@@ -610,6 +613,7 @@ int fs_disconnect(struct client *client)
     meta_client_free(client->meta);
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
+    lost_creates_free(client->lost_creates);
     rename_guard_free(client->renames);
     name_cache_free(client->names);
     layout_cache_free(client->file_meta.ahead);

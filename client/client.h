@@ -32,6 +32,7 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
+#include "client/name/lost_creates.h"
 #include "client/name/name_cache.h"
 #include "client/name/rename_guard.h"
 
@@ -55,6 +56,7 @@ struct client {
     struct name_cache *names;
     struct thread_pool *listings; /* fetches pages ahead */
     struct rename_guard *renames;
+    struct lost_creates *lost_creates;
     struct dir_placement placement;
     struct inspect_queue inspections;
     struct lease_renewer *renewer;

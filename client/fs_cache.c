@@ -108,6 +108,11 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
                                    .is_valid = file->has_valid_pages };
 }
 
+void fs_cache_bypass(struct fs_file *file)
+{
+    file->bypasses_cache = true;
+}
+
 /* -------------------------------------------------------------- attributes */
 
 struct getattr_result {
@@ -163,6 +168,30 @@ void fs_cache_getattr(struct client *client,
         inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
     }
     inode_pages_end_getattr(result.inode);
+    inode_put(result.inode);
+}
+
+void fs_cache_stat(struct client *client,
+                   uint64_t ino,
+                   fs_attr_cb *done,
+                   void *context)
+{
+    struct getattr_result result = { .client = client,
+                                     .done = done,
+                                     .context = context };
+    int rc = inode_get(client->inodes, ino, &result.inode);
+
+    if (rc == 0) {
+        rc = fs_revalidate(client, result.inode, false, &result.attr);
+    }
+    if (rc != 0) {
+        done(context, fs_stale_unless_directory(client, ino, rc), NULL);
+    } else if (S_ISDIR(result.attr.mode) &&
+               inode_info(result.inode).n_open > 0) {
+        inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
+    } else {
+        finish_getattr(&result);
+    }
     inode_put(result.inode);
 }
 

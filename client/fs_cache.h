@@ -10,6 +10,7 @@
 
 #include "client/file/read_view.h"
 #include "client/fs.h"
+#include "client/name/system_call.h"
 
 struct fs_cache_hooks {
     /* Drop the inode's cached attributes, without waiting for any request.
@@ -37,20 +38,35 @@ void fs_cache_stop(struct client *client);
  * hook is running on return. */
 void fs_cache_detach(struct client *client);
 
-/* fs_lookup() for a cache that, like the kernel, completes a rename by itself
- * if both names lead to one inode (client/name/rename_guard.h). `thread` makes
- * the call, or is 0 if unknown. If `*ret_is_alias` is set, the cache must take
- * the entry for a different inode than any other entry.
- * Additional error: -ESTALE resolve all names of the call again */
+/* A name that the kernel looks up. */
+struct fs_cache_name {
+    uint64_t parent;
+    bool is_in_alias; /* the kernel has the parent as an alias */
+    const char *name; /* borrowed */
+    uint32_t thread;  /* that makes the call; 0: unknown */
+    system_call_probe *probe;
+};
+
+/* fs_lookup() for the kernel. If `*ret_is_alias` is set, it must take the entry
+ * for a different inode than any other entry, and cache nothing of that inode
+ * (client/name/rename_guard.h). */
 MUST_CHECK int fs_cache_lookup(struct client *client,
-                               uint32_t thread,
-                               uint64_t parent,
-                               const char *name,
+                               const struct fs_cache_name *name,
                                struct fs_entry *ret_entry,
                                bool *ret_is_alias);
 
-/* Call when such a cache requests attributes for `thread`. */
-void fs_cache_note_getattr(struct client *client, uint32_t thread);
+/* fs_create() for the kernel. Additional errors, in place of -EEXIST without
+ * O_EXCL: -EISDIR; -ESTALE repeat the call (client/name/lost_creates.h) */
+MUST_CHECK int fs_cache_create(const struct fs_caller *caller,
+                               uint64_t parent,
+                               const char *name,
+                               mode_t mode,
+                               int flags,
+                               struct fs_created *ret_created);
+
+/* Call when the kernel opens the inode for `thread`, or requests its
+ * attributes. */
+void fs_cache_note_use(struct client *client, uint32_t thread, uint64_t ino);
 
 /* How the cache is to treat a file or directory that has just been opened. */
 struct fs_cache_mode {
@@ -61,6 +77,9 @@ struct fs_cache_mode {
 /* Call after fs_open() or fs_create(). `can_map_uncached`: a file that bypasses
  * the cache can still have shared mappings. */
 struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached);
+
+/* The cache is bypassed for the file, whatever fs_cache_open() has returned. */
+void fs_cache_bypass(struct fs_file *file);
 
 /* Free a file that was passed to fs_cache_open() but never used. */
 void fs_cache_cancel_open(struct fs_file *file);
@@ -75,6 +94,13 @@ void fs_cache_getattr(struct client *client,
                       uint64_t ino,
                       fs_attr_cb *done,
                       void *context);
+
+/* fs_getattr() for any other purpose, which may be to rewind a directory:
+ * `done` is called once a stale listing is gone. */
+void fs_cache_stat(struct client *client,
+                   uint64_t ino,
+                   fs_attr_cb *done,
+                   void *context);
 
 /* Call `done` once pages that were dirtied through mappings have been written
  * back. Another thread gets a copy of the `size` bytes at `argument`. */

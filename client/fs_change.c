@@ -291,7 +291,9 @@ bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
                                   caller->is_in_group(caller->context, gid));
 }
 
-int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
+static int submit_mode(struct client *client,
+                       struct inode *inode,
+                       uint32_t mode)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = session_op(&body.base);
@@ -299,8 +301,34 @@ int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 
     body.ino = inode_number(inode);
     body.valid = FS_SET_MODE;
-    body.mode = inode_info(inode).mode & 07777u & ~bits;
+    body.mode = mode & 07777u;
     return fs_submit_change(client, inode, &op, &attr);
+}
+
+int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
+{
+    return submit_mode(client, inode, inode_info(inode).mode & ~bits);
+}
+
+/* Get at least `mode` and `has_xattrs`, which another client may have changed
+ * since the file was opened. A caller that may keep the set-ID bits gains
+ * nothing from old values, and so need not wait for the end of an outage. */
+static int get_privileges(struct client *client,
+                          struct inode *inode,
+                          bool setid,
+                          Gabion__Attr *ret_attr)
+{
+    enum inode_cover cover = inode_cover(inode);
+    struct inode_info info = inode_info(inode);
+
+    if (cover == INODE_COVERED ||
+        (!setid && (cover == INODE_OVERDUE ||
+                    session_has_unreachable_shard(client->session)))) {
+        ret_attr->mode = info.mode;
+        ret_attr->has_xattrs = info.has_xattrs;
+        return 0;
+    }
+    return fs_stale_if_missing(fs_attr_get(client, inode, ret_attr));
 }
 
 /* For a set-group-ID file that is not group-executable. */
@@ -320,22 +348,25 @@ int fs_drop_privileges(const struct fs_caller *caller,
                        bool setid)
 {
     struct client *client = caller->client;
-    uint32_t mode = setid ? inode_info(inode).mode : 0;
+    Gabion__Attr attr = GABION__ATTR__INIT;
+    int rc = get_privileges(client, inode, setid, &attr);
+    uint32_t mode = setid ? attr.mode : 0;
     uint32_t bits = mode & S_ISUID;
 
+    if (rc != 0) {
+        return rc;
+    }
     if ((mode & S_ISGID) != 0 &&
         ((mode & S_IXGRP) != 0 || must_drop_sgid(caller, inode))) {
         bits |= S_ISGID;
     }
     if (bits != 0) {
-        int rc = fs_clear_mode(client, inode, bits);
-
+        rc = submit_mode(client, inode, mode & ~bits);
         if (rc != 0) {
             return rc;
         }
         /* After a direct write the kernel would keep the old mode. */
         fs_cache_invalidate_attr(client, inode_number(inode));
     }
-    return inode_info(inode).has_xattrs ? fs_remove_capability(client, inode)
-                                        : 0;
+    return attr.has_xattrs ? fs_remove_capability(client, inode) : 0;
 }

@@ -21,6 +21,7 @@
 #include "common/thread/thread_pool.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
 
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
@@ -110,7 +111,7 @@ int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
     rc = fs_attr_get(client, dir->inode, &attr);
     if (rc != 0 || !S_ISDIR(attr.mode)) {
         fs_closedir(dir);
-        return rc != 0 ? fs_stale_if_missing(rc) : -ENOTDIR;
+        return rc != 0 ? fs_stale_unless_directory(client, ino, rc) : -ENOTDIR;
     }
     dir->parent = ino != client->root && attr.parent != 0 ? attr.parent : ino;
     dir->is_small = attr.size <= EXAMINED_MAX;
@@ -126,7 +127,7 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
     bool is_valid;
 
     inode_table_expect_lookups(dir->client->inodes);
-    dir->is_cached = inode_may_cache_listing(dir->inode, &is_valid);
+    dir->is_cached = inode_pages_open_listing(dir->inode, &is_valid);
     if (is_valid) {
         (void)atime_writer_record(dir->client->atimes, dir->inode);
     }
@@ -288,7 +289,8 @@ static bool add_dirent(struct listing *listing, const struct fs_dirent *dirent)
 }
 
 /* Add the entry with its attributes, which counts as a lookup. They are omitted
- * for a front end with a cache in which it may not keep the name. */
+ * for a front end with a cache in which it may not keep the name, and for a
+ * directory that it would have to move (client/name/rename_guard.h). */
 static bool add_with_attr(struct listing *listing,
                           struct fs_dirent dirent,
                           const struct name_query *query,
@@ -300,7 +302,8 @@ static bool add_with_attr(struct listing *listing,
     Gabion__Attr attr;
     int64_t name_ms;
 
-    if (!fs_attr_found(client, inode, query, &attr)) {
+    if (!fs_attr_found(client, inode, query, &attr) ||
+        inode_name_must_move(inode, parent)) {
         return add_dirent(listing, &dirent);
     }
     name_ms = inode_export_name(inode, parent, query->stamp, query->is_shared);
@@ -398,13 +401,15 @@ static int list_locked(struct listing *listing, uint64_t offset)
 
 /* All readers of a directory fill the one listing that the kernel caches. What
  * is good enough for a reader that began before a change is stale for later
- * ones. Dropping its first pages makes the kernel restart that listing. */
+ * ones. Dropping its first pages makes the kernel restart that listing. A
+ * handle also goes on filling it after the lease has ended. */
 static void invalidate_if_changed_locked(const struct fs_dir *dir)
 {
     uint64_t ino = inode_number(dir->inode);
 
     if (dir->is_cached &&
-        !inode_is_untouched(dir->client->inodes, ino, dir->started)) {
+        (!inode_pages_has_listing(dir->inode) ||
+         !inode_is_untouched(dir->client->inodes, ino, dir->started))) {
         fs_cache_invalidate_data(dir->client, ino, 0);
     }
 }

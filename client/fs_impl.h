@@ -49,6 +49,19 @@ static inline int fs_stale_if_missing(int rc)
     return rc == -ENOENT ? -ESTALE : rc;
 }
 
+/* As fs_stale_if_missing(), for an inode that may be a directory. No lookup
+ * replaces a working directory, so it counts as removed, unless the front end
+ * caches names beyond their leases. */
+static inline int fs_stale_unless_directory(const struct client *client,
+                                            uint64_t ino,
+                                            int rc)
+{
+    return rc == -ENOENT && client->config.entry_ms == 0 &&
+                   S_ISDIR(inode_info_of(client->inodes, ino).mode)
+               ? rc
+               : fs_stale_if_missing(rc);
+}
+
 /* --------------------------------------------------------------- fs_attr.c */
 
 /* The inode number that applications see, in st_ino and d_ino. */

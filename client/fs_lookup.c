@@ -3,11 +3,18 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 #include "client/fs_impl.h"
 
-/* Attempts at a lookup whose inode disappears before its attributes arrive. */
-#define ATTEMPTS_MAX 10u
+/* A lookup whose inode has no name is repeated: at once, and then with pauses
+ * for this long, because another thread may be in the middle of removing it. */
+#define QUICK_ATTEMPTS 10u
+#define PATIENCE_MS    5000
+#define PAUSE_MS       10
+
+/* Attempts at creating a name that other clients keep creating and removing. */
+#define CREATES_MAX 1000u
 
 /* One lookup, and its result. */
 struct lookup {
@@ -70,9 +77,13 @@ static int look_up(struct client *client,
                    const char *name,
                    struct lookup *ret_lookup)
 {
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
     int rc = -EAGAIN;
 
-    for (unsigned i = 0; i < ATTEMPTS_MAX && rc == -EAGAIN; i++) {
+    for (unsigned i = 0;
+         rc == -EAGAIN && (i < QUICK_ATTEMPTS || backoff_wait(&backoff) == 0);
+         i++) {
         *ret_lookup = (struct lookup){
             .client = client,
             .query = { .parent = parent, .name = name },
@@ -193,17 +204,48 @@ static bool has_name(void *client,
     return lookup.attr.ino == ino;
 }
 
+/* As finish(), for an entry that serves only one call. */
+static void finish_uncached(const struct lookup *lookup,
+                            struct fs_entry *ret_entry)
+{
+    fs_fill_entry(lookup->client, lookup->inode, &lookup->attr, 0, ret_entry);
+    ret_entry->cache_ms = 0;
+    ret_entry->attr.cache_ms = 0;
+    inode_lookup_add(lookup->inode);
+    inode_put(lookup->inode);
+}
+
+/* Returns whether the lookup repeats a call that fs_cache_create() has ended.
+ */
+static bool find_lost_create(struct client *client,
+                             const struct fs_cache_name *name,
+                             struct fs_entry *ret_entry)
+{
+    uint64_t ino = lost_creates_find(client->lost_creates, name->thread,
+                                     name->parent, name->name);
+    struct lookup lookup = { .client = client };
+
+    if (ino == 0 ||
+        fs_get_inode(client, ino, &lookup.inode, &lookup.attr) != 0) {
+        inode_put(lookup.inode);
+        return false;
+    }
+    inode_name_set(lookup.inode, name->parent, name->name);
+    finish_uncached(&lookup, ret_entry);
+    return true;
+}
+
 int fs_cache_lookup(struct client *client,
-                    uint32_t thread,
-                    uint64_t parent,
-                    const char *name,
+                    const struct fs_cache_name *name,
                     struct fs_entry *ret_entry,
                     bool *ret_is_alias)
 {
-    struct rename_guard_lookup checked = { .thread = thread,
-                                           .parent = parent,
-                                           .name = name,
+    struct rename_guard_lookup checked = { .thread = name->thread,
+                                           .parent = name->parent,
+                                           .is_in_alias = name->is_in_alias,
+                                           .name = name->name,
                                            .began_ms = clock_mono_ms(),
+                                           .probe = name->probe,
                                            .has_name = has_name,
                                            .context = client };
     enum rename_guard_verdict verdict;
@@ -214,10 +256,13 @@ int fs_cache_lookup(struct client *client,
     if (meta_client_round_trip_ms(client->meta) >= META_FAR_MS) {
         block_client_prepare(client->blocks);
     }
-    if (fs_check_name(name) != 0) {
-        return fs_lookup(client, parent, name, ret_entry);
+    if (fs_check_name(name->name) != 0) {
+        return fs_lookup(client, name->parent, name->name, ret_entry);
     }
-    rc = look_up(client, parent, name, &lookup);
+    if (find_lost_create(client, name, ret_entry)) {
+        return 0;
+    }
+    rc = look_up(client, name->parent, name->name, &lookup);
     checked.stamp = lookup.query.stamp;
     checked.inode = rc == 0 ? lookup.inode : NULL;
     checked.attr = &lookup.attr;
@@ -226,20 +271,91 @@ int fs_cache_lookup(struct client *client,
         ret_entry->cache_ms = client->config.negative_ms;
         return rc;
     }
-    if (verdict == RENAME_GUARD_REFUSE) {
-        inode_put(lookup.inode);
-        return -ESTALE;
+    if (verdict == RENAME_GUARD_MOVE) {
+        inode_name_set(lookup.inode, name->parent, name->name);
+        fs_cache_invalidate_attr(client, name->parent);
     }
-    finish(&lookup, ret_entry);
-    if (verdict == RENAME_GUARD_ALIAS) {
-        *ret_is_alias = true;
-        ret_entry->cache_ms = 0;
-        ret_entry->attr.cache_ms = 0;
-    }
+    (verdict == RENAME_GUARD_PASS ? finish : finish_uncached)(&lookup,
+                                                              ret_entry);
+    *ret_is_alias = verdict == RENAME_GUARD_ALIAS;
     return 0;
 }
 
-void fs_cache_note_getattr(struct client *client, uint32_t thread)
+/* Whether the kernel's check of permissions is certain to allow any open. */
+static bool is_own_plain_file(const struct fs_caller *caller,
+                              const Gabion__Attr *attr)
 {
-    rename_guard_note_getattr(client->renames, thread);
+    return attr->uid == caller->uid &&
+           (attr->mode & (S_IFMT | S_ISUID | S_ISGID | S_IRUSR | S_IWUSR)) ==
+               (S_IFREG | S_IRUSR | S_IWUSR);
+}
+
+/* Open the file in place of a new one. Errors: those of lose_create() */
+static int open_found(const struct fs_caller *caller,
+                      struct lookup *lookup,
+                      int flags,
+                      struct fs_created *ret_created)
+{
+    int rc = fs_open(caller, lookup->attr.ino, flags, &ret_created->file);
+
+    if (rc != 0) {
+        inode_put(lookup->inode);
+        return rc == -ESTALE ? -EAGAIN : rc;
+    }
+    inode_name_set(lookup->inode, lookup->query.parent, lookup->query.name);
+    finish_uncached(lookup, &ret_created->entry);
+    return 0;
+}
+
+/* Go on with a create that has found its name in use. The repeated call of an
+ * unknown thread cannot be recognized, and is avoided where that is safe.
+ * Errors: -EAGAIN the name is gone again; those of fs_cache_create() */
+static int lose_create(const struct fs_caller *caller,
+                       uint64_t parent,
+                       const char *name,
+                       int flags,
+                       struct fs_created *ret_created)
+{
+    struct lookup lookup;
+    int rc = look_up(caller->client, parent, name, &lookup);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? -EAGAIN : rc == -EAGAIN ? -EIO : rc;
+    }
+    if (S_ISDIR(lookup.attr.mode)) {
+        rc = -EISDIR;
+    } else if (caller->pid != 0) {
+        rc =
+            lost_creates_add(caller->client->lost_creates,
+                             (uint32_t)caller->pid, parent, name, lookup.inode);
+    } else if (is_own_plain_file(caller, &lookup.attr)) {
+        return open_found(caller, &lookup, flags, ret_created);
+    }
+    inode_put(lookup.inode);
+    return rc != 0 ? rc : -ESTALE;
+}
+
+int fs_cache_create(const struct fs_caller *caller,
+                    uint64_t parent,
+                    const char *name,
+                    mode_t mode,
+                    int flags,
+                    struct fs_created *ret_created)
+{
+    int rc = -EAGAIN;
+
+    for (unsigned i = 0; i < CREATES_MAX && rc == -EAGAIN; i++) {
+        rc = fs_create(caller, parent, name, mode, flags, ret_created);
+        if (rc != -EEXIST || (flags & O_EXCL) != 0) {
+            return rc;
+        }
+        rc = lose_create(caller, parent, name, flags, ret_created);
+    }
+    return rc;
+}
+
+void fs_cache_note_use(struct client *client, uint32_t thread, uint64_t ino)
+{
+    rename_guard_note_getattr(client->renames, thread, ino);
+    lost_creates_end(client->lost_creates, thread, ino);
 }

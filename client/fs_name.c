@@ -8,6 +8,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
 
 bool fs_is_dots(const char *name)
@@ -251,6 +252,7 @@ int fs_link(struct client *client,
     if (rc != 0) {
         return rc;
     }
+    layout_cache_prepare_rename(client->file_meta.ahead, ino);
     body.ino = ino;
     body.parent = parent;
     body.name = wire_text(name);

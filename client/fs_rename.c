@@ -17,6 +17,7 @@
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
 
 _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
@@ -26,6 +27,7 @@ _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
 #define RESULT_VICTIM 3u
 
 struct rename {
+    uint32_t thread; /* that makes the call; 0: unknown */
     uint64_t parent;
     const char *name; /* borrowed */
     uint64_t new_parent;
@@ -334,6 +336,24 @@ static int rename_within_quotas(struct client *client,
     return rc;
 }
 
+/* Record the names that the kernel has for the inodes after the rename. */
+static void move_entries(struct client *client,
+                         const struct rename *rename,
+                         unsigned flags)
+{
+    uint64_t ino =
+        rename_guard_find_moved(client->renames, rename->thread, rename->parent,
+                                rename->name, rename->source);
+
+    inode_name_move(client->inodes, ino, rename->new_parent, rename->new_name);
+    if (flags == RENAME_EXCHANGE) {
+        ino = rename_guard_find_moved(client->renames, rename->thread,
+                                      rename->new_parent, rename->new_name,
+                                      rename->target);
+        inode_name_move(client->inodes, ino, rename->parent, rename->name);
+    }
+}
+
 static int move_name(struct client *client,
                      struct rename *rename,
                      unsigned flags)
@@ -352,18 +372,16 @@ static int move_name(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
     }
+    layout_cache_prepare_rename(
+        client->file_meta.ahead,
+        name_cache_hint(client->names, rename->parent, rename->name));
     rc = rename_within_quotas(client, rename, flags);
+    if (rc == 0) {
+        move_entries(client, rename, flags);
+    }
     rename_guard_note_removal(client->renames, rename->parent, rename->name);
     rename_guard_note_removal(client->renames, rename->new_parent,
                               rename->new_name);
-    if (rc == 0) {
-        inode_name_move(client->inodes, rename->source, rename->new_parent,
-                        rename->new_name);
-    }
-    if (rc == 0 && flags == RENAME_EXCHANGE) {
-        inode_name_move(client->inodes, rename->target, rename->parent,
-                        rename->name);
-    }
     return rc;
 }
 
@@ -415,7 +433,8 @@ int fs_rename(const struct fs_caller *caller,
               const char *new_name,
               unsigned flags)
 {
-    struct rename rename = { .parent = parent,
+    struct rename rename = { .thread = (uint32_t)caller->pid,
+                             .parent = parent,
                              .name = name,
                              .new_parent = new_parent,
                              .new_name = new_name };

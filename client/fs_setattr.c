@@ -279,5 +279,5 @@ int fs_setattr(const struct fs_caller *caller,
         fs_fill_attr(client, inode, &attr, ret_attr);
     }
     inode_put(inode);
-    return fs_stale_if_missing(rc);
+    return fs_stale_unless_directory(client, ino, rc);
 }

@@ -218,6 +218,16 @@ bool inode_is_unchanged(struct inode_table *table,
                         inode_stamp request_stamp,
                         inode_stamp own_stamp);
 
+/* Whether another mount may have changed the last known attributes. */
+enum inode_cover {
+    INODE_COVERED, /* no: a lease covers them */
+    INODE_UNCOVERED,
+    INODE_OVERDUE, /* uncovered, and the shard has not renewed the term in time
+                    */
+};
+
+enum inode_cover inode_cover(struct inode *inode);
+
 /* Callback that invalidates the kernel's cached attributes of an inode, without
  * waiting for any kernel request. Errors: -ENOENT the kernel does not know the
  * inode */
@@ -305,11 +315,6 @@ bool inode_await_disowned(struct inode_table *table,
  * change is still in progress. */
 bool inode_try_disown(struct inode_table *table, uint64_t ino);
 
-/* Call at opendir. Returns whether the kernel may cache the directory's
- * listing, which it keeps until this mount changes it. `*ret_valid`: the
- * listing that the kernel has already cached is still valid. */
-bool inode_may_cache_listing(struct inode *inode, bool *ret_valid);
-
 /* Ownership is valid until `until_ms` (clock_boot_ms()), unless a later call
  * extends it. After that, the shards may have declared this mount dead. */
 void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms);
@@ -321,12 +326,14 @@ struct inode_edit {
     Gabion__SetAttr set; /* only the mode, owner and times */
     int n_links;         /* added */
     int n_names;         /* added to a directory */
+    uint64_t moved_to;   /* the directory, for a rename of the inode; or 0 */
 };
 
 void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr);
 
-/* Apply the edit to the cached attributes of an owned inode. If it is not owned
- * or they are not fresh, its cached state is invalidated instead. */
+/* Apply the edit to the cached attributes of an owned inode. For a rename a
+ * shared lease is enough, which the mount's own op does not end. In any other
+ * case, or if they are not fresh, the cached state is invalidated instead. */
 void inode_edit(struct inode_table *table,
                 uint64_t ino,
                 const struct inode_edit *edit);

@@ -30,7 +30,7 @@ struct inode_pages {
     SLIST_ENTRY(inode) watched_link; /* if is_watched */
     SLIST_ENTRY(inode) queued_link;  /* if is_queued */
     struct pages_waiter *waiters;    /* owned: for the next invalidation */
-    uint64_t version;                /* of the data, if is_cached */
+    uint64_t version;                /* if is_cached: of the data, or `owned` */
     uint64_t marked_from;            /* an offset, if is_marked */
     uint64_t cached_end;             /* no page is cached from this offset on */
     uint64_t kernel_size;            /* file size that the kernel has */
@@ -59,6 +59,7 @@ struct inode_name {
     inode_stamp stamp;     /* of that lease */
     int64_t used_until_ms; /* clock_mono_ms(); 0: no name is in use */
     bool is_exclusive;     /* the kind of that lease */
+    bool is_moving;        /* see inode_name_set_moving() */
     bool is_wal_index;
     uint32_t database; /* hash of NAME in NAME-shm and NAME-wal; otherwise 0 */
 };
@@ -122,7 +123,6 @@ struct inode {
     inode_stamp attr_stamp; /* stamp of the request or change behind attr */
     uint64_t last_deferred; /* see inode_deferred() */
     uint64_t own_epoch;     /* equals the table's if owned: see inode_own() */
-    uint64_t listed_epoch;  /* own_epoch when the kernel cached the listing */
     state_id attr_state;    /* enum inode_attr_state */
     state_id own_state;     /* enum inode_own_state */
     state_id link_state;    /* enum inode_link_state */
@@ -137,8 +137,6 @@ struct inode {
     Gabion__Attr attr;      /* last known */
     struct inode_pages pages;
     struct inode_name name;
-    int64_t uncached_until_ms; /* see inode_name_watch_walks() */
-    unsigned n_walk_watches;   /* that have set uncached_until_ms */
 };
 
 struct inode_table {
@@ -243,6 +241,9 @@ void inode_disown_removed_locked(struct inode *inode);
  */
 
 bool inode_pages_are_valid_locked(const struct inode *inode);
+
+/* Start to drop the listing of an open directory that is no longer owned. */
+void inode_pages_disowned_locked(struct inode *inode);
 
 /* The inode's attributes are the result of a commit of data by this mount. */
 void inode_pages_committed_locked(struct inode *inode);

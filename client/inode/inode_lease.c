@@ -101,6 +101,20 @@ bool inode_has_lease_locked(const struct inode *inode,
            is_in_term_locked(inode->table, inode->ino, request_stamp);
 }
 
+enum inode_cover inode_cover(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    int64_t until_ms = term_of(inode->table, inode->ino)->until_ms;
+
+    if (inode_is_owned_locked(inode) ||
+        (inode->attr.is_shared &&
+         inode_has_lease_locked(inode, inode->attr_stamp))) {
+        return INODE_COVERED;
+    }
+    return until_ms != 0 && clock_boot_ms() >= until_ms ? INODE_OVERDUE
+                                                        : INODE_UNCOVERED;
+}
+
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp,
@@ -172,9 +186,8 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
     if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
     }
-    if (inode->uncached_until_ms != 0 &&
-        clock_mono_ms() < inode->uncached_until_ms) {
-        ms = 0;
+    if (inode->name.is_moving) {
+        ms = 0; /* see RENAME_GUARD_MOVE */
     }
     if (ms > 0) {
         int64_t left_ms = lease_left_ms_locked(inode);

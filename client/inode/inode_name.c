@@ -2,6 +2,7 @@
 
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 
@@ -94,52 +95,34 @@ static bool is_covered_locked(const struct inode *inode)
            (leased->owned <= stamp || inode_is_owned_locked(leased));
 }
 
-bool inode_name_take_outdated(struct inode *inode, int64_t since_ms)
+int64_t inode_name_take_outdated(struct inode *inode)
 {
-    struct inode_name *name = &inode->name;
     LOCK_GUARD(&inode->table->lock);
-    bool is_outdated = name->used_until_ms != 0 &&
-                       name->used_until_ms >= since_ms &&
-                       !is_covered_locked(inode);
+    int64_t until_ms = inode->name.used_until_ms;
 
-    if (is_outdated) {
-        name->used_until_ms = 0;
+    if (until_ms == 0 || is_covered_locked(inode)) {
+        return 0;
     }
-    return is_outdated;
+    inode->name.used_until_ms = 0;
+    return until_ms;
 }
 
-void inode_name_watch_walks(struct inode_table *table,
-                            uint64_t directory,
-                            int64_t until_ms)
+bool inode_name_must_move(struct inode *inode, uint64_t parent)
 {
-    struct inode *inode;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, directory);
-    if (inode != NULL) {
-        if (clock_mono_ms() >= inode->uncached_until_ms) {
-            inode->n_walk_watches = 0;
-        }
-        inode->n_walk_watches++;
-        inode->uncached_until_ms = MAX(inode->uncached_until_ms, until_ms);
-    }
-    (void)pthread_mutex_unlock(&table->lock);
-    inode_invalidate_kernel_attr(table, directory);
+    LOCK_GUARD(&inode->table->lock);
+    return S_ISDIR(inode->attr.mode) && inode->found_in != 0 &&
+           (inode->found_in != parent || inode->name.is_moving);
 }
 
-void inode_name_unwatch_walks(struct inode_table *table,
-                              uint64_t directory,
-                              int64_t until_ms)
+void inode_name_set_moving(struct inode_table *table,
+                           uint64_t ino,
+                           bool is_moving)
 {
     LOCK_GUARD(&table->lock);
-    struct inode *inode = inode_find_locked(table, directory);
+    struct inode *inode = inode_find_locked(table, ino);
 
-    if (inode != NULL && inode->n_walk_watches > 0 &&
-        clock_mono_ms() < until_ms) {
-        inode->n_walk_watches--;
-        if (inode->n_walk_watches == 0) {
-            inode->uncached_until_ms = 0;
-        }
+    if (inode != NULL) {
+        inode->name.is_moving = is_moving;
     }
 }
 

@@ -21,21 +21,20 @@ void inode_name_move(struct inode_table *table,
  * resolved after `stamp`. inode_export_name() does this for a cached name. */
 void inode_name_use(struct inode *inode, uint64_t parent, inode_stamp stamp);
 
-/* Whether a call may have used such a name after `since_ms`, a time of
- * clock_mono_ms(), and another mount may have removed the name since. Returns
- * true only once for each name. */
-bool inode_name_take_outdated(struct inode *inode, int64_t since_ms);
+/* If another mount may have removed such a name, return until when calls may
+ * have used it, a time of clock_mono_ms(). Otherwise, and when called again for
+ * the same name, return 0. */
+int64_t inode_name_take_outdated(struct inode *inode);
 
-/* Make the kernel request the directory's attributes whenever it resolves a
- * path through it, until `until_ms`, a time of clock_mono_ms(). */
-void inode_name_watch_walks(struct inode_table *table,
-                            uint64_t directory,
-                            int64_t until_ms);
+/* Whether the inode is a directory that the kernel may have in another parent.
+ */
+bool inode_name_must_move(struct inode *inode, uint64_t parent);
 
-/* End the watch with the same arguments early. Other watches continue. */
-void inode_name_unwatch_walks(struct inode_table *table,
-                              uint64_t directory,
-                              int64_t until_ms);
+/* Record that the kernel may fail to move the directory to its latest name, or
+ * that it has succeeded. `ino` need not be in the table. */
+void inode_name_set_moving(struct inode_table *table,
+                           uint64_t ino,
+                           bool is_moving);
 
 /* Whether `index` is named NAME-shm, and `log` is NAME-wal beside it. */
 bool inode_name_is_wal_of(struct inode_table *table,

@@ -79,7 +79,7 @@ static void disown_locked(struct inode *inode)
     state_move(&inode_own_machine, &inode->own_state,
                inode->n_owned_uses > 0 ? OWN_DRAINING : OWN_NONE);
     inode->own_epoch = 0;
-    inode->listed_epoch = 0;
+    inode_pages_disowned_locked(inode);
     inode_outdate_attr_locked(inode);
     inode_drop_xattrs_locked(inode);
     if (inode->own_state == OWN_DRAINING) {
@@ -164,6 +164,9 @@ void inode_edit_apply(const struct inode_edit *edit, Gabion__Attr *attr)
     if ((set->valid & SET_ATTR_MTIME) != 0) {
         attr->mtime_ns = set->mtime_ns;
     }
+    if (edit->moved_to != 0 && attr->parent != 0 && attr->nlink == 1) {
+        attr->parent = edit->moved_to;
+    }
     attr->ctime_ns = edit->ctime_ns;
     attr->nlink += (uint32_t)edit->n_links;
     attr->size += (uint64_t)(int64_t)edit->n_names;
@@ -179,7 +182,8 @@ void inode_edit(struct inode_table *table,
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_known = inode != NULL && inode_is_owned_locked(inode) &&
+    is_known = inode != NULL &&
+               (inode_is_owned_locked(inode) || edit->moved_to != 0) &&
                inode_is_fresh_locked(inode);
     if (is_known) {
         inode->touched = ++table->clock;
@@ -190,16 +194,6 @@ void inode_edit(struct inode_table *table,
         inode_change_begin(table, ino, &change);
         inode_change_end(&change, NULL);
     }
-}
-
-bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
-{
-    LOCK_GUARD(&inode->table->lock);
-    bool may = inode_is_owned_locked(inode);
-
-    *ret_valid = may && inode->listed_epoch == inode->own_epoch;
-    inode->listed_epoch = may ? inode->own_epoch : 0;
-    return may;
 }
 
 /* ---------------------------------------------------------------- deferred */

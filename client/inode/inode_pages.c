@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -51,6 +52,10 @@ struct pages_worker {
 
 static bool is_outdated_locked(const struct inode *inode)
 {
+    if (inode->pages.is_cached && S_ISDIR(inode->attr.mode)) {
+        return !inode_is_owned_locked(inode) ||
+               inode->pages.version != inode->owned;
+    }
     return inode->pages.is_cached &&
            inode->pages.version != inode->attr.data_version;
 }
@@ -117,6 +122,28 @@ void inode_pages_close(struct inode *inode, bool is_read_write)
 {
     LOCK_GUARD(&inode->table->lock);
     inode->pages.n_read_write -= is_read_write;
+}
+
+bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid)
+{
+    LOCK_GUARD(&inode->table->lock);
+    *ret_is_valid =
+        inode->pages.is_cached && inode_pages_are_valid_locked(inode);
+    inode->pages.is_cached = inode_is_owned_locked(inode);
+    inode->pages.version = inode->owned;
+    return inode->pages.is_cached;
+}
+
+bool inode_pages_are_cached(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->pages.is_cached;
+}
+
+bool inode_pages_has_listing(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->pages.is_cached && inode_pages_are_valid_locked(inode);
 }
 
 void inode_pages_fill(struct inode *inode, uint64_t data_version)
@@ -327,6 +354,16 @@ static bool start_invalidation_locked(struct inode *inode)
         worker->n_invalidating++;
     }
     return worker != NULL && inode->pages.has_thread;
+}
+
+/* The next GETATTR would do it too, but the kernel would then ignore its reply.
+ */
+void inode_pages_disowned_locked(struct inode *inode)
+{
+    if (S_ISDIR(inode->attr.mode) && inode->n_open > 0 &&
+        inode->pages.is_cached) {
+        (void)start_invalidation_locked(inode);
+    }
 }
 
 void inode_pages_sync(struct inode *inode,

@@ -4,6 +4,9 @@
  * The pages are stale when the inode has another version, unless a commit of
  * this mount produced it. Size and mtime play no part.
  *
+ * The pages of a directory hold its listing, which is valid for as long as the
+ * mount owns the directory. The kernel itself notices the mount's own changes.
+ *
  * Invalidating a page waits for a READ or WRITE of it, and writes it back if it
  * is dirty. Those requests may wait for other mounts and for the lock retries.
  * So an invalidation runs in a thread of its own, with no lock held, and no
@@ -47,6 +50,16 @@ void inode_pages_join(struct inode_table *table);
  * allows a shared writable mapping. */
 void inode_pages_open(struct inode *inode, bool is_read_write);
 void inode_pages_close(struct inode *inode, bool is_read_write);
+
+/* The kernel opens the directory. Returns whether it may cache the listing.
+ * Unless `*ret_is_valid` is set, it must drop the one that it has. */
+bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid);
+
+/* Whether the kernel may have pages of the file. */
+bool inode_pages_are_cached(struct inode *inode);
+
+/* Whether the kernel may still cache the listing. */
+bool inode_pages_has_listing(struct inode *inode);
 
 /* Bracket the handling of a READ of pages. The scanner avoids invalidating
  * pages meanwhile. */

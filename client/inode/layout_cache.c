@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/queue.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/hash_table.h"
@@ -48,6 +49,9 @@
 #define EXPECTED_MAX      320u
 #define EXPECTED_SIZE_MAX ((uint64_t)32 << 20)
 
+/* The read of a renamed file pays for the prefetching at this many renames. */
+#define RENAMES_PER_READ 16u
+
 struct entry {
     struct hash_link link;
     TAILQ_ENTRY(entry) by_age;
@@ -68,6 +72,9 @@ struct layout_cache {
     TAILQ_HEAD(, entry) unused; /* owned; the oldest first */
     size_t size;                /* of `unused` */
     uint64_t taken[TAKEN_MAX];  /* by hash: files not to prefetch again yet */
+    uint64_t
+        renamed[TAKEN_MAX]; /* by hash: files that this client has renamed */
+    unsigned n_paid_renames;
     uint64_t n_requested;
     uint64_t last_serial; /* of the last layout that was used */
     unsigned streak;
@@ -128,17 +135,37 @@ static Gabion__GetLayoutReply *take_locked(struct layout_cache *ahead,
     return remove_locked(ahead, find_locked(ahead, ino));
 }
 
-static bool is_current(const struct layout_cache *ahead,
-                       const Gabion__GetLayoutReply *layout)
+/* Whether the layout is current. A rename by this client changes only the
+ * ctime, which is then corrected. */
+static bool revalidate(const struct layout_cache *ahead,
+                       Gabion__Attr *fetched,
+                       bool was_renamed)
 {
-    struct inode *inode = inode_find(ahead->config.inodes, layout->attr->ino);
+    struct inode *inode = inode_find(ahead->config.inodes, fetched->ino);
     Gabion__Attr attr;
     bool is = inode != NULL && inode_attr(inode, &attr) &&
-              attr.data_version == layout->attr->data_version &&
-              attr.ctime_ns == layout->attr->ctime_ns;
+              attr.data_version == fetched->data_version;
 
     inode_put(inode);
-    return is;
+    if (is && was_renamed && attr.mtime_ns == fetched->mtime_ns &&
+        attr.attr_version == fetched->attr_version && attr.nlink > 0) {
+        fetched->ctime_ns = attr.ctime_ns;
+    }
+    return is && attr.ctime_ns == fetched->ctime_ns;
+}
+
+/* Returns whether the file has been renamed since it was last read. */
+static bool note_read(struct layout_cache *ahead, uint64_t ino)
+{
+    LOCK_GUARD(&ahead->lock);
+    uint64_t *slot = &ahead->renamed[hash_u64(ino) % TAKEN_MAX];
+
+    if (*slot != ino) {
+        return false;
+    }
+    *slot = 0;
+    ahead->n_paid_renames = RENAMES_PER_READ;
+    return true;
 }
 
 /* Record the use of an unused entry, and read ahead if it was predicted. */
@@ -192,8 +219,9 @@ static Gabion__GetLayoutReply *take_unused(struct layout_cache *ahead,
 static Gabion__GetLayoutReply *take(struct layout_cache *ahead, uint64_t ino)
 {
     Gabion__GetLayoutReply *layout = take_unused(ahead, ino);
+    bool was_renamed = note_read(ahead, ino);
 
-    if (layout == NULL || is_current(ahead, layout)) {
+    if (layout == NULL || revalidate(ahead, layout->attr, was_renamed)) {
         return layout;
     }
     gabion__get_layout_reply__free_unpacked(layout, NULL);
@@ -390,6 +418,41 @@ int layout_cache_get(struct layout_cache *ahead,
         inode_table_cache_attr(ahead->config.inodes, stamp, (*ret_reply)->attr);
     }
     return rc;
+}
+
+/* Returns whether to fetch the file's layout. */
+static bool note_rename(struct layout_cache *ahead, uint64_t ino)
+{
+    LOCK_GUARD(&ahead->lock);
+    ahead->renamed[hash_u64(ino) % TAKEN_MAX] = ino;
+    if (ahead->n_paid_renames == 0) {
+        return false;
+    }
+    ahead->n_paid_renames--;
+    return find_locked(ahead, ino) == NULL &&
+           ahead->taken[hash_u64(ino) % TAKEN_MAX] != ino;
+}
+
+void layout_cache_prepare_rename(struct layout_cache *ahead, uint64_t ino)
+{
+    struct inode_info info = inode_info_of(ahead->config.inodes, ino);
+    struct batch batch = { .ahead = ahead,
+                           .request = GABION__GET_LAYOUT_REQUEST__INIT };
+    Gabion__GetLayoutReply *reply;
+    struct candidates near;
+
+    if (!S_ISREG(info.mode) || info.was_opened || !note_rename(ahead, ino)) {
+        return;
+    }
+    near = (struct candidates){ .n = 1, .inos = { ino } };
+    choose(ahead, &near, &batch);
+    list_candidates(ahead, ino, &near);
+    choose(ahead, &near, &batch);
+    batch.request.ino = ino;
+    batch.request.limit = 1;
+    if (fetch(&batch, &reply) == 0) {
+        gabion__get_layout_reply__free_unpacked(reply, NULL);
+    }
 }
 
 int layout_cache_new(const struct layout_cache_config *config,

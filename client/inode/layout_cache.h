@@ -39,3 +39,9 @@ MUST_CHECK int layout_cache_get(struct layout_cache *ahead,
                                 uint64_t offset,
                                 uint32_t limit,
                                 Gabion__GetLayoutReply **ret_reply);
+
+/* Call before the file is renamed or linked. If programs read the files that
+ * they rename, as the consumers of a queue do, this fetches its layout and
+ * those of its siblings. A later request would have to flush the rename, and
+ * would find other siblings. Errors are left to the read. */
+void layout_cache_prepare_rename(struct layout_cache *ahead, uint64_t ino);

@@ -1,4 +1,5 @@
 client_sources += files(
+  'lost_creates.c',
   'name_cache.c',
   'name_fetch.c',
   'name_table.c',

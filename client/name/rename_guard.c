@@ -1,8 +1,7 @@
-/* If the kernel still has an expired entry for the new name, it takes a refusal
- * only as a reason to drop that entry, and sends the same lookup again
- * (fuse_dentry_revalidate()). That one must be refused too, whereas the same
- * lookup in a repeated call must pass. A repeated call first checks the
- * directory's permissions, which inode_name_watch_walks() makes visible. */
+/* If the kernel still has an expired entry for a name, it takes an alias only
+ * as a reason to drop that entry, and sends the same lookup again
+ * (fuse_dentry_revalidate()). So the lookup after an alias gets one too. If it
+ * belongs to a later call instead, it merely drops the first alias. */
 #include "client/name/rename_guard.h"
 
 #include <assert.h>
@@ -11,6 +10,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 #include <sys/stat.h>
 
@@ -31,15 +31,19 @@
 /* A name that a thread has looked up. */
 struct resolved {
     uint64_t hash;     /* inode_name_hash() */
-    uint64_t ino;      /* 0: the lookup has failed or was refused */
+    uint64_t ino;      /* 0: the lookup has failed */
     uint64_t sequence; /* see struct rename_guard */
+    int64_t began_ms;
+    bool is_alias;
     uint64_t parent;
     char name[NAME_MAX + 1]; /* if `ino` is not 0 */
 };
 
-/* The arguments of inode_name_watch_walks(). */
-struct walk_watch {
-    uint64_t directory; /* 0: none */
+/* A RENAME_GUARD_MOVE after which the thread has not used the directory. */
+struct move {
+    uint64_t ino; /* 0: none */
+    uint64_t call_hash;
+    uint64_t sequence;
     int64_t until_ms;
 };
 
@@ -47,12 +51,11 @@ struct thread {
     struct hash_link link;
     TAILQ_ENTRY(thread) recent_link;
     struct resolved last;
-    struct resolved before;           /* the latest with another name */
-    enum rename_guard_verdict repeat; /* if `last` is requested again at once */
-    uint64_t refused_hash;            /* until the repeated call gets there */
-    int64_t refused_ms;               /* of the last refusal; 0: none */
-    bool has_missed;                  /* its last lookup has failed */
-    struct walk_watch watch;          /* needed until its next lookup */
+    struct resolved before; /* the latest with another name */
+    bool repeats_alias;     /* if `last` is requested again at once */
+    uint64_t getattr_sequence;
+    int64_t getattr_ms;
+    struct move move;
 };
 
 struct removal {
@@ -63,20 +66,21 @@ struct removal {
 struct rename_guard {
     struct inode_table *inodes;  /* borrowed */
     pthread_mutex_t lock;        /* guards the rest */
-    uint64_t sequence;           /* counts lookups and removals */
+    uint64_t sequence;           /* counts requests */
     struct hash_table threads;   /* the part of `pool` that is in use, by id */
     TAILQ_HEAD(, thread) recent; /* by their last lookup, oldest first */
     struct removal removals[REMOVALS_MAX]; /* by hash; may be overwritten */
     struct thread pool[THREADS_MAX];
 };
 
-/* What a thread's earlier requests mean for its lookup. */
+/* What a thread's earlier requests mean for its lookup. A rename walks both
+ * paths before it looks up the two names, and sends nothing between those. */
 struct history {
-    enum rename_guard_verdict repeat;
-    bool is_retry;    /* the call is repeated because of this name */
-    bool was_refused; /* the call may have been repeated because of any name */
-    struct resolved source;  /* by rule 1, unless its `ino` is 0 */
-    struct walk_watch watch; /* that this lookup ends */
+    bool repeats_alias;
+    struct resolved source; /* the inode's other name, unless its `ino` is 0 */
+    bool follows_source;    /* no request has come between */
+    int64_t walked_ms;      /* its last request for anything but this name */
+    struct move failed;     /* the thread has walked a path since */
 };
 
 int rename_guard_new(struct inode_table *inodes,
@@ -151,7 +155,7 @@ static bool has_source_locked(struct rename_guard *guard,
     const struct resolved *before = &thread->before;
     const struct removal *removal = removal_locked(guard, before->hash);
 
-    return before->ino == thread->last.ino &&
+    return before->ino == thread->last.ino && !before->is_alias &&
            (removal->hash != before->hash ||
             removal->sequence < before->sequence);
 }
@@ -168,6 +172,8 @@ static void set_last_locked(struct rename_guard *guard,
     }
     last->hash = hash;
     last->ino = 0;
+    last->is_alias = false;
+    last->began_ms = lookup->began_ms;
     last->sequence = ++guard->sequence;
     if (lookup->inode != NULL) {
         size_t size = strlen(lookup->name) + 1;
@@ -179,6 +185,16 @@ static void set_last_locked(struct rename_guard *guard,
     }
 }
 
+static void note_use_locked(struct rename_guard *guard,
+                            struct thread *thread,
+                            uint64_t ino)
+{
+    if (thread->move.ino == ino) {
+        inode_name_set_moving(guard->inodes, ino, false);
+        thread->move.ino = 0;
+    }
+}
+
 /* Record the lookup as passed. */
 static void record(struct rename_guard *guard,
                    const struct rename_guard_lookup *lookup,
@@ -187,64 +203,91 @@ static void record(struct rename_guard *guard,
 {
     LOCK_GUARD(&guard->lock);
     struct thread *thread = use_locked(guard, lookup->thread);
+    const struct resolved *before = &thread->before;
 
-    /* A missing name ends the call, unless that lookup has only checked an
-     * expired entry and the next one finds the name. */
-    if (thread->has_missed &&
-        (lookup->inode == NULL || thread->last.hash != hash)) {
-        thread->refused_hash = 0;
-    }
-    thread->has_missed = lookup->inode == NULL;
-    ret_history->repeat =
-        thread->last.hash == hash ? thread->repeat : RENAME_GUARD_PASS;
-    ret_history->was_refused = thread->refused_ms != 0 &&
-                               lookup->began_ms - thread->refused_ms < STALL_MS;
-    ret_history->is_retry =
-        ret_history->was_refused && thread->refused_hash == hash;
-    ret_history->source.ino = 0;
-    ret_history->watch = thread->watch;
-    thread->watch.directory = 0;
+    *ret_history =
+        (struct history){ .repeats_alias = thread->repeats_alias &&
+                                           thread->last.hash == hash };
+    thread->repeats_alias = false;
+    note_use_locked(guard, thread, lookup->parent);
     set_last_locked(guard, thread, lookup, hash);
-    if (lookup->thread != 0 && has_source_locked(guard, thread)) {
-        ret_history->source = thread->before;
+    if (lookup->began_ms < thread->move.until_ms &&
+        MAX(before->sequence, thread->getattr_sequence) >
+            thread->move.sequence) {
+        ret_history->failed = thread->move;
     }
-    thread->repeat = RENAME_GUARD_PASS;
-    if (lookup->inode != NULL && thread->refused_hash == hash) {
-        thread->refused_hash = 0;
+    if (lookup->thread == 0) {
+        return; /* the requests are those of many threads */
     }
-}
-
-/* Correct the record of a lookup that has not passed. */
-static void record_verdict(struct rename_guard *guard,
-                           const struct rename_guard_lookup *lookup,
-                           enum rename_guard_verdict verdict,
-                           bool is_repeat)
-{
-    const struct walk_watch watch = { lookup->parent,
-                                      clock_mono_ms() + STALL_MS };
-    struct thread *thread;
-
-    inode_name_watch_walks(guard->inodes, watch.directory, watch.until_ms);
-    LOCK_GUARD(&guard->lock);
-    thread = use_locked(guard, lookup->thread);
-    thread->watch = watch;
-    thread->before.ino = 0;
-    thread->last.ino = 0;
-    thread->repeat = is_repeat ? RENAME_GUARD_PASS : verdict;
-    if (verdict == RENAME_GUARD_REFUSE) {
-        thread->refused_hash = thread->last.hash;
-        thread->refused_ms = clock_mono_ms();
+    ret_history->walked_ms = MAX(before->began_ms, thread->getattr_ms);
+    if (has_source_locked(guard, thread)) {
+        ret_history->source = *before;
+        ret_history->follows_source =
+            thread->getattr_sequence < before->sequence;
     }
 }
 
-void rename_guard_note_getattr(struct rename_guard *guard, uint32_t thread)
+static void record_alias(struct rename_guard *guard,
+                         uint32_t id,
+                         bool is_repeat)
 {
     LOCK_GUARD(&guard->lock);
-    struct thread *found = find_locked(guard, thread);
+    struct thread *thread = use_locked(guard, id);
 
-    if (found != NULL) {
-        found->repeat = RENAME_GUARD_PASS;
+    if (thread->before.ino == thread->last.ino && !thread->before.is_alias) {
+        thread->before.ino = 0;
     }
+    thread->last.is_alias = true;
+    thread->repeats_alias = !is_repeat;
+    thread->move.ino = 0;
+}
+
+static void record_move(struct rename_guard *guard,
+                        const struct rename_guard_lookup *lookup,
+                        uint64_t call_hash)
+{
+    LOCK_GUARD(&guard->lock);
+    struct thread *thread = use_locked(guard, lookup->thread);
+
+    thread->move = (struct move){ .ino = inode_number(lookup->inode),
+                                  .call_hash = call_hash,
+                                  .sequence = guard->sequence,
+                                  .until_ms = clock_mono_ms() + STALL_MS };
+    inode_name_set_moving(guard->inodes, thread->move.ino, true);
+}
+
+void rename_guard_note_getattr(struct rename_guard *guard,
+                               uint32_t thread,
+                               uint64_t ino)
+{
+    LOCK_GUARD(&guard->lock);
+    struct thread *found = use_locked(guard, thread);
+
+    found->repeats_alias = false;
+    found->getattr_sequence = ++guard->sequence;
+    found->getattr_ms = clock_mono_ms();
+    note_use_locked(guard, found, ino);
+}
+
+uint64_t rename_guard_find_moved(struct rename_guard *guard,
+                                 uint32_t thread,
+                                 uint64_t parent,
+                                 const char *name,
+                                 uint64_t ino)
+{
+    uint64_t hash = inode_name_hash(parent, name);
+    LOCK_GUARD(&guard->lock);
+    const struct thread *found = use_locked(guard, thread);
+    const struct resolved *old =
+        found->last.hash == hash ? &found->last : &found->before;
+    const struct removal *removal = removal_locked(guard, hash);
+
+    if (old->hash != hash ||
+        (removal->hash == hash && removal->sequence > old->sequence) ||
+        !S_ISDIR(inode_info_of(guard->inodes, old->ino).mode)) {
+        return ino;
+    }
+    return old->is_alias ? 0 : old->ino;
 }
 
 void rename_guard_note_removal(struct rename_guard *guard,
@@ -259,8 +302,8 @@ void rename_guard_note_removal(struct rename_guard *guard,
 
 /* ---------------------------------------------------------------- verdicts */
 
-/* Rule 1. The kernel has one entry for a directory. If that has the new name
- * already, a refusal would only detach the mounts below it. */
+/* The kernel has one entry for a directory. If that has the new name already,
+ * an alias would only detach the mounts below it. */
 static bool has_lost_source(const struct rename_guard_lookup *lookup,
                             const struct resolved *source,
                             bool is_known_name)
@@ -276,26 +319,78 @@ static bool has_lost_source(const struct rename_guard_lookup *lookup,
                              source->ino);
 }
 
-/* Rule 2 makes no allowance in a call that may have been repeated already,
- * because several directories of its path may have been moved. */
+/* The signs that another mount has renamed the inode. */
+struct signs {
+    bool
+        has_lost_source; /* the thread has found it under a name that is gone */
+    bool was_cached; /* the kernel may have taken such a name from its cache */
+    int64_t cached_until_ms;
+    bool must_move; /* the kernel may have the directory in another parent */
+};
+
+static struct signs find_signs(const struct rename_guard_lookup *lookup,
+                               const struct history *history,
+                               uint64_t hash)
+{
+    bool must_move = inode_name_must_move(lookup->inode, lookup->parent);
+    bool is_known_name =
+        inode_info(lookup->inode).name_hash == hash && !must_move;
+    int64_t until_ms =
+        is_known_name ? 0 : inode_name_take_outdated(lookup->inode);
+
+    return (struct signs){
+        .has_lost_source =
+            has_lost_source(lookup, &history->source, is_known_name),
+        .was_cached = until_ms != 0 && until_ms >= lookup->began_ms - STALL_MS,
+        .cached_until_ms = until_ms,
+        .must_move = must_move,
+    };
+}
+
+/* Programs meet at the kernel's inode of a FIFO or socket, so a mere guess must
+ * not give them different ones. */
+static bool looks_like_rename(const struct history *history,
+                              const struct signs *signs,
+                              uint32_t mode)
+{
+    return !S_ISFIFO(mode) && !S_ISSOCK(mode) &&
+           ((signs->has_lost_source && history->follows_source) ||
+            (signs->was_cached &&
+             signs->cached_until_ms >= history->walked_ms));
+}
+
+/* `*ret_call` is set at least for RENAME_GUARD_MOVE. */
 static enum rename_guard_verdict decide(
     const struct rename_guard_lookup *lookup,
     const struct history *history,
-    uint64_t hash)
+    uint64_t hash,
+    struct system_call *ret_call)
 {
-    int64_t since_ms = lookup->began_ms - (history->was_refused ? 0 : STALL_MS);
-    bool is_known_name = inode_info(lookup->inode).name_hash == hash;
-    bool was_cached =
-        !is_known_name && inode_name_take_outdated(lookup->inode, since_ms);
+    struct signs signs;
 
-    if (history->repeat != RENAME_GUARD_PASS) {
-        return history->repeat;
+    if (history->repeats_alias ||
+        (lookup->is_in_alias && S_ISDIR(lookup->attr->mode))) {
+        return RENAME_GUARD_ALIAS;
     }
-    if (has_lost_source(lookup, &history->source, is_known_name)) {
-        return history->is_retry ? RENAME_GUARD_ALIAS : RENAME_GUARD_REFUSE;
+    signs = find_signs(lookup, history, hash);
+    if (!signs.has_lost_source && !signs.was_cached && !signs.must_move) {
+        return RENAME_GUARD_PASS;
     }
-    return was_cached && !history->is_retry ? RENAME_GUARD_REFUSE
-                                            : RENAME_GUARD_PASS;
+    *ret_call = lookup->probe(lookup->thread);
+    if (ret_call->kind == SYSTEM_CALL_RENAME ||
+        (ret_call->kind == SYSTEM_CALL_UNKNOWN &&
+         looks_like_rename(history, &signs, lookup->attr->mode))) {
+        return RENAME_GUARD_ALIAS;
+    }
+    if (!signs.must_move) {
+        return RENAME_GUARD_PASS;
+    }
+    /* A move may fail only if the kernel will repeat the call. */
+    return ret_call->kind == SYSTEM_CALL_CREATE ||
+                   (history->failed.ino != 0 &&
+                    history->failed.call_hash == ret_call->hash)
+               ? RENAME_GUARD_ALIAS
+               : RENAME_GUARD_MOVE;
 }
 
 enum rename_guard_verdict rename_guard_check(
@@ -303,22 +398,24 @@ enum rename_guard_verdict rename_guard_check(
     const struct rename_guard_lookup *lookup)
 {
     uint64_t hash = inode_name_hash(lookup->parent, lookup->name);
+    struct system_call call = { .kind = SYSTEM_CALL_UNKNOWN };
     enum rename_guard_verdict verdict;
     struct history history;
 
     record(guard, lookup, hash, &history);
-    if (history.watch.directory != 0) {
-        inode_name_unwatch_walks(guard->inodes, history.watch.directory,
-                                 history.watch.until_ms);
-    }
     if (lookup->inode == NULL) {
         return RENAME_GUARD_PASS;
     }
-    verdict = decide(lookup, &history, hash);
-    if (verdict != RENAME_GUARD_PASS) {
-        record_verdict(guard, lookup, verdict,
-                       history.repeat != RENAME_GUARD_PASS);
-    } else if (lookup->thread == 0) { /* rule 2 stands in for rule 1 */
+    verdict = decide(lookup, &history, hash, &call);
+    if (verdict == RENAME_GUARD_ALIAS) {
+        record_alias(guard, lookup->thread, history.repeats_alias);
+        return verdict;
+    }
+    if (verdict == RENAME_GUARD_MOVE) {
+        record_move(guard, lookup, call.hash);
+    }
+    if (lookup->thread ==
+        0) { /* it has no history, so the name counts as cached */
         inode_name_use(lookup->inode, lookup->parent, lookup->stamp);
     }
     return verdict;

@@ -9,6 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/hash_table.h"
+
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
 
 /* Signals whose default action does not end the process; see signal(7). */
@@ -23,9 +25,11 @@
 /* Fields of /proc/TID/stat between the command name and the flags. */
 #define FIELDS_BEFORE_FLAGS 6
 
-/* A caller may not be asleep yet when its request is served. Its system call is
- * visible only then, and is polled for this long. */
-#define FALL_ASLEEP_MS 1000
+/* /proc/TID/syscall has the call's number, its arguments and the stack pointer,
+ * but only once the thread has gone to sleep. */
+#define CALL_ARGUMENTS 6
+#define SLEEP_POLL_NS  200000
+#define SLEEP_POLLS    4000
 
 /* The part of /proc/TID/status that matters here. */
 struct status {
@@ -128,22 +132,70 @@ enum caller_state caller_state(uint32_t tid)
     return was_signaled(tid) ? CALLER_KILLED : CALLER_EXITING;
 }
 
-bool caller_is_in_sync(uint32_t tid)
+static enum system_call_kind classify(long number)
 {
-    char text[16] = "";
+    switch (number) {
+#ifdef SYS_rename
+    case SYS_rename:
+#endif
+#ifdef SYS_renameat
+    case SYS_renameat:
+#endif
+    case SYS_renameat2:
+        return SYSTEM_CALL_RENAME;
+#ifdef SYS_mkdir
+    case SYS_mkdir:
+    case SYS_mknod:
+    case SYS_symlink:
+    case SYS_link:
+#endif
+    case SYS_mkdirat:
+    case SYS_mknodat:
+    case SYS_symlinkat:
+    case SYS_linkat:
+    case SYS_bind:
+        return SYSTEM_CALL_CREATE;
+    case SYS_sync:
+        return SYSTEM_CALL_SYNC;
+    default:
+        return SYSTEM_CALL_OTHER;
+    }
+}
 
-    for (int i = 0; i < FALL_ASLEEP_MS && is_proc_ours(); i++) {
-        FILE *file = open_proc(tid, "syscall");
+/* Threads of the kernel and of io_uring have no stack pointer, and programs
+ * with one of 32 bits may number their calls differently. */
+static struct system_call parse_call(const char *text)
+{
+    char *end;
+    long number = strtol(text, &end, 10);
+    uint64_t stack = 0;
 
-        if (file == NULL) {
-            return false;
-        }
-        text[fread(text, 1, sizeof text - 1, file)] = '\0';
-        (void)fclose(file);
+    for (int i = 0; i <= CALL_ARGUMENTS; i++) {
+        stack = strtoull(end, &end, 16);
+    }
+    if (stack <= UINT32_MAX) {
+        return (struct system_call){ .kind = SYSTEM_CALL_UNKNOWN };
+    }
+    return (struct system_call){ classify(number),
+                                 hash_buffer(0, text, strlen(text)) };
+}
+
+struct system_call caller_system_call(uint32_t tid)
+{
+    FILE *file = tid != 0 && is_proc_ours() ? open_proc(tid, "syscall") : NULL;
+    char text[256] = "";
+
+    for (int i = 0; file != NULL && i < SLEEP_POLLS; i++) {
+        ssize_t n = pread(fileno(file), text, sizeof text - 1, 0);
+
+        text[n > 0 ? n : 0] = '\0';
         if (!has_key(text, "running")) {
             break;
         }
-        (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = SLEEP_POLL_NS }, NULL);
     }
-    return strtol(text, NULL, 10) == SYS_sync;
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return parse_call(text);
 }

@@ -1,9 +1,10 @@
 /* The state of the thread that made a system call, as /proc shows it.
- * Thread-safe; does not wait for that call. */
+ * Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
+
+#include "client/name/system_call.h"
 
 enum caller_state {
     CALLER_UNKNOWN, /* gone, or not visible from this pid namespace */
@@ -13,8 +14,10 @@ enum caller_state {
 };
 
 /* `tid` is a thread id in this process's pid namespace, as FUSE reports it: 0
- * for a thread outside that namespace. */
+ * for a thread outside that namespace. Does not wait for the thread. */
 enum caller_state caller_state(uint32_t tid);
 
-/* Whether the thread is known to be in sync(2). */
-bool caller_is_in_sync(uint32_t tid);
+/* The call is unknown if the thread is not visible, may not be traced by this
+ * process, belongs to the kernel or io_uring, or runs a 32-bit program. Waits
+ * until the thread sleeps, for about a second at most. */
+system_call_probe caller_system_call;

@@ -1,4 +1,5 @@
 fusefs_sources += files(
+  'alias.c',
   'caller.c',
   'channel.c',
   'inflight.c',

@@ -23,7 +23,10 @@ static _Thread_local struct {
     struct inflight *inflight; /* borrowed; NULL: no request */
     const void *req;           /* only compared: it may have been freed */
     bool is_lock_wait;
+    uint64_t aliased[2]; /* the inodes of its aliases, or 0 */
 } current;
+
+static int invalidate_attr(void *context, uint64_t ino);
 
 struct ops_context *ops_context(fuse_req_t req)
 {
@@ -48,6 +51,10 @@ void ops_leave(void)
 
 fuse_req_t ops_end(fuse_req_t req)
 {
+    for (size_t i = 0; i < 2 && current.aliased[i] != 0; i++) {
+        (void)invalidate_attr(ops_context(req), current.aliased[i]);
+        current.aliased[i] = 0;
+    }
     ops_leave();
     return req;
 }
@@ -138,7 +145,17 @@ void ops_reply_error(fuse_req_t req, int rc)
 
 uint64_t ops_ino(const struct client *client, fuse_ino_t node)
 {
-    return node == FUSE_ROOT_ID ? fs_root(client) : node & ~OPS_NODE_ALIAS;
+    uint64_t ino;
+
+    if (!alias_is(node)) {
+        return node == FUSE_ROOT_ID ? fs_root(client) : node;
+    }
+    ino = alias_ino(node);
+    if (ino != current.aliased[0]) {
+        current.aliased[1] = current.aliased[0];
+        current.aliased[0] = ino;
+    }
+    return ino;
 }
 
 fuse_ino_t ops_node(const struct client *client, uint64_t ino)

@@ -11,6 +11,7 @@
 
 #include <fuse_lowlevel.h>
 
+#include "fusefs/ops/alias.h"
 #include "fusefs/ops/channel.h"
 
 #include "client/fs_cache.h"
@@ -61,12 +62,9 @@ static inline struct fs_file *ops_handle(const struct fuse_file_info *fi)
     return (struct fs_file *)(uintptr_t)fi->fh;
 }
 
-/* Marks a second node id of an inode: see fs_cache_lookup(). Inode numbers have
- * 63 bits. */
-#define OPS_NODE_ALIAS (UINT64_C(1) << 63)
-
 /* Convert between FUSE node ids and inode numbers. The root of the mount is
- * always node 1. */
+ * always node 1. A request may change an inode through an alias, so ops_end()
+ * invalidates the attributes of those that ops_ino() has converted. */
 uint64_t ops_ino(const struct client *client, fuse_ino_t node);
 fuse_ino_t ops_node(const struct client *client, uint64_t ino);
 

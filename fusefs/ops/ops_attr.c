@@ -24,11 +24,19 @@ static void reply_attr(void *req, int rc, const struct fs_attr *attr)
                           ops_seconds(attr->cache_ms));
 }
 
+/* An fs_attr_cb. No invalidation reaches an alias. */
+static void reply_alias_attr(void *req, int rc, const struct fs_attr *attr)
+{
+    reply_attr(req, rc,
+               rc == 0 ? &(struct fs_attr){ .stat = attr->stat } : NULL);
+}
+
 /* The kernel passes a handle when it is about to read or seek. */
 void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
     uint64_t ino = ops_ino(client, node);
+    fs_attr_cb *reply = alias_is(node) ? reply_alias_attr : reply_attr;
     struct fs_attr attr;
 
     if (fs_is_snapshot(ino)) {
@@ -36,11 +44,11 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         return;
     }
     if (fi == NULL) {
-        fs_cache_note_getattr(client, (uint32_t)fuse_req_ctx(req)->pid);
-        reply_attr(req, fs_getattr(client, ino, &attr), &attr);
-        return;
+        fs_cache_note_use(client, (uint32_t)fuse_req_ctx(req)->pid, ino);
+        fs_cache_stat(client, ino, reply, req);
+    } else {
+        fs_cache_getattr(client, ino, reply, req);
     }
-    fs_cache_getattr(client, ino, reply_attr, req);
     ops_leave();
 }
 

@@ -25,7 +25,8 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         ops_reply_error(req, rc);
         return;
     }
-    mode = fs_cache_opendir(dir);
+    mode = alias_is(node) ? (struct fs_cache_mode){ .bypass = true }
+                          : fs_cache_opendir(dir);
     fi->fh = (uint64_t)(uintptr_t)dir;
     fi->cache_readdir = !mode.bypass;
     fi->keep_cache = mode.is_valid;
@@ -118,8 +119,8 @@ static void list(fuse_req_t req,
             ops_is_snapshot(req, node)
                 ? fs_snapshot_readdir(ops_snapshot_handle(fi), (uint64_t)offset,
                                       plus, add_entry, &listing)
-                : fs_readdir(dir_of(fi), (uint64_t)offset, plus, add_entry,
-                             &listing);
+                : fs_readdir(dir_of(fi), (uint64_t)offset,
+                             plus && !alias_is(node), add_entry, &listing);
     }
     if (rc != 0) {
         ops_reply_error(req, rc);

@@ -29,30 +29,38 @@ static void fill_file_info(fuse_req_t req,
     fi->direct_io = mode.bypass;
 }
 
+/* The pages of an alias cannot be kept coherent. ESTALE makes the kernel look
+ * up the name again, which finds the inode itself. If it comes back with the
+ * alias, as for /proc/self/fd, that is opened for direct I/O. */
 void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     const struct fs_caller caller = ops_begin_caller(req);
+    uint64_t ino = ops_ino(caller.client, node);
     struct fs_file *file;
     int rc;
 
-    if (ops_is_snapshot(req, node)) {
-        ops_snapshot_open(req, ops_ino(caller.client, node), fi);
+    if (fs_is_snapshot(ino)) {
+        ops_snapshot_open(req, ino, fi);
         return;
     }
-    rc = fs_open(&caller, ops_ino(caller.client, node), fi->flags, &file);
+    fs_cache_note_use(caller.client, (uint32_t)caller.pid, ino);
+    rc = alias_is(node) && alias_note_open(node)
+             ? -ESTALE
+             : fs_open(&caller, ino, fi->flags, &file);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
     }
     fill_file_info(req, file, fi);
+    if (alias_is(node)) {
+        fs_cache_bypass(file);
+        fi->direct_io = true;
+    }
     if (fuse_reply_open(ops_end(req), fi) != 0) {
         fs_cache_cancel_open(file);
     }
 }
 
-/* The kernel sends CREATE for a name that it does not know. If another mount
- * has just created it, the kernel must look it up and check the permissions.
- * ESTALE makes it do so. */
 void ops_create(fuse_req_t req,
                 fuse_ino_t parent,
                 const char *name,
@@ -64,13 +72,11 @@ void ops_create(fuse_req_t req,
     struct fs_created created;
     int rc = ops_is_snapshot(req, parent)
                  ? -EROFS
-                 : fs_create(&caller, ops_ino(caller.client, parent), name,
-                             mode, fi->flags, &created);
+                 : fs_cache_create(&caller, ops_ino(caller.client, parent),
+                                   name, mode, fi->flags, &created);
 
     if (rc != 0) {
-        bool must_look_up = rc == -EEXIST && (fi->flags & O_EXCL) == 0;
-
-        ops_reply_error(req, must_look_up ? -ESTALE : rc);
+        ops_reply_error(req, rc);
         return;
     }
     fill_file_info(req, created.file, fi);

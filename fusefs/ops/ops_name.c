@@ -1,8 +1,16 @@
 /* Requests that look up, create and remove names. The kernel's lookup count of
  * a node is the number of references of client/fs.h. */
 #include <errno.h>
+#include <string.h>
 
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/ops.h"
+
+static void forget(struct client *client, fuse_ino_t node, uint64_t n)
+{
+    ops_forget_ino(
+        client, alias_is(node) ? alias_remove(node) : ops_ino(client, node), n);
+}
 
 /* Reply with the entry, or with the error `rc`. */
 static void reply_entry(fuse_req_t req, int rc, const struct fs_entry *entry)
@@ -16,25 +24,55 @@ static void reply_entry(fuse_req_t req, int rc, const struct fs_entry *entry)
     }
     param = ops_entry(client, entry);
     if (fuse_reply_entry(ops_end(req), &param) != 0) {
-        ops_forget_ino(client, ops_ino(client, param.ino), 1);
+        forget(client, param.ino, 1);
     }
+}
+
+/* Errors: -ENOMEM, and the entry's reference is dropped */
+static int make_alias(struct client *client, struct fs_entry *entry)
+{
+    int rc = alias_add(entry->ino, &entry->ino);
+
+    if (rc != 0) {
+        fs_forget(client, entry->ino, 1);
+    }
+    entry->cache_ms = 0;
+    entry->attr.cache_ms = 0;
+    return rc;
+}
+
+/* For open_by_handle_at(2) the kernel looks up "." in any number, such as an
+ * alias that has ended, or the inode number of the root, whose id is 1. */
+static bool is_valid_parent(const struct client *client,
+                            fuse_ino_t node,
+                            const char *name)
+{
+    return alias_is(node) ? strcmp(name, ".") != 0
+                          : ops_node(client, ops_ino(client, node)) == node;
 }
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client *client = ops_begin(req);
     uint64_t ino = ops_ino(client, parent);
+    const struct fs_cache_name wanted = {
+        .parent = ino,
+        .is_in_alias = alias_is(parent),
+        .name = name,
+        .thread = (uint32_t)fuse_req_ctx(req)->pid,
+        .probe = caller_system_call,
+    };
     struct fs_entry entry;
     bool is_alias = false;
-    /* A node id from open_by_handle_at(2) may be any number, such as the inode
-     * number of the root, whose only valid id is 1. */
-    int rc = ops_node(client, ino) == parent ? 0 : -ESTALE;
+    int rc = is_valid_parent(client, parent, name) ? 0 : -ESTALE;
 
     if (rc == 0) {
         rc = fs_is_snapshot(ino)
                  ? -ENOENT
-                 : fs_cache_lookup(client, (uint32_t)fuse_req_ctx(req)->pid,
-                                   ino, name, &entry, &is_alias);
+                 : fs_cache_lookup(client, &wanted, &entry, &is_alias);
+    }
+    if (wanted.is_in_alias) {
+        entry.cache_ms = 0;
     }
     if (rc == -ENOENT && (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {
         rc = fs_snapshot_lookup(client, ino, name, &entry);
@@ -45,10 +83,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
         (void)fuse_reply_entry(ops_end(req), &negative);
     } else {
-        if (is_alias) {
-            entry.ino |= OPS_NODE_ALIAS;
-        }
-        reply_entry(req, rc, &entry);
+        reply_entry(req, is_alias ? make_alias(client, &entry) : rc, &entry);
     }
 }
 
@@ -56,7 +91,7 @@ void ops_forget(fuse_req_t req, fuse_ino_t node, uint64_t n)
 {
     struct client *client = ops_context(req)->client;
 
-    ops_forget_ino(client, ops_ino(client, node), n);
+    forget(client, node, n);
     fuse_reply_none(req);
 }
 
@@ -67,8 +102,7 @@ void ops_forget_multi(fuse_req_t req,
     struct client *client = ops_context(req)->client;
 
     for (size_t i = 0; i < n; i++) {
-        ops_forget_ino(client, ops_ino(client, forgets[i].ino),
-                       forgets[i].nlookup);
+        forget(client, forgets[i].ino, forgets[i].nlookup);
     }
     fuse_reply_none(req);
 }
@@ -98,6 +132,9 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
                  : fs_mkdir(&caller, ops_ino(caller.client, parent), name, mode,
                             &entry);
 
+    if (rc == 0 && alias_is(parent)) { /* or the kernel would have to move it */
+        rc = make_alias(caller.client, &entry);
+    }
     reply_entry(req, rc, &entry);
 }
 

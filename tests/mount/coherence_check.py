@@ -42,9 +42,7 @@ def has_died(entry):
 
 
 def is_unexpected(entry):
-    """The kernel tries twice to open what a name stands for: when both files have
-    gone meanwhile it says ESTALE, as on NFS."""
-    return has_failed(entry) and not has_died(entry) and (entry.kind, entry.result) != ("find", "ESTALE")
+    return has_failed(entry) and not has_died(entry)
 
 
 # ------------------------------------------------------------------- names

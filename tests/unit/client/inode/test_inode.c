@@ -239,19 +239,14 @@ START_TEST(inodes_with_one_hash_keep_their_own_changes)
 }
 END_TEST
 
-START_TEST(the_kernel_caches_attributes_again_after_the_last_watch)
+START_TEST(the_kernel_caches_attributes_again_after_a_move)
 {
-    int64_t until_ms = clock_mono_ms() + 60000;
     Gabion__Attr attr = some_attr(3);
 
     ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
-    inode_name_watch_walks(table, 7, until_ms);
-    inode_name_watch_walks(table, 7, until_ms);
-    inode_name_unwatch_walks(table, 7, until_ms);
-    inode_name_unwatch_walks(table, 7,
-                             clock_mono_ms()); /* one that has expired */
+    inode_name_set_moving(table, 7, true);
     ck_assert_int_eq(inode_export_attr(inode, &attr), 0);
-    inode_name_unwatch_walks(table, 7, until_ms);
+    inode_name_set_moving(table, 7, false);
     ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
     inode_put(inode);
 }
@@ -583,8 +578,7 @@ int main(void)
     tcase_add_test(tcase, changes_outlive_being_forgotten);
     tcase_add_test(tcase, forgotten_changes_do_not_outdate_the_next_inodes);
     tcase_add_test(tcase, inodes_with_one_hash_keep_their_own_changes);
-    tcase_add_test(tcase,
-                   the_kernel_caches_attributes_again_after_the_last_watch);
+    tcase_add_test(tcase, the_kernel_caches_attributes_again_after_a_move);
     tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
     tcase_add_test(tcase, a_recall_may_overtake_the_answer_that_it_is_about);
     tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);

@@ -1,4 +1,4 @@
-/* The kernel repeats a call only once, so a rename may be refused only once. */
+/* An alias goes to the calls that need one, and to no others. */
 #include <sys/stat.h>
 
 #include <check.h>
@@ -6,69 +6,106 @@
 #include "common/clock.h"
 #include "tests/run_suite.h"
 
+#include "client/inode/inode_name.h"
 #include "client/name/rename_guard.h"
 
 static struct inode_table *table;
 static struct rename_guard *guard;
-static struct inode *file;
-static struct inode *other;
+static struct inode *inode;
+static Gabion__Attr attr;
+static struct system_call call;
 
-static enum rename_guard_verdict look_up(const char *name, struct inode *found)
+static struct system_call probe(uint32_t thread)
 {
-    const Gabion__Attr attr = { .mode = S_IFREG, .nlink = 1 };
-    const struct rename_guard_lookup lookup = { .thread = 1,
-                                                .parent = 1,
-                                                .name = name,
-                                                .began_ms = clock_mono_ms(),
-                                                .inode = found,
-                                                .attr = &attr };
-
-    return rename_guard_check(guard, &lookup);
+    (void)thread;
+    return call;
 }
 
-#define PASSES(name, found) \
-    ck_assert_int_eq(look_up(name, found), RENAME_GUARD_PASS)
+static enum rename_guard_verdict look_up(uint64_t parent, const char *name)
+{
+    const struct rename_guard_lookup lookup = { .thread = 1,
+                                                .parent = parent,
+                                                .name = name,
+                                                .began_ms = clock_mono_ms(),
+                                                .inode = inode,
+                                                .attr = &attr,
+                                                .probe = probe };
+    enum rename_guard_verdict verdict = rename_guard_check(guard, &lookup);
 
-/* Another mount has moved the file between the two lookups of a rename. */
+    if (verdict != RENAME_GUARD_ALIAS) {
+        inode_name_set(inode, parent, name);
+    }
+    return verdict;
+}
+
+#define GETS(parent, name, verdict) \
+    ck_assert_int_eq(look_up(parent, name), RENAME_GUARD_##verdict)
+
+/* The thread finds inode 7 as "old" in directory 1. */
+static void begin(uint32_t mode, enum system_call_kind kind)
+{
+    gabion__attr__init(&attr);
+    attr.mode = mode;
+    attr.nlink = 1;
+    call = (struct system_call){ .kind = kind };
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
+    GETS(1, "old", PASS);
+}
+
 static void set_up(void)
 {
     ck_assert_int_eq(inode_table_new(1000, 0, &table), 0);
     ck_assert_int_eq(rename_guard_new(table, &guard), 0);
-    ck_assert_int_eq(inode_get(table, 7, &file), 0);
-    ck_assert_int_eq(inode_get(table, 8, &other), 0);
-    PASSES("old", file);
-    ck_assert_int_eq(look_up("new", file), RENAME_GUARD_REFUSE);
+    ck_assert_int_eq(inode_get(table, 7, &inode), 0);
 }
 
 static void tear_down(void)
 {
-    inode_put(file);
-    inode_put(other);
+    inode_put(inode);
     rename_guard_free(guard);
     inode_table_free(table);
 }
 
-/* The bits of `_i` say for which names the kernel first checks a stale entry.
- */
-START_TEST(the_repeated_call_is_not_refused)
+START_TEST(a_rename_never_gets_one_inode_twice)
 {
-    if ((_i & 1) != 0) {
-        PASSES("old", NULL);
-    }
-    PASSES("old", file);
-    if ((_i & 2) != 0) {
-        PASSES("new", NULL);
-    }
-    ck_assert_int_eq(look_up("new", file), RENAME_GUARD_ALIAS);
+    begin((_i & 1) != 0 ? S_IFDIR : S_IFREG,
+          (_i & 2) != 0 ? SYSTEM_CALL_RENAME : SYSTEM_CALL_UNKNOWN);
+    GETS(1, "new", ALIAS);
+    GETS(1, "new", ALIAS); /* the first has only dropped an expired entry */
+    GETS(1, "new", PASS);
 }
 END_TEST
 
-START_TEST(a_later_call_is_refused_again)
+START_TEST(other_calls_get_the_inode)
 {
-    PASSES("old", NULL);
-    PASSES(_i == 0 ? "old" : "directory", _i == 0 ? NULL : other);
-    PASSES("old", file);
-    ck_assert_int_eq(look_up("new", file), RENAME_GUARD_REFUSE);
+    begin(S_IFREG, _i == 0 ? SYSTEM_CALL_CREATE : SYSTEM_CALL_OTHER);
+    GETS(1, "new", PASS);
+    call.kind = SYSTEM_CALL_UNKNOWN;
+    rename_guard_note_getattr(guard, 1, 1);
+    GETS(1, "newer", PASS);
+}
+END_TEST
+
+START_TEST(a_failed_move_is_not_tried_again_in_that_call)
+{
+    begin(S_IFDIR, SYSTEM_CALL_OTHER);
+    GETS(2, "new", MOVE);
+    GETS(2, "new", MOVE); /* the first has only dropped an expired entry */
+    rename_guard_note_getattr(guard, 1, 2);
+    GETS(2, "new", ALIAS);
+    rename_guard_note_getattr(guard, 1, 7);
+    GETS(2, "new", MOVE);
+    rename_guard_note_getattr(guard, 1, 7);
+    GETS(2, "new", PASS);
+}
+END_TEST
+
+START_TEST(renames_and_creates_move_no_directory)
+{
+    begin(S_IFDIR, _i == 0 ? SYSTEM_CALL_CREATE : SYSTEM_CALL_RENAME);
+    ck_assert_uint_eq(rename_guard_find_moved(guard, 1, 1, "old", 8), 7);
+    GETS(2, "new", ALIAS);
+    ck_assert_uint_eq(rename_guard_find_moved(guard, 1, 2, "new", 7), 0);
 }
 END_TEST
 
@@ -78,8 +115,10 @@ int main(void)
     TCase *tcase = tcase_create("rename_guard");
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_loop_test(tcase, the_repeated_call_is_not_refused, 0, 4);
-    tcase_add_loop_test(tcase, a_later_call_is_refused_again, 0, 2);
+    tcase_add_loop_test(tcase, a_rename_never_gets_one_inode_twice, 0, 4);
+    tcase_add_loop_test(tcase, other_calls_get_the_inode, 0, 2);
+    tcase_add_test(tcase, a_failed_move_is_not_tried_again_in_that_call);
+    tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,135 @@
+#include "client/name/lost_creates.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/thread/lock_guard.h"
+
+#include "client/inode/inode_name.h"
+
+/* The repeated call may fail before it gets to the name. */
+#define EXPIRY_MS 5000
+
+struct lost_create {
+    LIST_ENTRY(lost_create) link;
+    uint32_t thread;
+    uint64_t hash; /* inode_name_hash(); 0: no further lookup finds it */
+    uint64_t ino;  /* counted by inode_lookup_add() */
+    int64_t until_ms;
+};
+
+struct lost_creates {
+    struct inode_table *inodes;    /* borrowed */
+    pthread_mutex_t lock;          /* guards the rest */
+    LIST_HEAD(, lost_create) list; /* owned; the latest first */
+};
+
+int lost_creates_new(struct inode_table *inodes,
+                     struct lost_creates **ret_creates)
+{
+    struct lost_creates *creates = calloc(1, sizeof *creates);
+
+    if (creates == NULL) {
+        return -ENOMEM;
+    }
+    creates->inodes = inodes;
+    (void)pthread_mutex_init(&creates->lock, NULL);
+    *ret_creates = creates;
+    return 0;
+}
+
+/* The references end with the inode table. */
+void lost_creates_free(struct lost_creates *creates)
+{
+    struct lost_create *next;
+
+    if (creates == NULL) {
+        return;
+    }
+    for (struct lost_create *lost = LIST_FIRST(&creates->list); lost != NULL;
+         lost = next) {
+        next = LIST_NEXT(lost, link);
+        free(lost);
+    }
+    (void)pthread_mutex_destroy(&creates->lock);
+    free(creates);
+}
+
+int lost_creates_add(struct lost_creates *creates,
+                     uint32_t thread,
+                     uint64_t parent,
+                     const char *name,
+                     struct inode *inode)
+{
+    struct lost_create *lost = malloc(sizeof *lost);
+
+    assert(thread != 0);
+    if (lost == NULL) {
+        return -ENOMEM;
+    }
+    *lost = (struct lost_create){ .thread = thread,
+                                  .hash = inode_name_hash(parent, name),
+                                  .ino = inode_number(inode),
+                                  .until_ms = clock_mono_ms() + EXPIRY_MS };
+    inode_lookup_add(inode);
+    LOCK_GUARD(&creates->lock);
+    LIST_INSERT_HEAD(&creates->list, lost, link);
+    return 0;
+}
+
+/* The kernel sends the lookup twice if it has an outdated entry of the name.
+ * But only the use of a regular file is certain to cause another request. */
+uint64_t lost_creates_find(struct lost_creates *creates,
+                           uint32_t thread,
+                           uint64_t parent,
+                           const char *name)
+{
+    struct lost_create *lost;
+
+    LOCK_GUARD(&creates->lock);
+    LIST_FOREACH (lost, &creates->list, link) {
+        if (lost->thread == thread && clock_mono_ms() < lost->until_ms &&
+            lost->hash == inode_name_hash(parent, name)) {
+            if (!S_ISREG(inode_info_of(creates->inodes, lost->ino).mode)) {
+                lost->hash = 0;
+            }
+            return lost->ino;
+        }
+    }
+    return 0;
+}
+
+/* Take the thread's record of the inode, or any that has expired. */
+static struct lost_create *take_ended(struct lost_creates *creates,
+                                      uint32_t thread,
+                                      uint64_t ino)
+{
+    struct lost_create *lost;
+
+    LOCK_GUARD(&creates->lock);
+    LIST_FOREACH (lost, &creates->list, link) {
+        if ((lost->thread == thread && lost->ino == ino) ||
+            clock_mono_ms() >= lost->until_ms) {
+            LIST_REMOVE(lost, link);
+            break;
+        }
+    }
+    return lost;
+}
+
+void lost_creates_end(struct lost_creates *creates,
+                      uint32_t thread,
+                      uint64_t ino)
+{
+    struct lost_create *lost;
+
+    while ((lost = take_ended(creates, thread, ino)) != NULL) {
+        inode_forget(creates->inodes, lost->ino, 1);
+        free(lost);
+    }
+}

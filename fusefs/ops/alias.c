@@ -1,0 +1,74 @@
+#include "fusefs/ops/alias.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
+
+struct alias {
+    struct hash_link link;
+    uint64_t ino;
+    uint64_t n_opens;
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards both */
+static struct hash_table aliases;                        /* owned, by node id */
+static uint64_t n_added;
+
+static struct alias *find_locked(uint64_t node)
+{
+    assert(alias_is(node));
+    return HASH_ENTRY(hash_table_find(&aliases, hash_u64(node)), struct alias,
+                      link);
+}
+
+/* The id depends on the inode, so that a file handle from an earlier process
+ * does not lead to another file. */
+int alias_add(uint64_t ino, uint64_t *ret_node)
+{
+    struct alias *alias = calloc(1, sizeof *alias);
+
+    if (alias == NULL) {
+        return -ENOMEM;
+    }
+    alias->ino = ino;
+    LOCK_GUARD(&lock);
+    do {
+        *ret_node = (hash_u64(ino) + n_added++) | ALIAS_BIT;
+    } while (find_locked(*ret_node) != NULL);
+    hash_table_insert(&aliases, &alias->link, hash_u64(*ret_node));
+    return 0;
+}
+
+uint64_t alias_ino(uint64_t node)
+{
+    LOCK_GUARD(&lock);
+    const struct alias *alias = find_locked(node);
+
+    return alias != NULL ? alias->ino : 0;
+}
+
+uint64_t alias_remove(uint64_t node)
+{
+    LOCK_GUARD(&lock);
+    struct alias *alias = find_locked(node);
+    uint64_t ino = 0;
+
+    if (alias != NULL) {
+        ino = alias->ino;
+        hash_table_remove(&aliases, &alias->link);
+        free(alias);
+    }
+    return ino;
+}
+
+bool alias_note_open(uint64_t node)
+{
+    LOCK_GUARD(&lock);
+    struct alias *alias = find_locked(node);
+
+    return alias != NULL && alias->n_opens++ == 0;
+}

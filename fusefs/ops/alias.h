@@ -1,0 +1,29 @@
+/* Further node ids of inodes: see fs_cache_lookup(). Each is given to the
+ * kernel once, so one FORGET ends it. The table belongs to the process.
+ * Thread-safe. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Inode numbers have 63 bits. */
+#define ALIAS_BIT (UINT64_C(1) << 63)
+
+static inline bool alias_is(uint64_t node)
+{
+    return (node & ALIAS_BIT) != 0;
+}
+
+/* Errors: -ENOMEM */
+MUST_CHECK int alias_add(uint64_t ino, uint64_t *ret_node);
+
+/* The alias's inode; 0 if there is no such alias. */
+uint64_t alias_ino(uint64_t node);
+
+/* End the alias. Returns as alias_ino(). */
+uint64_t alias_remove(uint64_t node);
+
+/* Count an attempt to open the alias. Returns whether it is the first. */
+bool alias_note_open(uint64_t node);
