@@ -84,7 +84,7 @@ static int find_locked(struct name_cache *cache,
         query->attr_stamp = entry->attr->stamp;
     }
     if (!query->is_listing && entry->cookie != 0) {
-        dir->usage.position = entry->cookie;
+        name_walk_note(entry);
     }
     if (entry->is_unused && !query->is_listing && entry->stamp < query->began) {
         entry->is_unused = false;

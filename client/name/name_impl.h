@@ -51,6 +51,7 @@ enum name_cover {
 struct name_usage {
     int64_t fetched_ms; /* of the first page; clock_mono_ms() */
     uint64_t position;  /* cookie that the lookups have reached */
+    uint64_t n_back;    /* lookups in a row that have lowered it a little */
     uint64_t n_lookups; /* see struct name_query */
     uint64_t n_misses;  /* lookups at the shard since the last page */
     uint64_t n_probes; /* under leases, all that a full scan would have saved */
@@ -206,5 +207,9 @@ void name_walk_earn(struct name_cache *cache, struct name_dir *dir, size_t n);
 /* Add the subtrees to a request for a first page. */
 void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request);
 
-/* The entry after this one in its directory; after the last, the first. */
+/* Record a lookup of a listed entry. */
+void name_walk_note(const struct name_entry *entry);
+
+/* The entry after this one in its directory, in the direction of the lookups;
+ * after the last, the first. */
 struct name_entry *name_walk_next(const struct name_entry *entry);

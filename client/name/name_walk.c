@@ -13,6 +13,11 @@
 #define EARNED_PER_MS    32u
 #define BUDGET_MIN       128u
 
+/* A program follows a listing backwards after this many lookups of files that
+ * each go back by at most BACK_COOKIES. */
+#define BACK_MIN     4u
+#define BACK_COOKIES 16u
+
 /* The limits of one search. */
 #define STEPS_MAX 4096u
 #define DEPTH_MAX 32u
@@ -28,6 +33,19 @@ struct search {
     uint64_t *inos; /* borrowed */
 };
 
+void name_walk_note(const struct name_entry *entry)
+{
+    struct name_usage *usage = &entry->dir->usage;
+    bool is_back = !S_ISDIR(entry->target.type) &&
+                   entry->cookie < usage->position &&
+                   usage->position - entry->cookie <= BACK_COOKIES;
+
+    if (entry->cookie != usage->position) {
+        usage->n_back = is_back ? usage->n_back + 1 : 0;
+        usage->position = entry->cookie;
+    }
+}
+
 struct name_entry *name_walk_next(const struct name_entry *entry)
 {
     const struct name_dir *dir = entry->dir;
@@ -35,6 +53,10 @@ struct name_entry *name_walk_next(const struct name_entry *entry)
     struct name_entry *next =
         is_listed ? TAILQ_NEXT(entry, by_cookie) : TAILQ_NEXT(entry, by_age);
 
+    if (is_listed && dir->usage.n_back >= BACK_MIN) {
+        next = TAILQ_PREV(entry, name_list, by_cookie);
+        return next != NULL ? next : TAILQ_LAST(&dir->listed, name_list);
+    }
     if (next != NULL || is_listed) {
         return next != NULL ? next : TAILQ_FIRST(&dir->listed);
     }
