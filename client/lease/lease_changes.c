@@ -245,7 +245,8 @@ static int rename_locked(struct leases *leases, Gabion__Op op)
     lease_count_entry(leases, rename->new_parent, ends.moved.type,
                       ends.victim.ino == 0, now_ns);
     inode_edit(leases->config.inodes, ends.moved.ino,
-               &(struct inode_edit){ .ctime_ns = now_ns });
+               &(struct inode_edit){ .ctime_ns = now_ns,
+                                     .moved_to = rename->new_parent });
     return 0;
 }
 

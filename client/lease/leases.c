@@ -384,6 +384,9 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
     if (op->body_case == GABION__OP__BODY_UNLINK) {
         inode_recall(leases->config.inodes, subject);
     }
+    if (op->body_case == GABION__OP__BODY_RENAME) {
+        inode_recall(leases->config.inodes, op->rename->ino);
+    }
     if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
         leases_forget_locked(leases, op->rename->replaces);
         inode_recall(leases->config.inodes, op->rename->replaces);

@@ -3,6 +3,7 @@
 everyday.py fill DIR FIRST N     create N empty files, named by a hash of their number
 everyday.py deliver MAILDIR N    write N messages to tmp/, link them into new/, unlink them
 everyday.py move FROM TO         rename all files of one directory into another
+everyday.py consume FROM TO HOW  move (by rename or link) and read each message, the last one first
 """
 import hashlib
 import os
@@ -45,5 +46,14 @@ def move(source, target):
         os.rename(f"{source}/{name}", f"{target}/{name}")
 
 
-ACTIONS = {"fill": fill, "churn": churn, "add_dated": add_dated, "deliver": deliver, "move": move}
+def consume(source, target, how):
+    for name in reversed(os.listdir(source)):
+        getattr(os, how)(f"{source}/{name}", f"{target}/{name}")
+        if how == "link":
+            os.unlink(f"{source}/{name}")
+        with open(f"{target}/{name}", encoding="ascii") as file:
+            assert file.readline() == f"Subject: {name}\n"
+
+
+ACTIONS = {action.__name__: action for action in (fill, churn, add_dated, deliver, move, consume)}
 ACTIONS[sys.argv[1]](*sys.argv[2:])

@@ -70,8 +70,10 @@ count "git checkout" $total git_in "$mnt/clone" checkout -q HEAD~
 rm -rf "$work/old/.git" "$mnt/clone/.git"
 is_same "$work/old" "$mnt/clone"
 
-mkdir -p "$mnt"/mail/{tmp,new} "$mnt/done"
+mkdir -p "$mnt"/mail/{tmp,new,cur} "$mnt/done"
 count "maildir delivery" $total everyday deliver "$mnt/mail" $total
+count "maildir consumer" $total everyday consume "$mnt"/mail/{new,cur} rename
+count "maildir consumer that links" $total everyday consume "$mnt"/mail/{cur,new} link
 count "mv to another top-level directory" $total everyday move "$mnt/mail/new" "$mnt/done"
 remount
 [ "$(grep -l Subject "$mnt"/done/* | wc -l)" -eq $total ] || fail "messages are missing"
