@@ -71,9 +71,9 @@ static int write_data(const struct fs_caller *caller,
 
     if (rc == 0 && !io->is_writeback) {
         note_data_change(handle);
-    }
-    if (rc == 0) {
         rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    } else if (rc == 0 && inode_info(handle->inode).has_xattrs) {
+        rc = fs_remove_capability(handle->client, handle->inode);
     }
     if (rc == 0 && !io->is_append && !handle->locks.has_locks) {
         leases_announce_write(handle->client->leases,
@@ -192,7 +192,7 @@ int fs_fallocate(const struct fs_caller *caller,
         rc = fs_charge_write(file, offset, length, UINT64_MAX, &charge);
         quota_charge_end(&charge);
     }
-    if (rc == 0 && how != 0) {
+    if (rc == 0) {
         rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
     }
     if (rc == 0 && how != 0) {
