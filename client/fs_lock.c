@@ -76,21 +76,32 @@ static void report_granted(const void *argument)
     completion->done(completion->context, 0);
 }
 
-/* Report the result `rc` and `view` of file_locks_set(). If other clients may
- * have held the lock in the meantime, revalidate the file first. */
-static void complete(struct inode *inode,
+/* Report the result `rc` and `view` of file_locks_set(), once mappings show the
+ * current data. A leased lock comes without attributes, and does not keep other
+ * clients from writing. */
+static void complete(const struct fs_file *handle,
+                     const Gabion__LockFile *lock,
                      int rc,
                      const struct file_lock_grant *view,
                      struct completion completion)
 {
+    struct inode *inode = handle->inode;
     Gabion__Attr attr;
 
-    if (rc != 0 || view->attr.ino == 0) {
+    if (rc != 0 || (view->attr.ino == 0 && lock->type == FILE_LOCK_NONE)) {
         completion.done(completion.context, rc);
         return;
     }
-    fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
-    (void)inode_pages_check(inode, view->attr.data_version);
+    if (view->attr.ino != 0) {
+        fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
+        (void)inode_pages_check(inode, view->attr.data_version);
+    } else if (inode_pages_are_cached(inode) &&
+               inode_cover(inode) != INODE_COVERED) {
+        /* After an error all pages go, and the next access reports it. */
+        rc = fs_attr_get(handle->client, inode, &attr);
+        (void)inode_pages_check(inode,
+                                rc == 0 ? attr.data_version : UINT64_MAX);
+    }
     inode_pages_sync(inode, report_granted, &completion, sizeof completion);
 }
 
@@ -123,7 +134,7 @@ static void wait_done(struct file_lock_wait *wait,
 
     rc = admit(waiter->handle, &wait->lock, rc);
     (void)fs_wait_is_cancelled(&waiter->caller, true);
-    complete(waiter->handle->inode, rc, view,
+    complete(waiter->handle, &wait->lock, rc, view,
              (struct completion){ waiter->done, waiter->caller.context });
     free(waiter);
 }
@@ -259,7 +270,7 @@ void fs_setlk(const struct fs_caller *caller,
     if (rc == -EBUSY && may_wait) {
         start_wait(caller, file, &wire, done);
     } else {
-        complete(file->inode, rc, &view,
+        complete(file, &wire, rc, &view,
                  (struct completion){ done, caller->context });
     }
 }

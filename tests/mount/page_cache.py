@@ -1,9 +1,11 @@
 """page_cache.py WRITER-MOUNT READER-MOUNT READER-PID MOUNT-WITHOUT-LEASES: open descriptors and
 mappings follow the changes of another mount, whatever becomes of size and mtime."""
 import fcntl
+import itertools
 import mmap
 import os
 import signal
+import struct
 import subprocess
 import sys
 import time
@@ -86,6 +88,53 @@ def mapping_is_current_under_a_lock(there, here):
         fcntl.lockf(fd, fcntl.LOCK_UN)
 
 
+def mapping_is_current_under_a_leased_lock(there, here):
+    fd = open_cached(there, here, os.O_RDWR)
+    pages = mmap.mmap(fd, SIZE)
+    for number, lock in enumerate([fcntl.flock, fcntl.lockf] * 3, 1):
+        with open(there, "r+b") as file:
+            file.write(content(number))
+        for _ in range(3):
+            lock(fd, fcntl.LOCK_SH)
+            assert pages[:] == content(number), f"change {number}"
+            lock(fd, fcntl.LOCK_UN)
+
+
+def rewound_listing_is_current(there, here):
+    os.mkdir(here)
+    replace(f"{here}/0", b"")
+    fd = os.open(here, os.O_RDONLY)
+    os.utime(fd, ns=(MTIME_NS, MTIME_NS))
+    for number in range(1, 5):
+        assert len(os.listdir(fd)) == len(os.listdir(fd)) == number
+        replace(f"{there}/{number}", b"")
+        os.utime(there, ns=(MTIME_NS, MTIME_NS))
+        if number % 2:
+            os.stat(here)
+
+
+def changes_drop_privileges_set_elsewhere(there, here):
+    capability = struct.pack("<5I", 0x02000000, 1, 0, 0, 0)
+    changes = [lambda fd: os.write(fd, b"x"), lambda fd: os.ftruncate(fd, 1),
+               lambda fd: os.posix_fallocate(fd, 0, SIZE)]
+    replace(there, b"")
+    for change, flags, user in itertools.product(changes, (0, os.O_APPEND), (0, 1000)):
+        fd = os.open(here, os.O_WRONLY | flags)
+        os.write(fd, b"x")
+        os.fsync(fd)
+        os.chmod(there, 0o6777)
+        os.setxattr(there, "security.capability", capability)
+        os.seteuid(user)
+        try:
+            change(fd)
+        finally:
+            os.seteuid(0)
+        os.close(fd)
+        found = os.stat(there).st_mode & 0o7777, os.listxattr(there)
+        assert found == (0o777 if user else 0o6777, []), (found, changes.index(change), flags, user)
+        os.chmod(there, 0o666)
+
+
 def mapping_follows_after_the_lease_has_expired(there, here):
     pages = mmap.mmap(open_cached(there, here), SIZE, prot=mmap.PROT_READ)
     assert pages[:] == content(0)
@@ -158,6 +207,8 @@ reader_pid, unleased_mount = int(sys.argv[3]), sys.argv[4]
 run([descriptor_reads_each_change_at_once, own_change_of_attributes_hides_nothing,
      uncommitted_write_at_the_end_hides_nothing,
      mapping_follows_without_any_call, mapping_is_current_under_a_lock,
+     mapping_is_current_under_a_leased_lock, rewound_listing_is_current,
+     *([changes_drop_privileges_set_elsewhere] if os.geteuid() == 0 else []),
      mapping_follows_after_the_lease_has_expired, busy_mappings_lose_nothing,
      reads_that_wait_for_a_paused_mount_see_the_new_size,
      set_mtime_survives_writeback], *sys.argv[1:3])
