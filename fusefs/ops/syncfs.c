@@ -22,7 +22,7 @@ static bool take_loss(struct ops_context *ops, pid_t caller)
     uint64_t n_losses = fs_n_losses(ops->client);
 
     return ops->n_losses_reported < n_losses && !ops_is_interrupted() &&
-           !(caller_system_call((uint32_t)caller).kind == SYSTEM_CALL_SYNC) &&
+           caller_system_call((uint32_t)caller).kind != SYSTEM_CALL_SYNC &&
            atomic_exchange(&ops->n_losses_reported, n_losses) < n_losses;
 }
 
