@@ -264,6 +264,7 @@ static int open_files(struct client *client)
     int rc;
 
     client->file_meta.base = file_meta_rpc_calls;
+    client->file_meta.base.create_conflict = client_create_conflict;
     client->file_meta.meta = client->meta;
     client->file_meta.session = client->session;
     client->file_meta.inodes = client->inodes;

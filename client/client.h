@@ -94,5 +94,10 @@ static inline bool client_has_leases(const struct client *client)
 /* Set `session`. Errors: those of session_open() */
 MUST_CHECK int client_open_session(struct client *client, struct errmsg *msg);
 
+/* file_meta.create_conflict, for the client's `file_meta`. */
+MUST_CHECK int client_create_conflict(struct file_meta *meta,
+                                      const struct file_origin *origin,
+                                      uint64_t *ret_ino);
+
 /* session_config.flush_deferred; the context is the client. */
 int client_flush_deferred(void *context, uint64_t ino);

@@ -172,16 +172,15 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     }
 }
 
-/* session_config.keeps_conflict. The program of an open file gets errors
- * instead. */
-static bool keeps_conflict(void *context, const Gabion__Create *create)
+/* session_config.name_taken. The program of an open file gets errors instead.
+ */
+static bool name_taken(void *context, uint64_t parent, uint64_t ino)
 {
     struct client *client = context;
-    bool is_used = inode_info_of(client->inodes, create->ino).n_open > 0;
+    bool is_used = inode_info_of(client->inodes, ino).n_open > 0;
 
-    leases_invalidate(client->leases, create->parent, create->ino);
-    return S_ISDIR(create->mode) ||
-           (!is_used && file_store_has_promise(client->files, create->ino));
+    leases_invalidate(client->leases, parent, ino);
+    return !is_used && file_store_has_promise(client->files, ino);
 }
 
 /* session_config.arrived */
@@ -203,7 +202,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .is_referenced = is_referenced,
         .deferred = deferred,
         .refused = refused,
-        .keeps_conflict = keeps_conflict,
+        .name_taken = name_taken,
         .arrived = arrived,
         .flush_deferred = client_flush_deferred,
         .keep_promises = keep_promises,

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
 
 #define LOG_PERIOD_MS 5000
@@ -251,6 +252,7 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
         rc = file_flush(handle->file);
         return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
     }
+    inode_name_set_origin(handle->inode, handle->file);
     rc = inode_info(handle->inode).is_owned ? file_close(handle->file)
                                             : file_flush(handle->file);
     if (rc != 0) {

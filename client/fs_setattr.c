@@ -5,6 +5,7 @@
 #include "common/clock.h"
 
 #include "client/fs_impl.h"
+#include "client/inode/inode_name.h"
 #include "client/quota/quotas.h"
 
 #define NS_PER_S INT64_C(1000000000)
@@ -41,6 +42,7 @@ static int truncate_file(const struct fs_caller *caller,
     if (rc == 0) {
         rc = fs_truncate_data(caller->client, inode, file, set->size);
         if (rc == 0 && set->file == NULL && inode_info(inode).is_owned) {
+            inode_name_set_origin(inode, file);
             rc = file_close(file); /* no close(2) follows */
         }
         inode_close(inode);

@@ -1,5 +1,6 @@
 client_sources = files(
   'client.c',
+  'client_conflict.c',
   'client_metrics.c',
   'client_session.c',
   'fs_annotation.c',

@@ -37,5 +37,8 @@
 #define FEATURE_LEVEL_TRASH      FEATURE_LEVEL_GRANTS
 #define FEATURE_LEVEL_LOCK_QUEUE FEATURE_LEVEL_GRANTS
 
+/* Shards remember which ops of an expired session they have applied. */
+#define FEATURE_LEVEL_RECEIPTS FEATURE_LEVEL_REVOCATION
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_REVOCATION

@@ -2,6 +2,7 @@
  * file layer (client/file/file.h). */
 #pragma once
 
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -120,6 +121,15 @@ struct file_clone_range {
     uint64_t length;
 };
 
+/* Where a file was when it was closed, and whose it was. */
+struct file_origin {
+    uint64_t parent;
+    uint32_t uid;
+    uint32_t gid;
+    uint32_t policy;
+    char name[NAME_MAX + 1];
+};
+
 /* The metadata operations that the file layer needs. Calls block, and return 0
  * or -errno after their own retries and deadline. */
 struct file_meta {
@@ -161,6 +171,11 @@ struct file_meta {
     /* Written data of the inode has been discarded, but the kernel may have it
      * cached. Does not wait; the file's lock is held. May be NULL. */
     void (*discarded)(struct file_meta *meta, uint64_t ino);
+    /* Create the empty file NAME.conflict-INO beside the original. Flushes
+     * nothing. May be NULL if file_set_origin() is never called. */
+    int (*create_conflict)(struct file_meta *meta,
+                           const struct file_origin *origin,
+                           uint64_t *ret_ino);
     /* Allocate an object id for files of the pool, without an RPC. */
     void (*new_object_id)(struct file_meta *meta,
                           uint32_t pool,

@@ -74,6 +74,24 @@ bool pending_changes_below(const struct pending *pending, uint64_t size)
            (extent_map_find(&pending->map, 0, &first) && first.offset < size);
 }
 
+struct extent pending_inline_piece(const struct map_extent *mapped, uint64_t at)
+{
+    struct extent piece = { .offset = mapped->offset + at };
+    size_t length = MIN(mapped->length - at, FILE_INLINE_MAX);
+    struct buf *buf;
+
+    if (mapped->source->log == NULL) {
+        piece.data = mapped->source->buf->data + mapped->source_offset + at;
+    } else {
+        log_object_locate(mapped->source->log, mapped->source_offset + at,
+                          length, &buf, &piece.data, &length);
+        assert(buf != NULL); /* W1 */
+        buf_unref(buf);
+    }
+    piece.length = length;
+    return piece;
+}
+
 bool pending_was_sent(const struct pending *pending)
 {
     for (size_t i = 0; i < pending->n_objects; i++) {

@@ -54,6 +54,11 @@ void pending_retire(const struct pending *pending);
 /* Whether it removes or overwrites any of the first `size` bytes. */
 bool pending_changes_below(const struct pending *pending, uint64_t size);
 
+/* An inline extent for the start of what follows the first `at` bytes of a
+ * pending extent. It borrows the bytes, which must stay in memory. */
+struct extent pending_inline_piece(const struct map_extent *mapped,
+                                   uint64_t at);
+
 /* Whether nodes may hold blocks of its objects. */
 bool pending_was_sent(const struct pending *pending);
 

@@ -153,6 +153,8 @@ void file_set_clean_locked(struct file *file)
     pending_clear(&file->active);
     file_trim_promise_locked(file);
     file_order_release_locked(file);
+    free(file->origin);
+    file->origin = NULL;
     file->is_dirty = false;
     file->is_stuck = false;
     file->active_since = OP_POSITION_NONE;

@@ -221,6 +221,10 @@ MUST_CHECK int file_flush_keep_errors(struct file *file);
  */
 MUST_CHECK int file_close(struct file *file);
 
+/* Call before file_close(). If the pending data later conflicts with another
+ * client's change, it is kept beside this name. `origin` is copied. */
+void file_set_origin(struct file *file, const struct file_origin *origin);
+
 /* A call has failed to save the pending data, or a lease has ended during a
  * change. That data is committed only if no other client writes first. */
 void file_set_late(struct file *file);

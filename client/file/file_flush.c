@@ -165,24 +165,30 @@ static bool needs_own_flush(const struct flush_item *item)
            objio_must_retry(item->file->store->config.objio, rc);
 }
 
-/* Flush the files of the items, whose flush_locks are held. */
+/* Flush the files of the items, whose flush_locks are held. Returns -ERESTART
+ * if the session was lost, because late data is grouped differently. */
 static int flush_batch(struct file_store *store,
                        struct flush_item *items,
                        size_t n,
                        enum flush_how how)
 {
+    uint64_t number = session_number(store->config.session);
     int batch_rc = 0;
 
     if (n > 1) {
         run(store, items, n, how, LOG_WAIT_BRIEF);
+        if (session_number(store->config.session) != number) {
+            return -ERESTART;
+        }
     }
     for (size_t i = 0; i < n; i++) {
         int rc = items[i].rc;
 
         if (n == 1 || needs_own_flush(&items[i])) {
-            rc = file_error_is_transient(batch_rc)
-                     ? batch_rc
-                     : flush_one(items[i].file, how, LOG_WAIT_BRIEF);
+            rc =
+                file_error_is_transient(batch_rc) || batch_rc == FLUSH_POSTPONED
+                    ? batch_rc
+                    : flush_one(items[i].file, how, LOG_WAIT_BRIEF);
         }
         if (rc != 0) {
             note_error(items[i].file, rc);
@@ -228,6 +234,7 @@ struct choice {
     struct load load;
     uint64_t oldest;     /* `since` of its files */
     uint64_t limit;      /* files that became dirty later are excluded */
+    uint64_t skipped;    /* another such limit: `since` of the skipped files */
     uint64_t last;       /* for file_order_freeze() */
     bool is_interleaved; /* one of its files is */
     bool may_wait; /* for a busy file, which an interleaved one may follow */
@@ -244,12 +251,11 @@ static bool choose(struct choice *choice, struct file *file)
         return false;
     }
     choice->is_interleaved |= file->order.is_interleaved;
-    if (since < choice->oldest) {
-        uint64_t limit = session_message_limit(file->store->config.session,
-                                               file->ino, since);
-
-        choice->oldest = since;
-        choice->limit = MIN(choice->limit, limit);
+    if (since < choice->oldest || file->order.is_interleaved) {
+        choice->oldest = MIN(choice->oldest, since);
+        choice->limit =
+            session_message_limit(file->store->config.session, file->ino,
+                                  choice->oldest, choice->is_interleaved);
     }
     choice->load = add_load(file, &choice->load);
     choice->items[choice->n_items++] = (struct flush_item){ .file = file };
@@ -264,7 +270,8 @@ static int lock_next(const struct choice *choice, struct file *file)
     struct load sum = add_load(file, &choice->load);
     uint64_t since = file->since;
 
-    if (since != OP_POSITION_NONE && since > choice->limit) {
+    if (since != OP_POSITION_NONE &&
+        since > MIN(choice->limit, choice->skipped)) {
         return -E2BIG;
     }
     if (file_pool(file) != file_pool(choice->items[0].file) ||
@@ -344,7 +351,7 @@ static struct file **try_batch(struct file **files,
         } else {
             uint64_t since = file->since;
 
-            choice->limit = MIN(choice->limit, since);
+            choice->skipped = MIN(choice->skipped, since);
         }
     }
     return NULL;
@@ -360,6 +367,7 @@ static size_t choose_batch(const struct file_list *left,
         struct choice choice = { .items = ret_items,
                                  .oldest = OP_POSITION_NONE,
                                  .limit = OP_POSITION_NONE,
+                                 .skipped = OP_POSITION_NONE,
                                  .last = left->last,
                                  .may_wait = n_waits < ATTEMPTS_MAX };
         struct file **busy =
@@ -404,6 +412,10 @@ int file_flush_many(struct file_store *store,
         int rc = flush_batch(store, items, n_items, how);
 
         unlock_batch(items, n_items);
+        if (rc == -ERESTART) {
+            memcpy(left.files, list->files, left.n * sizeof(struct file *));
+            continue;
+        }
         /* The shard is unreachable: its other files would time out as well. */
         for (size_t i = 0; file_error_is_transient(rc) && i < left.n; i++) {
             if (left.files[i] != NULL && file_pool(left.files[i]) == pool) {
@@ -411,6 +423,9 @@ int file_flush_many(struct file_store *store,
             }
         }
         first_rc = file_flush_combine(first_rc, rc);
+        if (rc == FLUSH_POSTPONED) {
+            break; /* later files must not overtake that one */
+        }
     }
     free(left.files);
     return file_flush_combine(first_rc, has_stalled ? FLUSH_STALLED : 0);

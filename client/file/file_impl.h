@@ -158,6 +158,7 @@ struct file {
     bool is_dirty;       /* in the store's list, which holds a reference */
     int lost_error;      /* data was discarded; reported once; 0: none */
     _Atomic int put_error; /* data is not stored yet; reported once; or 0 */
+    struct file_origin *origin; /* owned, or NULL: only while it is dirty */
     struct readahead readahead;
 };
 
@@ -292,6 +293,20 @@ void file_set_gone_locked(struct file *file);
  * data, it may end now, so the data becomes conditional (W3). */
 void file_left_behind_locked(struct file *file);
 
+/* file_conflict.c -----------------------------------------------------------
+ */
+
+/* `flushing` has conflicted with another client's change. If it is promised,
+ * try to save it in a new file, which ends the promise. The caller holds only
+ * flush_lock, and discards the data afterwards.
+ * Errors: those that file_error_is_transient() matches */
+int file_keep_conflict_held(struct file *file);
+
+/* `active` is promised, and has conflicted. Try to keep it, then discard it.
+ * flush_lock is held too; the file's lock is released meanwhile.
+ * Errors: as file_keep_conflict_held(); the data is still pending */
+MUST_CHECK int file_drop_conflict_locked(struct file *file);
+
 /* file_outcome.c ------------------------------------------------------------
  */
 
@@ -300,6 +315,9 @@ void file_left_behind_locked(struct file *file);
  * Errors: those of commit_ticket_resolve() and file_meta.commit(); the commit
  *         then stays in doubt. */
 MUST_CHECK int file_resolve_held(struct file *file);
+
+/* Move `active` to `flushing`; flush_lock is held too. */
+void file_begin_flush_locked(struct file *file);
 
 /* Put `flushing` back beneath `active`, to be sent again. */
 void file_redirty_locked(struct file *file);

@@ -70,10 +70,22 @@ static int apply_write_locked(struct file *file, const struct file_write *write)
     return rc;
 }
 
+/* Whether the file has promised data that this mount has not removed. */
+static bool is_wanted(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file->flushing.promised > 0 && file->removed_at == OP_POSITION_NONE;
+}
+
 void file_committed(struct file *file,
                     const struct file_write *write,
                     const struct file_attr *attr)
 {
+    bool is_lost = attr->is_nameless && write->basis.is_late && is_wanted(file);
+
+    if (is_lost) {
+        (void)file_keep_conflict_held(file); /* or else W2 applies */
+    }
     LOCK_GUARD(&file->lock);
     note_inline_locked(file, write);
     if (file->layout_valid && file->layout_version != attr->data_version) {
@@ -90,8 +102,7 @@ void file_committed(struct file *file,
     file_rebase_locked(file, attr);
     file_set_attr_locked(file, attr);
     file_set_base_locked(file);
-    if (attr->is_nameless && write->basis.is_late &&
-        file->flushing.promised > 0 && file->removed_at == OP_POSITION_NONE) {
+    if (is_lost) {
         file_discarded_locked(file, file->flushing.map.bytes,
                               "the file has been removed since");
     }

@@ -224,7 +224,8 @@ uint64_t file_order_position(const struct flush_item *items,
         oldest = MIN(oldest, items[i].file->since);
         followed = MAX(followed, items[i].file->order.op_position);
     }
-    op_position = session_message_limit(session, items[0].file->ino, oldest);
+    op_position = session_message_limit(session, items[0].file->ino, oldest,
+                                        followed > oldest);
     followed = MIN(MIN(followed, now), op_position);
     /* The change at `behind` could be sent, but it probably creates that
      * file. */

@@ -33,6 +33,17 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
     }
 }
 
+void file_begin_flush_locked(struct file *file)
+{
+    assert(!file->is_flushing);
+    stripe_log_seal(&file->log);
+    file->log.pool = file_pool(file);
+    file->flushing = file->active;
+    file->active = (struct pending){ .n_objects = 0 };
+    file->active_since = OP_POSITION_NONE;
+    file->is_flushing = true;
+}
+
 void file_end_flush_locked(struct file *file)
 {
     commit_ticket_unref(file->ticket);
@@ -191,6 +202,9 @@ static int drop_overtaken_held(struct file *file)
         file->checked_version = attr.data_version;
     } else if (file->active.basis.is_late &&
                file->active.basis.data_version == probe.basis.data_version) {
+        if (file->active.promised > 0) {
+            return file_drop_conflict_locked(file);
+        }
         file_discarded_locked(file, file->active.map.bytes,
                               "another client has written to the file since");
         file->lost_error = -EIO;

@@ -104,12 +104,7 @@ static void take(struct flush *flush, struct flush_item *item)
     file_order_taken_locked(file);
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
-        stripe_log_seal(&file->log);
-        file->log.pool = file_pool(file);
-        file->flushing = file->active;
-        memset(&file->active, 0, sizeof file->active);
-        file->active_since = OP_POSITION_NONE;
-        file->is_flushing = true;
+        file_begin_flush_locked(file);
         file->is_new = false;
         file_restart_age_locked(file);
         choose_basis_locked(flush, item);
@@ -200,41 +195,23 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
     return emit(flush, &extent);
 }
 
-/* Commit an extent of the map inline. Its object keeps the bytes in memory. */
-static int emit_inline(struct flush *flush, const struct map_extent *mapped)
-{
-    size_t length = 0;
-    int rc = 0;
-
-    for (uint64_t at = 0; rc == 0 && at < mapped->length; at += length) {
-        struct extent extent = { .offset = mapped->offset + at };
-        struct buf *buf;
-
-        log_object_locate(mapped->source->log, mapped->source_offset + at,
-                          MIN(mapped->length - at, FILE_INLINE_MAX), &buf,
-                          &extent.data, &length);
-        assert(buf != NULL); /* W1 */
-        buf_unref(buf);
-        extent.length = length;
-        rc = emit(flush, &extent);
-    }
-    return rc;
-}
-
 /* Commit an extent of the item's map, in the form that suits its source. */
 static int emit_pending(struct flush *flush,
                         const struct flush_item *item,
                         const struct map_extent *mapped)
 {
-    struct extent small = { .offset = mapped->offset,
-                            .length = mapped->length };
+    int rc = 0;
 
-    if (mapped->source->log != NULL) {
-        return item->is_inline ? emit_inline(flush, mapped)
-                               : emit_mapped(flush, mapped);
+    if (mapped->source->log != NULL && !item->is_inline) {
+        return emit_mapped(flush, mapped);
     }
-    small.data = mapped->source->buf->data + mapped->source_offset;
-    return emit(flush, &small);
+    for (uint64_t at = 0; rc == 0 && at < mapped->length;) {
+        const struct extent piece = pending_inline_piece(mapped, at);
+
+        rc = emit(flush, &piece);
+        at += piece.length;
+    }
+    return rc;
 }
 
 /* Many blocks of a dropped file may be stored already. Committing their objects
@@ -420,6 +397,10 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
         (rc == -EINVAL && has_object_of_lost_session(flush))) {
         rc = -EBUSY;
     }
+    if (rc == -EUCLEAN && !is_restart && flush->n_items == 1 &&
+        !item->is_dropped) {
+        rc = file_flush_combine(rc, file_keep_conflict_held(item->file));
+    }
     is_restart = is_restart || rc == -ECANCELED ||
                  (rc == -EAGAIN && flush->how == FLUSH_DEFER);
     item->rc = is_restart ? -ERESTART : rc;
@@ -593,11 +574,11 @@ void flush_batch_run(struct file_store *store,
 
     assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
-    resolve(items, n);
-    now = session_last_deferred(store->config.session);
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
     flush->session = session_number(store->config.session);
+    resolve(items, n);
+    now = session_last_deferred(store->config.session);
     for (size_t i = 0; i < flush->n_items; i++) {
         take(flush, &items[i]);
         is_any_taken = is_any_taken || items[i].is_taken;

@@ -1,6 +1,7 @@
 client_sources += files(
   'file.c',
   'file_change.c',
+  'file_conflict.c',
   'file_fence.c',
   'file_flush.c',
   'file_inline.c',

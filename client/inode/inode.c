@@ -117,6 +117,7 @@ void inode_table_free(struct inode_table *table)
 
         file_put(inode->file);
         inode_free_xattrs(inode);
+        free(inode->name.text);
         free(inode);
     }
     (void)pthread_cond_destroy(&table->removed);
@@ -192,6 +193,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
     file_put(last);
     if (is_free) {
         inode_free_xattrs(inode);
+        free(inode->name.text);
         free(inode);
     }
 }

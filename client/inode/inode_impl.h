@@ -52,6 +52,7 @@ struct inode_pages {
 
 /* See inode_name.h. */
 struct inode_name {
+    char *text; /* owned, or NULL */
     uint64_t hash;
     /* The directory whose lease covers the name in use. For names in several
      * directories it is the inode itself, whose ctime a rename changes. */

@@ -1,5 +1,6 @@
 #include "client/inode/inode_name.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -22,6 +23,10 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
         length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
     bool is_index = strcmp(name + stem, "-shm") == 0;
 
+    if (inode->name.text == NULL || strcmp(inode->name.text, name) != 0) {
+        free(inode->name.text);
+        inode->name.text = strndup(name, NAME_MAX);
+    }
     inode->found_in = parent;
     inode->name.hash = inode_name_hash(parent, name);
     if (is_index || strcmp(name + stem, "-wal") == 0) {
@@ -34,6 +39,22 @@ void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
 {
     LOCK_GUARD(&inode->table->lock);
     set_locked(inode, parent, name);
+}
+
+void inode_name_set_origin(struct inode *inode, struct file *file)
+{
+    struct file_origin origin = { .parent = 0 };
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (inode->name.text != NULL) {
+        origin.parent = inode->found_in;
+        origin.uid = inode->attr.uid;
+        origin.gid = inode->attr.gid;
+        origin.policy = inode->attr.policy;
+        memcpy(origin.name, inode->name.text, strlen(inode->name.text) + 1);
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    file_set_origin(file, &origin);
 }
 
 static void cover_locked(struct inode *inode, uint64_t ino, inode_stamp stamp)

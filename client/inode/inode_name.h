@@ -1,5 +1,4 @@
-/* The name under which the kernel last got an inode. Only a hash of it is kept.
- * Thread-safe. */
+/* The name under which the kernel last got an inode. Thread-safe. */
 #pragma once
 
 #include "client/inode/inode.h"
@@ -9,6 +8,9 @@ uint64_t inode_name_hash(uint64_t parent, const char *name);
 
 /* Record the name that the kernel is about to get for the inode. */
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name);
+
+/* file_set_origin() with that name, for the inode's file. */
+void inode_name_set_origin(struct inode *inode, struct file *file);
 
 /* As inode_name_set(), after this mount has renamed the inode. `ino` need not
  * be in the table. */

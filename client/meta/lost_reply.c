@@ -6,7 +6,53 @@
 
 #include "client/meta/session_impl.h"
 
-/* ------------------------------------------------- while the session lasts */
+/* ------------------------------------------------------------------ probes */
+
+/* Only the result of an applied op has attributes. */
+static enum commit_outcome outcome_of(const Gabion__OpResult *result)
+{
+    if (result->error == ESTALE) {
+        return COMMIT_FORGOTTEN;
+    }
+    return result->n_attr > 0 ? COMMIT_APPLIED : COMMIT_NOT_APPLIED;
+}
+
+/* The probes share a message. A delayed op could otherwise arrive between them,
+ * and take a probe for the op that it depends on. */
+int lost_reply_probe(struct session *session,
+                     struct probe *probe,
+                     int64_t deadline_ms)
+{
+    Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
+    Gabion__Op *ops = calloc(probe->n, sizeof *ops);
+    Gabion__Op *list[SEQUENCE_WINDOW_SIZE];
+    struct meta_submission submission = { .shard = probe->shard,
+                                          .ops = list,
+                                          .n_ops = probe->n,
+                                          .deadline_ms = deadline_ms };
+    Gabion__SubmitReply *reply = NULL;
+    int rc;
+
+    if (ops == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < probe->n; i++) {
+        ops[i] = session_op(&nothing.base);
+        ops[i].session = probe->number;
+        ops[i].sequence = probe->sequences[i];
+        list[i] = &ops[i];
+    }
+    rc = meta_client_submit(session->config.meta, &submission, &reply);
+    for (size_t i = 0; i < probe->n; i++) {
+        probe->outcomes[i] =
+            rc == 0 ? outcome_of(reply->result[i]) : COMMIT_FORGOTTEN;
+    }
+    gabion__submit_reply__free_unpacked(reply, NULL);
+    free(ops);
+    return rc == -ESTALE ? 0 : rc;
+}
+
+/* ----------------------------------------------------------------- tickets */
 
 enum ticket_state {
     TICKET_SENDING,
@@ -77,43 +123,31 @@ void commit_ticket_unref(struct commit_ticket *ticket)
     }
 }
 
-/* ESTALE means that the session has expired, or that a later op has reported
- * the commit as abandoned before it arrived. A heartbeat distinguishes them. */
-static int classify_stale(const struct commit_ticket *ticket,
-                          enum commit_outcome *ret_outcome)
-{
-    int rc = -ESTALE;
-
-    if (session_number(ticket->session) == ticket->number) {
-        session_send_heartbeats(ticket->session, ticket->number, &ticket->shard,
-                                1, &rc);
-    }
-    *ret_outcome = rc == 0 ? COMMIT_NOT_APPLIED : COMMIT_FORGOTTEN;
-    return rc == -ESTALE ? session_renew(ticket->session, ticket->number) : rc;
-}
-
-/* The no-op is sent under the commit's own session even if the mount has
+/* The probe is sent under the commit's own session even if the mount has
  * replaced that: this shard may not have expired it yet. */
 static int query(const struct commit_ticket *ticket,
                  enum commit_outcome *ret_outcome)
 {
-    Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
-    Gabion__Op op = session_op(&nothing.base);
-    struct session_result result;
-    int rc;
+    struct probe probe = { .shard = ticket->shard,
+                           .number = ticket->number,
+                           .n = 1,
+                           .sequences = { ticket->sequence } };
+    int rc = lost_reply_probe(ticket->session, &probe, 0);
 
-    op.session = ticket->number;
-    op.sequence = ticket->sequence;
-    rc = session_send_numbered(ticket->session->config.meta, ticket->shard, &op,
-                               0, &result);
+    *ret_outcome = probe.outcomes[0];
+    /* The caller's next commit would fail under an expired session. */
     if (rc == 0) {
-        /* Only the result of an applied commit has attributes. */
-        *ret_outcome =
-            result.op->n_attr > 0 ? COMMIT_APPLIED : COMMIT_NOT_APPLIED;
-        rc = result.op->error == ESTALE ? -ESTALE : 0;
-        session_result_clear(&result);
+        rc = session_is_current(ticket->session, ticket->number)
+                 ? session_replace_if_lost(ticket->session, ticket->shard,
+                                           ticket->number)
+                 : session_renew(ticket->session, ticket->number);
     }
-    return rc == -ESTALE ? classify_stale(ticket, ret_outcome) : rc;
+    /* A living session has reported the commit as abandoned before it arrived.
+     */
+    if (rc == -EEXIST && *ret_outcome == COMMIT_FORGOTTEN) {
+        *ret_outcome = COMMIT_NOT_APPLIED;
+    }
+    return rc == -EEXIST ? 0 : rc;
 }
 
 int commit_ticket_resolve(struct commit_ticket *ticket,
@@ -207,7 +241,7 @@ void commit_ticket_set_in_doubt(struct commit_ticket *ticket, uint64_t sequence)
     ticket->sequence = sequence;
 }
 
-/* ------------------------------------------- after the session has expired */
+/* -------------------------------------------------------- without receipts */
 
 /* What happens if an op that has been applied is sent again. */
 enum repetition {
@@ -295,7 +329,7 @@ static bool is_name_reused(struct session *session,
 
     LOCK_GUARD(&session->lock);
     for (const struct deferred *later = TAILQ_NEXT(deferred, link);
-         later != NULL && later->was_sent && !is_reused;
+         later != NULL && later->past == PAST_UNKNOWN && !is_reused;
          later = TAILQ_NEXT(later, link)) {
         const Gabion__Op *op = later->op;
 
@@ -327,13 +361,13 @@ bool lost_reply_is_no_loss(struct session *session,
                (result->ino == op->create->ino ||
                 is_name_reused(session, deferred, result->ino));
     case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
-        return result->error == EUCLEAN && deferred->was_sent;
+        return result->error == EUCLEAN && deferred->past == PAST_UNKNOWN;
     case GABION__OP__BODY_LINK:
         return result->error == EEXIST && result->ino == op->link->ino;
     case GABION__OP__BODY_UNLINK:
         return result->error == ENOENT;
     case GABION__OP__BODY_RENAME:
-        return result->error == ENOENT && deferred->was_sent;
+        return result->error == ENOENT && deferred->past == PAST_UNKNOWN;
     default:
         return false;
     }

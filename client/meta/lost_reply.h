@@ -6,14 +6,16 @@
  *    sequence number, and the client gets it by sending that number again: at
  *    once (meta_call.h), with the next flush (session_defer.c), or through a
  *    *ticket*. The ticket of a commit holds back the session's acknowledged
- *    mark, and later sends a no-op with the commit's number. Either the shard
- *    replies with the kept result, or the no-op takes the number, and the
- *    commit can never be applied.
- * 2. The results expire with the session. An op is then sent again only if that
- *    cannot apply it twice, and the failure of the second attempt may show that
- *    the first has succeeded. session_replay.c gives deferred ops the
- *    conditions that ensure this. For a commit, the shard's record of the
- *    file's last writer decides (client/file/file_outcome.c). */
+ *    mark, and later sends a *probe*, a no-op with the commit's number. Either
+ *    the shard replies with the kept result, or the probe takes the number, and
+ *    the commit can never be applied.
+ * 2. When the session expires, the shard turns the results into receipts
+ *    (meta_receipt.h), from which it answers the probes for commits and
+ *    deferred ops.
+ * 3. Otherwise, and below feature level 4, an op is sent again only with
+ *    conditions under which it destroys nothing, and the failure of the second
+ *    attempt may show that the first has succeeded. For a commit, the shard's
+ *    record of the file's last writer decides (client/file/file_outcome.c). */
 #pragma once
 
 #include <stdint.h>

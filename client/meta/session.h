@@ -45,10 +45,10 @@ struct session_config {
      * after the application's call has returned success. Must not call the
      * session. NULL if nothing is deferred. */
     void (*refused)(void *context, const Gabion__Op *op, int rc);
-    /* Called when the name of a deferred Create has been taken. Returns whether
-     * the inode is to be created under another name, to keep the data in it or
-     * below it. Must not call the session. May be NULL. */
-    bool (*keeps_conflict)(void *context, const Gabion__Create *create);
+    /* Called when the name of a deferred Create or Link has been taken. Returns
+     * whether the inode needs another name, to keep its pending data. Must not
+     * call the session. May be NULL. */
+    bool (*name_taken)(void *context, uint64_t parent, uint64_t ino);
     /* Called when a deferred op has its reply; for a rejected op, after
      * refused(). `inos` lists the affected inodes: at most `n`, terminated
      * early by 0. Must not call the session. NULL if nothing is deferred. */
@@ -217,12 +217,13 @@ MUST_CHECK int session_set_idle(struct session *session,
 #define SESSION_OP_INODES_MAX 4u
 
 /* The greatest `last` for which session_submit_writes() to the inode's shard
- * sends all deferred ops from `first` on in one message. That excludes a
- * removal that is replayed, because the shard may refuse the commit before it.
- */
+ * sends all deferred ops from `first` on in one message. That excludes ops
+ * that are replayed, because the shard may refuse the commit before them.
+ * If the commit `is_interleaved` with the ops, it excludes only removals. */
 uint64_t session_message_limit(struct session *session,
                                uint64_t ino,
-                               uint64_t first);
+                               uint64_t first,
+                               bool is_interleaved);
 
 /* The latest op up to `last` that affects the inode and is still deferred; 0 if
  * there is none. */

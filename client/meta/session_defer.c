@@ -110,10 +110,12 @@ static void update_held_open(const struct session *session, Gabion__Op *op)
     }
 }
 
+/* Whether the op must not be sent. */
 static bool is_cancelled_locked(const struct session *session,
                                 const struct deferred *deferred)
 {
-    return deferred->is_cancelled ||
+    return deferred->is_cancelled || deferred->past == PAST_APPLIED ||
+           deferred->past == PAST_FORGOTTEN ||
            (deferred->result != NULL &&
             session->n_data_losses > deferred->losses_max);
 }
@@ -138,7 +140,7 @@ static bool begin_one_locked(struct session *session,
     if (!is_known_locked(session, shard, deferred)) {
         return false;
     }
-    assert(!deferred->was_sent || op->is_late); /* W3 */
+    assert(deferred->past == PAST_NONE || op->is_late); /* W3 */
     if (op->sequence == 0) {
         update_held_open(session, op);
         op->session = session->number;
@@ -166,7 +168,8 @@ static size_t begin_ops(struct session *session,
     const struct deferred *next = TAILQ_FIRST(&shard->queue);
 
     assert(limit > 0 && limit <= shard->n_deferred);
-    limit = next->was_sent ? 1 : limit; /* it probably fails as a repetition */
+    /* Such an op probably fails as a repetition. */
+    limit = next->past == PAST_UNKNOWN ? 1 : limit;
     while (n < MIN(limit, is_long ? UNLINKS_MAX : SESSION_MESSAGE_OPS) &&
            size < MESSAGE_BYTES && !is_cancelled_locked(session, next) &&
            begin_one_locked(session, shard, next, n == 0)) {
@@ -323,13 +326,18 @@ static bool is_refusal(int rc)
 /* Complete the first op if it is cancelled. Returns whether it is. */
 static bool drop_cancelled(struct session *session, struct session_shard *shard)
 {
+    enum deferred_past past;
     bool is_cancelled;
 
     (void)pthread_mutex_lock(&session->lock);
     is_cancelled = is_cancelled_locked(session, TAILQ_FIRST(&shard->queue));
+    past = TAILQ_FIRST(&shard->queue)->past;
     (void)pthread_mutex_unlock(&session->lock);
-    if (is_cancelled) {
-        complete_first(session, shard, -ECANCELED);
+    if (past == PAST_APPLIED) {
+        complete_first(session, shard, 0);
+    } else if (is_cancelled) {
+        complete_first(session, shard,
+                       past == PAST_FORGOTTEN ? -ESTALE : -ECANCELED);
     }
     return is_cancelled;
 }
@@ -384,7 +392,7 @@ static int send_first(struct session *session,
                       int64_t deadline_ms)
 {
     struct session_shard *shard = &session->shards[index];
-    int rc = session_take_over_lost(session, shard);
+    int rc = session_take_over_lost(session, shard, deadline_ms);
 
     while (rc == 0 && n > 0) {
         size_t n_done = 1;
@@ -399,7 +407,7 @@ static int send_first(struct session *session,
         }
         n -= n_done;
         if (rc == 0) {
-            rc = session_take_over_lost(session, shard);
+            rc = session_take_over_lost(session, shard, deadline_ms);
         }
     }
     return rc;

@@ -11,6 +11,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
+#include "client/meta/lost_reply.h"
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
 
@@ -116,6 +117,14 @@ struct given_up {
  * waiting for it. */
 #define SESSION_UNREACHABLE_MS 6000
 
+/* What is known about a deferred op that was sent in a lost session. */
+enum deferred_past {
+    PAST_NONE,      /* it was not sent, or not applied */
+    PAST_APPLIED,   /* it is completed without being sent again */
+    PAST_FORGOTTEN, /* its receipt is gone, so it counts as refused */
+    PAST_UNKNOWN,   /* the shard makes no receipts, so it is sent again */
+};
+
 /* An entry in a shard's queue: a deferred op, or a synchronous op that must be
  * ordered among the deferred ones. */
 struct deferred {
@@ -127,7 +136,8 @@ struct deferred {
     size_t n_shards;                        /* 0 for any other op */
     uint64_t number;                        /* of the session */
     size_t n_seen; /* of Op.seen, which is sent only once the op is late */
-    bool was_sent; /* in a lost session, which may have applied it */
+    enum deferred_past past;
+    bool gets_receipt;      /* it was deferred at FEATURE_LEVEL_RECEIPTS */
     bool has_conflict_name; /* see session_rename_conflict() */
     bool is_cancelled;      /* it must not be sent (W2) */
     uint64_t promised;      /* the granted bytes that it uses */
@@ -367,6 +377,21 @@ MUST_CHECK int lost_reply_resolve(struct session *session,
                                   Gabion__Op *op,
                                   struct session_result *ret_result);
 
+/* Ops that were sent to one shard under one session. */
+struct probe {
+    uint32_t shard;
+    uint64_t number; /* of the session */
+    size_t n;
+    uint64_t sequences[SEQUENCE_WINDOW_SIZE];
+    enum commit_outcome outcomes[SEQUENCE_WINDOW_SIZE];
+};
+
+/* Set the outcomes. Afterwards, the shard applies none of the ops any more.
+ * `deadline_ms` and errors: as in meta_client_submit() */
+MUST_CHECK int lost_reply_probe(struct session *session,
+                                struct probe *probe,
+                                int64_t deadline_ms);
+
 /* Whether the op's failure loses nothing: the op was applied before, or what
  * it changes is gone. */
 bool lost_reply_is_no_loss(struct session *session,
@@ -384,14 +409,21 @@ static inline bool is_same_name(const ProtobufCBinaryData *a,
 
 /* Move the queued ops of a lost session to the new one. For the sending thread.
  * Errors: -EIO this thread's own op was of an earlier session: it may have been
- * applied or not */
+ * applied or not; those of lost_reply_probe() */
 MUST_CHECK int session_take_over_lost(struct session *session,
-                                      struct session_shard *shard);
+                                      struct session_shard *shard,
+                                      int64_t deadline_ms);
 
-/* If the op is a Create that has failed because its name is taken, and its
- * inode is worth keeping, give it the name NAME.conflict-INODE. That counts as
- * a refusal. Returns whether the op is to be sent again. For the sending
- * thread. */
+/* session_conflict.c --------------------------------------------------------
+ */
+
+/* Whether data is lost if the queued op is refused. That excludes pending data,
+ * for which the file calls session_promise_broken(). */
+bool session_conflict_loses_data_locked(const struct deferred *deferred);
+
+/* If the op is a Create or Link that has failed because its name is taken, and
+ * its inode is worth keeping, give it the name NAME.conflict-INODE. Returns
+ * whether the op is to be sent again. For the sending thread. */
 bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result);

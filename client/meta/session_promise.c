@@ -158,6 +158,9 @@ bool session_promise_op_locked(struct session *session,
         return false;
     }
     op->is_granted = true;
+    deferred->gets_receipt = /* the shard's own level may not be known yet */
+        MAX(shard->feature_level, session->shards[0].feature_level) >=
+        FEATURE_LEVEL_RECEIPTS;
     deferred->promised =
         holds_data(op) || op->body_case == GABION__OP__BODY_SET_XATTR
             ? SESSION_PROMISE_BYTES + deferred->size
@@ -193,6 +196,10 @@ void session_op_refused_locked(struct session *session,
                                int rc)
 {
     session->n_lost++;
+    if (deferred->op->is_late &&
+        !session_conflict_loses_data_locked(deferred)) {
+        return;
+    }
     if (!deferred->is_cancelled) {
         session_cancel_removals_locked(session, deferred->order);
     }

@@ -364,16 +364,19 @@ size_t session_queue_put_locked(struct session *session,
     return place;
 }
 
-static bool is_late_removal_locked(const struct session *session,
-                                   const struct deferred *deferred)
+/* Whether the op needs the result of a commit of older data. */
+static bool awaits_commit_locked(const struct session *session,
+                                 const struct deferred *deferred,
+                                 bool is_interleaved)
 {
     return (deferred->number != session->number || deferred->op->is_late) &&
-           session_op_victim(deferred->op) != 0;
+           (!is_interleaved || session_op_victim(deferred->op) != 0);
 }
 
 uint64_t session_message_limit(struct session *session,
                                uint64_t ino,
-                               uint64_t first)
+                               uint64_t first,
+                               bool is_interleaved)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
     size_t n = 0;
@@ -386,7 +389,8 @@ uint64_t session_message_limit(struct session *session,
     /* A few older ops do not justify a separate message. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
     for (; next != NULL && n < SESSION_MESSAGE_OPS - 1 &&
-           !(next->order > first && is_late_removal_locked(session, next));
+           !(next->order > first &&
+             awaits_commit_locked(session, next, is_interleaved));
          next = TAILQ_NEXT(next, link)) {
         n++;
     }

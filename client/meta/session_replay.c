@@ -1,23 +1,16 @@
 /* Replaying deferred ops after a lost session.
  *
- * The leases that allowed deferring are lost too, and it is unknown which of
- * the ops that were sent the shard has applied. All are sent again under the
- * new session, as late ops (invariant W3 of docs/design/write-back.md). Each
- * names the inodes and versions that it expects, so it cannot undo what other
- * mounts have done since, and an op that was already applied is recognized. */
+ * The leases that allowed deferring are lost too. Probes (lost_reply.h) show
+ * which of the ops that were sent the shard has applied. The others are sent
+ * under the new session, as late ops (invariant W3 of
+ * docs/design/write-back.md). Each names the inodes and versions that it
+ * expects, so it cannot undo what other mounts have done since. */
+#include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/param.h>
 
 #include "common/log.h"
 
 #include "client/meta/session_impl.h"
-
-/* What is left of a name beside the suffix of a conflict. */
-#define CONFLICT_STEM_MAX \
-    (NAME_LENGTH_MAX - sizeof ".conflict-0123456789abcdef")
 
 /* Whether the op gives the renamed file its old name again. */
 static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
@@ -64,7 +57,9 @@ static void take_over(struct deferred *deferred, uint64_t number)
     deferred->number = number;
     op->is_late = true;
     op->n_seen = deferred->n_seen;
-    deferred->was_sent = deferred->was_sent || op->sequence != 0;
+    if (op->sequence != 0) {
+        deferred->past = PAST_UNKNOWN;
+    }
     op->session = 0;
     op->sequence = 0;
     if (op->body_case == GABION__OP__BODY_CREATE) {
@@ -72,16 +67,79 @@ static void take_over(struct deferred *deferred, uint64_t number)
     }
     if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
         op->rename->is_repeated =
-            deferred->was_sent && renames_temporary(deferred);
+            deferred->past == PAST_UNKNOWN && renames_temporary(deferred);
     }
 }
 
-int session_take_over_lost(struct session *session, struct session_shard *shard)
+/* The next op from `deferred` on that was sent under the lost session `number`
+ * and can be probed; or NULL. With 0, under any lost session. */
+static struct deferred *next_in_doubt_locked(const struct session *session,
+                                             struct deferred *deferred,
+                                             uint64_t number)
 {
+    while (deferred != NULL &&
+           (!deferred->gets_receipt || deferred->op->sequence == 0 ||
+            deferred->number == session->number ||
+            (number != 0 && deferred->number != number))) {
+        deferred = TAILQ_NEXT(deferred, link);
+    }
+    return deferred;
+}
+
+/* Find out what has become of `first` and the later ops in doubt of its
+ * session. The lock is released meanwhile. */
+static int probe_locked(struct session *session,
+                        const struct session_shard *shard,
+                        struct deferred *first,
+                        int64_t deadline_ms)
+{
+    static const enum deferred_past pasts[] = {
+        [COMMIT_APPLIED] = PAST_APPLIED,
+        [COMMIT_NOT_APPLIED] = PAST_NONE,
+        [COMMIT_FORGOTTEN] = PAST_FORGOTTEN,
+    };
+    struct probe probe = { .shard = (uint32_t)(shard - session->shards),
+                           .number = first->number };
+    struct deferred *sent[SEQUENCE_WINDOW_SIZE];
+    size_t n = 0;
+    int rc;
+
+    assert(shard->is_sending); /* so the ops stay in the queue */
+    for (struct deferred *d = first; d != NULL;
+         d = next_in_doubt_locked(session, TAILQ_NEXT(d, link), probe.number)) {
+        assert(n < SEQUENCE_WINDOW_SIZE);
+        probe.sequences[n] = d->op->sequence;
+        sent[n++] = d;
+    }
+    probe.n = n;
+    (void)pthread_mutex_unlock(&session->lock);
+    rc = lost_reply_probe(session, &probe, deadline_ms);
+    (void)pthread_mutex_lock(&session->lock);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        sent[i]->past = pasts[probe.outcomes[i]];
+        sent[i]->op->sequence = 0;
+    }
+    return rc;
+}
+
+int session_take_over_lost(struct session *session,
+                           struct session_shard *shard,
+                           int64_t deadline_ms)
+{
+    struct deferred *sent;
     size_t n = 0;
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
+    while (shard->queue_number != session->number &&
+           (sent = next_in_doubt_locked(session, TAILQ_FIRST(&shard->queue),
+                                        0)) != NULL) {
+        rc = probe_locked(session, shard, sent, deadline_ms);
+        if (rc != 0) {
+            (void)pthread_mutex_unlock(&session->lock);
+            return rc;
+        }
+    }
     for (struct deferred *d = TAILQ_FIRST(&shard->queue);
          d != NULL && shard->queue_number != session->number;
          d = TAILQ_NEXT(d, link)) {
@@ -99,36 +157,4 @@ int session_take_over_lost(struct session *session, struct session_shard *shard)
                  n);
     }
     return rc;
-}
-
-bool session_rename_conflict(struct session *session,
-                             struct deferred *deferred,
-                             const Gabion__OpResult *result)
-{
-    Gabion__Create *create = deferred->op->create;
-    char *name;
-    int length;
-
-    if (deferred->op->body_case != GABION__OP__BODY_CREATE ||
-        result->error != EEXIST || deferred->has_conflict_name ||
-        lost_reply_is_no_loss(session, deferred, result) ||
-        session->config.keeps_conflict == NULL ||
-        !session->config.keeps_conflict(session->config.context, create)) {
-        return false;
-    }
-    length = asprintf(&name, "%.*s.conflict-%" PRIx64,
-                      (int)MIN(create->name.len, CONFLICT_STEM_MAX),
-                      (const char *)create->name.data, create->ino);
-    if (length < 0) {
-        return false;
-    }
-    log_error("a new name was taken after the system call had succeeded; the "
-              "suffix .conflict-%" PRIx64 " is added to it directory=%#" PRIx64,
-              create->ino, create->parent);
-    LOCK_GUARD(&session->lock);
-    free(create->name.data);
-    create->name = (ProtobufCBinaryData){ (size_t)length, (uint8_t *)name };
-    deferred->has_conflict_name = true;
-    session_op_refused_locked(session, deferred, -EEXIST);
-    return true;
 }

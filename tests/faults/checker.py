@@ -21,6 +21,8 @@ def check(ops: list[Op], crashes: list[Crash]) -> list[str]:
         _, is_source, rename = op.file.partition(SOURCE_PREFIX)
         if op.file.startswith("tools/"):
             tool_ops.append(op)
+        elif ".conflict-" in op.file:
+            continue  # refused writes, which the check of the original file covers
         elif op.area == "markers":
             marker_ops.append(op)
         elif is_source:

@@ -297,8 +297,10 @@ uint64_t __wrap_session_last_deferred(struct session *session)
 __typeof__(session_message_limit) __wrap_session_message_limit;
 uint64_t __wrap_session_message_limit(struct session *session,
                                       uint64_t ino,
-                                      uint64_t first)
+                                      uint64_t first,
+                                      bool is_interleaved)
 {
+    (void)is_interleaved;
     (void)session;
     (void)ino;
     return first + FAKE_MESSAGE_NAMES - 1;

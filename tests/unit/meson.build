@@ -273,6 +273,7 @@ unit_tests = {
   '../sim/mount/test_mount_fencing.c': mount_sim,
   '../sim/mount/test_mount_promises.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_replace.c': mount_sim,
+  '../sim/mount/test_mount_replay.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_appends.c': mount_sim + ['sim/mount/pair_sim.c'],
@@ -359,6 +360,7 @@ wrapped += { 'mount_turns': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 wrapped += { 'mount_appends': wrapped['mount_sim'] }
+wrapped += { 'mount_replay': wrapped['mount_order'] }
 wrapped += { 'mount_promises': wrapped['mount_sim'] }
 wrapped += { 'mount_tools': wrapped['mount_sim'] + [
   'apply_check_late', 'file_promise_locked', 'log_outage_check_stall', 'session_op_refused_locked'] }

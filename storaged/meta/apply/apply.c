@@ -20,6 +20,7 @@
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/usage_change.h"
@@ -336,7 +337,11 @@ int apply_store_result(struct meta_db *db,
     struct meta_session *session = meta_db_session(db, session_id);
     int rc;
 
-    if (session == NULL || sequence <= session->acked) {
+    if (session == NULL) { /* a transaction may outlive its session */
+        return meta_receipt_add(db, (struct result_key){ session_id, sequence },
+                                result);
+    }
+    if (sequence <= session->acked) {
         return 0; /* the op will not be retried */
     }
     rc = acknowledge(db, session, acked < sequence ? acked : 0);
@@ -421,6 +426,34 @@ static bool is_close_by_shard(const Gabion__Op *op)
            op->close_session->expired;
 }
 
+bool apply_is_probe(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_GIVE_LEASES &&
+           op->give_leases->n_ino == 0 &&
+           op->give_leases->idleness == GABION__IDLENESS__IDLENESS_UNCHANGED;
+}
+
+/* An op of a closed session fails, unless it is a probe that the receipts
+ * cover. */
+static int answer_closed(struct apply *apply)
+{
+    const struct result_key key = { apply->op->session, apply->op->sequence };
+    bool is_applied = false;
+    int rc = apply_is_probe(apply->op)
+                 ? meta_receipt_get(apply->db, key, &is_applied)
+                 : -ENOENT;
+
+    if (rc == -ENOENT) {
+        apply->result->error = ESTALE;
+        return 0;
+    }
+    if (rc == 0 && is_preparing(apply->db, key.session, key.sequence)) {
+        apply->result->error = EINPROGRESS;
+        return 0;
+    }
+    return rc == 0 && is_applied ? apply_add_attr(apply, NULL) : rc;
+}
+
 /* Apply an op of a session once. `apply->result` may be replaced. */
 static int apply_once(struct apply *apply)
 {
@@ -431,8 +464,7 @@ static int apply_once(struct apply *apply)
     int rc;
 
     if (session == NULL && op->body_case != GABION__OP__BODY_OPEN_SESSION) {
-        apply->result->error = ESTALE;
-        return 0;
+        return answer_closed(apply);
     }
     if (op->sequence == 0 || op->sequence > INT64_MAX) {
         apply->result->error = EINVAL;

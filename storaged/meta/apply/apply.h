@@ -57,3 +57,6 @@ MUST_CHECK int apply_entry(struct meta_db *db,
                            uint64_t index,
                            const Gabion__Batch *batch,
                            struct apply_results *ret_results);
+
+/* Whether the op is a probe: see GiveLeases in metadata.proto. */
+bool apply_is_probe(const Gabion__Op *op);

@@ -26,6 +26,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
@@ -250,6 +251,9 @@ int apply_close_session(struct apply *apply)
     }
     rc = meta_db_run(db, META_SESSION_DELETE,
                      (int64_t[]){ (int64_t)session->id }, 1);
+    if (rc == 0 && apply->op->close_session->expired) {
+        rc = meta_receipt_add_session(db, session);
+    }
     if (rc == 0) {
         rc = result_table_trim(&db->results,
                                (struct result_key){ session->id, INT64_MAX });

@@ -11,6 +11,7 @@ storaged_sources += files(
   'meta_lock.c',
   'meta_migrate.c',
   'meta_object.c',
+  'meta_receipt.c',
   'meta_retention.c',
   'meta_rewrite.c',
   'meta_schema.c',

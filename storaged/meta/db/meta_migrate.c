@@ -71,6 +71,11 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE INDEX retention_end ON retention(until_ms) WHERE is_running;"
         "UPDATE meta SET value = 12 WHERE key = 'format';",
     [FEATURE_LEVEL_REVOCATION] =
+        "CREATE TABLE receipt_session(number INTEGER PRIMARY KEY,"
+        " session INTEGER UNIQUE, client INTEGER, first INTEGER);"
+        "CREATE INDEX receipt_client ON receipt_session(client);"
+        "CREATE TABLE receipt(session INTEGER, sequence INTEGER,"
+        " PRIMARY KEY (session, sequence)) WITHOUT ROWID;"
         "UPDATE meta SET value = 13 WHERE key = 'format';",
 };
 

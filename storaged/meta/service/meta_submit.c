@@ -91,6 +91,16 @@ static int check_ops(const Gabion__SubmitRequest *request,
     return 0;
 }
 
+static bool has_only_probes(const Gabion__SubmitRequest *request)
+{
+    bool has = true;
+
+    for (size_t i = 0; i < request->n_op && has; i++) {
+        has = apply_is_probe(request->op[i]);
+    }
+    return has;
+}
+
 /* Whether a client that is no administrator claims to manage retention, the
  * trash or a mirror. */
 static bool exceeds_role(const struct rpc_request *rpc,
@@ -433,7 +443,8 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
             "only administrators may manage mirrors, retention or the trash");
         return;
     }
-    if (session != 0 && sessions_touch(submit->config.sessions, session) < 0) {
+    if (session != 0 && !has_only_probes(request) &&
+        sessions_touch(submit->config.sessions, session) < 0) {
         meta_reply_error(rpc, type, ESTALE, "the session has expired");
         return;
     }

@@ -126,6 +126,35 @@ bool pair_has(const char *path, char tag, size_t size)
     return has;
 }
 
+struct search {
+    char path[56];
+    char *name; /* in `path`: a prefix, then the entry that has it */
+};
+
+static void complete_name(void *context, const char *name)
+{
+    struct search *search = context;
+
+    if (strncmp(name, search->name, strlen(search->name)) == 0) {
+        (void)snprintf(search->name,
+                       sizeof search->path -
+                           (size_t)(search->name - search->path),
+                       "%s", name);
+    }
+}
+
+bool pair_has_conflict(const char *path, char tag, size_t size)
+{
+    bool is_far = strchr(path, '/') != NULL;
+    struct search search;
+
+    (void)snprintf(search.path, sizeof search.path, "%s.conflict-", path);
+    search.name = search.path + (is_far ? strlen("far/") : 0);
+    return mount_sim_list(other, is_far ? "/d/far" : "/d", complete_name,
+                          &search) == 0 &&
+           pair_has(search.path, tag, size);
+}
+
 int pair_sync(void)
 {
     struct errmsg msg;

@@ -32,6 +32,9 @@ int pair_overwrite(struct mount_sim *mount,
  * "/d". */
 bool pair_has(const char *path, char tag, size_t size);
 
+/* As pair_has(), for a file PATH.conflict-NUMBER. */
+bool pair_has_conflict(const char *path, char tag, size_t size);
+
 /* Make all changes of the writer durable. Errors: those of fs_syncfs() */
 int pair_sync(void);
 

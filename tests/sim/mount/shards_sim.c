@@ -69,6 +69,7 @@ static struct {
     struct late late[LATE_MAX];
     size_t n_late;
     unsigned lost; /* of 1024 answers */
+    bool forgets;  /* see shards_sim_forget_receipts() */
 } service;
 
 static uint32_t shard_of(uint64_t ino)
@@ -172,6 +173,23 @@ static void hide_far(uint32_t shard, Gabion__OpResult *result)
     }
 }
 
+/* The results of a session that is gone serve as its receipts. */
+static Gabion__OpResult *read_receipt(uint32_t shard, const Gabion__Op *probe)
+{
+    for (size_t i = 0; i < service.n_sessions && !service.forgets; i++) {
+        const struct known_session *known = &service.sessions[i];
+        const struct results_sim *results = &known->places[shard].results;
+
+        if (known->number == probe->session &&
+            probe->sequence > results->acked) {
+            return results_sim_has_succeeded(results, probe->sequence)
+                       ? results_sim_repeat(results, probe->sequence)
+                       : new_result(0);
+        }
+    }
+    return new_result(ESTALE);
+}
+
 static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
 {
     struct known_session *known = NULL;
@@ -180,7 +198,8 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     Gabion__Op copy = *op;
 
     if (place == NULL || !place->is_known) {
-        return new_result(ESTALE);
+        return apply_is_probe(op) ? read_receipt(shard, op)
+                                  : new_result(ESTALE);
     }
     results_sim_forget(&place->results, op->acked);
     for (size_t i = 0; i < op->n_given_up; i++) {
@@ -665,6 +684,11 @@ void shards_sim_refuse_objects(const struct object_id *last)
     thread_sim_stay(true);
     gabion__op_result__free_unpacked(apply(&op), NULL);
     thread_sim_stay(false);
+}
+
+void shards_sim_forget_receipts(void)
+{
+    service.forgets = true;
 }
 
 void shards_sim_lose(unsigned of_1024)

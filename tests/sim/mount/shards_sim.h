@@ -34,6 +34,9 @@ void shards_sim_keep(void);
  * orphan_after. */
 void shards_sim_refuse_objects(const struct object_id *last);
 
+/* From now on, the shards have no receipts of expired sessions. */
+void shards_sim_forget_receipts(void);
+
 /* Of 1024 answers so many get lost. */
 void shards_sim_lose(unsigned of_1024);
 

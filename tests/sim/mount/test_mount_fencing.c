@@ -288,6 +288,7 @@ START_TEST(a_commit_of_unknown_outcome_is_reported)
     ck_assert_int_eq(open_path(first, "f", O_RDWR, &other), 0);
     expire_session();
     overwrite_first_third(size);
+    shards_sim_forget_receipts();
     set_fault(CALLS_SIM_NONE);
     /* The close of another descriptor does not take the error from fsync. */
     ck_assert_int_eq(close_fd(&other), -EIO);

@@ -207,8 +207,9 @@ END_TEST
 START_TEST(calls_that_destroy_data_fail_for_a_while_after_a_loss)
 {
     begin();
-    OK(pair_put(writer, "copy", 'o', LARGE));
+    OK(pair_put(writer, "far/copy", 'o', LARGE));
     expire_session();
+    OK(mount_sim_remove(other, "/d/far", true));
     OK(pair_put(other, "/d/copy", 'x', SMALL));
     ck_assert_int_eq(resume(), -EIO);
     ck_assert_int_eq(mount_sim_remove(writer, "old", false), -EIO);
@@ -231,16 +232,17 @@ static void write_at(struct mount_sim *mount, const char *path, uint64_t offset)
 }
 
 /* A log that is being written is appended to an archive, and then truncated,
- * overwritten or removed. The other mount extends or removes the archive. */
+ * overwritten or removed. The other mount extends or removes the archive, and
+ * removes its directory, so that the append cannot be kept there. */
 START_TEST(the_source_of_a_lost_append_is_kept)
 {
     begin();
-    OK(pair_put(writer, "archive", 'a', SMALL));
+    OK(pair_put(writer, "far/archive", 'a', SMALL));
     OK(pair_sync());
     if (_i % 3 < 2) {
         write_at(writer, "old", LARGE);
     }
-    write_at(writer, "archive", SMALL);
+    write_at(writer, "far/archive", SMALL);
     if (_i % 3 == 0) {
         OK(pair_overwrite(writer, "old", 'e', 0));
     } else if (_i % 3 == 1) {
@@ -249,6 +251,8 @@ START_TEST(the_source_of_a_lost_append_is_kept)
         OK(mount_sim_remove(writer, "old", false));
     }
     expire_session();
+    OK(mount_sim_rename(other, "/d/far/archive", "/d/archive"));
+    OK(mount_sim_remove(other, "/d/far", true));
     if (_i / 3 == 0) {
         write_at(other, "/d/archive", SMALL);
     } else {

@@ -231,7 +231,8 @@ static void check_job(const struct job *job)
                           : job->theirs != job->source;
 
     if (must_exist && !pair_has(job->source, job->tag, job->size) &&
-        !pair_has(job->target, job->tag, job->size)) {
+        !pair_has(job->target, job->tag, job->size) &&
+        !pair_has_conflict(job->target, job->tag, job->size)) {
         violation = "durable data is lost";
     }
     if (job->theirs != NULL && !pair_has(job->theirs, THEIRS, THEIR_SIZE)) {

@@ -360,10 +360,10 @@ START_TEST(files_fit_into_a_message_with_their_names)
     for (uint64_t i = 1; i <= 600; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
-    ck_assert_uint_eq(session_message_limit(session, 1, 1), 255);
-    ck_assert_uint_eq(session_message_limit(session, 1, 10), 255);
-    ck_assert_uint_eq(session_message_limit(session, 1, 201), 455);
-    ck_assert_uint_eq(session_message_limit(session, 1, 500), 600);
+    ck_assert_uint_eq(session_message_limit(session, 1, 1, false), 255);
+    ck_assert_uint_eq(session_message_limit(session, 1, 10, false), 255);
+    ck_assert_uint_eq(session_message_limit(session, 1, 201, false), 455);
+    ck_assert_uint_eq(session_message_limit(session, 1, 500, false), 600);
 }
 END_TEST
 

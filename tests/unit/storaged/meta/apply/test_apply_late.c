@@ -4,6 +4,7 @@
 #include <check.h>
 
 #include "common/feature.h"
+#include "storaged/meta/db/meta_receipt.h"
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 
@@ -135,6 +136,66 @@ START_TEST(an_op_needs_the_success_of_the_one_that_it_depends_on)
 }
 END_TEST
 
+/* 1: the op was applied; 0: it was not; or -errno. */
+static int probe(uint64_t sequence)
+{
+    Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    const Gabion__OpResult *result;
+
+    op.session = f.session;
+    op.sequence = sequence;
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &nothing;
+    result = meta_fixture_apply(&f, &op);
+    return result->error != 0 ? -result->error : result->n_attr > 0;
+}
+
+static void expire(void)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.expired = true;
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    ck_assert_int_eq(run(&op), 0);
+}
+
+START_TEST(receipts_show_which_ops_of_an_expired_session_were_applied)
+{
+    uint64_t first = f.sequence + META_RECEIPT_OPS_MAX;
+
+    f.sequence = first - 1;
+    ck_assert_int_eq(unlink_late(0), 0);
+    ck_assert_int_eq(unlink_late(0), ENOENT);
+    ck_assert_int_eq(probe(first + 2), 0);
+    expire();
+    ck_assert_int_eq(probe(first - META_RECEIPT_OPS_MAX), -ESTALE);
+    ck_assert_int_eq(probe(first), 1);
+    for (uint64_t i = 1; i < 4; i++) {
+        ck_assert_int_eq(probe(first + i), 0);
+    }
+    ck_assert_int_eq(unlink_late(0), ESTALE);
+}
+END_TEST
+
+START_TEST(the_receipts_of_the_oldest_session_make_room)
+{
+    ck_assert_int_eq(
+        meta_sql_change(
+            &f.db->writer,
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL"
+            " SELECT i + 1 FROM n WHERE i < ?1)"
+            " INSERT INTO receipt_session SELECT i, -i, 0, 1 FROM n",
+            (int64_t[]){ META_RECEIPT_SESSIONS_MAX }, 1),
+        0);
+    expire();
+    ck_assert_int_eq(
+        meta_fixture_query(&f, "SELECT min(number) FROM receipt_session"), 2);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_late");
@@ -149,6 +210,9 @@ int main(void)
     tcase_add_test(tcase, a_new_xattr_stops_a_removal_but_no_write);
     tcase_add_test(tcase,
                    an_op_needs_the_success_of_the_one_that_it_depends_on);
+    tcase_add_test(tcase,
+                   receipts_show_which_ops_of_an_expired_session_were_applied);
+    tcase_add_test(tcase, the_receipts_of_the_oldest_session_make_room);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
