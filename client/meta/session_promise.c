@@ -1,7 +1,7 @@
 /* W2 needs every earlier promise to have its result before a change destroys
  * data. Within a shard's queue, each op depends on the one before it
- * (session_defer.c). Queues are independent of each other, so such a change is
- * not promised while another shard has promises that add something. */
+ * (session_defer.c). No other shard has promises meanwhile (session_order.h).
+ */
 #include "client/meta/session_promise.h"
 
 #include <assert.h>
@@ -66,8 +66,7 @@ static bool promise_locked(struct session *session,
     if (shard->feature_level < FEATURE_LEVEL_GRANTS ||
         !is_granted_locked(session, shard, size) ||
         session_queue_is_stuck_locked(shard) ||
-        (destroys && (session->promised != shard->promised ||
-                      is_protecting_locked(session)))) {
+        (destroys && is_protecting_locked(session))) {
         return false;
     }
     shard->promised += size;
@@ -122,29 +121,6 @@ static bool holds_data(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 }
 
-/* Whether the op may destroy data that a shard has. That is not so for a
- * directory, or for a file whose creation is among the last ops of the queue.
- */
-static bool destroys_locked(const struct session_shard *shard,
-                            const Gabion__Op *op)
-{
-    const struct deferred *earlier = TAILQ_LAST(&shard->queue, deferred_queue);
-    uint64_t victim = session_op_victim(op);
-
-    if (victim == 0 ||
-        (op->body_case == GABION__OP__BODY_UNLINK && op->unlink->directory)) {
-        return false;
-    }
-    for (size_t i = 0; i < SESSION_MESSAGE_OPS && earlier != NULL; i++) {
-        if (earlier->op->body_case == GABION__OP__BODY_CREATE &&
-            earlier->op->create->ino == victim) {
-            return false;
-        }
-        earlier = TAILQ_PREV(earlier, deferred_queue, link);
-    }
-    return true;
-}
-
 bool session_promise_op_locked(struct session *session,
                                struct session_shard *shard,
                                struct deferred *deferred)
@@ -153,8 +129,7 @@ bool session_promise_op_locked(struct session *session,
 
     /* With snapshots every op adds rows, which only the queue's length limits.
      */
-    if (shard->grant == 0 ||
-        (session_op_victim(op) != 0 && is_protecting_locked(session))) {
+    if (shard->grant == 0) {
         return false;
     }
     op->is_granted = true;
@@ -166,8 +141,7 @@ bool session_promise_op_locked(struct session *session,
             ? SESSION_PROMISE_BYTES + deferred->size
             : 0;
     return promise_locked(session, shard, deferred->promised,
-                          session->promised != shard->promised &&
-                              destroys_locked(shard, op));
+                          session_op_victim(op) != 0);
 }
 
 /* ---------------------------------------------------------------- refusals */
