@@ -41,7 +41,9 @@ static void *carry(void *context)
     char line[1024];
 
     openlog("gabion-fusefs", LOG_PID, LOG_DAEMON);
-    while (fgets(line, sizeof line, lines) != NULL) {
+    /* Newer versions of glibc lock every stream in exit(3), which would wait
+     * forever for a blocked fgets(3). */
+    while (fgets_unlocked(line, sizeof line, lines) != NULL) {
         const char *message = line;
         int priority;
 

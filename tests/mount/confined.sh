@@ -38,6 +38,10 @@ mount_as bob /srv/users/bob "$ann"
 touch_as 1234 "$ann"
 expect_error "Permission denied" touch_as 1235 "$ann"
 fusermount3 -u "$ann"
+has_no_client() {
+    ! pgrep -f "gabion-fusefs .* $1 " >/dev/null
+}
+wait_until 60 has_no_client "$ann" || fail "a client that logs to syslog does not exit"
 mount_as eve /srv/users/eve "$ann"
 touch_as 1235 "$ann"
 fusermount3 -u "$ann"
