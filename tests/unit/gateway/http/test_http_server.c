@@ -1,6 +1,7 @@
 /* The HTTP server with test handlers, through raw sockets on loopback. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <microhttpd.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -206,17 +207,19 @@ static void wait_for_resets(int n)
     }
 }
 
-#define ECHO_HEAD    "PUT /echo HTTP/1.1\r\nContent-Length: 5\r\n"
-#define CHUNKED_HEAD "PUT /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
-#define EXPECT       "Expect: 100-continue\r\n\r\n"
+#define ECHO_HEAD "PUT /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n"
+#define CHUNKED_HEAD \
+    "PUT /echo HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+#define EXPECT "Expect: 100-continue\r\n\r\n"
 
 START_TEST(one_connection_carries_bodies_of_every_kind)
 {
     int fd = open_with(
-        ECHO_HEAD "\r\nfirst" CHUNKED_HEAD "4\r\nseco\r\n2\r\nnd\r\n0\r\n\r\n"
-                  "PUT /refuse HTTP/1.1\r\nContent-Length: 5\r\n\r\nthird"
-                  "PUT /midway HTTP/1.1\r\nContent-Length: 6\r\n\r\nfourth"
-                  "GET /refuse HTTP/1.1\r\n\r\n" ECHO_HEAD "\r\nsixth");
+        ECHO_HEAD
+        "\r\nfirst" CHUNKED_HEAD "4\r\nseco\r\n2\r\nnd\r\n0\r\n\r\n"
+        "PUT /refuse HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nthird"
+        "PUT /midway HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\nfourth"
+        "GET /refuse HTTP/1.1\r\nHost: a\r\n\r\n" ECHO_HEAD "\r\nsixth");
 
     (void)expect(fd, "200", "\r\n\r\nfirst");
     (void)expect(fd, "200", "\r\n\r\nsecond");
@@ -234,7 +237,7 @@ START_TEST(only_a_handler_that_reads_sends_100_continue)
     (void)expect(fd, "100", "\r\n\r\n");
     put(fd, "hello");
     (void)expect(fd, "200", "hello");
-    put(fd, "PUT /refuse HTTP/1.1\r\nContent-Length: 5\r\n" EXPECT);
+    put(fd, "PUT /refuse HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n" EXPECT);
     (void)expect(fd, "403", NULL);
 }
 END_TEST
@@ -244,9 +247,9 @@ static const char *const refusing_paths[] = { "/refuse", "/midway" };
 START_TEST(a_refusal_reaches_a_client_that_sends_everything_first)
 {
     const size_t size = 32u << 20;
-    int fd = open_with(
-        arena_printf(&arena, "PUT %s HTTP/1.1\r\nContent-Length: %zu\r\n\r\n",
-                     refusing_paths[_i], size));
+    int fd = open_with(arena_printf(
+        &arena, "PUT %s HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n\r\n",
+        refusing_paths[_i], size));
 
     ck_assert_int_eq(fd_write_all(fd, arena_alloc(&arena, size), size), 0);
     (void)expect(fd, "403", "no.");
@@ -258,32 +261,35 @@ static const char *const flawed_headers[] = {
     "Content-Length: 0\r\nContent-Length: 5",
     "Transfer-Encoding: gzip, chunked",
     "Content-Length : 5",
-    "Host: a\r\nHost: b",
+    "Host: b",
     "X: a\rb",
+#if MHD_VERSION < 0x01000000 /* later ones unfold lines, as RFC 9112 allows */
     "X: a,\r\n b",
     "Content-: 5\r\n\tLength",
+#endif
 };
 
 START_TEST(an_ambiguous_request_ends_its_connection)
 {
     int fd = open_with(arena_printf(
         &arena,
-        "PUT /echo HTTP/1.1\r\n%s\r\n\r\n0\r\n\r\n" ECHO_HEAD "\r\nhello",
+        "PUT /echo HTTP/1.1\r\nHost: a\r\n%s\r\n\r\n0\r\n\r\n" ECHO_HEAD
+        "\r\nhello",
         flawed_headers[_i]));
 
     ck_assert_ptr_null(strstr(expect(fd, "400", NULL), "hello"));
 }
 END_TEST
 
-#define PADDED_REQUEST "GET /echo HTTP/1.1\r\nX: %0*d\r\n\r\n"
+#define PADDED_REQUEST "GET /echo HTTP/1.1\r\nHost: a\r\nX: %0*d\r\n\r\n"
 
 START_TEST(headers_are_limited)
 {
     int fd = open_with(
-        arena_printf(&arena, PADDED_REQUEST, HTTP_HEAD_SIZE_MAX - 10, 0));
+        arena_printf(&arena, PADDED_REQUEST, HTTP_HEAD_SIZE_MAX - 19, 0));
 
     (void)expect(fd, "200", "\r\n\r\n");
-    put(fd, arena_printf(&arena, PADDED_REQUEST, HTTP_HEAD_SIZE_MAX - 9, 0));
+    put(fd, arena_printf(&arena, PADDED_REQUEST, HTTP_HEAD_SIZE_MAX - 18, 0));
     (void)expect(fd, "400", "flaw");
 }
 END_TEST
@@ -305,8 +311,8 @@ END_TEST
 
 START_TEST(a_stream_arrives_whole)
 {
-    int fd =
-        open_with("HEAD /stream HTTP/1.1\r\n\r\nGET /stream HTTP/1.0\r\n\r\n");
+    int fd = open_with(
+        "HEAD /stream HTTP/1.1\r\nHost: a\r\n\r\nGET /stream HTTP/1.0\r\n\r\n");
     char *expected = arena_alloc(&arena, STREAM_SIZE + 1);
 
     (void)produce(&(uint64_t){ 0 }, 0, expected, STREAM_SIZE);
@@ -319,8 +325,8 @@ END_TEST
 
 START_TEST(a_failed_stream_never_looks_complete)
 {
-    int fd =
-        open_with("GET /unreadable HTTP/1.1\r\n\r\nGET /torn HTTP/1.1\r\n\r\n");
+    int fd = open_with("GET /unreadable HTTP/1.1\r\nHost: a\r\n\r\nGET /torn "
+                       "HTTP/1.1\r\nHost: a\r\n\r\n");
 
     (void)expect(fd, "500", "\r\n\r\n");
     (void)expect(fd, "200", "\r\n\r\n");
@@ -335,7 +341,8 @@ START_TEST(a_slow_reply_may_end_in_an_error)
     ck_assert_ptr_nonnull(strstr(expect(fd, "200", NULL),
                                  "\r\n\r\n" XML_DECLARATION
                                  " <Error><Code>InvalidPart<"));
-    fd = open_with("POST /slow HTTP/1.1\r\n\r\n" ECHO_HEAD "\r\nhello");
+    fd = open_with("POST /slow HTTP/1.1\r\nHost: a\r\n\r\n" ECHO_HEAD
+                   "\r\nhello");
     (void)expect(fd, "200", "</Error>\r\n0\r\n\r\n");
     (void)expect(fd, "200", "hello");
 }
@@ -345,7 +352,7 @@ START_TEST(stalled_clients_are_cut_off)
 {
     start(16, SHORT_MS);
     (void)open_with(ECHO_HEAD "\r\nhel");
-    (void)open_with("GET /endless HTTP/1.1\r\n\r\n");
+    (void)open_with("GET /endless HTTP/1.1\r\nHost: a\r\n\r\n");
     ck_assert_str_eq(get(open_with(""), NULL), "");
     wait_for_resets(2);
 }
@@ -356,7 +363,7 @@ START_TEST(slow_headers_do_not_extend_the_deadline)
     int fd;
 
     start(16, SHORT_MS);
-    fd = open_with("GET /echo HTTP/1.1\r\n");
+    fd = open_with("GET /echo HTTP/1.1\r\nHost: a\r\n");
     while (send(fd, "X", 1, MSG_NOSIGNAL) == 1) {
         (void)usleep(50000);
     }
@@ -367,8 +374,10 @@ END_TEST
 START_TEST(a_busy_handler_is_not_idle)
 {
     start(16, SHORT_MS);
-    (void)expect(open_with("PUT /busy HTTP/1.1\r\nContent-Length: 2\r\n\r\nok"),
-                 "200", "\r\n\r\nok");
+    (void)expect(
+        open_with(
+            "PUT /busy HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nok"),
+        "200", "\r\n\r\nok");
 }
 END_TEST
 
@@ -424,7 +433,8 @@ END_TEST
 START_TEST(stopping_ends_paused_handlers)
 {
     (void)expect(open_with(ECHO_HEAD EXPECT), "100", "\r\n\r\n");
-    (void)expect(open_with("GET /endless HTTP/1.1\r\n\r\n"), "200", "\r\n\r\n");
+    (void)expect(open_with("GET /endless HTTP/1.1\r\nHost: a\r\n\r\n"), "200",
+                 "\r\n\r\n");
     http_server_free(server);
     server = NULL;
     ck_assert_int_eq(n_reset, 2);
@@ -439,7 +449,8 @@ START_TEST(only_a_refused_request_is_cut_while_there_is_room)
     start(16, LONG_MS);
     admitted = open_with(ECHO_HEAD EXPECT);
     (void)expect(admitted, "100", "\r\n\r\n");
-    refused = open_with("PUT /refuse HTTP/1.1\r\nContent-Length: 5\r\n\r\n");
+    refused = open_with(
+        "PUT /refuse HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n");
     ck_assert_str_eq(get(refused, NULL), "");
     put(admitted, "hello");
     (void)expect(admitted, "200", "hello");
@@ -452,7 +463,8 @@ START_TEST(a_trickling_body_makes_room)
 
     patience_ms = 50;
     start(1, LONG_MS);
-    slow = open_with("PUT /echo HTTP/1.1\r\nContent-Length: 99999\r\n" EXPECT);
+    slow = open_with(
+        "PUT /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 99999\r\n" EXPECT);
     (void)expect(slow, "100", "\r\n\r\n");
     next = open_with(ECHO_HEAD "\r\nhello");
     while (send(slow, "X", 1, MSG_NOSIGNAL) == 1) {
@@ -466,7 +478,8 @@ START_TEST(an_unread_download_makes_room)
 {
     patience_ms = 50;
     start(1, LONG_MS);
-    (void)expect(open_with("GET /endless HTTP/1.1\r\n\r\n"), "200", "\r\n\r\n");
+    (void)expect(open_with("GET /endless HTTP/1.1\r\nHost: a\r\n\r\n"), "200",
+                 "\r\n\r\n");
     (void)expect(open_with(ECHO_HEAD "\r\nhello"), "200", "hello");
 }
 END_TEST
