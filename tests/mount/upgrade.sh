@@ -64,7 +64,7 @@ level=$(old_level)
 old_format=$(superblock_formats)
 with "$old" mount "$mnt"
 write_files
-[ "$level" -lt 3 ] || "$old/ctl/gabion" snapshot create /kept old
+[ "$level" -lt 3 ] || build=$old gabion snapshot create /kept old
 mkdir -p "$work/journal" "$mnt/load/shared"
 # A new mount works beside the old one, at first with old nodes alone.
 cluster mount "$work/new" >/dev/null
