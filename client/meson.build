@@ -1,6 +1,5 @@
 client_sources = files(
   'client.c',
-  'client_conflict.c',
   'client_metrics.c',
   'client_session.c',
   'fs_annotation.c',

@@ -14,7 +14,7 @@ mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
-    storaged/meta/{history,sums,cache,db,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
+    storaged/meta/{history,sums,cache,db,db/receipt,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
     storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(ctl/{util,host,tree,status,fsck,dashboard} ctl)

@@ -14,7 +14,7 @@
 #include "common/object/policy.h"
 
 #include "client/file/file_impl.h"
-#include "client/meta/session_conflict.h"
+#include "client/meta/session_replay.h"
 
 /* The content of the new file. */
 struct content {

@@ -7,7 +7,6 @@ client_sources += files(
   'meta_scatter.c',
   'sequence_window.c',
   'session.c',
-  'session_conflict.c',
   'session_defer.c',
   'session_divert.c',
   'session_evict.c',

@@ -414,9 +414,6 @@ MUST_CHECK int session_take_over_lost(struct session *session,
                                       struct session_shard *shard,
                                       int64_t deadline_ms);
 
-/* session_conflict.c --------------------------------------------------------
- */
-
 /* Whether data is lost if the queued op is refused. That excludes pending data,
  * for which the file calls session_promise_broken(). */
 bool session_conflict_loses_data_locked(const struct deferred *deferred);

@@ -45,8 +45,8 @@ CALLS = {
     "truncate": lambda path, _: os.truncate(path, 1),
     "setxattr": lambda path, _: os.setxattr(path, "user.a", b"a"),
     **{call.__name__: lambda path, _, call=call: call(path)
-       for call in (os.mkdir, os.mknod, os.unlink, os.rmdir, os.stat, os.listdir, os.readlink, os.utime,
-                    os.listxattr, os.statvfs, os.chdir)},
+       for call in (os.mkdir, os.mknod, os.unlink, os.rmdir, os.stat, os.listdir, os.readlink,
+                    os.utime, os.listxattr, os.statvfs, os.chdir)},
 }
 
 
@@ -54,7 +54,8 @@ def new_name_exists(there, here):
     os.mkdir(here)
     os.chdir(here)
     Path("file").touch()
-    creators = os.mkdir, os.mkfifo, bind, lambda new: os.symlink("x", new), lambda new: os.link("file", new)
+    creators = [os.mkdir, os.mkfifo, bind, lambda new: os.symlink("x", new),
+                lambda new: os.link("file", new)]
     for make in os.mkdir, os.mknod:
         name = make.__name__
         make(name)
@@ -120,7 +121,8 @@ def files_come_and_go(there, here):
 
 
 def files_move(there, here):
-    race(there, here, ["a/x", "a/y", "b/x"], ["create", "rename", "rename", "unlink", "rmdir"], list(CALLS))
+    race(there, here, ["a/x", "a/y", "b/x"],
+         ["create", "rename", "rename", "unlink", "rmdir"], list(CALLS))
 
 
 def directories_move(there, here):

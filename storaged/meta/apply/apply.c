@@ -20,8 +20,8 @@
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_hold.h"
-#include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
+#include "storaged/meta/db/receipt/meta_receipt.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/usage_change.h"
 

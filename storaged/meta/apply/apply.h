@@ -58,5 +58,7 @@ MUST_CHECK int apply_entry(struct meta_db *db,
                            const Gabion__Batch *batch,
                            struct apply_results *ret_results);
 
-/* Whether the op is a probe: see GiveLeases in metadata.proto. */
+/* Whether the op is a *probe*: a no-op with the session and sequence of an
+ * earlier op. Its result has attributes if that op was applied. The session may
+ * have expired; ESTALE then means that the shard has no receipts of it. */
 bool apply_is_probe(const Gabion__Op *op);

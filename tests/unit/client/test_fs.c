@@ -11,6 +11,8 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
+#include "client/fs_cache.h"
+
 /* ------------------------------------------------------------------- names */
 
 START_TEST(created_names_are_seen_by_another_client)
@@ -115,6 +117,29 @@ START_TEST(an_open_file_outlives_its_name)
     fs_forget(a.client, ino, 1);
     OK(fs_close(file, NULL, NULL));
     FAILS(fs_lookup(a.client, ino, ".", &entry), ESTALE);
+}
+END_TEST
+
+START_TEST(a_lost_create_finds_the_file_that_was_in_its_way)
+{
+    (void)begin(_i);
+    const struct fs_cache_name name = { .parent = dir,
+                                        .name = "new",
+                                        .thread = 7 };
+    struct fs_caller thread = a;
+    struct fs_created created;
+    struct fs_entry theirs;
+    struct fs_entry entry;
+    bool is_alias;
+
+    OK(fs_mknod(&b, dir, "new", S_IFREG | 0644, 0, &theirs));
+    thread.pid = 7;
+    FAILS(fs_cache_create(&thread, dir, "new", 0644, O_RDWR, &created), ESTALE);
+    OK(fs_unlink(b.client, dir, "new"));
+    OK(fs_cache_lookup(a.client, &name, &entry, &is_alias));
+    ck_assert_uint_eq(entry.ino, theirs.ino);
+    fs_cache_note_use(a.client, name.thread, entry.ino);
+    FAILS(fs_cache_lookup(a.client, &name, &entry, &is_alias), ENOENT);
 }
 END_TEST
 
@@ -345,6 +370,7 @@ int main(void)
         invalid_names_and_types_are_refused,
         links_and_removals_change_the_link_count,
         an_open_file_outlives_its_name,
+        a_lost_create_finds_the_file_that_was_in_its_way,
         rename_obeys_its_flags,
         a_listing_in_parts_has_each_name_once,
         a_resumed_listing_fetches_a_short_page_first,

@@ -1,4 +1,4 @@
-#include "storaged/meta/db/meta_receipt.h"
+#include "storaged/meta/db/receipt/meta_receipt.h"
 
 #include <errno.h>
 #include <sys/param.h>
