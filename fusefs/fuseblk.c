@@ -175,6 +175,7 @@ static int link_source(struct fuseblk *blk, const char *device)
  * descriptor that is never closed keeps the namespace until that release. */
 static int pin_namespace(void)
 {
+    /* cppcheck-suppress leakReturnValNotUsed ; open until the process ends */
     return open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC) >= 0 ? 0 : -errno;
 }
 
