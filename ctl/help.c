@@ -670,76 +670,62 @@ static const char node_page[] =
     "  gabion node drain 3 --cluster host1 && gabion node list --cluster host1\n";
 /* clang-format on */
 
+static const char *const pages[] = {
+    [COMMAND_STATUS] = status_page,
+    [COMMAND_TOP] = top_page,
+    [COMMAND_MOUNTS_LIST] = mounts_page,
+    [COMMAND_MOUNTS_EVICT] = mounts_page,
+    [COMMAND_SHARDS_LIST] = shards_page,
+    [COMMAND_SHARDS_GROW] = shards_page,
+    [COMMAND_SHARDS_REBALANCE] = shards_page,
+    [COMMAND_SHARDS_MOVE] = shards_page,
+    [COMMAND_SHARDS_WAIT] = shards_page,
+    [COMMAND_SHARDS_CANCEL] = shards_page,
+    [COMMAND_CONFIG_GET] = config_page,
+    [COMMAND_CONFIG_SET] = config_page,
+    [COMMAND_DASHBOARD] = dashboard_page,
+    [COMMAND_DF] = df_page,
+    [COMMAND_FSCK] = fsck_page,
+    [COMMAND_SCRUB] = scrub_page,
+    [COMMAND_POLICY] = policy_page,
+    [COMMAND_REPAIR] = repair_page,
+    [COMMAND_REBALANCE] = repair_page,
+    [COMMAND_BACKUP] = backup_page,
+    [COMMAND_CLIENT_ADD] = client_page,
+    [COMMAND_CLIENT_LIST] = client_page,
+    [COMMAND_CLIENT_RENEW] = client_page,
+    [COMMAND_CLIENT_LIMIT] = client_page,
+    [COMMAND_CLIENT_REMOVE] = client_page,
+    [COMMAND_S3_USER_ADD] = s3_page,
+    [COMMAND_S3_USER_LIST] = s3_page,
+    [COMMAND_S3_USER_SHOW] = s3_page,
+    [COMMAND_S3_USER_ROTATE] = s3_page,
+    [COMMAND_S3_USER_REMOVE] = s3_page,
+    [COMMAND_CLUSTER_CREATE] = create_page,
+    [COMMAND_CLUSTER_SPREAD] = create_page,
+    [COMMAND_IDENTITY] = identity_page,
+    [COMMAND_IDENTITY_LIST] = identity_page,
+    [COMMAND_IDENTITY_ADD] = identity_page,
+    [COMMAND_IDENTITY_REVOKE] = identity_page,
+    [COMMAND_DISK_ADD] = disk_page,
+    [COMMAND_DISK_REPLACE] = disk_page,
+    [COMMAND_NODE_ADD] = node_page,
+    [COMMAND_NODE_DEAD] = node_page,
+    [COMMAND_NODE_DRAIN] = node_page,
+    [COMMAND_NODE_MAINTENANCE] = node_page,
+    [COMMAND_NODE_WEIGHT] = node_page,
+    [COMMAND_NODE_REMOVE] = node_page,
+    [COMMAND_NODE_LIST] = node_page,
+    [COMMAND_NODE_TOKEN] = node_page,
+    [COMMAND_NODE_JOIN] = node_page,
+    [COMMAND_NODE_ZONE] = node_page,
+};
+
 const char *help_text(enum command help_topic)
 {
-    switch (help_topic) {
-    case COMMAND_STATUS:
-        return status_page;
-    case COMMAND_TOP:
-        return top_page;
-    case COMMAND_MOUNTS_LIST:
-    case COMMAND_MOUNTS_EVICT:
-        return mounts_page;
-    case COMMAND_SHARDS_LIST:
-    case COMMAND_SHARDS_GROW:
-    case COMMAND_SHARDS_REBALANCE:
-    case COMMAND_SHARDS_MOVE:
-    case COMMAND_SHARDS_WAIT:
-    case COMMAND_SHARDS_CANCEL:
-        return shards_page;
-    case COMMAND_CONFIG_GET:
-    case COMMAND_CONFIG_SET:
-        return config_page;
-    case COMMAND_DASHBOARD:
-        return dashboard_page;
-    case COMMAND_DF:
-        return df_page;
-    case COMMAND_FSCK:
-        return fsck_page;
-    case COMMAND_SCRUB:
-        return scrub_page;
-    case COMMAND_POLICY:
-        return policy_page;
-    case COMMAND_REPAIR:
-    case COMMAND_REBALANCE:
-        return repair_page;
-    case COMMAND_BACKUP:
-        return backup_page;
-    case COMMAND_CLIENT_ADD:
-    case COMMAND_CLIENT_LIST:
-    case COMMAND_CLIENT_RENEW:
-    case COMMAND_CLIENT_LIMIT:
-    case COMMAND_CLIENT_REMOVE:
-        return client_page;
-    case COMMAND_S3_USER_ADD:
-    case COMMAND_S3_USER_LIST:
-    case COMMAND_S3_USER_SHOW:
-    case COMMAND_S3_USER_ROTATE:
-    case COMMAND_S3_USER_REMOVE:
-        return s3_page;
-    case COMMAND_CLUSTER_CREATE:
-    case COMMAND_CLUSTER_SPREAD:
-        return create_page;
-    case COMMAND_IDENTITY:
-    case COMMAND_IDENTITY_LIST:
-    case COMMAND_IDENTITY_ADD:
-    case COMMAND_IDENTITY_REVOKE:
-        return identity_page;
-    case COMMAND_DISK_ADD:
-    case COMMAND_DISK_REPLACE:
-        return disk_page;
-    case COMMAND_NODE_ADD:
-    case COMMAND_NODE_DEAD:
-    case COMMAND_NODE_DRAIN:
-    case COMMAND_NODE_MAINTENANCE:
-    case COMMAND_NODE_WEIGHT:
-    case COMMAND_NODE_REMOVE:
-    case COMMAND_NODE_LIST:
-    case COMMAND_NODE_TOKEN:
-    case COMMAND_NODE_JOIN:
-    case COMMAND_NODE_ZONE:
-        return node_page;
-    default:
-        return overview;
-    }
+    size_t index = (size_t)help_topic;
+
+    return index < sizeof pages / sizeof pages[0] && pages[index] != NULL
+               ? pages[index]
+               : overview;
 }
