@@ -214,7 +214,8 @@ static struct load add_load(struct file *file, const struct load *load)
     LOCK_GUARD(&file->lock);
     sum.n_extents += file->active.map.count + file->active.holes.count + 1;
     sum.inline_size += file->active.small_size;
-    if (file->active.n_objects > 0 && file->syncs_until_ms > clock_mono_ms()) {
+    if (file->active.n_objects > 0 &&
+        MAX(file->syncs_until_ms, file->urgent_until_ms) > clock_mono_ms()) {
         sum.inline_size += MIN(file->active.map.bytes, FILE_INLINE_WRITE_MAX);
     }
     sum.policy = file->log_policy;

@@ -106,7 +106,8 @@ struct file {
 
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;
-    _Atomic int64_t syncs_until_ms; /* another fsync is likely until then */
+    _Atomic int64_t urgent_until_ms; /* a lock waits for its data until then */
+    _Atomic int64_t syncs_until_ms;  /* another fsync is likely until then */
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */

@@ -460,8 +460,7 @@ static bool prepare_hand_over(struct file *file, uint64_t flushed)
     struct session *session = file->store->config.session;
 
     if (file->promised == 0) {
-        file->syncs_until_ms =
-            MAX(file->syncs_until_ms, clock_mono_ms() + HAND_OVER_MS);
+        file->urgent_until_ms = clock_mono_ms() + HAND_OVER_MS;
     }
     file_store_disowned(file->store, file->ino);
     if (session_order_reach(session, file_shard(file)) != SESSION_IS_DOWN &&

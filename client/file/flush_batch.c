@@ -69,10 +69,11 @@ static void choose_basis_locked(const struct flush *flush,
 /* Whether the bytes are few enough to go inline, and all in memory. */
 static bool choose_inline_locked(const struct flush *flush, struct file *file)
 {
+    bool is_urgent = file->urgent_until_ms > clock_mono_ms();
     bool is_synced =
         flush->how == FLUSH_INLINE ||
         (flush->how == FLUSH_COMMIT && file->removed_at == OP_POSITION_NONE &&
-         file->syncs_until_ms > clock_mono_ms());
+         (is_urgent || file->syncs_until_ms > clock_mono_ms()));
     const uint8_t *data;
     size_t length;
 
@@ -86,7 +87,8 @@ static bool choose_inline_locked(const struct flush *flush, struct file *file)
         return true;
     }
     file->is_synced_here = true;
-    return file_may_inline_locked(file);
+    return file_may_inline_locked(file) ||
+           (is_urgent && file->inlined.bytes == 0);
 }
 
 bool flush_is_in_pool(const struct flush_object *object)

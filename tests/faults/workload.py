@@ -130,12 +130,17 @@ class Program:
             start = now if now < requested_at + LOCK_WAIT_SECONDS else requested_at
             for file in files.values():
                 self._read(file, keep_open=self._random.random() < 0.5, start=start)
-            with self._recorder.logged(change), self._opened_for(change) as fd:
-                with contextlib.ExitStack() as unmap:
-                    _apply(fd, change, unmap)
-                change.end = time.monotonic()
-                lock(lock_fd, fcntl.LOCK_UN)
-                time.sleep(0.5)  # the next holder reads the file while it is still open here
+            with self._recorder.logged(change):
+                with self._opened_for(change) as fd:
+                    with contextlib.ExitStack() as unmap:
+                        _apply(fd, change, unmap)
+                    change.end = time.monotonic()
+                    lock(lock_fd, fcntl.LOCK_UN)
+                    time.sleep(0.5)  # the next holder reads the file while it is still open here
+                    closing_at = time.monotonic()
+                # By rule W4, a lock passes on without data that has waited 250 ms for nodes.
+                if time.monotonic() > closing_at + 0.25:
+                    change.end = time.monotonic()
 
     def sqlite(self) -> None:
         """Add a row to a database that all mounts share, or read all rows."""

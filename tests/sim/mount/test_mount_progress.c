@@ -406,6 +406,7 @@ END_TEST
 
 START_TEST(data_that_cannot_be_stored_holds_up_no_lock)
 {
+    static const uint8_t many[100000];
     struct fd lock;
     struct fd stuck;
     struct fd data;
@@ -416,13 +417,13 @@ START_TEST(data_that_cannot_be_stored_holds_up_no_lock)
     pair_begin(1, 1);
     OK(pair_put(other, "/d/lock", 'l', 0));
     OK(pair_put(other, "/d/stuck", 's', 0));
-    OK(pair_put(other, "/d/data", 'd', 100000));
+    OK(pair_put(other, "/d/data", 'd', _i == 0 ? 100000 : 0));
     OK(open_fd(writer, "lock", &lock));
     OK(open_fd(writer, "stuck", &stuck));
     OK(open_fd(writer, "data", &data));
     OK(lock_fd(&lock, LOCK_EX));
     pair_set_nodes(2, FAKE_GONE);
-    OK(write_byte(&stuck, 100000));
+    OK(file_write(ops_handle(&stuck.fi)->file, 1, sizeof many, many, false));
     OK(write_byte(&data, 100000));
     since_ms = clock_mono_ms(); /* simulated */
     OK(lock_fd(&lock, LOCK_UN));
@@ -501,7 +502,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_lock_passes_on_with_the_work_in_all_shards, 0,
                         4);
     tcase_add_test(tcase, a_transaction_survives_its_mount);
-    tcase_add_test(tcase, data_that_cannot_be_stored_holds_up_no_lock);
+    tcase_add_loop_test(tcase, data_that_cannot_be_stored_holds_up_no_lock, 0,
+                        2);
     tcase_add_test(tcase, a_shard_that_is_down_holds_up_no_other);
     tcase_add_loop_test(tcase, programs_in_two_shards_keep_deferring, 0, 3);
     tcase_set_timeout(tcase, 120);
