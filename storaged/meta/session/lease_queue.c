@@ -436,6 +436,9 @@ bool lease_queue_applied(struct lease_queue *queue, const Gabion__Op *op)
         lock(queue);
         TAILQ_FOREACH (contest, &queue->by_age, by_age) {
             has_begun |= release_locked(queue, contest, op->session);
+            if (contest->writer == op->session) {
+                contest->writer_until_ms = contest->others_until_ms;
+            }
         }
         break;
     default:
