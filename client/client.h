@@ -69,6 +69,8 @@ struct client {
     struct file_locks *locks;
     /* By inode number: until when a handle with a flock may be closing. */
     _Atomic int64_t closing_ms[64];
+    /* Until when a mapping may predate the last lock that a shard granted. */
+    _Atomic int64_t refresh_until_ms;
     struct fs_appends *appends;
     struct atime_writer *atimes; /* NULL: access times are not updated */
     struct leases *leases;       /* NULL unless the `leases` option is on */

@@ -59,6 +59,7 @@ static int new_handle(struct client *client,
         free(handle);
         return rc;
     }
+    lock_scope_init(&handle->scope);
     (void)file_check_losses(handle->file, &handle->file_losses);
     *ret_handle = handle;
     return 0;
@@ -66,6 +67,7 @@ static int new_handle(struct client *client,
 
 static void free_handle(struct fs_file *handle)
 {
+    lock_scope_close(&handle->scope);
     inode_close(handle->inode);
     free(handle);
 }
@@ -279,8 +281,10 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     uint64_t ino = inode_number(file->inode);
     bool has_locks = file_locks_has(locks, ino, lock_owner, false);
     int rc = fs_log_failure(file, "flush", flush_on_close(file, has_locks));
+    int lock_rc = fs_lock_before_close(file, &lock_owner, has_locks);
 
     /* Also after an error: the process may be exiting. */
+    rc = rc != 0 ? rc : lock_rc;
     file_locks_release_owner(locks, ino, lock_owner);
     expect_close(file, clock_mono_ms() + CLOSING_MS);
     if (rc == 0 && fs_is_writable(file)) {
@@ -325,6 +329,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
         inode_pages_close(file->inode, fs_is_read_write(file));
     }
     rc = flush_on_close(file, has_locks);
+    rc = rc != 0 ? rc : fs_lock_before_close(file, NULL, has_locks);
     fs_append_release(file);
     (void)fs_log_failure(file, "write back after close", rc);
     file_locks_close(locks, ino, &file->locks,

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "client/client.h"
+#include "client/lock/lock_scope.h"
 
 struct fs_file {
     struct client *client; /* borrowed */
@@ -14,6 +15,7 @@ struct fs_file {
     uint64_t error_seq;    /* for leases_sync() */
     uint64_t file_losses;  /* for file_check_losses() */
     struct file_lock_holder locks;
+    struct lock_scope scope;
     _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
     _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
     int64_t first_charge_ms;             /* atomic: see fs_quota.c */
@@ -335,6 +337,13 @@ void fs_append_release(const struct fs_file *handle);
 
 /* --------------------------------------------------------------- fs_lock.c */
 
+/* Before a close releases the fcntl(2) locks of `*owner`, or all locks of the
+ * handle if that is NULL: secure what was written under them. `passes_on`: the
+ * shard has them. Errors: those of file_store_guard() */
+MUST_CHECK int fs_lock_before_close(struct fs_file *handle,
+                                    const uint64_t *owner,
+                                    bool passes_on);
+
 /* The callback of file_locks_acquire() for a struct fs_caller: bind the thread
  * to the call and return whether that was interrupted, or else unbind it. */
 bool fs_wait_is_cancelled(const void *context, bool is_over);
@@ -413,6 +422,17 @@ MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
 
 /* Invalidate the attributes in the front end's cache, if it has one. */
 void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
+
+/* Call `done` with 0 once the cache has no stale page of `locked`, nor of any
+ * file that the thread's process has mapped. `thread` may be 0. */
+void fs_cache_refresh_mapped(struct client *client,
+                             struct inode *locked,
+                             pid_t thread,
+                             fs_done_cb *done,
+                             void *context);
+
+/* Make the next refresh drop the inode's pages, unless they are current. */
+void fs_cache_check_pages(struct client *client, struct inode *inode);
 
 /* Invalidate its pages from `offset` on, or its listing of a directory.
  * `context` is the client. */

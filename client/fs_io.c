@@ -84,6 +84,9 @@ static int write_data(const struct fs_caller *caller,
                  ? fs_append_data(caller, handle, io, data)
                  : file_write(handle->file, io->offset, io->size, data, false);
     }
+    if (rc == 0) {
+        file_note_writer(handle->file, io->is_writeback ? 0 : caller->pid);
+    }
     if (rc == 0 && (io->is_sync || handle->client->config.sync_data)) {
         rc = fs_sync_file(handle);
     }

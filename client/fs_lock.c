@@ -2,8 +2,8 @@
  *
  * The next holder of a lock, on any client, must see what was written under it.
  * So all files are committed before a lock passes on (W5), and a client that
- * acquires one invalidates what it has cached of an older version of the file.
- */
+ * acquires one invalidates what it has cached of an older version of the file,
+ * and of the files that the program has mapped. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
@@ -14,11 +14,8 @@
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
-/* Where the result of fs_setlk() goes. */
-struct completion {
-    fs_done_cb *done;
-    void *context;
-};
+/* Longer than the scanner of inode_pages.h takes to refresh mappings. */
+#define REFRESH_MS 5000
 
 /* A request that waits for a lock. */
 struct waiter {
@@ -69,40 +66,40 @@ static int admit(struct fs_file *handle, const Gabion__LockFile *lock, int rc)
                : rc;
 }
 
-static void report_granted(const void *argument)
-{
-    const struct completion *completion = argument;
-
-    completion->done(completion->context, 0);
-}
-
 /* Report the result `rc` and `view` of file_locks_set(), once mappings show the
  * current data. A leased lock comes without attributes, and does not keep other
  * clients from writing. */
-static void complete(const struct fs_file *handle,
+static void complete(const struct fs_caller *caller,
+                     struct fs_file *handle,
                      const Gabion__LockFile *lock,
                      int rc,
                      const struct file_lock_grant *view,
-                     struct completion completion)
+                     fs_done_cb *done)
 {
+    struct client *client = handle->client;
     struct inode *inode = handle->inode;
+    int64_t now_ms = clock_mono_ms();
     Gabion__Attr attr;
 
+    if (rc == 0) {
+        lock_scope_set(&handle->scope, lock,
+                       (struct file_writer){
+                           caller->pid, file_store_n_writes(client->files) });
+    }
     if (rc != 0 || (view->attr.ino == 0 && lock->type == FILE_LOCK_NONE)) {
-        completion.done(completion.context, rc);
+        done(caller->context, rc);
         return;
     }
     if (view->attr.ino != 0) {
+        client->refresh_until_ms = now_ms + REFRESH_MS;
         fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
         (void)inode_pages_check(inode, view->attr.data_version);
-    } else if (inode_pages_are_cached(inode) &&
-               inode_cover(inode) != INODE_COVERED) {
-        /* After an error all pages go, and the next access reports it. */
-        rc = fs_attr_get(handle->client, inode, &attr);
-        (void)inode_pages_check(inode,
-                                rc == 0 ? attr.data_version : UINT64_MAX);
+    } else {
+        fs_cache_check_pages(client, inode);
     }
-    inode_pages_sync(inode, report_granted, &completion, sizeof completion);
+    fs_cache_refresh_mapped(client, inode,
+                            now_ms < client->refresh_until_ms ? caller->pid : 0,
+                            done, caller->context);
 }
 
 /* ----------------------------------------------------------------- waiting */
@@ -134,8 +131,8 @@ static void wait_done(struct file_lock_wait *wait,
 
     rc = admit(waiter->handle, &wait->lock, rc);
     (void)fs_wait_is_cancelled(&waiter->caller, true);
-    complete(waiter->handle, &wait->lock, rc, view,
-             (struct completion){ waiter->done, waiter->caller.context });
+    complete(&waiter->caller, waiter->handle, &wait->lock, rc, view,
+             waiter->done);
     free(waiter);
 }
 
@@ -163,9 +160,35 @@ static void start_wait(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ set and test */
 
+/* file_store_guard() for what was written under the locks that the request
+ * ends. */
+static int guard_writes(struct fs_file *handle,
+                        const Gabion__LockFile *lock,
+                        bool must_commit)
+{
+    struct file_writer writer;
+
+    return lock_scope_is_ended_by(&handle->scope, lock, &writer)
+               ? file_store_guard(handle->client->files, writer, must_commit)
+               : 0;
+}
+
+int fs_lock_before_close(struct fs_file *handle,
+                         const uint64_t *owner,
+                         bool passes_on)
+{
+    const struct fs_lock all = { .type = F_UNLCK,
+                                 .owner = owner != NULL ? *owner : 0 };
+    const Gabion__LockFile wire = encode(handle, &all);
+    int rc = guard_writes(handle, owner != NULL ? &wire : NULL, passes_on);
+
+    lock_scope_set(&handle->scope, &wire, (struct file_writer){ 0 });
+    return rc;
+}
+
 /* Flush if the request releases or downgrades a lock that the shard has. Only
- * the locked file's own errors keep the lock (W4). */
-static int hand_over(const struct fs_file *handle, const Gabion__LockFile *lock)
+ * the locked file and the program's own writes can keep the lock (W4). */
+static int hand_over(struct fs_file *handle, const Gabion__LockFile *lock)
 {
     struct client *client = handle->client;
     int rc;
@@ -175,24 +198,30 @@ static int hand_over(const struct fs_file *handle, const Gabion__LockFile *lock)
         return 0;
     }
     rc = file_flush_keep_errors(handle->file);
-    return rc != 0 ? rc : file_store_hand_over(client->files, 0);
+    rc = rc != 0 ? rc : file_store_hand_over(client->files, 0);
+    return rc != 0 ? rc : guard_writes(handle, lock, true);
 }
 
 /* A program that syncs a file under a lock ends a transaction with the unlock.
  * Its last step may be a promise: SQLite commits by removing its journal. That
- * must survive this mount even if the lock is leased, and does not pass on. */
+ * must survive this mount even if the lock is leased, and does not pass on. If
+ * the lock has expired, the next holder may have undone the transaction. The
+ * downgrade with which SQLite ends it then fails. */
 static int end_transaction(struct fs_file *handle, const Gabion__LockFile *lock)
 {
-    int rc = 0;
+    int rc;
 
-    if (lock->type != FILE_LOCK_EXCLUSIVE &&
-        atomic_exchange(&handle->was_synced, false)) {
-        rc = leases_keep_promises(handle->client->leases);
+    if (lock->type == FILE_LOCK_EXCLUSIVE ||
+        !atomic_exchange(&handle->was_synced, false)) {
+        return 0;
     }
+    rc = leases_keep_promises(handle->client->leases);
     if (rc != 0) {
         handle->was_synced = true;
     }
-    return rc;
+    return rc == 0 && lock->type == FILE_LOCK_SHARED && handle->locks.is_lost
+               ? -EIO
+               : rc;
 }
 
 /* A flock(2) conversion that cannot be granted releases the old lock. Otherwise
@@ -206,12 +235,15 @@ static void release_old_flock(struct fs_file *handle,
 
     none.type = FILE_LOCK_NONE;
     none.first = 0;
-    rc = hand_over(handle, &none);
+    rc = guard_writes(handle, &none, false);
+    rc = rc != 0 ? rc : hand_over(handle, &none);
     if (rc == 0) {
         rc = file_locks_set(handle->client->locks, &none, &handle->locks,
                             &unused);
     }
-    (void)rc; /* it is released at the latest when the file is closed */
+    if (rc == 0) { /* otherwise the close releases it */
+        lock_scope_set(&handle->scope, &none, (struct file_writer){ 0 });
+    }
 }
 
 static int try_lock(struct fs_file *handle,
@@ -221,6 +253,9 @@ static int try_lock(struct fs_file *handle,
     struct file_locks *locks = handle->client->locks;
     int rc = fs_wal_check_lock(handle, lock);
 
+    if (rc == 0) {
+        rc = guard_writes(handle, lock, false);
+    }
     if (rc == 0) {
         rc = end_transaction(handle, lock);
     }
@@ -270,8 +305,7 @@ void fs_setlk(const struct fs_caller *caller,
     if (rc == -EBUSY && may_wait) {
         start_wait(caller, file, &wire, done);
     } else {
-        complete(file, &wire, rc, &view,
-                 (struct completion){ done, caller->context });
+        complete(caller, file, &wire, rc, &view, done);
     }
 }
 

@@ -346,7 +346,9 @@ static int remove_name(struct client *client,
     body.name = wire_text(name);
     body.directory = is_directory;
     if (rc == 0) {
-        rc = remove_locally(client, op, name);
+        rc = file_locks_is_fenced(client->locks, &op)
+                 ? -EIO
+                 : remove_locally(client, op, name);
     }
     if (rc != -EREMOTE) {
         return rc;

@@ -66,6 +66,23 @@ uint64_t file_store_n_losses(struct file_store *store);
  * error. Each file's own error is also reported to its next caller. */
 MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
+/* The writes of a thread's process after a moment. */
+struct file_writer {
+    pid_t thread;
+    uint64_t after; /* file_store_n_writes() */
+};
+
+uint64_t file_store_n_writes(struct file_store *store);
+
+/* Call when a program releases a lock under which it has made these writes.
+ * Unless `must_commit`, their data may stay pending if a later
+ * file_store_hand_over() can commit it without storage nodes. All other data is
+ * flushed. Errors: those of file_flush_keep_errors(), if the data is still
+ * pending */
+MUST_CHECK int file_store_guard(struct file_store *store,
+                                struct file_writer writer,
+                                bool must_commit);
+
 /* Call before a lock can pass to another client: keep all promises, and commit
  * the data of all open files. Data that cannot be stored, or whose shard is
  * down, is left behind and becomes late. So is that of the inode `flushed` (0:
@@ -205,6 +222,9 @@ MUST_CHECK int file_write(struct file *file,
                           size_t length,
                           const uint8_t *source,
                           bool append);
+
+/* The thread has written to the file. 0: the kernel has, for any process. */
+void file_note_writer(struct file *file, pid_t thread);
 
 /* Commit pending data, making it visible to other mounts. Errors from
  * background writeback are reported here, once, like close(2) on NFS. */

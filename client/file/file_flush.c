@@ -161,7 +161,7 @@ static bool needs_own_flush(const struct flush_item *item)
     return rc == -ERESTART || rc == FLUSH_POSTPONED || rc == -EBUSY ||
            flush_error_is_permanent(rc) ||
            (rc == -ENOSPC && item->is_dropped) ||
-           (rc != 0 && item->is_promised && !file_error_is_transient(rc)) ||
+           (rc != 0 && item->is_pinned && !file_error_is_transient(rc)) ||
            objio_must_retry(item->file->store->config.objio, rc);
 }
 
@@ -472,9 +472,11 @@ static int flush_in_order(struct file *file, enum flush_how how)
  * errors. */
 static int flush_and_report(struct file *file, enum flush_how how)
 {
+    uint64_t number = file->order.write_number;
     int rc = user_error(flush_in_order(file, how));
     int earlier_rc;
 
+    (void)atomic_compare_exchange_strong(&file->order.write_number, &number, 0);
     LOCK_GUARD(&file->lock);
     file->is_new = false;
     earlier_rc = file->is_gone ? -EIO : file->lost_error;

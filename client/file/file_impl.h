@@ -87,6 +87,9 @@ struct file_order {
     _Atomic uint64_t op_position; /* at that time */
     _Atomic bool is_interleaved;  /* some are younger than its oldest change */
     bool is_frozen;               /* a flush relies on these members */
+    /* Of the last write, unless a flush has reported its result since. */
+    _Atomic uint64_t write_number; /* 0: none */
+    _Atomic pid_t write_thread;
     /* Guarded by the file's lock instead. */
     _Atomic enum file_hold hold;
     _Atomic uint64_t own; /* those after `follows` up to this are the file's */
@@ -189,6 +192,7 @@ struct file_store {
     int64_t retry_ms;             /* when writeback next retries a stuck file */
     _Atomic bool is_failing;      /* the last commit attempt failed */
     _Atomic uint64_t n_dirtied;   /* the last dirty_number */
+    _Atomic uint64_t n_writes;    /* the last write_number */
     _Atomic uint64_t n_losses;    /* of all files, also the freed ones */
     _Atomic int refusal_rc;       /* see file_store_refusal() */
     _Atomic size_t n_refused;     /* files with is_refused set */
@@ -264,6 +268,9 @@ void file_set_conditional_locked(struct file *file);
 
 /* Promise all pending data. Returns false if it must be committed now. */
 MUST_CHECK bool file_promise_locked(struct file *file);
+
+/* Whether the pending data is promised or guarded, and thus pinned. */
+bool file_is_pinned_locked(const struct file *file);
 
 /* Whether promised data must be committed before `length` more bytes are
  * written. */

@@ -4,9 +4,16 @@
  * A close that does not commit *promises* the file's pending data. Promised
  * data has granted space at its shard, and stays in memory until it is
  * committed. It can therefore be committed inline if the nodes fail after the
- * close, and under new ids if its objects have been refused. */
+ * close, and under new ids if its objects have been refused.
+ *
+ * An unlock *guards* the data that its program has written under the lock. That
+ * data also stays in memory, so that the lock never passes on without it. */
 #include <assert.h>
 #include <sys/param.h>
+
+#include "common/array.h"
+#include "common/feature.h"
+#include "common/thread/process.h"
 
 #include "client/file/file_impl.h"
 
@@ -71,9 +78,15 @@ bool file_promise_locked(struct file *file)
     return true;
 }
 
+bool file_is_pinned_locked(const struct file *file)
+{
+    return file->promised > 0 || file->active.is_guarded ||
+           file->flushing.is_guarded;
+}
+
 bool file_outgrows_promise_locked(const struct file *file, size_t length)
 {
-    return file->promised > 0 &&
+    return file_is_pinned_locked(file) &&
            logged_bytes_locked(file) + length > LOG_KEPT_MAX;
 }
 
@@ -92,6 +105,101 @@ void file_trim_promise_locked(struct file *file)
         file->is_refused = false;
         file->store->n_refused--;
     }
+}
+
+/* ----------------------------------------------------------------- guarding */
+
+uint64_t file_store_n_writes(struct file_store *store)
+{
+    return store->n_writes;
+}
+
+void file_note_writer(struct file *file, pid_t thread)
+{
+    file->order.write_thread = thread;
+    file->order.write_number = ++file->store->n_writes;
+}
+
+/* Whether the shard responds, and has room for the pending data. */
+static bool has_room_locked(const struct file *file)
+{
+    struct session *session = file->store->config.session;
+    uint64_t size = space_for(&file->active) + space_for(&file->flushing);
+    uint32_t shard = file_shard(file);
+
+    if (!session_promise(session, shard, size, false)) {
+        return session_feature_level(session, shard) < FEATURE_LEVEL_GRANTS;
+    }
+    session_promise_end(session, shard, size);
+    return true;
+}
+
+static bool is_all_promised(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return (file->active.promised > 0 || pending_is_empty(&file->active)) &&
+           (file->flushing.promised > 0 || !file->is_flushing);
+}
+
+/* During a known outage, only a few pages may be added to the shard. */
+static bool guard(struct file *file)
+{
+    uint64_t limit = log_outage_is_likely(&file->store->outage)
+                         ? FILE_INLINE_WRITE_MAX
+                         : LOG_KEPT_MAX;
+
+    LOCK_GUARD(&file->lock);
+    if (file->is_stuck || file->storing_since_ms != 0 ||
+        logged_bytes_locked(file) > limit || !has_room_locked(file) ||
+        !pending_pin(&file->active) || !pending_pin(&file->flushing)) {
+        return false;
+    }
+    file->active.is_guarded = !pending_is_empty(&file->active);
+    file->flushing.is_guarded = file->is_flushing;
+    return true;
+}
+
+/* Add the dirty files with a later write to the list. Errors: -ENOMEM */
+static int list_written(struct file_store *store,
+                        uint64_t after,
+                        struct file_list *list)
+{
+    struct file *file;
+
+    LOCK_GUARD(&store->lock);
+    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
+        if (file->order.write_number <= after) {
+            continue;
+        }
+        if (ARRAY_GROW(&list->files, list->n) != 0) {
+            return -ENOMEM;
+        }
+        file->refs++;
+        list->files[list->n++] = file;
+    }
+    return 0;
+}
+
+int file_store_guard(struct file_store *store,
+                     struct file_writer writer,
+                     bool must_commit)
+{
+    struct file_list list = { .n = 0 };
+    int rc = list_written(store, writer.after, &list);
+
+    for (size_t i = 0; i < list.n && rc == 0; i++) {
+        struct file *file = list.files[i];
+        pid_t thread = file->order.write_thread;
+
+        if (!is_all_promised(file) &&
+            (thread == 0 || process_is_same(thread, writer.thread)) &&
+            (!guard(file) || must_commit)) {
+            rc = file_flush_keep_errors(file);
+            rc = file->since != OP_POSITION_NONE ? rc : 0;
+        }
+    }
+    file_list_release(list);
+    return rc;
 }
 
 /* ----------------------------------------------------------------- refusals */

@@ -192,7 +192,7 @@ static int write_log(struct file *file, const struct request *request)
         return NEED_FLUSH;
     }
     rc = stripe_log_reserve(&file->log, request->length + moving);
-    if (rc == 0 && file->promised > 0) {
+    if (rc == 0 && file_is_pinned_locked(file)) {
         bool is_whole = log_object_pin(file->log.current);
 
         assert(is_whole);

@@ -112,13 +112,14 @@ static void take(struct flush *flush, struct flush_item *item)
         choose_basis_locked(flush, item);
         item->is_inline = choose_inline_locked(flush, file);
         item->is_promised = file->flushing.promised > 0;
+        item->is_pinned = item->is_promised || file->flushing.is_guarded;
         item->destroys = file_destroys_locked(file, &file->flushing);
         item->rc = item->destroys ? file_check_destroy_locked(file) : 0;
         if (flush->how == FLUSH_DEFER && !item->is_inline &&
             file->flushing.n_objects > 0) {
             flush_fail_item(item, -ERESTART);
         }
-        flush->wait = item->is_promised ? LOG_WAIT_BRIEF : flush->wait;
+        flush->wait = item->is_pinned ? LOG_WAIT_BRIEF : flush->wait;
         file->storing_since_ms =
             flush->wait == LOG_WAIT_FULL ? clock_mono_ms() : 0;
     }
@@ -519,7 +520,7 @@ static void finish_item(struct flush *flush, struct flush_item *item)
         file->put_error = 0;
     }
     file->is_stuck = (item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
-                     file->promised == 0 && file->active.basis.is_late;
+                     !file_is_pinned_locked(file) && file->active.basis.is_late;
     file_end_flush_locked(file);
     if (file->order.hold == HOLD_TAKEN && file->promised == 0 &&
         item->rc != -ERESTART && !file_error_is_transient(item->rc)) {

@@ -29,6 +29,7 @@ struct flush_item {
     /* Results. */
     bool is_taken;    /* the file had pending data */
     bool is_promised; /* that data had been promised */
+    bool is_pinned;   /* promised or guarded: it can go inline */
     bool is_dropped;  /* the file is removed, and its data was not stored */
     /* 0, or
      * -ENOENT, -ESTALE, -EUCLEAN, -ECANCELED

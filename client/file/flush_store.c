@@ -168,12 +168,12 @@ static void sync_objects(struct flush *flush)
     }
 }
 
-/* Whether the batch is one file with promised data that is not inline yet. */
-static bool is_one_promise(const struct flush *flush)
+/* Whether the batch is one file with pinned data that is not inline yet. */
+static bool is_one_pinned(const struct flush *flush)
 {
     const struct flush_item *item = &flush->items[0];
 
-    return flush->n_items == 1 && item->is_promised && item->rc == 0 &&
+    return flush->n_items == 1 && item->is_pinned && item->rc == 0 &&
            !item->is_dropped && flush->n_objects > 0;
 }
 
@@ -196,19 +196,18 @@ static void store_objects(struct flush *flush)
     }
 }
 
-/* Promised data that the nodes do not take goes to the shard, which has granted
+/* Pinned data that the nodes do not take goes to the shard, which has
  * the space for it (W1). The shard packs it later. */
 void flush_store(struct flush *flush)
 {
     struct flush_item *item = &flush->items[0];
-    bool is_promise = is_one_promise(flush);
-    bool is_hopeless =
-        is_promise && log_outage_is_likely(&flush->store->outage);
+    bool is_pinned = is_one_pinned(flush);
+    bool is_hopeless = is_pinned && log_outage_is_likely(&flush->store->outage);
 
     if (!is_hopeless) {
         store_objects(flush);
     }
-    if (is_hopeless || (is_promise && item->rc != 0)) {
+    if (is_hopeless || (is_pinned && item->rc != 0)) {
         item->is_inline = true;
         item->basis.must_match = false;
         item->loss = NULL;

@@ -27,13 +27,13 @@ struct pages_worker;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
-    SLIST_ENTRY(inode) watched_link; /* if is_watched */
-    SLIST_ENTRY(inode) queued_link;  /* if is_queued */
-    struct pages_waiter *waiters;    /* owned: for the next invalidation */
-    uint64_t version;                /* if is_cached: of the data, or `owned` */
-    uint64_t marked_from;            /* an offset, if is_marked */
-    uint64_t cached_end;             /* no page is cached from this offset on */
-    uint64_t kernel_size;            /* file size that the kernel has */
+    LIST_ENTRY(inode) watched_link; /* if is_watched */
+    SLIST_ENTRY(inode) queued_link; /* if is_queued */
+    struct pages_waiter *waiters;   /* owned: for the next invalidation */
+    uint64_t version;               /* if is_cached: of the data, or `owned` */
+    uint64_t marked_from;           /* an offset, if is_marked */
+    uint64_t cached_end;            /* no page is cached from this offset on */
+    uint64_t kernel_size;           /* file size that the kernel has */
     uint64_t resized_version; /* of the attributes that changed that size */
     uint64_t append_end;      /* see inode_pages_appended() */
     int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */

@@ -161,3 +161,36 @@ bool inode_name_is_wal_of(struct inode_table *table,
            index_inode != NULL && index_inode->name.is_wal_index &&
            log_inode->name.database == index_inode->name.database;
 }
+
+static bool is_journal_locked(struct inode_table *table,
+                              uint64_t parent,
+                              const char *name,
+                              uint64_t database)
+{
+    const struct inode *inode = inode_find_locked(table, database);
+    const char *stem = inode != NULL ? inode->name.text : NULL;
+
+    return name != NULL && stem != NULL && inode->found_in == parent &&
+           strncmp(name, stem, strlen(stem)) == 0 &&
+           strcmp(name + strlen(stem), "-journal") == 0;
+}
+
+bool inode_name_is_journal(struct inode_table *table,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t database)
+{
+    LOCK_GUARD(&table->lock);
+    return is_journal_locked(table, parent, name, database);
+}
+
+bool inode_name_is_journal_of(struct inode_table *table,
+                              uint64_t journal,
+                              uint64_t database)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, journal);
+
+    return inode != NULL && is_journal_locked(table, inode->found_in,
+                                              inode->name.text, database);
+}

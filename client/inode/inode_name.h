@@ -42,3 +42,13 @@ void inode_name_set_moving(struct inode_table *table,
 bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,
                           uint64_t index);
+
+/* Whether `database` is named NAME, and the name or inode is NAME-journal
+ * beside it. */
+bool inode_name_is_journal(struct inode_table *table,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t database);
+bool inode_name_is_journal_of(struct inode_table *table,
+                              uint64_t journal,
+                              uint64_t database);

@@ -41,8 +41,8 @@ struct pages_queue {
 struct pages_worker {
     struct inode_pages_hooks hooks;
     struct worker scanner;
-    pthread_cond_t changed;      /* n_invalidating has decreased */
-    SLIST_HEAD(, inode) watched; /* counted */
+    pthread_cond_t changed;     /* n_invalidating has decreased */
+    LIST_HEAD(, inode) watched; /* counted; only scan() removes */
     unsigned n_invalidating;
     bool is_stopped;
     struct pages_queue queues[SHARDS_MAX];
@@ -58,6 +58,11 @@ static bool is_outdated_locked(const struct inode *inode)
     }
     return inode->pages.is_cached &&
            inode->pages.version != inode->attr.data_version;
+}
+
+static bool is_leased_locked(struct inode *inode)
+{
+    return inode_is_fresh_locked(inode) || inode_is_owned_locked(inode);
 }
 
 static bool is_stale_locked(const struct inode *inode)
@@ -102,12 +107,12 @@ static void watch_locked(struct inode *inode)
     if (worker == NULL || inode->pages.is_watched || !inode->pages.is_cached) {
         return;
     }
-    if (SLIST_EMPTY(&worker->watched)) {
+    if (LIST_EMPTY(&worker->watched)) {
         worker_wake(&worker->scanner);
     }
     inode->refs++;
     inode->pages.is_watched = true;
-    SLIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
+    LIST_INSERT_HEAD(&worker->watched, inode, pages.watched_link);
 }
 
 void inode_pages_open(struct inode *inode, bool is_read_write)
@@ -228,6 +233,26 @@ int inode_pages_list_mapped(struct inode_table *table,
         (*ret_inos)[(*ret_n)++] = inode->ino;
     }
     return 0;
+}
+
+size_t inode_pages_list_doubtful(const struct inode *except,
+                                 uint64_t **ret_inos)
+{
+    LOCK_GUARD(&except->table->lock);
+    const struct pages_worker *worker = running_locked(except->table);
+    struct inode *inode = worker != NULL ? LIST_FIRST(&worker->watched) : NULL;
+    size_t n = 0;
+
+    *ret_inos = NULL;
+    for (; inode != NULL; inode = LIST_NEXT(inode, pages.watched_link)) {
+        if (inode != except &&
+            (!inode_pages_are_valid_locked(inode) ||
+             (inode->pages.is_cached && !is_leased_locked(inode))) &&
+            ARRAY_GROW(ret_inos, n) == 0) {
+            (*ret_inos)[n++] = inode->ino;
+        }
+    }
+    return n;
 }
 
 void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr)
@@ -472,8 +497,8 @@ static bool is_due_locked(const struct inode *inode)
 
 static void visit_locked(struct inode *inode)
 {
-    if (!inode_is_fresh_locked(inode) && !inode_is_owned_locked(inode) &&
-        !inode->pages.is_queued && clock_mono_ms() >= inode->pages.retry_ms) {
+    if (!is_leased_locked(inode) && !inode->pages.is_queued &&
+        clock_mono_ms() >= inode->pages.retry_ms) {
         start_revalidation_locked(inode);
     }
     if (is_stale_locked(inode)) {
@@ -484,29 +509,33 @@ static void visit_locked(struct inode *inode)
     }
 }
 
-/* A worker_step. The lock is released after each inode. An inode that stays
- * watched wakes the scanner again, so no timer is needed. */
+/* A worker_step. The lock is released after each inode. */
 static int64_t scan(void *context)
 {
     struct inode_table *table = context;
     LOCK_GUARD(&table->lock);
-    struct inode *next = SLIST_FIRST(&table->pages_worker->watched);
+    struct inode *next = LIST_FIRST(&table->pages_worker->watched);
 
-    SLIST_INIT(&table->pages_worker->watched);
     while (next != NULL) {
         struct inode *inode = next;
+        struct inode_pages *pages = &inode->pages;
 
-        next = SLIST_NEXT(inode, pages.watched_link);
-        inode->pages.is_watched = false;
-        if (inode->n_open > 0) {
-            watch_locked(inode);
+        next = LIST_NEXT(inode, pages.watched_link);
+        pages->is_watched = inode->n_open > 0 &&
+                            running_locked(table) != NULL &&
+                            (pages->is_cached || pages->is_invalidating);
+        if (!pages->is_watched) {
+            LIST_REMOVE(inode, pages.watched_link);
+        } else {
+            inode->refs++;
         }
-        if (inode->pages.is_watched) {
+        if (pages->is_watched && pages->is_cached) {
             visit_locked(inode);
         }
         put_locked(inode);
     }
-    return WORKER_NO_TIMER;
+    return LIST_EMPTY(&table->pages_worker->watched) ? WORKER_NO_TIMER
+                                                     : SCAN_MS;
 }
 
 /* -------------------------------------------------------------------- life */

@@ -92,6 +92,11 @@ MUST_CHECK int inode_pages_list_mapped(struct inode_table *table,
                                        uint64_t **ret_inos,
                                        size_t *ret_n);
 
+/* List the open files other than `except` whose pages may be stale, as far as
+ * memory allows. Returns their number. The caller frees `*ret_inos`. */
+size_t inode_pages_list_doubtful(const struct inode *except,
+                                 uint64_t **ret_inos);
+
 /* The kernel is about to be given these attributes, which include the pending
  * changes. */
 void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr);

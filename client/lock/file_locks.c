@@ -232,6 +232,7 @@ int file_locks_set_leased(struct file_locks *locks,
 
     LOCK_GUARD(&locks->lock);
     if (rc == 0) {
+        lost_locks_unlock_locked(locks, lock);
         rc = await_release_locked(locks, lock->ino);
     }
     return rc != 0 ? rc

@@ -184,7 +184,7 @@ MUST_CHECK int file_locks_check_change(struct file_locks *locks,
                                        bool is_writeback);
 
 /* session_config.is_fenced: whether the op changes a file whose lock has
- * expired since the request was admitted. */
+ * expired since the request was admitted, or the journal of such a file. */
 bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op);
 
 /* The locks that SQLite takes on the index of a write-ahead log, the file

@@ -92,6 +92,11 @@ void lost_locks_close_locked(struct file_locks *locks,
                              uint64_t owner,
                              const struct file_lock_holder *holder);
 
+/* A program has made this request. An unlock of the whole file ends its
+ * transaction. */
+void lost_locks_unlock_locked(struct file_locks *locks,
+                              const Gabion__LockFile *lock);
+
 /* held_locks.c ---------------------------------------------------------------
  */
 

@@ -39,6 +39,16 @@ const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
     return found;
 }
 
+bool lock_ranges_replaces(const struct lock_range *ranges,
+                          const Gabion__LockFile *lock)
+{
+    while (ranges != NULL && !(is_same_owner(&ranges->lock, lock) &&
+                               overlap(&ranges->lock, lock))) {
+        ranges = ranges->next;
+    }
+    return ranges != NULL;
+}
+
 static void remove_at(struct lock_range **place)
 {
     struct lock_range *range = *place;

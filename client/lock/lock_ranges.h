@@ -1,5 +1,4 @@
-/* The byte-range locks of a file whose locks this mount has leased
- * (file_locks.h), tracked as the kernel does for a local file. Not
+/* Byte-range locks, tracked as the kernel does for a local file. Not
  * thread-safe. */
 #pragma once
 
@@ -22,6 +21,10 @@ struct lock_range {
  * several, returns the one that starts first, as fcntl(2) does. */
 const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
                                           const Gabion__LockFile *lock);
+
+/* Whether the owner of `lock` has locked any of its bytes. */
+bool lock_ranges_replaces(const struct lock_range *ranges,
+                          const Gabion__LockFile *lock);
 
 /* Apply `lock`, replacing the owner's earlier locks on those bytes; type 0
  * unlocks. Does not check for conflicts with other owners. Errors: -ENOMEM

@@ -7,8 +7,11 @@
  * the lock. Only descriptors that hold a new lock are exempt.
  *
  * SQLite never locks its write-ahead log, so a lost lock on the log's index
- * fences the log too. */
+ * fences the log too. One on a database fences the data and the name of its
+ * journal, until the unlock. The next holder would play that journal back. */
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -26,6 +29,7 @@ struct lost_lock {
     uint64_t owner;
     bool whole;
     const struct file_lock_holder *holder; /* borrowed */
+    bool fences_journal;
 };
 
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino)
@@ -49,7 +53,8 @@ void lost_locks_add_locked(struct file_locks *locks,
              (unsigned long long)lock->ino);
     if (ARRAY_GROW(&locks->lost, locks->n_lost) == 0) {
         locks->lost[locks->n_lost++] =
-            (struct lost_lock){ lock->ino, lock->owner, lock->whole, holder };
+            (struct lost_lock){ lock->ino, lock->owner, lock->whole, holder,
+                                true };
     } else {
         log_error("out of memory: only the locked descriptor is fenced "
                   "ino=%#llx",
@@ -78,9 +83,38 @@ void lost_locks_close_locked(struct file_locks *locks,
     }
 }
 
+void lost_locks_unlock_locked(struct file_locks *locks,
+                              const Gabion__LockFile *lock)
+{
+    if (lock->type != FILE_LOCK_NONE || lock->first > 0 ||
+        lock->last < INT64_MAX) {
+        return;
+    }
+    for (size_t i = 0; i < locks->n_lost; i++) {
+        struct lost_lock *lost = &locks->lost[i];
+
+        if (lost->ino == lock->ino && lost->owner == lock->owner) {
+            lost->fences_journal = false;
+        }
+    }
+}
+
+static bool is_fenced_journal_locked(const struct file_locks *locks,
+                                     uint64_t ino)
+{
+    for (size_t i = 0; i < locks->n_lost; i++) {
+        if (locks->lost[i].fences_journal &&
+            inode_name_is_journal_of(locks->config.inodes, ino,
+                                     locks->lost[i].ino)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
 {
-    bool has = false;
+    bool has = is_fenced_journal_locked(locks, ino);
 
     for (size_t i = 0; !has && i < locks->n_lost; i++) {
         has =
@@ -133,6 +167,36 @@ int file_locks_check_change(struct file_locks *locks,
     return is_fenced ? -EIO : 0;
 }
 
+static bool removes_journal_locked(const struct file_locks *locks,
+                                   const Gabion__Unlink *unlink)
+{
+    char name[NAME_MAX + 1];
+
+    (void)snprintf(name, sizeof name, "%.*s", (int)unlink->name.len,
+                   (const char *)unlink->name.data);
+    for (size_t i = 0; i < locks->n_lost; i++) {
+        if (locks->lost[i].fences_journal &&
+            inode_name_is_journal(locks->config.inodes, unlink->parent, name,
+                                  locks->lost[i].ino)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool changes_journal(struct file_locks *locks, const Gabion__Op *op)
+{
+    uint64_t ino = session_op_changed_ino(op);
+
+    if (locks->n_lost == 0 ||
+        (ino == 0 && op->body_case != GABION__OP__BODY_UNLINK)) {
+        return false;
+    }
+    LOCK_GUARD(&locks->lock);
+    return ino != 0 ? is_fenced_journal_locked(locks, ino)
+                    : removes_journal_locked(locks, op->unlink);
+}
+
 bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
 {
     uint64_t ino = session_op_changed_ino(op);
@@ -140,5 +204,5 @@ bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
     bool is_fenced = file != NULL && file_is_fenced(file);
 
     file_put(file);
-    return is_fenced;
+    return is_fenced || changes_journal(locks, op);
 }

@@ -3,6 +3,7 @@ client_sources += files(
   'held_locks.c',
   'lock_waits.c',
   'lock_ranges.c',
+  'lock_scope.c',
   'lost_locks.c',
   'leased_locks.c',
 )

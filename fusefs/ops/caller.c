@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/hash_table.h"
+#include "common/thread/process.h"
 
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
 
@@ -38,23 +39,6 @@ struct status {
     bool has_memory;  /* false once the thread is exiting */
 };
 
-/* /proc may belong to another pid namespace, where ids mean other threads. */
-static bool is_proc_ours(void)
-{
-    char link[16] = "";
-
-    return readlink("/proc/self", link, sizeof link - 1) > 0 &&
-           strtol(link, NULL, 10) == getpid();
-}
-
-static FILE *open_proc(uint32_t tid, const char *name)
-{
-    char path[64];
-
-    (void)snprintf(path, sizeof path, "/proc/%u/%s", tid, name);
-    return fopen(path, "re");
-}
-
 static bool has_key(const char *line, const char *key)
 {
     return strncmp(line, key, strlen(key)) == 0;
@@ -76,7 +60,7 @@ static void parse_line(const char *line, struct status *status)
 
 static bool read_status(uint32_t tid, struct status *ret_status)
 {
-    FILE *file = open_proc(tid, "status");
+    FILE *file = process_open((pid_t)tid, "status");
     char *line = NULL;
     size_t capacity = 0;
     bool is_read = false;
@@ -98,7 +82,7 @@ static bool read_status(uint32_t tid, struct status *ret_status)
  * "stat" blocks during an execve(2), which may itself wait for this mount. */
 static bool was_signaled(uint32_t tid)
 {
-    FILE *file = open_proc(tid, "stat");
+    FILE *file = process_open((pid_t)tid, "stat");
     char text[256] = "";
     const char *field;
 
@@ -120,7 +104,7 @@ enum caller_state caller_state(uint32_t tid)
 {
     struct status status;
 
-    if (tid == 0 || !is_proc_ours() || !read_status(tid, &status)) {
+    if (!read_status(tid, &status)) {
         return CALLER_UNKNOWN;
     }
     if ((status.pending & ~status.handled & ~HARMLESS) != 0) {
@@ -182,7 +166,7 @@ static struct system_call parse_call(const char *text)
 
 struct system_call caller_system_call(uint32_t tid)
 {
-    FILE *file = tid != 0 && is_proc_ours() ? open_proc(tid, "syscall") : NULL;
+    FILE *file = process_open((pid_t)tid, "syscall");
     char text[256] = "";
 
     for (int i = 0; file != NULL && i < SLEEP_POLLS; i++) {

@@ -52,14 +52,10 @@ def check_database(history: FileHistory, crashes: list[Crash]) -> Iterator[str]:
     """A row that has been committed or read is never lost, and every row is whole."""
     inserts = {Run(op.id, 0, op.length): op for op in history.changes}
     proofs = {row: op for row, op in inserts.items() if op.ok}
-    broken = [(op, crash) for op in history.changes for crash in crashes
-              if not op.ok and crash.overlaps(op.start, op.end)]
-    # Only the locked file is fenced: a transaction that outlives its lock can write the journal.
-    unfenced_at = min((crash.start for op, crash in broken
-                       if crash.is_expiry and crash.mount == op.mount), default=math.inf)
-    may_be_unreadable = any(crash.mount is None for _, crash in broken)
+    may_be_unreadable = any(crash.mount is None and not op.ok and crash.overlaps(op.start, op.end)
+                            for op in history.changes for crash in crashes)
     for read in sorted(history.reads, key=lambda op: op.end):
-        if read.end > unfenced_at or (may_be_unreadable and read.runs == [Run(UNREADABLE, 0, 1)]):
+        if may_be_unreadable and read.runs == [Run(UNREADABLE, 0, 1)]:
             return
         rows = set(read.runs)
         if len(rows) < len(read.runs) or not rows <= inserts.keys():

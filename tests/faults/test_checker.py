@@ -353,14 +353,12 @@ class Database(HistoryTest):
         self.accepts(row)
         self.rejects("lost")
 
-    def test_only_a_transaction_that_outlives_its_lock_excuses_a_loss(self) -> None:
+    def test_no_interrupted_transaction_excuses_a_loss(self) -> None:
         self.add("insert", 1)
         failed = self.add("insert", 1, ok=False)
-        for mount, is_expiry in ((None, False), ("mount1", False), ("mount2", True)):
+        for mount, is_expiry in ((None, False), ("mount1", False), ("mount1", True)):
             self.crashes.append(Crash(failed.start, failed.end, mount, is_expiry))
         self.rejects("lost")
-        self.crashes.append(Crash(failed.start, failed.end, "mount1", is_expiry=True))
-        self.accepts()
 
 
 class Progress(unittest.TestCase):

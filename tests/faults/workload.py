@@ -137,10 +137,6 @@ class Program:
                     change.end = time.monotonic()
                     lock(lock_fd, fcntl.LOCK_UN)
                     time.sleep(0.5)  # the next holder reads the file while it is still open here
-                    closing_at = time.monotonic()
-                # By rule W4, a lock passes on without data that has waited 250 ms for nodes.
-                if time.monotonic() > closing_at + 0.25:
-                    change.end = time.monotonic()
 
     def sqlite(self) -> None:
         """Add a row to a database that all mounts share, or read all rows."""

@@ -8,6 +8,7 @@
                                     file on another mount
     locks.py hand_over FILE OTHER   what is written under a lock is read under the
                                     next one, however the first is given back
+    locks.py mapped DIR OTHER       a lock on one file guards the mapping of another
     locks.py circle FILE...         a process for each locks it, and waits for the
                                     next: exactly one is told EDEADLK
     locks.py append FILE N          N lines, some of them by one descriptor
@@ -15,6 +16,7 @@
     locks.py insert DATABASE N      N rows into a table of SQLite, one by one"""
 import errno
 import fcntl
+import mmap
 import multiprocessing
 import os
 import signal
@@ -125,6 +127,19 @@ def rules(path, other):
     fcntl.flock(os.open(other, os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB)  # not seen by fcntl
 
 
+def mapped(*directories):
+    with open(f"{directories[0]}/mapped", "wb") as file:
+        file.write(bytes(1))
+    users = [(os.open(f"{directory}/file", os.O_RDWR), mmap.mmap(os.open(f"{directory}/mapped", os.O_RDWR), 1))
+             for directory in directories]
+    for i, (fd, view) in enumerate(users * 20):
+        lock("flock", fd, fcntl.LOCK_EX)
+        assert view[0] == i, f"the mapping shows {view[0]} after {i} increments"
+        view[0] += 1
+        view.flush()
+        lock("flock", fd, fcntl.LOCK_UN)
+
+
 def hand_over(path, other):
     """The descriptor that gives a lock back cannot write, but another one has written."""
     there, guard = os.open(other, os.O_RDWR), os.open(other, os.O_RDONLY)
@@ -202,4 +217,4 @@ def insert(path, n):
 
 if __name__ == "__main__":
     {"append": append, "circle": circle, "count": count, "hand_over": hand_over, "hold": hold,
-     "insert": insert, "rules": rules, "upgrade": upgrade}[sys.argv[1]](*sys.argv[2:])
+     "insert": insert, "mapped": mapped, "rules": rules, "upgrade": upgrade}[sys.argv[1]](*sys.argv[2:])

@@ -24,6 +24,7 @@ cluster mount "$other" "${MOUNT_OPTIONS:-}" >/dev/null
 touch "$mnt/file"
 locks rules "$mnt/file" "$other/file"
 locks hand_over "$mnt/file" "$other/file"
+locks mapped "$mnt" "$other"
 touch "$mnt"/circle{1,2,3}
 locks circle "$mnt"/circle{1,2,3}
 # The other mount has a lock too, so that the shard decides.

@@ -52,6 +52,16 @@ int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed)
                : __real_file_store_hand_over(store, flushed);
 }
 
+WRAP(file_store_guard);
+int __wrap_file_store_guard(struct file_store *store,
+                            struct file_writer of,
+                            bool must_commit)
+{
+    return plant == PLANT_NO_HAND_OVER
+               ? 0
+               : __real_file_store_guard(store, of, must_commit);
+}
+
 /* If no promise is counted, no shard is ever open. */
 WRAP(session_order_hold);
 bool __wrap_session_order_hold(struct session *session, uint32_t shard)
@@ -401,10 +411,38 @@ START_TEST(a_transaction_survives_its_mount)
 }
 END_TEST
 
+START_TEST(a_transaction_that_outlives_its_lock_leaves_the_journal_alone)
+{
+    struct fd journal;
+    struct fd db;
+
+    begin(1, PLANT_NONE);
+    OK(pair_put(writer, "db", 'd', 0));
+    OK(pair_put(writer, "db-journal", 'j', FILE_SIZE));
+    OK(open_fd(writer, "db", &db));
+    OK(open_fd(writer, "db-journal", &journal));
+    OK(lock_fd(&db, LOCK_EX));
+    OK(fs_fsync(ops_handle(&db.fi)));
+    pair_set_paused(true);
+    pair_wait_s(EXPIRY_S);
+    pair_set_paused(false);
+    pair_wait_s((unsigned)_i * 5);
+    ck_assert_int_eq(mount_sim_remove(writer, "db-journal", false), -EIO);
+    ck_assert_int_eq(write_byte(&journal, 0), -EIO);
+    ck_assert_int_eq(lock_fd(&db, LOCK_SH), -EIO);
+    OK(close_fd(&journal));
+    ck_assert(pair_has("db-journal", 'j', FILE_SIZE));
+    OK(lock_fd(&db, LOCK_UN));
+    OK(mount_sim_remove(writer, "db-journal", false));
+    OK(close_fd(&db));
+    end();
+}
+END_TEST
+
 /* ------------------------------------------------------------ how W4 meets it
  */
 
-START_TEST(data_that_cannot_be_stored_holds_up_no_lock)
+START_TEST(another_programs_stuck_data_holds_up_no_lock)
 {
     static const uint8_t many[100000];
     struct fd lock;
@@ -423,7 +461,9 @@ START_TEST(data_that_cannot_be_stored_holds_up_no_lock)
     OK(open_fd(writer, "data", &data));
     OK(lock_fd(&lock, LOCK_EX));
     pair_set_nodes(2, FAKE_GONE);
-    OK(file_write(ops_handle(&stuck.fi)->file, 1, sizeof many, many, false));
+    OK(fs_write(
+        &(struct fs_caller){ .client = pair_client(writer), .pid = INT32_MAX },
+        ops_handle(&stuck.fi), 1, many, sizeof many));
     OK(write_byte(&data, 100000));
     since_ms = clock_mono_ms(); /* simulated */
     OK(lock_fd(&lock, LOCK_UN));
@@ -434,6 +474,58 @@ START_TEST(data_that_cannot_be_stored_holds_up_no_lock)
     OK(close_fd(&stuck));
     OK(close_fd(&data));
     ck_assert_uint_eq(size_of("/d/stuck"), 100001);
+    end();
+}
+END_TEST
+
+static void *restart_nodes(void *context)
+{
+    thread_sim_sleep_ms(20000);
+    pair_set_nodes(2, FAKE_OK);
+    return context;
+}
+
+/* Bit 0: the lock is leased; bit 1: it ends with a close; bit 2: writeback has
+ * stalled before; bit 3: the data is too large to go inline. */
+START_TEST(a_lock_never_passes_on_without_its_holders_data)
+{
+    static const char many[600000];
+    unsigned n = (_i & 8) != 0 ? 8 : 1;
+    pthread_t thread;
+    struct fd lock;
+    struct fd next;
+    struct fd data;
+
+    plant = PLANT_NONE;
+    last_message = 0;
+    pair_begin(1, 1);
+    OK(pair_put(other, "/d/lock", 'l', 0));
+    OK(pair_put(other, "/d/data", 'd', 0));
+    OK(open_fd(writer, "lock", &lock));
+    OK(open_fd(other, "/d/lock", &next));
+    OK(open_fd(writer, "data", &data));
+    for (int i = 0; i < _i % 2 * 3; i++) {
+        OK(lock_fd(&lock, LOCK_EX));
+        OK(lock_fd(&lock, LOCK_UN));
+    }
+    OK(lock_fd(&lock, LOCK_EX));
+    pair_set_nodes(2, FAKE_GONE);
+    OK(pthread_create(&thread, NULL, restart_nodes, NULL));
+    for (unsigned i = 0; i < n; i++) {
+        struct fuse_req req = mount_sim_begin(writer);
+
+        ops_table.write(&req, data.node, many, sizeof many,
+                        (off_t)(i * sizeof many), &data.fi);
+        OK(mount_sim_end(&req));
+    }
+    pair_wait_s((_i & 4) != 0 ? 8 : 0);
+    OK((_i & 2) == 0 ? lock_fd(&lock, LOCK_UN) : close_fd(&lock));
+    OK(lock_fd(&next, LOCK_EX));
+    ck_assert_uint_eq(size_of("/d/data"), n * sizeof many);
+    OK(pthread_join(thread, NULL));
+    OK((_i & 2) == 0 ? close_fd(&lock) : 0);
+    OK(close_fd(&next));
+    OK(close_fd(&data));
     end();
 }
 END_TEST
@@ -502,8 +594,13 @@ int main(void)
     tcase_add_loop_test(tcase, a_lock_passes_on_with_the_work_in_all_shards, 0,
                         4);
     tcase_add_test(tcase, a_transaction_survives_its_mount);
-    tcase_add_loop_test(tcase, data_that_cannot_be_stored_holds_up_no_lock, 0,
+    tcase_add_loop_test(tcase, another_programs_stuck_data_holds_up_no_lock, 0,
                         2);
+    tcase_add_loop_test(tcase, a_lock_never_passes_on_without_its_holders_data,
+                        0, 16);
+    tcase_add_loop_test(
+        tcase, a_transaction_that_outlives_its_lock_leaves_the_journal_alone, 0,
+        2);
     tcase_add_test(tcase, a_shard_that_is_down_holds_up_no_other);
     tcase_add_loop_test(tcase, programs_in_two_shards_keep_deferring, 0, 3);
     tcase_set_timeout(tcase, 120);

@@ -426,7 +426,7 @@ static void lease_locks(struct fs_file *file)
 }
 
 /* The writer has only the lease of the file's locks, so it unlocks without a
- * commit. */
+ * commit. The data is another program's, so the unlock does not guard it. */
 START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
 {
     static const uint8_t data[LARGE];
@@ -440,7 +440,9 @@ START_TEST(data_that_outlives_its_lock_yields_to_a_later_write)
     lease_locks(file);
     pair_set_nodes(2, FAKE_NOSPC);
     set_flock(file, F_WRLCK);
-    OK(fs_write(CALLER(writer), file, 0, data, sizeof data));
+    OK(fs_write(
+        &(struct fs_caller){ .client = pair_client(writer), .pid = INT32_MAX },
+        file, 0, data, sizeof data));
     set_flock(file, F_UNLCK);
     OK(fs_open(CALLER(other), ino_of(other, "/d/new"), O_RDWR, &theirs));
     fs_setlk(CALLER(other), theirs,

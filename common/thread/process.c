@@ -1,0 +1,71 @@
+#include "common/thread/process.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/array.h"
+
+/* /proc may belong to another pid namespace, where ids mean other threads. */
+static bool is_proc_ours(void)
+{
+    char link[16] = "";
+
+    return readlink("/proc/self", link, sizeof link - 1) > 0 &&
+           strtol(link, NULL, 10) == getpid();
+}
+
+FILE *process_open(pid_t thread, const char *name)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%d/%s", thread, name);
+    return thread != 0 && is_proc_ours() ? fopen(path, "re") : NULL;
+}
+
+bool process_is_same(pid_t a, pid_t b)
+{
+    char path[64];
+
+    if (a == b) {
+        return true;
+    }
+    (void)snprintf(path, sizeof path, "/proc/%d/task/%d", a, b);
+    return access(path, F_OK) == 0 && is_proc_ours();
+}
+
+/* A line has: addresses, permissions, offset, device, inode number, path. */
+struct process_maps process_maps_read(pid_t thread)
+{
+    FILE *file = process_open(thread, "maps");
+    struct process_maps maps = { .n = 0 };
+    char permissions[5];
+    char number[21];
+
+    if (file == NULL) {
+        return maps;
+    }
+    while (fscanf(file, "%*s %4s %*s %*s %20s%*[^\n]", permissions, number) ==
+           2) {
+        if (permissions[3] == 's' && ARRAY_GROW(&maps.numbers, maps.n) == 0) {
+            maps.numbers[maps.n++] = strtoull(number, NULL, 10);
+        }
+    }
+    (void)fclose(file);
+    return maps;
+}
+
+bool process_maps_has(const struct process_maps *maps, uint64_t number)
+{
+    for (size_t i = 0; i < maps->n; i++) {
+        if (maps->numbers[i] == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void process_maps_free(struct process_maps *maps)
+{
+    free(maps->numbers);
+    *maps = (struct process_maps){ .n = 0 };
+}

@@ -1,0 +1,25 @@
+/* What /proc shows about the threads of other programs. A thread id is one in
+ * this process's pid namespace, and 0 for a thread outside it. Thread-safe. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+/* Open /proc/THREAD/NAME. NULL: the thread is gone or not visible. */
+FILE *process_open(pid_t thread, const char *name);
+
+/* Whether the threads are known to belong to one process. */
+bool process_is_same(pid_t a, pid_t b);
+
+/* The files of a process's shared mappings. */
+struct process_maps {
+    uint64_t *numbers; /* owned: their st_ino, on any filesystem */
+    size_t n;
+};
+
+/* The result is empty if the thread is not visible or may not be traced. */
+struct process_maps process_maps_read(pid_t thread);
+bool process_maps_has(const struct process_maps *maps, uint64_t number);
+void process_maps_free(struct process_maps *maps);
