@@ -277,9 +277,15 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
     struct file *file = file_find(store, ino);
 
     if (file != NULL) {
+        uint64_t size;
+
         (void)pthread_mutex_lock(&file->lock);
-        file_discarded_locked(file,
-                              file->active.map.bytes + file->flushing.map.bytes,
+        size = file->active.map.bytes + file->flushing.map.bytes;
+        if (size > 0 && file->promised == 0) { /* its name was promised (W2) */
+            session_promise_broken(store->config.session, file->since, -EIO,
+                                   true);
+        }
+        file_discarded_locked(file, size,
                               "the shard rejected the file's creation");
         pending_discard(&file->active);
         file->flushing.is_fenced = file->is_flushing;

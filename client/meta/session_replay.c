@@ -233,6 +233,29 @@ static bool is_worth_keeping(struct session *session,
            S_ISDIR(deferred->op->create->mode);
 }
 
+/* The name in the next op that renames or removes this entry; or NULL. */
+static ProtobufCBinaryData *next_use_locked(const struct deferred *deferred,
+                                            uint64_t parent,
+                                            uint64_t ino,
+                                            const ProtobufCBinaryData *name)
+{
+    while ((deferred = TAILQ_NEXT(deferred, link)) != NULL) {
+        Gabion__Op *op = deferred->op;
+
+        if (op->body_case == GABION__OP__BODY_RENAME &&
+            op->rename->ino == ino && op->rename->parent == parent &&
+            is_same_name(&op->rename->name, name)) {
+            return &op->rename->name;
+        }
+        if (op->body_case == GABION__OP__BODY_UNLINK &&
+            op->unlink->ino == ino && op->unlink->parent == parent &&
+            is_same_name(&op->unlink->name, name)) {
+            return &op->unlink->name;
+        }
+    }
+    return NULL;
+}
+
 /* `name` is part of the op, which gives it to `ino` in `parent`. */
 static bool change_name(struct session *session,
                         struct deferred *deferred,
@@ -240,7 +263,9 @@ static bool change_name(struct session *session,
                         uint64_t ino,
                         ProtobufCBinaryData *name)
 {
+    ProtobufCBinaryData *later;
     ProtobufCBinaryData other;
+    ProtobufCBinaryData copy;
 
     if (!is_worth_keeping(session, deferred, parent, ino) ||
         session_conflict_name(*name, ino, &other) != 0) {
@@ -251,6 +276,11 @@ static bool change_name(struct session *session,
               ino, parent);
     session_count_conflict(session);
     LOCK_GUARD(&session->lock);
+    later = next_use_locked(deferred, parent, ino, name);
+    if (later != NULL && session_conflict_name(*name, ino, &copy) == 0) {
+        free(later->data);
+        *later = copy;
+    }
     free(name->data);
     *name = other;
     deferred->has_conflict_name = true;

@@ -226,6 +226,49 @@ START_TEST(a_conflict_reverts_nothing_else)
 }
 END_TEST
 
+START_TEST(a_temporary_name_is_reused_after_a_conflict)
+{
+    pair_begin((uint64_t)_i, 1);
+    put_and_hold("a", 'o');
+    put_and_hold("b", 'o');
+    become_idle();
+    pair_set_paused(true);
+    OK(pair_put(writer, "tmp", 'a', SMALL));
+    OK(mount_sim_rename(writer, "tmp", "a"));
+    OK(pair_put(writer, "tmp", 'b', SMALL));
+    OK(mount_sim_rename(writer, "tmp", "b"));
+    expire_session();
+    OK(pair_overwrite(other, "/d/a", 'x', SMALL));
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("a", 'x', SMALL) && pair_has("tmp", 'a', SMALL));
+    ck_assert(pair_has("b", 'b', SMALL));
+    end();
+}
+END_TEST
+
+START_TEST(the_source_of_a_lost_open_copy_stays)
+{
+    struct fs_created copy;
+    uint64_t directory;
+
+    pair_begin((uint64_t)_i, 1);
+    directory = ino_of(writer, "/d");
+    put_and_hold("source", 's');
+    become_idle();
+    pair_set_paused(true);
+    OK(fs_create(CALLER(writer), directory, "copy", 0644, O_WRONLY, &copy));
+    OK(fs_write(CALLER(writer), copy.file, 0, "s", 1));
+    OK(mount_sim_remove(writer, "source", false));
+    expire_session();
+    OK(pair_put(other, "/d/copy", 'x', SMALL));
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("source", 's', SMALL));
+    ck_assert_int_eq(fs_close(copy.file, NULL, NULL), -EIO);
+    fs_forget(pair_client(writer), copy.entry.ino, 1);
+    end();
+}
+END_TEST
+
 /* ------------------------------------------------------------------- order */
 
 #define N_STEPS 12u
@@ -353,6 +396,9 @@ int main(void)
                         0, 4);
     tcase_add_loop_test(tcase, a_conflict_reverts_nothing_else, 0,
                         2 * N_CONFLICTS);
+    tcase_add_loop_test(tcase, a_temporary_name_is_reused_after_a_conflict, 0,
+                        2);
+    tcase_add_loop_test(tcase, the_source_of_a_lost_open_copy_stays, 0, 2);
     tcase_add_loop_test(tcase, the_replay_keeps_the_order_of_calls, 0, 16);
     tcase_add_loop_test(
         tcase, a_log_does_not_precede_the_files_between_its_lines, 0, 4);
