@@ -11,6 +11,8 @@
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
 
+#define HANG_MS 60000
+
 struct world world;
 struct rpc_client *client;
 struct rpc_peer *peer;
@@ -102,7 +104,11 @@ static void on_sync(struct rpc_request *request, void *context)
         break;
     case ORDER_HOLD:
         (void)pthread_mutex_lock(&w->lock);
-        w->held[w->n_held++] = request;
+        if (w->is_closing || w->n_held == N_HELD_MAX) {
+            answer_sync(request);
+        } else {
+            w->held[w->n_held++] = request;
+        }
         (void)pthread_cond_broadcast(&w->changed);
         (void)pthread_mutex_unlock(&w->lock);
         break;
@@ -142,7 +148,7 @@ int world_try_open(struct world *w, struct errmsg *msg)
 {
     memset(w, 0, sizeof *w);
     (void)pthread_mutex_init(&w->lock, NULL);
-    (void)pthread_cond_init(&w->changed, NULL);
+    clock_cond_init(&w->changed);
     return world_start(w, "127.0.0.1:0", msg);
 }
 
@@ -163,11 +169,15 @@ void world_stop(struct world *w)
 
 void world_await_held(struct world *w, size_t n)
 {
+    int64_t until_ms = clock_mono_ms() + HANG_MS;
+    size_t n_held;
+
     (void)pthread_mutex_lock(&w->lock);
-    while (w->n_held < n) {
-        (void)pthread_cond_wait(&w->changed, &w->lock);
+    while (w->n_held < n && clock_cond_wait(&w->changed, &w->lock, until_ms)) {
     }
+    n_held = w->n_held;
     (void)pthread_mutex_unlock(&w->lock);
+    ck_assert_uint_ge(n_held, n);
 }
 
 void world_release(struct world *w)
@@ -181,6 +191,9 @@ void world_release(struct world *w)
 
 void world_close(struct world *w)
 {
+    (void)pthread_mutex_lock(&w->lock);
+    w->is_closing = true;
+    (void)pthread_mutex_unlock(&w->lock);
     world_release(w);
     if (w->server != NULL) {
         world_stop(w);

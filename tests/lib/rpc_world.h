@@ -34,10 +34,11 @@ enum order {
 struct world {
     struct rpc_server *server; /* owned; NULL once stopped */
     char address[32];
-    pthread_mutex_t lock; /* guards held and n_held */
+    pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t changed;
     struct rpc_request *held[N_HELD_MAX];
     size_t n_held;
+    bool is_closing;       /* a request that arrives late is not held */
     int64_t stop_grace_ms; /* for tests that stop it from a thread */
     bool has_stopped;      /* atomic: likewise */
 };

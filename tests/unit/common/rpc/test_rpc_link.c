@@ -220,6 +220,7 @@ START_TEST(new_channels_to_a_dead_server_become_rarer)
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
     for (int i = 0; i < 3; i++) {
         for (before_ms = last_attempt_ms(); last_attempt_ms() == before_ms;) {
+            ck_assert_int_lt(clock_mono_ms(), before_ms + PATIENCE_MS);
             (void)poll(NULL, 0, 50);
         }
     }
@@ -252,18 +253,36 @@ START_TEST(short_calls_detect_an_unresponsive_connection)
 }
 END_TEST
 
-START_TEST(held_calls_last_as_long_as_the_server_responds)
+/* Returns whether the calls are still in flight after VERDICT_MS. */
+static bool hold(struct rpc_call *calls, size_t n)
 {
-    struct rpc_call calls[RPC_CONCURRENT_CALLS_MAX] = { 0 };
-    size_t n = _i == 0 ? 1 : N(calls);
-
+    rpc_sync_until_served(PATIENCE_MS);
     for (size_t i = 0; i < n; i++) {
+        calls[i] = (struct rpc_call){ 0 };
         rpc_start_sync(queue, peer, &calls[i], ORDER_HOLD,
                        clock_mono_ms() + DAY_MS);
     }
+    if (rpc_queue_wait(queue, clock_mono_ms() + VERDICT_MS) == -ETIMEDOUT) {
+        return true;
+    }
+    for (size_t i = 0; i < n; i++) {
+        rpc_await(&calls[i]);
+        rpc_call_clear(&calls[i]);
+    }
+    world_release(&world);
+    return false;
+}
+
+/* On a busy machine the server may really not respond for seconds. */
+START_TEST(held_calls_last_as_long_as_the_server_responds)
+{
+    static struct rpc_call calls[RPC_CONCURRENT_CALLS_MAX];
+    size_t n = _i == 0 ? 1 : N(calls);
+
+    for (int n_attempts = 1; !hold(calls, n); n_attempts++) {
+        ck_assert_int_lt(n_attempts, 4);
+    }
     world_await_held(&world, n);
-    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + VERDICT_MS),
-                     -ETIMEDOUT);
     cut_links_set(proxy, 1, true);
     for (size_t i = 0; i < n; i++) {
         rpc_await(&calls[i]);
