@@ -1,4 +1,5 @@
 /* Opens the client's session, and passes its events to the other components. */
+#include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -9,6 +10,7 @@
 #include "proto/wire.h"
 
 #include "client/client.h"
+#include "client/meta/session_promise.h"
 #include "client/meta/session_replay.h"
 
 /* session_config.is_open */
@@ -163,6 +165,16 @@ static void deferred(void *context, size_t n_queued)
     leases_op_deferred(client->leases, n_queued);
 }
 
+/* Whether another client has taken away a file that this mount had written
+ * under a temporary name. It may be the copy of one that is to be removed. */
+static bool has_lost_copy(const struct client *client,
+                          const Gabion__Op *op,
+                          int rc)
+{
+    return op->body_case == GABION__OP__BODY_RENAME && rc == -ENOENT &&
+           inode_info_of(client->inodes, op->rename->ino).was_written;
+}
+
 /* session_config.refused */
 static void refused(void *context, const Gabion__Op *op, int rc)
 {
@@ -174,6 +186,8 @@ static void refused(void *context, const Gabion__Op *op, int rc)
                                    op->commit_writes->file[0]->ino);
     } else if (op->body_case == GABION__OP__BODY_CREATE) {
         file_store_creation_rejected(client->files, op->create->ino);
+    } else if (has_lost_copy(client, op, rc)) {
+        session_promise_broken(client->session, 0, rc, true); /* W2 */
     }
 }
 

@@ -229,6 +229,7 @@ static struct inode_info describe_locked(const struct inode *inode)
         .is_referenced = inode_is_referenced_locked(inode),
         .was_opened = inode->pages.was_opened,
         .may_open_orphan = inode->link_state != LINK_RELEASED,
+        .was_written = inode->was_written,
         .is_wal_index = inode->name.is_wal_index,
         .n_open = inode->n_open,
         .generation = inode->generation,
@@ -472,6 +473,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
         inode_set_attr_locked(inode, attr);
         inode->attr_stamp = change->began;
         if (change->has_extents) {
+            inode->was_written = true;
             inode_pages_committed_locked(inode);
         }
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;

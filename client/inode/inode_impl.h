@@ -130,6 +130,7 @@ struct inode {
     state_id file_state;    /* enum inode_file_state */
     state_id kernel_state;  /* enum inode_kernel_state */
     uint8_t draining_shard; /* whose n_draining counts it */
+    bool was_written;       /* see struct inode_info */
     bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
     bool is_read_unsaved;   /* read_ns has not been taken by atime_writer.c */
     int64_t read_ns;        /* see atime_writer.c */

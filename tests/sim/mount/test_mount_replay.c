@@ -246,6 +246,29 @@ START_TEST(a_temporary_name_is_reused_after_a_conflict)
 }
 END_TEST
 
+START_TEST(the_source_of_a_removed_temporary_copy_stays)
+{
+    pair_begin((uint64_t)_i, 1);
+    put_and_hold("source", 's');
+    put_and_hold("tmp", 's');
+    become_idle();
+    pair_set_paused(true);
+    OK(mount_sim_rename(writer, "tmp", "copy"));
+    OK(mount_sim_remove(writer, "source", false));
+    expire_session();
+    if (_i == 2) {
+        OK(pair_overwrite(other, "/d/tmp", 'x', SMALL));
+        OK(mount_sim_rename(other, "/d/tmp", "/d/theirs"));
+    } else {
+        OK(mount_sim_remove(other, "/d/tmp", false));
+        OK(_i == 1 ? pair_put(other, "/d/tmp", 'x', SMALL) : 0);
+    }
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("source", 's', SMALL));
+    end();
+}
+END_TEST
+
 START_TEST(the_source_of_a_lost_open_copy_stays)
 {
     struct fs_created copy;
@@ -399,6 +422,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_temporary_name_is_reused_after_a_conflict, 0,
                         2);
     tcase_add_loop_test(tcase, the_source_of_a_lost_open_copy_stays, 0, 2);
+    tcase_add_loop_test(tcase, the_source_of_a_removed_temporary_copy_stays, 0,
+                        3);
     tcase_add_loop_test(tcase, the_replay_keeps_the_order_of_calls, 0, 16);
     tcase_add_loop_test(
         tcase, a_log_does_not_precede_the_files_between_its_lines, 0, 4);
