@@ -83,8 +83,7 @@ static void complete(const struct fs_caller *caller,
 
     if (rc == 0) {
         lock_scope_set(&handle->scope, lock,
-                       (struct file_writer){
-                           caller->pid, file_store_n_writes(client->files) });
+                       file_store_writer(client->files, caller->pid));
     }
     if (rc != 0 || (view->attr.ino == 0 && lock->type == FILE_LOCK_NONE)) {
         done(caller->context, rc);
@@ -160,17 +159,28 @@ static void start_wait(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ set and test */
 
-/* file_store_guard() for what was written under the locks that the request
- * ends. */
+/* Secure what was changed under the locks that the request ends. A leased lock
+ * can also pass on by expiring, which sends nothing. The changes under a lock
+ * file, which is not written itself, are therefore sent at once. */
 static int guard_writes(struct fs_file *handle,
                         const Gabion__LockFile *lock,
                         bool must_commit)
 {
+    struct client *client = handle->client;
     struct file_writer writer;
+    bool is_lock_file;
+    int rc;
 
-    return lock_scope_is_ended_by(&handle->scope, lock, &writer)
-               ? file_store_guard(handle->client->files, writer, must_commit)
-               : 0;
+    if (!lock_scope_is_ended_by(&handle->scope, lock, &writer)) {
+        return 0;
+    }
+    is_lock_file = !file_is_written_after(handle->file, writer) &&
+                   !inode_info(handle->inode).is_wal_index;
+    rc = file_store_guard(client->files, writer, must_commit || is_lock_file);
+    return rc == 0 && is_lock_file &&
+                   file_store_writer(client->files, 0).promise > writer.promise
+               ? leases_keep_promises(client->leases)
+               : rc;
 }
 
 int fs_lock_before_close(struct fs_file *handle,

@@ -69,10 +69,12 @@ MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 /* The writes of a thread's process after a moment. */
 struct file_writer {
     pid_t thread;
-    uint64_t after; /* file_store_n_writes() */
+    uint64_t after;   /* the number of earlier writes */
+    uint64_t promise; /* session_order.last at that moment */
 };
 
-uint64_t file_store_n_writes(struct file_store *store);
+/* The moment is now. */
+struct file_writer file_store_writer(struct file_store *store, pid_t thread);
 
 /* Call when a program releases a lock under which it has made these writes.
  * Unless `must_commit`, their data may stay pending if a later
@@ -225,6 +227,10 @@ MUST_CHECK int file_write(struct file *file,
 
 /* The thread has written to the file. 0: the kernel has, for any process. */
 void file_note_writer(struct file *file, pid_t thread);
+
+/* Whether any process has written to the file after the writer's moment, and
+ * has not flushed it. */
+bool file_is_written_after(const struct file *file, struct file_writer writer);
 
 /* Commit pending data, making it visible to other mounts. Errors from
  * background writeback are reported here, once, like close(2) on NFS. */

@@ -48,6 +48,9 @@
 /* A synced or deferred commit of at most this many bytes has them inline. */
 #define FILE_INLINE_WRITE_MAX (64u << 10)
 
+/* How long small writes go inline after a lock has been handed over. */
+#define FILE_HAND_OVER_MS 1000
+
 /* The result of a flush that has stopped waiting for nodes (LOG_WAIT_BRIEF). It
  * is not an error for applications. */
 #define FLUSH_STALLED (-EINPROGRESS)

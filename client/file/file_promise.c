@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/process.h"
 
@@ -109,9 +110,16 @@ void file_trim_promise_locked(struct file *file)
 
 /* ----------------------------------------------------------------- guarding */
 
-uint64_t file_store_n_writes(struct file_store *store)
+struct file_writer file_store_writer(struct file_store *store, pid_t thread)
 {
-    return store->n_writes;
+    return (struct file_writer){
+        thread, store->n_writes, session_order_get(store->config.session).last
+    };
+}
+
+bool file_is_written_after(const struct file *file, struct file_writer writer)
+{
+    return file->order.write_number > writer.after;
 }
 
 void file_note_writer(struct file *file, pid_t thread)
@@ -161,14 +169,14 @@ static bool guard(struct file *file)
 
 /* Add the dirty files with a later write to the list. Errors: -ENOMEM */
 static int list_written(struct file_store *store,
-                        uint64_t after,
+                        struct file_writer writer,
                         struct file_list *list)
 {
     struct file *file;
 
     LOCK_GUARD(&store->lock);
     TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (file->order.write_number <= after) {
+        if (!file_is_written_after(file, writer)) {
             continue;
         }
         if (ARRAY_GROW(&list->files, list->n) != 0) {
@@ -185,7 +193,7 @@ int file_store_guard(struct file_store *store,
                      bool must_commit)
 {
     struct file_list list = { .n = 0 };
-    int rc = list_written(store, writer.after, &list);
+    int rc = list_written(store, writer, &list);
 
     for (size_t i = 0; i < list.n && rc == 0; i++) {
         struct file *file = list.files[i];
@@ -194,6 +202,7 @@ int file_store_guard(struct file_store *store,
         if (!is_all_promised(file) &&
             (thread == 0 || process_is_same(thread, writer.thread)) &&
             (!guard(file) || must_commit)) {
+            file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
             rc = file_flush_keep_errors(file);
             rc = file->since != OP_POSITION_NONE ? rc : 0;
         }

@@ -19,9 +19,6 @@
 /* Minimum interval between messages about background failures. */
 #define LOG_PERIOD_MS 10000
 
-/* How long small writes go inline after a lock has been handed over. */
-#define HAND_OVER_MS 1000
-
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
 
@@ -460,7 +457,7 @@ static bool prepare_hand_over(struct file *file, uint64_t flushed)
     struct session *session = file->store->config.session;
 
     if (file->promised == 0) {
-        file->urgent_until_ms = clock_mono_ms() + HAND_OVER_MS;
+        file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
     }
     file_store_disowned(file->store, file->ino);
     if (session_order_reach(session, file_shard(file)) != SESSION_IS_DOWN &&

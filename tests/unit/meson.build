@@ -354,7 +354,7 @@ wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_nam
 wrapped += { 'mount_inodes': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_progress': wrapped['mount_order'] + [
-  'file_order_change', 'file_store_guard', 'file_store_hand_over',
+  'file_order_change', 'file_store_hand_over', 'lock_scope_is_ended_by',
   'session_order_hold', 'session_order_hold_locked', 'session_order_release', 'session_order_release_locked'] }
 wrapped += { 'mount_turns': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }

@@ -52,14 +52,13 @@ int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed)
                : __real_file_store_hand_over(store, flushed);
 }
 
-WRAP(file_store_guard);
-int __wrap_file_store_guard(struct file_store *store,
-                            struct file_writer of,
-                            bool must_commit)
+WRAP(lock_scope_is_ended_by);
+bool __wrap_lock_scope_is_ended_by(struct lock_scope *scope,
+                                   const Gabion__LockFile *lock,
+                                   struct file_writer *ret_writer)
 {
-    return plant == PLANT_NO_HAND_OVER
-               ? 0
-               : __real_file_store_guard(store, of, must_commit);
+    return plant != PLANT_NO_HAND_OVER &&
+           __real_lock_scope_is_ended_by(scope, lock, ret_writer);
 }
 
 /* If no promise is counted, no shard is ever open. */
@@ -145,6 +144,16 @@ static int write_byte(struct fd *fd, unsigned offset)
 
     ops_table.write(&req, fd->node, "x", 1, offset, &fd->fi);
     return mount_sim_end(&req);
+}
+
+/* From another process than the one that takes locks. */
+static int write_as_stranger(struct fd *fd, unsigned offset, size_t size)
+{
+    static const uint8_t many[100000];
+    const struct fs_caller caller = { .client = pair_client(fd->mount),
+                                      .pid = INT32_MAX };
+
+    return fs_write(&caller, ops_handle(&fd->fi), offset, many, size);
 }
 
 static int lock_fd(struct fd *fd, int how)
@@ -342,7 +351,8 @@ END_TEST
 
 /* -------------------------------------------------------------------- locks */
 
-/* Bit 0 of `how`: the lock is leased; bit 1: it ends with a close. */
+/* Bit 0 of `how`: the lock is leased; bit 1: it ends with a close; bit 2: the
+ * writer stalls before the other mount asks for it. */
 static bool lock_guards_all(int how, enum plant planted)
 {
     struct fd lock;
@@ -363,15 +373,16 @@ static bool lock_guards_all(int how, enum plant planted)
     OK(lock_fd(&lock, LOCK_EX));
     OK(mount_sim_mkdir(writer, "far/new"));
     OK(pair_put(writer, "far/new/closed", 'c', FILE_SIZE));
-    OK(write_byte(&data, 0));
-    OK(how / 2 == 0 ? lock_fd(&lock, LOCK_UN) : close_fd(&lock));
-    OK(lock_fd(&next, LOCK_EX));
+    OK((how & 4) == 0 ? write_as_stranger(&data, 0, 1) : write_byte(&data, 0));
+    OK((how & 2) == 0 ? lock_fd(&lock, LOCK_UN) : close_fd(&lock));
+    OK((how & 4) == 0 ? lock_fd(&next, LOCK_EX) : 0);
     pair_set_paused(true);
     pair_wait_s(EXPIRY_S);
+    OK(lock_fd(&next, LOCK_EX));
     guards =
         size_of("far/data") == 1 && pair_has("far/new/closed", 'c', FILE_SIZE);
     pair_set_paused(false);
-    OK(how / 2 == 0 ? close_fd(&lock) : 0);
+    OK((how & 2) == 0 ? close_fd(&lock) : 0);
     OK(close_fd(&next));
     OK(close_fd(&data));
     end();
@@ -444,7 +455,6 @@ END_TEST
 
 START_TEST(another_programs_stuck_data_holds_up_no_lock)
 {
-    static const uint8_t many[100000];
     struct fd lock;
     struct fd stuck;
     struct fd data;
@@ -461,9 +471,7 @@ START_TEST(another_programs_stuck_data_holds_up_no_lock)
     OK(open_fd(writer, "data", &data));
     OK(lock_fd(&lock, LOCK_EX));
     pair_set_nodes(2, FAKE_GONE);
-    OK(fs_write(
-        &(struct fs_caller){ .client = pair_client(writer), .pid = INT32_MAX },
-        ops_handle(&stuck.fi), 1, many, sizeof many));
+    OK(write_as_stranger(&stuck, 1, 100000));
     OK(write_byte(&data, 100000));
     since_ms = clock_mono_ms(); /* simulated */
     OK(lock_fd(&lock, LOCK_UN));
@@ -511,6 +519,7 @@ START_TEST(a_lock_never_passes_on_without_its_holders_data)
     OK(lock_fd(&lock, LOCK_EX));
     pair_set_nodes(2, FAKE_GONE);
     OK(pthread_create(&thread, NULL, restart_nodes, NULL));
+    OK(write_byte(&lock, 0)); /* or even a leased unlock would commit */
     for (unsigned i = 0; i < n; i++) {
         struct fuse_req req = mount_sim_begin(writer);
 
@@ -592,7 +601,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_planted_bug_lets_a_marker_precede_the_work,
                         PLANT_ANY_SHARD, PLANT_EARLY_COMMIT + 1);
     tcase_add_loop_test(tcase, a_lock_passes_on_with_the_work_in_all_shards, 0,
-                        4);
+                        8);
     tcase_add_test(tcase, a_transaction_survives_its_mount);
     tcase_add_loop_test(tcase, another_programs_stuck_data_holds_up_no_lock, 0,
                         2);
