@@ -82,11 +82,13 @@ static void add_late(struct cluster_pause *pause, uint64_t session)
     }
 }
 
-static int flush(struct cluster_pause *pause, struct errmsg *msg)
+static int flush(struct cluster_pause *pause,
+                 int64_t search_ms,
+                 struct errmsg *msg)
 {
     int rc;
 
-    call_all(pause, FLUSH_MS, 0);
+    call_all(pause, FLUSH_MS, search_ms);
     rc = shard_calls_check(pause->calls, -ESTALE, msg);
     pause->n_late = 0;
     for (size_t i = 0; rc == 0 && i < pause->calls->map->n_shards; i++) {
@@ -112,11 +114,13 @@ int cluster_pause_flush(struct rpc_client *rpc,
 {
     struct shard_calls calls = { .rpc = rpc, .map = map };
     struct cluster_pause pause = { .calls = &calls };
-    int rc = find_leaders(&pause, msg);
+    int rc;
 
-    if (rc == 0) {
-        rc = flush(&pause, msg);
-    }
+    /* The short calls only get past unresponsive nodes quickly. No attempt
+     * follows this one, so the flush itself waits for a shard that is still
+     * new, or whose leader resigns or fails meanwhile. */
+    (void)find_leaders(&pause, NULL);
+    rc = flush(&pause, FLUSH_MS + CALL_MS + LEADER_MS, msg);
     shard_calls_close(&calls);
     return rc;
 }
@@ -228,7 +232,7 @@ static int attempt(struct cluster_pause *pause,
         return rc;
     }
     if (!*is_flushed) {
-        rc = flush(pause, msg);
+        rc = flush(pause, 0, msg);
         *is_flushed = rc == 0;
     }
     if (rc == 0 && pause->prepare != NULL) {

@@ -26,6 +26,7 @@ static struct fake {
     atomic_bool has_no_leader;
     atomic_bool loses_pause; /* once */
     atomic_bool is_old;      /* it knows no flush */
+    atomic_int n_flushes_to_refuse;
     atomic_bool is_paused[2];
     atomic_int n_polls;
     int n_captures;
@@ -47,7 +48,8 @@ static void serve(struct rpc_request *rpc, void *context)
     reply.prepared = &parts;
     reply.committed = &part.number;
     reply.late_session = &session;
-    if (is_second && fake.has_no_leader) {
+    if (is_second && (fake.has_no_leader || (request->flush_ms > 0 &&
+                                             fake.n_flushes_to_refuse-- > 0))) {
         reply.error = EREMCHG;
     } else if (request->flush_ms > 0 && !fake.is_old) {
         reply.n_late_session = 1;
@@ -141,6 +143,14 @@ START_TEST(shard_without_a_leader_pauses_no_other)
 }
 END_TEST
 
+START_TEST(flush_waits_for_an_election)
+{
+    fake.n_flushes_to_refuse = 5;
+    ck_assert_int_eq(cluster_pause_flush(calls.rpc, map, &msg), 0);
+    ck_assert_int_lt(fake.n_flushes_to_refuse, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster_pause");
@@ -154,6 +164,7 @@ int main(void)
         tcase, late_mount_is_recorded_once_and_old_nodes_need_no_flush, 0, 2);
     tcase_add_test(tcase, lost_pause_repeats_the_attempt);
     tcase_add_test(tcase, shard_without_a_leader_pauses_no_other);
+    tcase_add_test(tcase, flush_waits_for_an_election);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
