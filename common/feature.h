@@ -24,6 +24,10 @@
 /* Shards enforce the retention of files, for S3 object lock. */
 #define FEATURE_LEVEL_RETENTION FEATURE_LEVEL_GRANTS
 
+/* The pins of directories can end, and inodes record when they were moved. */
+#define FEATURE_LEVEL_UNPINNING FEATURE_LEVEL_REVOCATION
+#define FEATURE_LEVEL_ARRIVALS  FEATURE_LEVEL_REVOCATION
+
 /* Inodes record their names, and shards keep usage sums and quotas. */
 #define FEATURE_LEVEL_USAGE FEATURE_LEVEL_GRANTS
 

@@ -82,6 +82,11 @@ int validate_set_retention(const Gabion__Op *op, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_inode(op->set_retention->ino, msg);
     }
+    if (rc == 0) {
+        rc = REQUIRE((unsigned)op->set_retention->pin <=
+                         GABION__PIN_CHANGE__PIN_END,
+                     msg, "unknown change of a pin");
+    }
     return rc != 0 ? rc : validate_retention(op->set_retention->retention, msg);
 }
 

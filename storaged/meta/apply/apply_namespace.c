@@ -10,6 +10,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
+#include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/parents.h"
 
@@ -260,9 +261,10 @@ void apply_add_link(const struct apply *apply,
                     struct meta_inode *inode,
                     uint64_t parent)
 {
-    inode->ctime_ns = apply->op->now_ns;
+    meta_inode_note_arrival(apply->db, inode, apply->op->now_ns);
     if (meta_inode_is_directory(inode)) {
         assert(inode->nlink == 0 && inode->size == 0);
+        meta_retention_unpin(apply->db, inode);
         inode->nlink = 2;
         inode->parent = parent;
     } else {
@@ -577,7 +579,7 @@ static int move_inode(const struct apply *apply,
                       struct rename_end *from,
                       const struct rename_end *to)
 {
-    from->inode.ctime_ns = apply->op->now_ns;
+    meta_inode_note_arrival(apply->db, &from->inode, apply->op->now_ns);
     if (meta_inode_is_directory(&from->inode)) {
         from->inode.parent = to->directory->ino;
     }

@@ -255,7 +255,7 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     int rc = get(work, step->ino, &inode);
 
     if (rc == 0) {
-        rc = meta_inode_is_retained(&inode->inode) ? -EPERM
+        rc = meta_retention_bars_link(work->apply->db, &inode->inode) ? -EPERM
              : step->restores.len > 0 ? leave_trash(work, step, inode)
                                       : apply_check_link(&inode->inode);
     }
@@ -324,7 +324,8 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     if (meta_inode_is_retained(&inode->inode)) {
         return -EPERM;
     }
-    inode->inode.ctime_ns = work->apply->op->now_ns;
+    meta_inode_note_arrival(work->apply->db, &inode->inode,
+                            work->apply->op->now_ns);
     if (meta_inode_is_directory(&inode->inode)) {
         inode->inode.parent = step->parent;
     }

@@ -43,6 +43,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/apply/apply_part.h"
+#include "storaged/meta/db/meta_retention.h"
 
 /* ------------------------------------------------------------------- begin */
 
@@ -392,7 +393,7 @@ static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
         .nlink = attr->nlink,
         .uid = attr->uid,
         .gid = attr->gid,
-        .rdev = attr->rdev,
+        .rdev = attr->arrived_ns != 0 ? (uint64_t)attr->arrived_ns : attr->rdev,
         .size = attr->size,
         .allocated = attr->allocated,
         .atime_ns = attr->atime_ns,
@@ -403,7 +404,7 @@ static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
         .has_annotation = attr->has_annotation,
         .parent = attr->parent,
         .policy = attr->policy,
-        .flags = attr->is_retained ? META_INODE_RETAINED : 0,
+        .flags = meta_retention_flags(attr),
     };
 }
 

@@ -134,7 +134,7 @@ static int retain(struct apply *apply,
     int rc;
 
     if (op->retention == NULL && meta_inode_is_directory(inode)) {
-        inode->flags |= META_INODE_RETAINED;
+        meta_retention_change_pin(apply->db, inode, op);
         return 0;
     }
     if (op->retention == NULL || !S_ISREG(inode->mode)) {
@@ -270,8 +270,10 @@ void apply_publish_update(const struct apply *apply,
 {
     if (op->from_parent == 0) {
         inode->nlink++;
+        inode->ctime_ns = apply->op->now_ns;
+    } else {
+        meta_inode_note_arrival(apply->db, inode, apply->op->now_ns);
     }
-    inode->ctime_ns = apply->op->now_ns;
     if (op->properties != NULL) {
         inode->mode = S_IFREG | op->properties->mode;
         inode->uid = op->properties->uid;

@@ -399,6 +399,17 @@ int meta_inode_delete(struct meta_db *db, uint64_t ino)
     return rc;
 }
 
+void meta_inode_note_arrival(const struct meta_db *db,
+                             struct meta_inode *inode,
+                             int64_t now_ns)
+{
+    inode->ctime_ns = now_ns;
+    if (meta_inode_has_arrival(inode) &&
+        meta_db_feature_level(db) >= FEATURE_LEVEL_ARRIVALS) {
+        inode->arrived_ns = now_ns;
+    }
+}
+
 Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
 {
     Gabion__Attr *attr = malloc(sizeof *attr);
@@ -412,7 +423,11 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->nlink = inode->nlink;
     attr->uid = inode->uid;
     attr->gid = inode->gid;
-    attr->rdev = inode->rdev;
+    if (meta_inode_has_arrival(inode)) {
+        attr->arrived_ns = inode->arrived_ns;
+    } else {
+        attr->rdev = inode->rdev;
+    }
     attr->size = inode->size;
     /* Extents in cuts still count, also beyond the size (meta_cut.h). */
     attr->allocated = MIN(inode->allocated, inode->size);
@@ -425,7 +440,8 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->has_annotation = inode->has_annotation;
     attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;
-    attr->is_retained = meta_inode_is_retained(inode);
+    attr->loose_pin = meta_inode_loose_pin(inode);
+    attr->is_retained = meta_inode_is_retained(inode) && attr->loose_pin == 0;
     return attr;
 }
 

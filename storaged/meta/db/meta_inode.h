@@ -35,6 +35,10 @@ struct meta_change_mark {
  * the column `mode`, so other inodes pay nothing for them. */
 #define META_INODE_RETAINED      1u /* a retained file or a pinned directory */
 #define META_INODE_HAS_RETENTION 2u /* has a row in the table `retention` */
+#define META_INODE_LOOSE         4u /* the directory's pin is loose */
+/* The number of the directory's latest loose pin. */
+#define META_INODE_PIN_SHIFT 16
+#define META_INODE_PIN_MAX   0x7fffu
 
 /* Further flags: see storaged/meta/usage/parents.h. */
 #define META_INODE_COUNTED                                                   \
@@ -48,7 +52,10 @@ struct meta_inode {
     uint32_t nlink; /* directories: 2 + subdirectories */
     uint32_t uid;
     uint32_t gid;
-    uint64_t rdev;      /* of device files */
+    union {                 /* the column `rdev` */
+        uint64_t rdev;      /* of device files */
+        int64_t arrived_ns; /* of files and directories: see Attr */
+    };
     uint64_t size;      /* bytes; directories: entries */
     uint64_t allocated; /* bytes covered by extents */
     int64_t atime_ns;
@@ -106,6 +113,12 @@ MUST_CHECK int meta_inode_put_parent(struct meta_db *db,
 MUST_CHECK int meta_inode_make_orphan(struct meta_db *db,
                                       struct meta_inode *inode);
 
+/* Set the times of an existing inode that gets another name. The caller writes
+ * the inode. */
+void meta_inode_note_arrival(const struct meta_db *db,
+                             struct meta_inode *inode,
+                             int64_t now_ns);
+
 /* Set `has_annotation` in the inode and in its cached copy. */
 void meta_inode_note_annotation(struct meta_db *db,
                                 struct meta_inode *inode,
@@ -135,6 +148,19 @@ MUST_CHECK Gabion__Attr *meta_inode_attr(const struct meta_inode *inode);
 static inline bool meta_inode_is_directory(const struct meta_inode *inode)
 {
     return S_ISDIR(inode->mode);
+}
+
+static inline bool meta_inode_has_arrival(const struct meta_inode *inode)
+{
+    return S_ISREG(inode->mode) || S_ISDIR(inode->mode);
+}
+
+/* The number of the directory's pin if that is loose, and otherwise 0. */
+static inline uint32_t meta_inode_loose_pin(const struct meta_inode *inode)
+{
+    return (inode->flags & META_INODE_LOOSE) != 0
+               ? inode->flags >> META_INODE_PIN_SHIFT
+               : 0;
 }
 
 static inline bool meta_inode_is_retained(const struct meta_inode *inode)

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "common/feature.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* A row of the table. */
@@ -120,6 +121,63 @@ int meta_retention_change(struct meta_db *db,
         retention->anchor = op->retention->anchor;
     }
     return put(db, inode, &state);
+}
+
+void meta_retention_unpin(const struct meta_db *db,
+                          struct meta_inode *directory)
+{
+    assert(meta_inode_is_directory(directory));
+    if (meta_db_feature_level(db) >= FEATURE_LEVEL_UNPINNING) {
+        directory->flags &= ~(META_INODE_RETAINED | META_INODE_LOOSE);
+    }
+}
+
+static uint32_t loose_flags(uint32_t number)
+{
+    return META_INODE_RETAINED | META_INODE_LOOSE |
+           (number & META_INODE_PIN_MAX) << META_INODE_PIN_SHIFT;
+}
+
+void meta_retention_change_pin(const struct meta_db *db,
+                               struct meta_inode *directory,
+                               const Gabion__SetRetention *op)
+{
+    uint32_t latest = directory->flags >> META_INODE_PIN_SHIFT;
+    bool is_loose = meta_inode_loose_pin(directory) != 0;
+
+    assert(meta_inode_is_directory(directory));
+    switch (op->pin) {
+    case GABION__PIN_CHANGE__PIN_LOOSEN:
+        if (meta_inode_is_retained(directory) && !is_loose) {
+            directory->flags &= ~(META_INODE_PIN_MAX << META_INODE_PIN_SHIFT);
+            directory->flags |= loose_flags(latest % META_INODE_PIN_MAX + 1);
+        }
+        break;
+    case GABION__PIN_CHANGE__PIN_END:
+        if (is_loose && op->loose_pin == latest) {
+            meta_retention_unpin(db, directory);
+        }
+        break;
+    default:
+        directory->flags &= ~META_INODE_LOOSE;
+        directory->flags |= META_INODE_RETAINED;
+    }
+}
+
+bool meta_retention_bars_link(const struct meta_db *db,
+                              const struct meta_inode *inode)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_UNPINNING
+               ? meta_inode_is_retained_file(inode)
+               : meta_inode_is_retained(inode);
+}
+
+uint32_t meta_retention_flags(const Gabion__Attr *attr)
+{
+    if (attr->loose_pin != 0) {
+        return loose_flags(attr->loose_pin);
+    }
+    return attr->is_retained ? META_INODE_RETAINED : 0;
 }
 
 int meta_retention_check_drop(struct meta_db *db,

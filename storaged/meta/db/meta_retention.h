@@ -1,7 +1,7 @@
 /* Retention, with which a shard enforces S3 object lock against all clients.
  *
  * A file is *retained* while its period runs or its legal hold is on. A
- * directory is *pinned* from a SetRetention until it is removed. Both have
+ * directory is *pinned* from a SetRetention until R6 ends that. Both have
  * META_INODE_RETAINED, so ops on other inodes never read the table.
  *
  * R1. No client changes the bytes, attributes or xattrs of a retained file.
@@ -16,6 +16,8 @@
  *     governance period may be bypassed.
  * R5. A period ends only by the time that the leader has put into an op.
  *     Op.now_ns, the caller's clock, decides nothing.
+ * R6. A pin ends if it has stayed loose from a PIN_LOOSEN to its PIN_END, or
+ *     when the directory returns from the trash, which it does empty.
  *
  * All functions can fail with the errors of SQLite. */
 #pragma once
@@ -46,6 +48,22 @@ MUST_CHECK int meta_retention_begin(struct meta_db *db,
 MUST_CHECK int meta_retention_change(struct meta_db *db,
                                      struct meta_inode *inode,
                                      const Gabion__SetRetention *op);
+
+/* Apply the op to its directory. The caller writes the inode. */
+void meta_retention_change_pin(const struct meta_db *db,
+                               struct meta_inode *directory,
+                               const Gabion__SetRetention *op);
+
+/* End a pin, from FEATURE_LEVEL_UNPINNING on. The caller writes the inode. */
+void meta_retention_unpin(const struct meta_db *db,
+                          struct meta_inode *directory);
+
+/* Whether a transaction must refuse to link the inode. */
+bool meta_retention_bars_link(const struct meta_db *db,
+                              const struct meta_inode *inode);
+
+/* The flags for which meta_inode_attr() returns these attributes. */
+uint32_t meta_retention_flags(const Gabion__Attr *attr);
 
 /* Check that the inode may lose a name. `parent` is the directory of that name
  * if the op manages retention, and otherwise 0. Errors: -EPERM R2 */

@@ -154,6 +154,10 @@ static bool publishes_acl_or_policy(const Gabion__Op *op)
 
 uint32_t apply_feature_level(const Gabion__Op *op)
 {
+    if (op->body_case == GABION__OP__BODY_SET_RETENTION &&
+        op->set_retention->pin != GABION__PIN_CHANGE__PIN_SET) {
+        return FEATURE_LEVEL_UNPINNING;
+    }
     if (uses_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
     }
