@@ -36,6 +36,7 @@
 #include <sys/types.h>
 
 #include "common/err.h"
+#include "proto/property_table.h"
 
 #include "client/fs.h"
 
@@ -96,6 +97,9 @@ struct fs_info {
     uint64_t size; /* directories: the number of entries */
     int64_t mtime_ns;
     int64_t ctime_ns;
+    /* When it was last renamed, linked by a mount or restored from the trash,
+     * from feature level 4; or 0. */
+    int64_t arrived_ns;
     mode_t mode; /* type and permissions */
     uid_t uid;
     gid_t gid;
@@ -105,7 +109,8 @@ struct fs_info {
     bool has_xattrs;
     struct fs_annotation annotation; /* owned, unless stated otherwise */
     struct fs_retention retention;
-    bool is_retained; /* for a directory: it is pinned */
+    bool is_retained;   /* for a directory: it has a firm pin */
+    uint32_t loose_pin; /* not 0: see fs_whole_loosen_pin() */
 };
 
 /* Free the annotation and zero the struct. Functions zero their `ret_info` when
@@ -416,8 +421,17 @@ MUST_CHECK int fs_whole_retain(struct client *client,
                                const struct fs_info *file,
                                const struct fs_retain *change);
 
-/* Pin a directory: until it is removed, no client can rename or lease it. */
+/* Give a directory a firm pin. No client can rename or lease it then. */
 MUST_CHECK int fs_whole_pin(struct client *client, uint64_t directory);
+
+/* Turn a firm pin into a *loose* one, which binds as well, and has a new number
+ * in `fs_info.loose_pin`. Needs feature level 4. */
+MUST_CHECK int fs_whole_loosen_pin(struct client *client, uint64_t directory);
+
+/* End the pin of a directory if it is still the loose one with this number. */
+MUST_CHECK int fs_whole_end_pin(struct client *client,
+                                uint64_t directory,
+                                uint32_t loose_pin);
 
 /* -------------------------------------------------------------- protection */
 
@@ -432,6 +446,14 @@ MUST_CHECK int fs_whole_get_acl(struct client *client,
                                 const struct fs_info *info,
                                 enum fs_acl_kind kind,
                                 struct fs_acl *ret_acl);
+
+/* Find out whether a directory has its own PROPERTY_QUOTA, PROPERTY_TRASH_RULE
+ * or PROPERTY_SCHEDULE, which are stored outside its inode.
+ * Costs at most one RPC, and needs an administrator's identity. */
+MUST_CHECK int fs_whole_has_rule(struct client *client,
+                                 uint64_t directory,
+                                 enum property property,
+                                 bool *ret_has);
 
 /* Ensure that the cluster has a key for encryption. Costs no RPC once it has.
  * Errors, with the reason in `msg`: -ENOKEY */
@@ -471,6 +493,11 @@ MUST_CHECK int fs_whole_lock(struct client *client,
 /* Release and free the mutex. A failed release is retried in the background.
  * NULL is allowed. */
 void fs_whole_unlock(struct fs_mutex *mutex);
+
+/* Wait until each mutex of the directory that is held now has been released.
+ * Errors: those of fs_whole_lock() */
+MUST_CHECK int fs_whole_await_mutexes(struct client *client,
+                                      uint64_t directory);
 
 /* Get the time on which a majority of the nodes' hosts agree
  * (proto/time/agreed_time.h), in nanoseconds since the epoch. Whatever deletes

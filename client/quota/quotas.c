@@ -168,6 +168,16 @@ uint32_t quotas_owner(const struct quotas *quotas, uint32_t owner)
     return root_only_squash(quotas->config.squash, owner);
 }
 
+int quotas_has_own(struct quotas *quotas, uint64_t directory, bool *ret_has)
+{
+    uint64_t key = quota_key(GABION__QUOTA_KIND__QUOTA_DIRECTORY, directory);
+    bool has_any = session_has_quotas(quotas->config.session);
+    int rc = has_any ? allowances_refresh(&quotas->allowances) : 0;
+
+    *ret_has = has_any && allowances_has_quota(&quotas->allowances, key);
+    return rc;
+}
+
 int quotas_find(struct quotas *quotas,
                 struct quota_target target,
                 struct quota_charge *charge)

@@ -51,6 +51,11 @@ struct quota_charge {
 /* The user or group that an inode gets if this client gives it to `owner`. */
 uint32_t quotas_owner(const struct quotas *quotas, uint32_t owner);
 
+/* Find out whether the directory itself has a quota. */
+MUST_CHECK int quotas_has_own(struct quotas *quotas,
+                              uint64_t directory,
+                              bool *ret_has);
+
 /* Add the target's quotas to a zeroed charge. */
 MUST_CHECK int quotas_find(struct quotas *quotas,
                            struct quota_target target,

@@ -9,5 +9,6 @@ client_sources += files(
   'whole_mutex.c',
   'whole_publish.c',
   'whole_reader.c',
+  'whole_rules.c',
   'whole_submit.c',
 )

@@ -302,13 +302,36 @@ int fs_whole_retain(struct client *client,
     return rc == -EIDRM || rc == -ENOENT ? -ESTALE : rc;
 }
 
-int fs_whole_pin(struct client *client, uint64_t directory)
+static int change_pin(struct client *client,
+                      uint64_t directory,
+                      Gabion__PinChange change,
+                      uint32_t loose_pin)
 {
     Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
     Gabion__Op op = session_op(&body.base);
 
     body.ino = directory;
+    body.pin = change;
+    body.loose_pin = loose_pin;
     return whole_submit(client, on_inode(directory), &op, NULL);
+}
+
+int fs_whole_pin(struct client *client, uint64_t directory)
+{
+    return change_pin(client, directory, GABION__PIN_CHANGE__PIN_SET, 0);
+}
+
+int fs_whole_loosen_pin(struct client *client, uint64_t directory)
+{
+    return change_pin(client, directory, GABION__PIN_CHANGE__PIN_LOOSEN, 0);
+}
+
+int fs_whole_end_pin(struct client *client,
+                     uint64_t directory,
+                     uint32_t loose_pin)
+{
+    return change_pin(client, directory, GABION__PIN_CHANGE__PIN_END,
+                      loose_pin);
 }
 
 /* ---------------------------------------------------------------- policies */

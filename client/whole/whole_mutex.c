@@ -1,6 +1,7 @@
 /* Mutexes, as locks on single bytes of a directory. The kernel does not pass
  * locks on directories to a mount, so programs cannot interfere. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
@@ -78,4 +79,52 @@ void fs_whole_unlock(struct fs_mutex *mutex)
     rc = file_locks_set(mutex->client->locks, lock, &mutex->holder, &unused);
     (void)rc; /* free_mutex() retries */
     free_mutex(mutex);
+}
+
+/* Find any mutex from `first` to `last` that is held. Errors: -ESRCH none is */
+static int find_held(struct client *client,
+                     uint64_t directory,
+                     uint64_t first,
+                     uint64_t last,
+                     uint64_t *ret_slot)
+{
+    Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
+    Gabion__LockFile found;
+    int rc;
+
+    lock.ino = directory;
+    lock.owner = inode_table_now(client->inodes);
+    lock.type = FILE_LOCK_EXCLUSIVE;
+    lock.first = first;
+    lock.last = last;
+    rc = file_locks_find(client->locks, &lock, &found, NULL);
+    if (rc != 0 || found.type == FILE_LOCK_NONE) {
+        return rc != 0 ? rc : -ESRCH;
+    }
+    *ret_slot = MIN(MAX(found.first, first), last);
+    return 0;
+}
+
+/* A lock on the whole range would make all other users wait for the slowest
+ * one. So this passes through the held mutexes singly, from the lowest up. */
+int fs_whole_await_mutexes(struct client *client, uint64_t directory)
+{
+    const uint64_t end = (uint64_t)INT64_MAX + 1;
+    uint64_t first = 0;  /* those below have been free */
+    uint64_t held = end; /* the lowest that was found from `first` on */
+    int rc = 0;
+
+    while (rc == 0) {
+        rc = first < held ? find_held(client, directory, first, held - 1, &held)
+                          : -ESRCH;
+        if (rc == -ESRCH && held != end) {
+            struct fs_mutex *mutex = NULL;
+
+            rc = fs_whole_lock(client, directory, held, true, &mutex);
+            fs_whole_unlock(mutex);
+            first = held + 1;
+            held = end;
+        }
+    }
+    return rc == -ESRCH ? 0 : rc;
 }

@@ -1,0 +1,71 @@
+/* The rules that an administrator has set on a directory. */
+#include <assert.h>
+
+#include "common/feature.h"
+#include "proto/snapshot/snapshot_client.h"
+
+#include "client/quota/quotas.h"
+#include "client/whole/whole_impl.h"
+
+/* session_has_trash() lags behind a new rule, so the shard is always queried.
+ */
+static int has_trash_rule(struct client *client,
+                          uint64_t directory,
+                          bool *ret_has)
+{
+    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
+    Gabion__ReadTrashReply *reply = NULL;
+    int rc;
+
+    request.directory = directory;
+    rc = meta_client_read(client->meta, directory, "/gabion.Meta/ReadTrash",
+                          &request.base, &gabion__read_trash_reply__descriptor,
+                          &reply);
+    for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
+        if (reply->rule[i]->ino == directory) {
+            *ret_has = reply->rule[i]->is_set;
+        }
+    }
+    gabion__read_trash_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+static int has_schedule(struct client *client,
+                        uint64_t directory,
+                        bool *ret_has)
+{
+    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
+    Gabion__ListSnapshotsReply *reply = NULL;
+    int rc;
+
+    request.lists_schedules = true;
+    request.after = directory - 1;
+    rc = meta_client_call(client->meta, 0, SNAPSHOT_LIST_METHOD, &request.base,
+                          &gabion__list_snapshots_reply__descriptor, &reply);
+    *ret_has = rc == 0 && reply->n_schedule > 0 &&
+               reply->schedule[0]->directory == directory;
+    gabion__list_snapshots_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int fs_whole_has_rule(struct client *client,
+                      uint64_t directory,
+                      enum property property,
+                      bool *ret_has)
+{
+    int rc;
+
+    *ret_has = false;
+    if (!map_watch_has_level(client->watch, FEATURE_LEVEL_GRANTS)) {
+        return 0;
+    }
+    if (property == PROPERTY_QUOTA) {
+        rc = quotas_has_own(client->quotas, directory, ret_has);
+    } else if (property == PROPERTY_TRASH_RULE) {
+        rc = has_trash_rule(client, directory, ret_has);
+    } else {
+        assert(property == PROPERTY_SCHEDULE);
+        rc = has_schedule(client, directory, ret_has);
+    }
+    return rc == -EOPNOTSUPP ? 0 : rc; /* the shard has not migrated yet */
+}
