@@ -3,6 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/protocol/xml_schema.h"
+
 #define GROUPS_URI "http://acs.amazonaws.com/groups/global/"
 
 struct permission_names {
@@ -216,8 +218,7 @@ static enum s3_error parse_grant(struct s3_request *request,
     const struct grantee_type *type = grantee_types;
     const char *value;
 
-    if (strcmp(grant->name, "Grant") != 0 || grantee == NULL ||
-        grantee->type == NULL || permission == NULL) {
+    if (grantee == NULL || grantee->type == NULL || permission == NULL) {
         return S3_MALFORMED_ACL;
     }
     while (names->name != NULL && strcmp(names->name, permission) != 0) {
@@ -242,7 +243,7 @@ enum s3_error grants_from_xml(struct s3_request *request,
     enum s3_error error = S3_OK;
 
     *ret_grants = (struct grants){ 0 };
-    if (list == NULL || xml_next(list) != NULL) {
+    if (list == NULL || xml_schema_check(request, root) != S3_OK) {
         return S3_MALFORMED_ACL;
     }
     begin(request, ret_grants);

@@ -10,6 +10,7 @@
 #include "gateway/auth/body_source.h"
 #include "gateway/auth/users.h"
 #include "gateway/http/text.h"
+#include "gateway/protocol/xml_schema.h"
 
 /* The CRC32 of no bytes. The JavaScript SDK puts it into every presigned URL,
  * because it has no body when it signs. */
@@ -399,5 +400,5 @@ enum s3_error payload_read_xml(struct s3_request *request,
         return error;
     }
     *ret_root = xml_parse(request->arena, data, size, root_name);
-    return *ret_root != NULL ? S3_OK : S3_MALFORMED_XML;
+    return xml_schema_check(request, *ret_root);
 }

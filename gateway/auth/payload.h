@@ -67,7 +67,8 @@ MUST_CHECK enum s3_error payload_read_all(struct s3_request *request,
                                           const char **ret_data,
                                           size_t *ret_size);
 
-/* Read the body with payload_read_all() and parse it with xml_parse().
+/* Read the body with payload_read_all(), parse it, and check its elements with
+ * xml_schema_check().
  * Errors: S3_MALFORMED_XML, also for an empty body */
 MUST_CHECK enum s3_error payload_read_xml(struct s3_request *request,
                                           const char *root_name,

@@ -6,6 +6,7 @@
 #include "gateway/bucket/handlers.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/reply.h"
+#include "gateway/protocol/xml_schema.h"
 
 #define CONFIGURATION_SIZE_MAX (64u << 10)
 #define REGION_SIZE_MAX        63u
@@ -57,8 +58,9 @@ enum s3_error location_read(struct s3_request *request,
         return error;
     }
     root = xml_parse(request->arena, body, size, "CreateBucketConfiguration");
-    if (root == NULL) {
-        return S3_MALFORMED_XML;
+    error = xml_schema_check(request, root);
+    if (error != S3_OK) {
+        return error;
     }
     for (const struct xml_node *node = root->children; node != NULL;
          node = node->next) {

@@ -14,8 +14,6 @@
 /* Leaves room in the annotation for the bucket's other settings. */
 #define PACKED_SIZE_MAX (FS_ANNOTATION_MAX / 2)
 
-#define NAMES(...) ((const char *const[]){ __VA_ARGS__, NULL })
-
 #define GREATER    "ObjectSizeGreaterThan"
 #define LESS       "ObjectSizeLessThan"
 #define MARKER     "ExpiredObjectDeleteMarker"
@@ -43,42 +41,6 @@ static void refuse(struct parser *parser,
     }
 }
 
-/* Check that the element contains only the listed ones, and only Tag twice. */
-static void check_children(struct parser *parser,
-                           const struct xml_node *parent,
-                           const char *const *names)
-{
-    if (parent->text[strspn(parent->text, " \t\r\n")] != '\0') {
-        refuse(parser, S3_MALFORMED_XML, parent->name, "cannot contain text");
-    }
-    for (const struct xml_node *child = parent->children;
-         child != NULL && parser->error == S3_OK; child = child->next) {
-        const char *const *name = names;
-
-        while (*name != NULL && strcmp(*name, child->name) != 0) {
-            name++;
-        }
-        if (*name == NULL ||
-            (strcmp(*name, "Tag") != 0 && xml_next(child) != NULL)) {
-            refuse(parser, S3_MALFORMED_XML, child->name,
-                   "is unknown, misplaced or repeated");
-        }
-    }
-}
-
-/* The text of a child, or NULL if there is no such child. */
-static const char *get_text(struct parser *parser,
-                            const struct xml_node *parent,
-                            const char *name)
-{
-    const struct xml_node *child = xml_child(parent, name);
-
-    if (child != NULL && child->children != NULL) {
-        refuse(parser, S3_MALFORMED_XML, name, "cannot contain elements");
-    }
-    return child != NULL ? child->text : NULL;
-}
-
 /* The number in a child that must exist. */
 static uint64_t get_number(struct parser *parser,
                            const struct xml_node *parent,
@@ -86,7 +48,7 @@ static uint64_t get_number(struct parser *parser,
                            uint64_t min,
                            uint64_t max)
 {
-    const char *text = get_text(parser, parent, name);
+    const char *text = xml_child_text(parent, name);
     uint64_t number = 0;
 
     if (text == NULL) {
@@ -108,7 +70,7 @@ static uint32_t get_days(struct parser *parser,
 
 static void parse_prefix(struct parser *parser, const struct xml_node *parent)
 {
-    const char *prefix = get_text(parser, parent, "Prefix");
+    const char *prefix = xml_child_text(parent, "Prefix");
 
     if (prefix == NULL) {
         return;
@@ -123,10 +85,9 @@ static void parse_prefix(struct parser *parser, const struct xml_node *parent)
 static void parse_tag(struct parser *parser, const struct xml_node *tag)
 {
     Gabion__S3__LifecycleRule *rule = parser->rule;
-    const char *key = get_text(parser, tag, "Key");
-    const char *value = get_text(parser, tag, "Value");
+    const char *key = xml_child_text(tag, "Key");
+    const char *value = xml_child_text(tag, "Value");
 
-    check_children(parser, tag, NAMES("Key", "Value"));
     if (key == NULL || key[0] == '\0') {
         refuse(parser, S3_MALFORMED_XML, "Tag", "needs a Key");
         return;
@@ -147,7 +108,6 @@ static void parse_conditions(struct parser *parser,
     Gabion__S3__LifecycleRule *rule = parser->rule;
     size_t n_tags = xml_count(parent, "Tag");
 
-    check_children(parser, parent, NAMES("Prefix", "Tag", GREATER, LESS));
     parse_prefix(parser, parent);
     if (xml_child(parent, GREATER) != NULL) {
         rule->size_min = get_number(parser, parent, GREATER, 0, INT64_MAX) + 1;
@@ -181,6 +141,9 @@ static void parse_filter(struct parser *parser, const struct xml_node *filter)
         refuse(parser, S3_MALFORMED_XML, "Filter",
                "needs And around several conditions");
     }
+    if (all != NULL && all->children == NULL) {
+        refuse(parser, S3_MALFORMED_XML, "And", "needs a condition");
+    }
     parser->rule->has_filter = true;
     parser->rule->has_and = all != NULL;
     parse_conditions(parser, all != NULL ? all : filter);
@@ -201,10 +164,9 @@ static void parse_date(struct parser *parser, const char *text)
 static void parse_expiration(struct parser *parser, const struct xml_node *node)
 {
     Gabion__S3__LifecycleRule *rule = parser->rule;
-    const char *date = get_text(parser, node, "Date");
-    const char *marker = get_text(parser, node, MARKER);
+    const char *date = xml_child_text(node, "Date");
+    const char *marker = xml_child_text(node, MARKER);
 
-    check_children(parser, node, NAMES("Days", "Date", MARKER));
     if (xml_child(node, "Days") != NULL) {
         rule->days = get_days(parser, node, "Days");
     }
@@ -227,7 +189,6 @@ static void parse_expiration(struct parser *parser, const struct xml_node *node)
 
 static void parse_noncurrent(struct parser *parser, const struct xml_node *node)
 {
-    check_children(parser, node, NAMES("NoncurrentDays", NEWER));
     parser->rule->noncurrent_days = get_days(parser, node, "NoncurrentDays");
     if (xml_child(node, NEWER) != NULL) {
         parser->rule->n_newer_versions =
@@ -239,7 +200,6 @@ static void parse_abort(struct parser *parser, const struct xml_node *node)
 {
     Gabion__S3__LifecycleRule *rule = parser->rule;
 
-    check_children(parser, node, NAMES("DaysAfterInitiation"));
     rule->upload_days = get_days(parser, node, "DaysAfterInitiation");
     if (rule->n_tags > 0 || rule->size_min > 0 || rule->size_below > 0) {
         refuse(parser, S3_INVALID_REQUEST, ABORT,
@@ -275,16 +235,13 @@ static void parse_actions(struct parser *parser, const struct xml_node *node)
 static void parse_rule(struct parser *parser, const struct xml_node *node)
 {
     const struct xml_node *filter = xml_child(node, "Filter");
-    const char *status = get_text(parser, node, "Status");
+    const char *status = xml_child_text(node, "Status");
 
     if (xml_child(node, "Transition") != NULL ||
         xml_child(node, "NoncurrentVersionTransition") != NULL) {
         refuse(parser, S3_INVALID_STORAGE_CLASS, "Transition",
                "is not possible: the only storage class is STANDARD");
     }
-    check_children(parser, node,
-                   NAMES("ID", "Status", "Prefix", "Filter", "Expiration",
-                         NONCURRENT, ABORT));
     if (status != NULL && strcmp(status, "Enabled") == 0) {
         parser->rule->is_enabled = true;
     } else if (status == NULL || strcmp(status, "Disabled") != 0) {
@@ -296,6 +253,10 @@ static void parse_rule(struct parser *parser, const struct xml_node *node)
         parse_filter(parser, filter);
     }
     parse_actions(parser, node);
+    if (filter == NULL && !parser->rule->has_prefix) {
+        refuse(parser, S3_MALFORMED_XML, "Rule",
+               "needs a Filter or a Prefix; an empty one selects all keys");
+    }
 }
 
 /* `lifecycle` has the earlier rules. */
@@ -304,7 +265,7 @@ static void parse_id(struct parser *parser,
                      const Gabion__S3__Lifecycle *lifecycle)
 {
     struct arena *arena = parser->request->arena;
-    const char *id = get_text(parser, node, "ID");
+    const char *id = xml_child_text(node, "ID");
 
     if (id == NULL || id[0] == '\0') {
         id = arena_printf(arena, "%016" PRIx64,

@@ -1,7 +1,4 @@
-/* Lifecycle rules in XML.
- *
- * The parser refuses every element that it does not know, because a rule whose
- * filter were ignored would delete too much. */
+/* Lifecycle rules in XML. */
 #pragma once
 
 #include "gateway/protocol/request.h"
@@ -9,8 +6,9 @@
 #include "gateway/protocol/xml_writer.h"
 #include "gateway/store/annotation.h"
 
-/* Set the rules of `lifecycle` from a LifecycleConfiguration, in the request's
- * arena. A rule without an ID gets one from `lifecycle->generation`.
+/* Set the rules of `lifecycle` from a LifecycleConfiguration that has passed
+ * xml_schema_check(), in the request's arena. A rule without an ID gets one
+ * from `lifecycle->generation`.
  *
  * Errors: S3_MALFORMED_XML, S3_INVALID_ARGUMENT, S3_INVALID_REQUEST;
  *         S3_INVALID_STORAGE_CLASS a rule has a transition */

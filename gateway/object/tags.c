@@ -6,6 +6,7 @@
 
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
+#include "gateway/protocol/xml_schema.h"
 
 #define KEY_LENGTH_MAX   128u
 #define VALUE_LENGTH_MAX 256u
@@ -160,9 +161,13 @@ enum s3_error tags_parse_header(struct s3_request *request,
 
     *ret_tags = (struct tags){ 0 };
     if (xml != NULL) {
-        return tags_parse_xml(
-            request, xml_parse(request->arena, xml, strlen(xml), "Tagging"),
-            TAGS_PER_OBJECT_MAX, ret_tags);
+        const struct xml_node *root =
+            xml_parse(request->arena, xml, strlen(xml), "Tagging");
+        enum s3_error error = xml_schema_check(request, root);
+
+        return error != S3_OK ? error
+                              : tags_parse_xml(request, root,
+                                               TAGS_PER_OBJECT_MAX, ret_tags);
     }
     return query != NULL ? parse_query(request, query, ret_tags) : S3_OK;
 }

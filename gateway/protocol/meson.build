@@ -9,5 +9,6 @@ gateway_sources += files(
   'route.c',
   'unimplemented.c',
   'xml_reader.c',
+  'xml_schema.c',
   'xml_writer.c',
 )

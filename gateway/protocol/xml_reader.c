@@ -65,7 +65,11 @@ static void on_start(void *context, const char *name, const char **attributes)
 static void on_text(void *context, const char *data, int size)
 {
     struct tree_builder *builder = context;
+    struct xml_node *node = builder->open[builder->depth].node;
 
+    for (int i = 0; i < size && node != NULL && !node->has_text; i++) {
+        node->has_text = strchr(" \t\r\n", data[i]) == NULL;
+    }
     text_add_bytes(&builder->text, data, (size_t)size);
 }
 

@@ -4,6 +4,7 @@
  * document type declaration is refused, so there are no entities to expand. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/memory/arena.h"
@@ -21,6 +22,7 @@ struct xml_node {
     const char *type; /* the attribute xsi:type, or NULL; others are ignored */
     const struct xml_node *children; /* the first child, or NULL */
     const struct xml_node *next;     /* the next sibling, or NULL */
+    bool has_text; /* other than white space, also between child elements */
 };
 
 /* Parse a document and return its root. Returns NULL if it is malformed,

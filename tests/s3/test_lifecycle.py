@@ -44,6 +44,9 @@ class Rules(LifecycleTestCase):
         expire = "<Expiration><Days>1</Days></Expiration>"
         for content, code in [
                 (f"<Filter><Suffix>a</Suffix></Filter>{expire}", "MalformedXML"),
+                (expire, "MalformedXML"),
+                (f"<Filter><And/></Filter>{expire}", "MalformedXML"),
+                (f"<Filter>logs/<Prefix/></Filter>{expire}", "MalformedXML"),
                 (f"<Filter>logs/</Filter>{expire}", "MalformedXML"),
                 (f"<Prefix><A>logs/</A></Prefix>{expire}", "MalformedXML"),
                 (f"<Filter/><Filter><Prefix>a</Prefix></Filter>{expire}", "MalformedXML"),

@@ -5,6 +5,7 @@ import datetime
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 
@@ -87,6 +88,43 @@ class Requests(LockTestCase):
             with self.subTest(key=key, arguments=arguments), self.assertFails(400):
                 self.put(key, **arguments)
         self.assertEqual(self.keys(), [])
+
+    def test_no_element_of_a_protection_or_deletion_is_ignored(self):
+        """Each document gets an unknown element in each place, and each value twice."""
+        date = after(days=1).strftime("%FT%TZ")
+        self.put("key")
+        for target, path, content in [
+                ("/key?retention", "Retention",
+                 f"<Mode>GOVERNANCE</Mode><RetainUntilDate>{date}</RetainUntilDate>"),
+                ("/key?legal-hold", "LegalHold", "<Status>ON</Status>"),
+                ("/key?tagging", "Tagging/TagSet/Tag", "<Key>a</Key><Value>b</Value>"),
+                ("/key?acl", "AccessControlPolicy/AccessControlList", ""),
+                ("?object-lock", "ObjectLockConfiguration",
+                 "<ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+                 "<Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>"),
+                ("?versioning", "VersioningConfiguration", "<Status>Enabled</Status>"),
+                ("?lifecycle", "LifecycleConfiguration/Rule",
+                 "<Status>Enabled</Status><Prefix>a</Prefix>"
+                 "<Expiration><Days>9</Days></Expiration>"),
+                ("?encryption",
+                 "ServerSideEncryptionConfiguration/Rule/ApplyServerSideEncryptionByDefault",
+                 "<SSEAlgorithm>AES256</SSEAlgorithm>"),
+                ("?ownershipControls", "OwnershipControls/Rule",
+                 "<ObjectOwnership>ObjectWriter</ObjectOwnership>"),
+                ("?publicAccessBlock", "PublicAccessBlockConfiguration",
+                 "<BlockPublicAcls>true</BlockPublicAcls>"),
+                ("?delete", "Delete/Object", "<Key>key</Key>"),
+                ("-new", "CreateBucketConfiguration", "")]:
+            for name in reversed(path.split("/")):
+                content = f"<{name}>{content}</{name}>"
+            edits = [(end.start(), "<EventHold>ON</EventHold>")
+                     for end in re.finditer("</", content)]
+            edits += [(leaf.start(), leaf[0]) for leaf in re.finditer(r"<\w+>[^<]+</\w+>", content)]
+            for offset, extra in edits + [(0, "")]:
+                body = content[:offset] + extra + content[offset:]
+                reply = s3test.request("POST" if target == "?delete" else "PUT",
+                                       f"/{self.bucket}{target}", {}, body.encode(), self.user)
+                self.assertEqual(reply.status, 400 if extra else 200, body)
 
     def test_compliance_only_grows(self):
         until = after(days=400 * 365)

@@ -1,0 +1,301 @@
+#include "gateway/protocol/xml_schema.h"
+
+#include <assert.h>
+#include <string.h>
+
+enum occurrence {
+    ONCE,
+    MANY,
+};
+
+/* A list of these ends with one that has no name. */
+struct element {
+    const char *name;
+    enum occurrence occurs;
+    const struct element *children; /* NULL: it contains text */
+};
+
+/* For what a handler refuses with an error of its own, and for the list of an
+ * upload's parts, to which clients add the fields of ListParts. */
+static const struct element unchecked[] = { { 0 } };
+
+static const struct element tag[] = {
+    { "Key", ONCE, NULL },
+    { "Value", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element tag_set[] = {
+    { "Tag", MANY, tag },
+    { 0 },
+};
+
+static const struct element tagging[] = {
+    { "TagSet", ONCE, tag_set },
+    { 0 },
+};
+
+static const struct element grantee[] = {
+    { "ID", ONCE, NULL },
+    { "DisplayName", ONCE, NULL },
+    { "URI", ONCE, NULL },
+    { "EmailAddress", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element grant[] = {
+    { "Grantee", ONCE, grantee },
+    { "Permission", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element grants[] = {
+    { "Grant", MANY, grant },
+    { 0 },
+};
+
+static const struct element owner[] = {
+    { "ID", ONCE, NULL },
+    { "DisplayName", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element acl[] = {
+    { "Owner", ONCE, owner },
+    { "AccessControlList", ONCE, grants },
+    { 0 },
+};
+
+static const struct element ownership_rule[] = {
+    { "ObjectOwnership", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element ownership[] = {
+    { "Rule", ONCE, ownership_rule },
+    { 0 },
+};
+
+static const struct element public_access[] = {
+    { "BlockPublicAcls", ONCE, NULL },
+    { "IgnorePublicAcls", ONCE, NULL },
+    { "BlockPublicPolicy", ONCE, NULL },
+    { "RestrictPublicBuckets", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element cors_rule[] = {
+    { "ID", ONCE, NULL },
+    { "AllowedHeader", MANY, NULL },
+    { "AllowedMethod", MANY, NULL },
+    { "AllowedOrigin", MANY, NULL },
+    { "ExposeHeader", MANY, NULL },
+    { "MaxAgeSeconds", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element cors[] = {
+    { "CORSRule", MANY, cors_rule },
+    { 0 },
+};
+
+static const struct element new_bucket[] = {
+    { "LocationConstraint", ONCE, NULL },
+    { "Tags", ONCE, tag_set },
+    { "Location", ONCE, unchecked },
+    { "Bucket", ONCE, unchecked },
+    { 0 },
+};
+
+static const struct element versioning[] = {
+    { "Status", ONCE, NULL },
+    { "MfaDelete", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element cipher[] = {
+    { "SSEAlgorithm", ONCE, NULL },
+    { "KMSMasterKeyID", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element encryption_rule[] = {
+    { "ApplyServerSideEncryptionByDefault", ONCE, cipher },
+    { "BucketKeyEnabled", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element encryption[] = {
+    { "Rule", ONCE, encryption_rule },
+    { 0 },
+};
+
+static const struct element default_retention[] = {
+    { "Mode", ONCE, NULL },
+    { "Days", ONCE, NULL },
+    { "Years", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element lock_rule[] = {
+    { "DefaultRetention", ONCE, default_retention },
+    { 0 },
+};
+
+static const struct element object_lock[] = {
+    { "ObjectLockEnabled", ONCE, NULL },
+    { "Rule", ONCE, lock_rule },
+    { 0 },
+};
+
+static const struct element retention[] = {
+    { "Mode", ONCE, NULL },
+    { "RetainUntilDate", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element legal_hold[] = {
+    { "Status", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element deleted_object[] = {
+    { "Key", ONCE, NULL },
+    { "VersionId", ONCE, NULL },
+    { "ETag", ONCE, NULL },
+    { "Size", ONCE, NULL },
+    { "LastModifiedTime", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element deletion[] = {
+    { "Object", MANY, deleted_object },
+    { "Quiet", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element conditions[] = {
+    { "Prefix", ONCE, NULL },
+    { "Tag", MANY, tag },
+    { "ObjectSizeGreaterThan", ONCE, NULL },
+    { "ObjectSizeLessThan", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element filter[] = {
+    { "Prefix", ONCE, NULL },
+    { "Tag", ONCE, tag },
+    { "ObjectSizeGreaterThan", ONCE, NULL },
+    { "ObjectSizeLessThan", ONCE, NULL },
+    { "And", ONCE, conditions },
+    { 0 },
+};
+
+static const struct element expiration[] = {
+    { "Days", ONCE, NULL },
+    { "Date", ONCE, NULL },
+    { "ExpiredObjectDeleteMarker", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element noncurrent[] = {
+    { "NoncurrentDays", ONCE, NULL },
+    { "NewerNoncurrentVersions", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element uploads[] = {
+    { "DaysAfterInitiation", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element lifecycle_rule[] = {
+    { "ID", ONCE, NULL },
+    { "Status", ONCE, NULL },
+    { "Prefix", ONCE, NULL },
+    { "Filter", ONCE, filter },
+    { "Expiration", ONCE, expiration },
+    { "NoncurrentVersionExpiration", ONCE, noncurrent },
+    { "AbortIncompleteMultipartUpload", ONCE, uploads },
+    { "Transition", MANY, unchecked },
+    { "NoncurrentVersionTransition", MANY, unchecked },
+    { 0 },
+};
+
+static const struct element lifecycle[] = {
+    { "Rule", MANY, lifecycle_rule },
+    { 0 },
+};
+
+static const struct element documents[] = {
+    { "AccessControlPolicy", ONCE, acl },
+    { "CORSConfiguration", ONCE, cors },
+    { "CompleteMultipartUpload", ONCE, unchecked },
+    { "CreateBucketConfiguration", ONCE, new_bucket },
+    { "Delete", ONCE, deletion },
+    { "LegalHold", ONCE, legal_hold },
+    { "LifecycleConfiguration", ONCE, lifecycle },
+    { "ObjectLockConfiguration", ONCE, object_lock },
+    { "OwnershipControls", ONCE, ownership },
+    { "PublicAccessBlockConfiguration", ONCE, public_access },
+    { "Retention", ONCE, retention },
+    { "ServerSideEncryptionConfiguration", ONCE, encryption },
+    { "Tagging", ONCE, tagging },
+    { "VersioningConfiguration", ONCE, versioning },
+    { 0 },
+};
+
+static const struct element *find(const struct element *list, const char *name)
+{
+    for (; list != NULL && list->name != NULL; list++) {
+        if (strcmp(list->name, name) == 0) {
+            return list;
+        }
+    }
+    return NULL;
+}
+
+static enum s3_error check(struct s3_request *request,
+                           const struct xml_node *parent,
+                           const struct element *allowed)
+{
+    enum s3_error error = S3_OK;
+
+    if (allowed == unchecked) {
+        return S3_OK;
+    }
+    if (allowed != NULL && parent->has_text) {
+        return s3_fail(request, S3_MALFORMED_XML, "%s cannot contain text.",
+                       parent->name);
+    }
+    for (const struct xml_node *child = parent->children;
+         child != NULL && error == S3_OK; child = child->next) {
+        const struct element *element = find(allowed, child->name);
+
+        if (element == NULL) {
+            return s3_fail(request, S3_MALFORMED_XML,
+                           "The element %s is not supported in %s.",
+                           child->name, parent->name);
+        }
+        if (element->occurs == ONCE && xml_next(child) != NULL) {
+            return s3_fail(request, S3_MALFORMED_XML,
+                           "%s has more than one %s.", parent->name,
+                           child->name);
+        }
+        error = check(request, child, element->children);
+    }
+    return error;
+}
+
+enum s3_error xml_schema_check(struct s3_request *request,
+                               const struct xml_node *root)
+{
+    const struct element *document;
+
+    if (root == NULL) {
+        return S3_MALFORMED_XML;
+    }
+    document = find(documents, root->name);
+    assert(document != NULL);
+    return check(request, root, document->children);
+}
