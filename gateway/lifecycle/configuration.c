@@ -1,6 +1,7 @@
 /* GetBucketLifecycleConfiguration, PutBucketLifecycleConfiguration and
  * DeleteBucketLifecycle. */
 #include <errno.h>
+#include <string.h>
 #include <sys/random.h>
 
 #include "gateway/access/access.h"
@@ -10,13 +11,35 @@
 #include "gateway/lifecycle/rules.h"
 #include "gateway/protocol/reply.h"
 
-/* Amazon's default. It has no effect without transitions, but is part of the
+/* This setting has no effect without transitions, but is part of the
  * configuration that clients read back. */
-static void set_transition_header(struct s3_request *request)
+#define MINIMUM_HEADER   "x-amz-transition-default-minimum-object-size"
+#define MINIMUM_DEFAULT  "all_storage_classes_128K"
+#define MINIMUM_BY_CLASS "varies_by_storage_class"
+
+static void set_transition_header(struct s3_request *request,
+                                  const Gabion__S3__Lifecycle *lifecycle)
 {
-    http_set_header(request->http,
-                    "x-amz-transition-default-minimum-object-size",
-                    "all_storage_classes_128K");
+    http_set_header(request->http, MINIMUM_HEADER,
+                    lifecycle->is_minimum_by_class ? MINIMUM_BY_CLASS
+                                                   : MINIMUM_DEFAULT);
+}
+
+static enum s3_error parse_transition_header(struct s3_request *request,
+                                             Gabion__S3__Lifecycle *lifecycle)
+{
+    const char *value = s3_header(request, MINIMUM_HEADER);
+
+    if (value == NULL || strcmp(value, MINIMUM_DEFAULT) == 0) {
+        return S3_OK;
+    }
+    if (strcmp(value, MINIMUM_BY_CLASS) != 0) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "%s must be %s or %s, not '%s'.", MINIMUM_HEADER,
+                       MINIMUM_DEFAULT, MINIMUM_BY_CLASS, value);
+    }
+    lifecycle->is_minimum_by_class = true;
+    return S3_OK;
 }
 
 enum s3_error handle_get_bucket_lifecycle(struct s3_request *request)
@@ -28,7 +51,7 @@ enum s3_error handle_get_bucket_lifecycle(struct s3_request *request)
     if (lifecycle == NULL) {
         return S3_NO_SUCH_LIFECYCLE_CONFIGURATION;
     }
-    set_transition_header(request);
+    set_transition_header(request, lifecycle);
     xml_begin(&xml, request->arena, "LifecycleConfiguration");
     rules_write(&xml, lifecycle);
     return s3_reply_xml(request, &xml);
@@ -55,6 +78,9 @@ enum s3_error handle_put_bucket_lifecycle(struct s3_request *request)
         error = s3_fail_errno(request, -errno);
     }
     if (error == S3_OK) {
+        error = parse_transition_header(request, &lifecycle);
+    }
+    if (error == S3_OK) {
         error = rules_parse(request, root, &lifecycle);
     }
     if (error == S3_OK) {
@@ -64,7 +90,7 @@ enum s3_error handle_put_bucket_lifecycle(struct s3_request *request)
         return error;
     }
     lifecycle_wake(request->lifecycle);
-    set_transition_header(request);
+    set_transition_header(request, &lifecycle);
     return s3_reply_empty(request, 200);
 }
 

@@ -40,6 +40,16 @@ class Rules(LifecycleTestCase):
         with self.assertFails(404, "NoSuchLifecycleConfiguration"):
             self.get_rules()
 
+    def test_the_minimum_size_for_transitions_is_returned_as_sent(self):
+        header, target = "x-amz-transition-default-minimum-object-size", f"/{self.bucket}?lifecycle"
+        self.set_rules(rule(Expiration={"Days": 9}))
+        body = s3test.request("GET", target, user=self.user).body
+        for value in "varies_by_storage_class", "all_storage_classes_128K":
+            s3test.request("PUT", target, {header: value}, body, self.user)
+            self.assertEqual(s3test.request("GET", target, user=self.user).headers[header], value)
+        self.assertError(s3test.request("PUT", target, {header: "other"}, body, self.user),
+                         400, "InvalidArgument")
+
     def test_a_rule_that_is_not_understood_is_refused(self):
         expire = "<Expiration><Days>1</Days></Expiration>"
         for content, code in [
