@@ -50,12 +50,13 @@ enum s3_error retention_change(struct s3_request *request,
 static int64_t end_of_default_ms(const Gabion__S3__ObjectLock *lock,
                                  int64_t now_ns)
 {
-    time_t now_s = now_ns / NS_PER_S + 1;
+    time_t now_s = now_ns / NS_PER_S;
     struct tm end = { 0 };
 
     (void)gmtime_r(&now_s, &end);
     end.tm_year += (uint16_t)lock->years;
-    return (timegm(&end) + lock->days * S_PER_DAY) * MS_PER_S;
+    return (timegm(&end) + lock->days * S_PER_DAY) * MS_PER_S +
+           now_ns % NS_PER_S / (NS_PER_S / MS_PER_S);
 }
 
 enum s3_error retention_complete_put(struct s3_request *request,

@@ -151,6 +151,14 @@ class Requests(LockTestCase):
         self.delete(key, marker)
         self.s3.delete_bucket(Bucket=self.bucket)
 
+    def test_a_default_period_is_not_rounded_up(self):
+        self.set_default(Mode="COMPLIANCE", Days=1)
+        fractions = set()
+        for key in "abcd":
+            self.put(key)
+            fractions.add(self.head(key)["ObjectLockRetainUntilDate"].microsecond)
+        self.assertNotEqual(fractions, {0})
+
     def test_the_default_covers_every_way_to_write(self):
         self.set_default(Mode="GOVERNANCE", Years=2)
         self.put("put", b"data")
