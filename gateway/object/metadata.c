@@ -193,7 +193,7 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
         return s3_fail(request, S3_INVALID_STORAGE_CLASS,
                        "The only storage class is " METADATA_STORAGE_CLASS ".");
     }
-    error = key_check(request, request->key);
+    error = put_check_key(request, request->key);
     if (error == S3_OK) {
         error = lock_fields_parse_put(request, ret_put);
     }

@@ -164,5 +164,16 @@ class Settings(s3test.TestCase):
             self.assertEqual(reply["Status"], status)
 
 
+class Properties(s3test.TestCase):
+    def test_no_key_hides_the_snapshots(self):
+        for key in ".snapshots", ".snapshots/", ".snapshots/1/f", "a/.snapshots/f":
+            for call in self.s3.put_object, self.s3.create_multipart_upload:
+                with self.assertFails(400, "InvalidObjectName"):
+                    call(Bucket=self.bucket, Key=key)
+        (self.directory / "a/.snapshots").mkdir(parents=True)
+        for key in "a/.snapshots/1/f", ".snapshots2/b.snapshots":
+            self.put(key)
+
+
 if __name__ == "__main__":
     s3test.main()
