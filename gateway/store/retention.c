@@ -11,6 +11,7 @@
 
 /* The context of the attempts to change a lock. */
 struct lock_change {
+    struct s3_request *request; /* borrowed */
     uint64_t version;
     const struct fs_retain *retain;
 };
@@ -27,6 +28,16 @@ static int attempt(struct change *change, void *context)
     const struct lock_change *lock = context;
     int rc = change_look(change);
 
+    if (rc == 0) {
+        rc = versioning_check_unshared(change, lock->version);
+    }
+    if (rc == -EMLINK) {
+        change->refusal =
+            s3_fail(lock->request, S3_INVALID_REQUEST,
+                    "The version's file has other hard links, which would "
+                    "share its lock. Copy the object, and lock the copy.");
+        return CHANGE_REFUSED;
+    }
     return rc != 0 ? rc
                    : versioning_retain(change, lock->version, *lock->retain);
 }
@@ -35,7 +46,7 @@ enum s3_error retention_change(struct s3_request *request,
                                const struct object *object,
                                const struct fs_retain *change)
 {
-    struct lock_change lock = { object->version, change };
+    struct lock_change lock = { request, object->version, change };
     struct change run = {
         .store = request->store,
         .bucket = request->bucket,

@@ -13,7 +13,7 @@
 
 /* Change the lock of a version of `request->key`.
  * Errors: S3_ACCESS_DENIED the lock would be weakened; S3_NO_SUCH_VERSION;
- *         S3_INVALID_REQUEST it is a folder */
+ *         S3_INVALID_REQUEST it is a folder, or has other hard links */
 MUST_CHECK enum s3_error retention_change(struct s3_request *request,
                                           const struct object *object,
                                           const struct fs_retain *change);

@@ -690,6 +690,29 @@ static int retain_current(struct change *change, struct fs_retain retain)
     return rc != 0 ? rc : versioning_archive(change);
 }
 
+int versioning_check_unshared(struct change *change, uint64_t version)
+{
+    const struct object *current = change->current;
+    const struct history_entry *entry;
+    int rc =
+        history_find(open_history(change), change->key, version, NULL, &entry);
+    const struct fs_info *listed = rc == 0 ? &entry->object.info : NULL;
+    const struct fs_info *file = current != NULL && current->version == version
+                                     ? &current->info
+                                     : listed;
+    bool is_listed, is_at_key;
+
+    if (file == NULL || (rc != 0 && rc != -ENOENT)) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    is_listed = listed != NULL && listed->ino == file->ino;
+    is_at_key = current != NULL && current->info.ino == file->ino;
+    if (is_listed && file->is_retained) {
+        return 0; /* an existing lock can still be extended and lifted */
+    }
+    return file->n_links > (is_listed && is_at_key ? 2u : 1u) ? -EMLINK : 0;
+}
+
 int versioning_retain(struct change *change,
                       uint64_t version,
                       struct fs_retain retain)

@@ -55,6 +55,11 @@ MUST_CHECK int versioning_pin(struct change *change,
 /* Read the current file again, and link it into the history. */
 MUST_CHECK int versioning_archive(struct change *change);
 
+/* A retention belongs to a file, so another key of that file could lift it.
+ * Errors: -EMLINK the file has a name that is not one of this version */
+MUST_CHECK int versioning_check_unshared(struct change *change,
+                                         uint64_t version);
+
 /* Change the retention of a version.
  * Errors: CHANGE_REFUSED it does not exist; those of fs_whole_retain() */
 MUST_CHECK int versioning_retain(struct change *change,

@@ -248,6 +248,17 @@ class Mount(LockTestCase):
             self.put(f"{name}/key", b"next")
             self.assertEqual(self.get(f"{name}/key", VersionId=version), b"old")
 
+    def test_keys_do_not_share_a_lock(self):
+        version = self.put("mon", b"mail")["VersionId"]
+        os.link(self.directory / "mon", self.directory / "tue")
+        with self.assertFails(400, "InvalidRequest"):
+            self.hold("tue", "ON")
+        self.put("mon")
+        with self.assertFails(400, "InvalidRequest"):
+            self.retain("mon", "GOVERNANCE", after(days=1), VersionId=version)
+        (self.directory / "tue").unlink()
+        self.hold("mon", "ON", VersionId=version)
+
     def test_a_forged_file_does_not_hide_a_version(self):
         version = self.put("key", b"real", **locked())["VersionId"]
         forged = self.directory / "forged"
