@@ -6,7 +6,9 @@
  * directories from the bottom up. It unlinks no file other than the parts of
  * uploads, and a shard removes only an empty directory. A concurrent PUT
  * therefore either makes the deletion fail, or fails itself with NoSuchBucket.
- */
+ *
+ * A directory with an administrator's rule stays, as in pruning. Otherwise the
+ * owner could shed the rule by creating the bucket again. */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -18,6 +20,7 @@
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
+#include "gateway/store/protection.h"
 
 #define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
 #define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
@@ -58,11 +61,12 @@ static bool is_too_long(const char *key)
     return strlen(key) > S3_KEY_SIZE_MAX && !is_in_history(key);
 }
 
-/* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion
- */
+/* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion.
+ * If its rule is the reason, `*ret_rule` is set too. */
 static int find_content(struct s3_request *request,
                         struct key_walk *walk,
-                        const char **ret_key)
+                        const char **ret_key,
+                        enum property *ret_rule)
 {
     for (;;) {
         struct fs_info info = { 0 };
@@ -80,6 +84,10 @@ static int find_content(struct s3_request *request,
         rc = is_too_long(entry.key)
                  ? -ENOTEMPTY
                  : stat_removable(request->store->client, entry.info, &info);
+        if (rc == 0) {
+            rc = protection_check_rules(request->store->client, info.ino,
+                                        ret_rule);
+        }
         fs_info_clear(&info);
         if (rc != 0 && rc != -ENOENT) {
             *ret_key = arena_strdup(request->arena, entry.key);
@@ -97,14 +105,24 @@ static enum s3_error check_empty(struct s3_request *request)
     };
     struct key_walk *walk = NULL;
     const char *key = "";
+    enum property rule = PROPERTIES;
     int rc = key_walk_new(&config, &walk);
 
     if (rc == 0) {
-        rc = find_content(request, walk, &key);
+        rc = find_content(request, walk, &key, &rule);
+    }
+    if (rc == 0) {
+        rc = protection_check_rules(config.client, config.root, &rule);
     }
     key_walk_free(walk);
     if (rc != -ENOTEMPTY) {
         return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    }
+    if (rule != PROPERTIES) {
+        return s3_fail(request, S3_INVALID_BUCKET_STATE,
+                       "The directory '%s/%s' has a %s. An administrator must "
+                       "remove that, or the directory.",
+                       request->bucket->name, key, property_name(rule));
     }
     if (is_in_history(key)) {
         return s3_fail(request, S3_BUCKET_NOT_EMPTY,

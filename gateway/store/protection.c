@@ -7,6 +7,7 @@
 
 #include "common/acl.h"
 #include "common/object/policy.h"
+#include "proto/ino.h"
 
 #include "gateway/store/store.h"
 #include "gateway/store/tree.h"
@@ -195,28 +196,113 @@ static bool has_own_owner(const struct fs_info *directory,
                            : directory->attr_version != 0;
 }
 
-int protection_check_ordinary(struct client *client,
-                              uint64_t parent,
-                              const struct fs_info *directory,
-                              const Gabion__S3__Owner *creator)
+/* Errors: -ENOTEMPTY the directory has its own owner, mode or xattrs */
+static int check_permissions(struct client *client,
+                             const struct fs_info *parent,
+                             const struct fs_info *directory,
+                             const Gabion__S3__Owner *creator)
 {
     struct fs_acl acl = { 0 };
-    struct fs_info above;
-    int rc = fs_whole_stat(client, parent, &above);
+    int rc = fs_whole_get_acl(client, parent, FS_ACL_DEFAULT, &acl);
 
-    if (rc == 0) {
-        rc = fs_whole_get_acl(client, &above, FS_ACL_DEFAULT, &acl);
-    }
     if (rc == 0 &&
-        (has_own_policy(directory, &above) ||
-         has_own_owner(directory, creator) ||
-         (directory->mode & ALLPERMS) != directory_mode(&above, acl))) {
+        (has_own_owner(directory, creator) ||
+         (directory->mode & ALLPERMS) != directory_mode(parent, acl))) {
         rc = -ENOTEMPTY;
     }
     if (rc == 0) {
         rc = check_xattrs(client, directory, acl);
     }
     free(acl.data);
+    return rc;
+}
+
+/* Errors: -ENOTEMPTY the directory has its own value of the property */
+static int check_property(struct client *client,
+                          const struct fs_info *parent,
+                          const struct fs_info *directory,
+                          const Gabion__S3__Annotation *annotation,
+                          enum property property)
+{
+    bool has_own = false;
+
+    switch (property) {
+    case PROPERTY_PERMISSIONS:
+        return check_permissions(client, parent, directory,
+                                 annotation->creator);
+    case PROPERTY_POLICY:
+    case PROPERTY_ENCRYPTION:
+        has_own = has_own_policy(directory, parent);
+        break;
+    case PROPERTY_VOLUME:
+    case PROPERTY_MIRROR: /* its target is a volume */
+        has_own = ino_realm(directory->ino) != ino_realm(parent->ino);
+        break;
+    case PROPERTY_BUCKET_OWNER:
+    case PROPERTY_BUCKET_POLICY:
+    case PROPERTY_VERSIONING:
+    case PROPERTY_LIFECYCLE:
+    case PROPERTY_OBJECT_LOCK:
+        has_own = annotation->bucket != NULL;
+        break;
+    case PROPERTY_OBJECT_ACL:
+        has_own = annotation->object != NULL;
+        break;
+    case PROPERTY_QUOTA: /* these three are left to protection_check_rules() */
+    case PROPERTY_TRASH_RULE:
+    case PROPERTY_SCHEDULE:
+    case PROPERTY_RETENTION: /* only files have these two */
+    case PROPERTY_LEGAL_HOLD:
+    case PROPERTIES:
+        break;
+    }
+    return has_own ? -ENOTEMPTY : 0;
+}
+
+static bool prevents_pruning(enum property property)
+{
+    return property_rule(property, PROPERTY_AT_PRUNE) == PROPERTY_RULE_REFUSE;
+}
+
+int protection_check_rules(struct client *client,
+                           uint64_t directory,
+                           enum property *ret_property)
+{
+    static const enum property rules[] = { PROPERTY_QUOTA, PROPERTY_TRASH_RULE,
+                                           PROPERTY_SCHEDULE };
+
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
+        bool has_own = false;
+        int rc = prevents_pruning(rules[i])
+                     ? fs_whole_has_rule(client, directory, rules[i], &has_own)
+                     : 0;
+
+        if (rc != 0) {
+            return rc;
+        }
+        if (has_own) {
+            *ret_property = rules[i];
+            return -ENOTEMPTY;
+        }
+    }
+    return 0;
+}
+
+int protection_check_ordinary(struct client *client,
+                              uint64_t parent,
+                              const struct fs_info *directory,
+                              const Gabion__S3__Annotation *annotation)
+{
+    struct fs_info above;
+    int rc = fs_whole_stat(client, parent, &above);
+
+    for (enum property property = 0; rc == 0 && property < PROPERTIES;
+         property++) {
+        if (prevents_pruning(property)) {
+            rc =
+                check_property(client, &above, directory, annotation, property);
+        }
+    }
     fs_info_clear(&above);
     return rc;
 }

@@ -53,10 +53,17 @@ MUST_CHECK int protection_of_directory(struct client *client,
                                        const struct fs_info *parent,
                                        struct fs_properties *properties);
 
-/* Check that an implicit directory has nothing that a new one in its place
- * would lack. `creator` is its first owner, or NULL if that is unknown.
- * Errors: -ENOTEMPTY it has its own policy, mode, owner or xattrs */
-MUST_CHECK int protection_check_ordinary(struct client *client,
-                                         uint64_t parent,
-                                         const struct fs_info *directory,
-                                         const Gabion__S3__Owner *creator);
+/* A directory may be pruned if it passes the next two checks, which follow
+ * proto/property_table.h. This one covers the properties in its inode.
+ * Errors: -ENOTEMPTY it has one that a new directory in its place would lack */
+MUST_CHECK int protection_check_ordinary(
+    struct client *client,
+    uint64_t parent,
+    const struct fs_info *directory,
+    const Gabion__S3__Annotation *annotation);
+
+/* Check the rules that an administrator sets on a directory. Costs two RPCs.
+ * Errors: -ENOTEMPTY it has its own `*ret_property` */
+MUST_CHECK int protection_check_rules(struct client *client,
+                                      uint64_t directory,
+                                      enum property *ret_property);

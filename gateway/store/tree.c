@@ -243,8 +243,7 @@ static int check_dispensable(struct client *client,
     if (S_ISDIR(info->mode) &&
         annotation_decode(&arena, info->annotation, &annotation) == 0 &&
         annotation->is_implicit && annotation->object == NULL) {
-        rc = protection_check_ordinary(client, parent, info,
-                                       annotation->creator);
+        rc = protection_check_ordinary(client, parent, info, annotation);
     }
     arena_close(&arena);
     return rc;
@@ -255,7 +254,7 @@ static int remove_unused(struct client *client,
                          struct fs_name name,
                          unsigned depth)
 {
-
+    enum property unused;
     struct fs_info info;
     int rc = fs_whole_lookup(client, name, &info);
 
@@ -264,6 +263,9 @@ static int remove_unused(struct client *client,
     }
     if (rc == 0) {
         rc = remove_children(client, info.ino, depth);
+    }
+    if (rc == 0) {
+        rc = protection_check_rules(client, info.ino, &unused);
     }
     if (rc == 0) {
         /* The condition fails if the directory has changed since the check. */

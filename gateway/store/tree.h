@@ -5,7 +5,7 @@
  * by then, it starts again. A caller that has removed a file, or has failed to
  * create one, prunes the path afterwards. Of several such callers the last one
  * finds the directory empty, so only a killed process leaves one behind. A
- * directory that a mount has given its own protection is never pruned.
+ * directory with a property of its own (protection.h) is never pruned.
  *
  * A path consists of valid names with single slashes between them. Symbolic
  * links are not followed. Errors are those of client/fs_whole.h. */

@@ -614,6 +614,18 @@ int fs_whole_retain(struct client *client,
     return rc;
 }
 
+int fs_whole_has_rule(struct client *client,
+                      uint64_t directory,
+                      enum property property,
+                      bool *ret_has)
+{
+    (void)client;
+    (void)directory;
+    (void)property;
+    *ret_has = false;
+    return 0;
+}
+
 int fs_whole_pin(struct client *client, uint64_t directory)
 {
     int rc = begin_change(directory);
