@@ -167,13 +167,16 @@ static enum s3_error delete_if_due(const struct pass *pass,
     };
     enum s3_error error = object_stat(request, deletion.name, &object);
 
+    if (error == S3_OK && subject.kind == EXPIRATION_CURRENT) {
+        error =
+            expiration_since(request, subject.key, &object, &subject.since_ns);
+    } else {
+        /* A version's ctime is set when it leaves the key's path. */
+        subject.since_ns = MAX(subject.since_ns, object.info.ctime_ns);
+    }
     if (error != S3_OK && error != S3_METHOD_NOT_ALLOWED) {
         return error;
     }
-    /* A version's ctime is set when it leaves the key's path, or returns. */
-    subject.since_ns = subject.kind == EXPIRATION_CURRENT
-                           ? expiration_created_ns(&object)
-                           : MAX(subject.since_ns, object.info.ctime_ns);
     subject.size = object.size;
     subject.record = object.record;
     if (!is_due(pass, &subject) ||
@@ -264,7 +267,8 @@ static enum s3_error read_current(const struct pass *pass,
 
     versions->has_current = error == S3_OK;
     if (versions->has_current) {
-        versions->successor_ns = expiration_created_ns(&versions->current);
+        return expiration_since(&request, versions->key, &versions->current,
+                                &versions->successor_ns);
     }
     return error == S3_NO_SUCH_KEY ? S3_OK : error;
 }

@@ -1,9 +1,12 @@
 #include "gateway/object/expiration.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
+#include "gateway/store/key.h"
+#include "gateway/store/tree.h"
 
 bool expiration_rule_covers(const Gabion__S3__LifecycleRule *rule,
                             enum expiration_kind kind)
@@ -90,7 +93,8 @@ struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
     return first;
 }
 
-int64_t expiration_created_ns(const struct object *object)
+/* That is the ctime if a mount may have set the mtime, as `rsync -t` does. */
+static int64_t written_ns(const struct object *object)
 {
     bool is_as_uploaded = object->content != NULL &&
                           object->content->md5.len > 0 &&
@@ -98,6 +102,28 @@ int64_t expiration_created_ns(const struct object *object)
 
     return is_as_uploaded || S_ISDIR(object->info.mode) ? object->mtime_ns
                                                         : object->info.ctime_ns;
+}
+
+enum s3_error expiration_since(const struct s3_request *request,
+                               const char *key,
+                               const struct object *object,
+                               int64_t *ret_ns)
+{
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    int64_t arrived_ns;
+    int rc = tree_latest_arrival(tree, key, &arrived_ns);
+
+    if (rc != 0) {
+        return rc == -ENOENT || rc == -ENOTDIR ? S3_NO_SUCH_KEY
+                                               : s3_error_from_errno(rc);
+    }
+    arrived_ns = MAX(arrived_ns, object->info.arrived_ns);
+    if (arrived_ns == 0 && object->claim.key_hash != 0 &&
+        object->claim.key_hash != key_hash(key)) {
+        arrived_ns = object->info.ctime_ns; /* moved below feature level 4 */
+    }
+    *ret_ns = MAX(written_ns(object), arrived_ns);
+    return S3_OK;
 }
 
 /* Return the date for a header, or NULL if no rule applies before 2262. */
@@ -119,17 +145,22 @@ void expiration_reply(struct s3_request *request,
                       const struct object *object,
                       const Gabion__S3__Object *record)
 {
-    const struct expiration_subject subject = {
+    struct expiration_subject subject = {
         .kind = EXPIRATION_CURRENT,
         .key = request->key,
-        .since_ns = expiration_created_ns(object),
         .size = object->size,
         .record = record,
     };
     const char *rule_id = NULL;
-    const char *date = find_date(request, &subject, &rule_id);
+    const char *date = NULL;
 
-    if (date != NULL && s3_param(request, "versionId") == NULL) {
+    if (request->bucket->settings->lifecycle != NULL &&
+        s3_param(request, "versionId") == NULL &&
+        expiration_since(request, request->key, object, &subject.since_ns) ==
+            S3_OK) {
+        date = find_date(request, &subject, &rule_id);
+    }
+    if (date != NULL) {
         http_set_headerf(request->http, "x-amz-expiration",
                          "expiry-date=\"%s\", rule-id=\"%s\"", date, rule_id);
     }

@@ -41,9 +41,13 @@ struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
                                   int64_t day_s,
                                   const struct expiration_subject *subject);
 
-/* The time from which an object of object_stat() ages. That is its ctime if a
- * mount may have set its mtime, as `rsync -t` does. */
-int64_t expiration_created_ns(const struct object *object);
+/* Get the time from which the current object of a key ages: when it was written
+ * or, if that is later, when it or one of its directories was moved there.
+ * Errors: S3_NO_SUCH_KEY; those of s3_error_from_errno() */
+MUST_CHECK enum s3_error expiration_since(const struct s3_request *request,
+                                          const char *key,
+                                          const struct object *object,
+                                          int64_t *ret_ns);
 
 /* Set x-amz-expiration for an object of object_stat() or put_commit(), unless
  * the request names a version. */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/protocol/request.h"
 #include "gateway/store/annotation.h"
@@ -88,6 +89,28 @@ int tree_stat_nearest(struct tree tree,
     *ret_info = info;
     ret_info->annotation = (struct fs_annotation){ 0 };
     fs_info_clear(&info);
+    return rc;
+}
+
+int tree_latest_arrival(struct tree tree, const char *path, int64_t *ret_ns)
+{
+    uint64_t ino = tree.root;
+    int rc = 0;
+
+    *ret_ns = 0;
+    while (rc == 0) {
+        size_t length = strcspn(path, "/");
+        struct fs_info info;
+
+        rc = fs_whole_stat(tree.client, ino, &info);
+        *ret_ns = MAX(*ret_ns, info.arrived_ns);
+        fs_info_clear(&info);
+        if (rc != 0 || path[length] == '\0') {
+            break;
+        }
+        rc = fs_whole_walk(tree.client, ino, path, length, &ino);
+        path += length + 1;
+    }
     return rc;
 }
 

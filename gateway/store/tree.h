@@ -42,6 +42,12 @@ MUST_CHECK int tree_stat_nearest(struct tree tree,
                                  const char *path,
                                  struct fs_info *ret_info);
 
+/* Get the latest `arrived_ns` of the root and of the directories down to that
+ * of the last name in `path`. Costs no RPC if they are cached. */
+MUST_CHECK int tree_latest_arrival(struct tree tree,
+                                   const char *path,
+                                   int64_t *ret_ns);
+
 /* Find the directory named by the first `length` bytes of `path`, and create
  * what is missing, in the shard of its parent.
  * Errors: -ENOENT a directory was removed meanwhile; -ENOTDIR */

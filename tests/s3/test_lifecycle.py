@@ -3,7 +3,9 @@
 import datetime
 import email.utils
 import os
+import pathlib
 import re
+import time
 
 import s3test
 from s3test import wait_until
@@ -139,6 +141,25 @@ class ShortDays(LifecycleTestCase):
         expected = [[("kept", 3), ("kept", 2), ("z/held", 0)], [("z/held", None)]]
         wait_until(lambda: self.versions() == expected, "only the kept versions remain")
         wait_until(lambda: self.uploads() == ["deleted"], "one upload remains")
+
+    def test_an_object_ages_from_its_arrival(self):
+        """A pass reaches old/z last. A slow run proves nothing, but does not fail."""
+        self.bucket, days = self.new_bucket(), 3
+        top = pathlib.Path(f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}")
+        for key in "file", "tree/a/file", "linked", "old/back", "old/z":
+            self.put(key)
+        time.sleep(days + 1)
+        moved = time.time()
+        os.link(top / "linked", top / "old/linked")
+        (top / "old/back").rename(top / "back")
+        for name in "file", "tree", "back":
+            (top / name).rename(top / "old" / name)
+        self.set_rules(rule({"Prefix": "old/"}, Expiration={"Days": days}))
+        wait_until(lambda: "old/z" not in self.keys(), "the unmoved key has expired")
+        keys = self.keys(Prefix="old/")
+        if time.time() < moved + days - 1:
+            self.assertEqual(keys, ["old/back", "old/file", "old/linked", "old/tree/a/file"])
+        wait_until(lambda: self.keys() == ["linked"], "the moved keys have expired")
 
     def test_one_gateway_continues_where_a_killed_one_was(self):
         def total(name, *gateways):
