@@ -13,6 +13,7 @@
 #include "client/fs_whole.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/lifecycle/pass.h"
+#include "gateway/lifecycle/unpin.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 
@@ -27,6 +28,7 @@ struct lifecycle {
     struct store *store; /* borrowed */
     int64_t day_s;
     bool has_more; /* a turn of this round has ended before its pass */
+    struct unpin unpin;
     struct worker worker;
 };
 
@@ -148,6 +150,9 @@ static void visit_bucket(struct lifecycle *lifecycle, const char *name)
     enum s3_error error = bucket_load(&request, name, &pass.bucket);
     int64_t now_ns;
 
+    if (error == S3_OK) {
+        unpin_bucket(&lifecycle->unpin, pass.bucket);
+    }
     if (error == S3_OK && pass.bucket->settings->lifecycle != NULL &&
         fs_agreed_time(pass.store->client, &now_ns) == 0) {
         pass.now_s = now_ns / NS_PER_S;
@@ -171,12 +176,16 @@ static int64_t run_round(void *context)
     int rc = store_find_root(lifecycle->store, &scan.directory);
 
     lifecycle->has_more = false;
+    unpin_begin_round(&lifecycle->unpin);
     if (rc == 0) {
         while (!worker_is_stopping(&lifecycle->worker) &&
                (entry = dir_scan_next(&scan)) != NULL) {
             visit_bucket(lifecycle, entry->name);
         }
         rc = dir_scan_close(&scan);
+    }
+    if (rc == 0) {
+        unpin_end_round(&lifecycle->unpin);
     }
     if (rc != 0 && rc != -ENOENT && !worker_is_stopping(&lifecycle->worker)) {
         log_warn("cannot check the buckets for lifecycle rules error=\"%s\"",
@@ -198,6 +207,8 @@ int lifecycle_start(struct store *store,
         return -ENOMEM;
     }
     lifecycle->store = store;
+    lifecycle->unpin.store = store;
+    lifecycle->unpin.worker = &lifecycle->worker;
     lifecycle->day_s = MIN((day_ms - 1) / MS_PER_S + 1, INT32_MAX);
     if (lifecycle->day_s != S_PER_DAY) {
         log_warn("lifecycle rules of all buckets count days of %" PRId64 " s",
@@ -216,6 +227,7 @@ void lifecycle_stop(struct lifecycle *lifecycle)
 {
     if (lifecycle != NULL) {
         worker_stop(&lifecycle->worker);
+        unpin_close(&lifecycle->unpin);
         free(lifecycle);
     }
 }

@@ -1,4 +1,5 @@
-/* The background thread that applies the lifecycle rules of all buckets.
+/* The background thread that applies the lifecycle rules of all buckets, and
+ * ends the pins that their locks have left (unpin.h).
  *
  * Every gateway runs one. A bucket is due for a pass (pass.h) when its rules
  * are new, and after each midnight UTC by the agreed time. The gateway that

@@ -3,4 +3,5 @@ gateway_sources += files(
   'lifecycle.c',
   'pass.c',
   'rules.c',
+  'unpin.c',
 )

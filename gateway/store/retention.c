@@ -99,13 +99,17 @@ enum s3_error retention_complete_put(struct s3_request *request,
 
 /* Pin the subdirectory `name` of `*ino`, and replace `*ino` with it. A mount
  * may rename it until it is pinned, so the name is then looked up again. */
-static int pin_child(struct client *client, uint64_t *ino, const char *name)
+static int pin_child(struct client *client,
+                     uint64_t *ino,
+                     const char *name,
+                     bool *has_pinned)
 {
     struct fs_name entry = { *ino, name };
     struct fs_info info;
     int rc = fs_whole_lookup(client, entry, &info);
 
     if (rc == 0 && S_ISDIR(info.mode) && !info.is_retained) {
+        *has_pinned = true;
         rc = fs_whole_pin(client, info.ino);
         fs_info_clear(&info);
         rc = rc != 0 ? rc : fs_whole_lookup(client, entry, &info);
@@ -118,7 +122,10 @@ static int pin_child(struct client *client, uint64_t *ino, const char *name)
     return rc;
 }
 
-int retention_pin(struct change *change, const char *path, uint64_t directory)
+static int pin_path(struct change *change,
+                    const char *path,
+                    uint64_t directory,
+                    bool *has_pinned)
 {
     struct client *client = change->store->client;
     char *rest = arena_printf(&change->arena, "%s/%s/%s", change->store->path,
@@ -128,9 +135,24 @@ int retention_pin(struct change *change, const char *path, uint64_t directory)
 
     for (const char *name = strsep(&rest, "/"); rc == 0 && rest != NULL;
          name = strsep(&rest, "/")) {
-        rc = name[0] != '\0' ? pin_child(client, &ino, name) : 0;
+        rc = name[0] != '\0' ? pin_child(client, &ino, name, has_pinned) : 0;
     }
     return rc == 0 && ino != directory ? -ENOENT : rc;
+}
+
+/* A sweep may release a directory until its child is pinned. So the path is
+ * safe only once a walk finds all of it pinned. */
+int retention_pin(struct change *change, const char *path, uint64_t directory)
+{
+    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX; i++) {
+        bool has_pinned = false;
+        int rc = pin_path(change, path, directory, &has_pinned);
+
+        if (rc != 0 || !has_pinned) {
+            return rc;
+        }
+    }
+    return FS_CONDITION_FAILED;
 }
 
 int retention_release(const struct change *change, const struct fs_info *file)

@@ -3,7 +3,8 @@
  * A locked version has an entry in the history from the start, whose directory
  * is the file's anchor. A gateway can thus replace the file at the key's path,
  * but no client can remove the version. All directories from the root of the
- * filesystem to both names are pinned first.
+ * filesystem to both names are pinned first, under the key's mutex.
+ * gateway/lifecycle/unpin.h ends the pins.
  *
  * Where the entry is a copy, because the key is in another realm, both files
  * are retained, and the one at the key's path has no anchor. */

@@ -647,6 +647,14 @@ int versioning_archive(struct change *change)
     uint64_t next;
     int rc = change_look(change);
 
+    /* If the mutex has expired, a sweep may have ended the pins meanwhile. */
+    if (rc == 0 && change->current != NULL &&
+        change->current->info.is_retained) {
+        struct fs_name name;
+
+        rc = tree_find_parent(change_tree(change), change->key, &name);
+        rc = rc != 0 ? rc : retention_pin(change, change->key, name.parent);
+    }
     if (rc == 0) {
         rc = clean_up(change, &newest);
     }

@@ -161,6 +161,30 @@ class ShortDays(LifecycleTestCase):
             self.assertEqual(keys, ["old/back", "old/file", "old/linked", "old/tree/a/file"])
         wait_until(lambda: self.keys() == ["linked"], "the moved keys have expired")
 
+    def test_a_directory_is_released_after_its_last_lock(self):
+        def can_rename(path):
+            try:
+                return path.rename(f"{path}-moved").rename(path)
+            except PermissionError:
+                return False
+
+        def hold(key, status):
+            self.s3.put_object_legal_hold(Bucket=self.bucket, Key=key, LegalHold={"Status": status})
+
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        top = pathlib.Path(f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}")
+        for key in "a/b/key", "c/d/key":
+            self.put(key, ObjectLockLegalHoldStatus="ON")
+        hold("c/d/key", "OFF")
+        wait_until(lambda: can_rename(top / "c"), "c is released")
+        for path in top / "a/b", top / "a", top / ".gabion-s3/versions", top, top.parent:
+            self.assertFalse(can_rename(path), path)
+        hold("a/b/key", "OFF")
+        wait_until(lambda: can_rename(top.parent), "all are released")
+        hold("c/d/key", "ON")
+        for path in top / "c/d", top.parent:
+            self.assertFalse(can_rename(path), path)
+
     def test_one_gateway_continues_where_a_killed_one_was(self):
         def total(name, *gateways):
             return sum(int(number) for gateway in gateways

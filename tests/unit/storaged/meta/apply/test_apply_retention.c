@@ -93,14 +93,20 @@ static uint64_t publish_retained(const char *name)
     return publish.body.ino;
 }
 
+static void migrate_to(uint32_t level)
+{
+    Gabion__Migrate op = GABION__MIGRATE__INIT;
+
+    op.feature_level = level;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &op);
+}
+
 static void setup(void)
 {
-    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
     struct publish link;
 
     whole_setup();
-    migrate.feature_level = FEATURE_LEVEL_RETENTION;
-    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    migrate_to(FEATURE_LEVEL_RETENTION);
     f.manages_retention = true;
     history = meta_fixture_directory(&f, ROOT, "history");
     ck_assert_int_eq(set(history, (Gabion__SetRetention){ 0 }), 0);
@@ -209,6 +215,55 @@ START_TEST(a_pinned_directory_stays_until_it_is_empty)
 }
 END_TEST
 
+/* Returns the number of the loose pin that results, or 0. */
+static uint32_t change_pin(Gabion__PinChange change, uint32_t number)
+{
+    ck_assert_int_eq(
+        set(history,
+            (Gabion__SetRetention){ .pin = change, .loose_pin = number }),
+        0);
+    return meta_fixture_attr(&f, history).loose_pin;
+}
+
+START_TEST(a_pin_ends_only_if_it_has_stayed_loose)
+{
+    uint32_t first, second;
+
+    migrate_to(FEATURE_LEVEL_UNPINNING);
+    first = change_pin(GABION__PIN_CHANGE__PIN_LOOSEN, 0);
+    ck_assert(first != 0 && !meta_fixture_attr(&f, history).is_retained);
+    ck_assert_uint_eq(change_pin(GABION__PIN_CHANGE__PIN_LOOSEN, 0), first);
+    (void)change_pin(GABION__PIN_CHANGE__PIN_SET, 0);
+    (void)change_pin(GABION__PIN_CHANGE__PIN_END, first);
+    ck_assert(meta_fixture_attr(&f, history).is_retained);
+
+    second = change_pin(GABION__PIN_CHANGE__PIN_LOOSEN, 0);
+    (void)change_pin(GABION__PIN_CHANGE__PIN_END, first);
+    meta_fixture_reopen(&f);
+    ck_assert_int_eq(take_lease(history), EBUSY);
+    ck_assert_int_eq(meta_fixture_rename(&f, ROOT, "history", ROOT, "x", 0),
+                     EPERM);
+    (void)change_pin(GABION__PIN_CHANGE__PIN_END, second);
+    ck_assert_uint_eq(change_pin(GABION__PIN_CHANGE__PIN_LOOSEN, 0), 0);
+    ck_assert_int_eq(meta_fixture_rename(&f, ROOT, "history", ROOT, "x", 0), 0);
+}
+END_TEST
+
+START_TEST(an_arrival_is_recorded_from_its_level_on)
+{
+    uint64_t ino = whole_file("a");
+    Gabion__Attr attr;
+
+    ck_assert_int_eq(meta_fixture_rename(&f, ROOT, "a", ROOT, "b", 0), 0);
+    ck_assert_int_eq(meta_fixture_attr(&f, ino).arrived_ns, 0);
+    migrate_to(FEATURE_LEVEL_ARRIVALS);
+    ck_assert_int_eq(meta_fixture_rename(&f, ROOT, "b", ROOT, "c", 0), 0);
+    attr = meta_fixture_attr(&f, ino);
+    ck_assert_int_eq(attr.arrived_ns, attr.ctime_ns);
+    ck_assert_uint_eq(attr.rdev, 0);
+}
+END_TEST
+
 START_TEST(a_lease_is_recalled_before_a_directory_is_pinned)
 {
     uint64_t directory = meta_fixture_directory(&f, ROOT, "leased");
@@ -305,6 +360,8 @@ int main(void)
     tcase_add_test(tcase,
                    a_gateway_removes_neither_the_anchored_nor_the_last_name);
     tcase_add_test(tcase, a_pinned_directory_stays_until_it_is_empty);
+    tcase_add_test(tcase, a_pin_ends_only_if_it_has_stayed_loose);
+    tcase_add_test(tcase, an_arrival_is_recorded_from_its_level_on);
     tcase_add_test(tcase, a_lease_is_recalled_before_a_directory_is_pinned);
     tcase_add_test(tcase, transactions_of_other_shards_follow_the_same_rules);
     tcase_add_test(tcase, only_governance_can_be_weakened);
