@@ -165,6 +165,35 @@ class Settings(s3test.TestCase):
 
 
 class Properties(s3test.TestCase):
+    def test_a_directory_with_a_rule_is_neither_pruned_nor_deleted(self):
+        path = f"{s3test.BUCKETS}/{self.bucket}"
+        for name in "plain", "quota", "schedule", "trash":
+            self.put(f"{name}/a/key")
+        s3test.gabion("quota", "set", f"{path}/quota", "--bytes", "1M")
+        s3test.gabion("snapshot", "schedule", f"{path}/schedule", "--every", "300d", "--last", "1")
+        s3test.gabion("trash", "set", f"{path}/trash", "--keep", "1d")
+
+        def is_limited():
+            return s3test.request("PUT", f"/{self.bucket}/quota/big", {}, bytes(2 * s3test.MIB),
+                                  self.user).status != 200
+
+        s3test.wait_until(is_limited, "the gateway knows the quota")
+        for key in self.keys():
+            self.s3.delete_object(Bucket=self.bucket, Key=key)
+        self.assertEqual(sorted(entry.name for entry in self.directory.rglob("*")),
+                         ["quota", "schedule", "trash"])
+        for command in [("quota", "remove", f"{path}/quota"),
+                        ("snapshot", "schedule", f"{path}/schedule", "--off"),
+                        ("trash", "set", path, "--keep", "1d"),
+                        ("trash", "set", f"{path}/trash", "--off"),
+                        ("trash", "set", path, "--off")]:
+            with self.assertFails(409, "InvalidBucketState"):
+                self.s3.delete_bucket(Bucket=self.bucket)
+            s3test.gabion(*command)
+        s3test.wait_until(
+            lambda: s3test.request("DELETE", f"/{self.bucket}", user=self.user).status == 204,
+            "the bucket is deleted")
+
     def test_no_key_hides_the_snapshots(self):
         for key in ".snapshots", ".snapshots/", ".snapshots/1/f", "a/.snapshots/f":
             for call in self.s3.put_object, self.s3.create_multipart_upload:

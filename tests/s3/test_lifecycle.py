@@ -144,7 +144,7 @@ class ShortDays(LifecycleTestCase):
 
     def test_an_object_ages_from_its_arrival(self):
         """A pass reaches old/z last. A slow run proves nothing, but does not fail."""
-        self.bucket, days = self.new_bucket(), 3
+        self.bucket, days = self.new_bucket(), 5
         top = pathlib.Path(f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}")
         for key in "file", "tree/a/file", "linked", "old/back", "old/z":
             self.put(key)
@@ -157,7 +157,7 @@ class ShortDays(LifecycleTestCase):
         self.set_rules(rule({"Prefix": "old/"}, Expiration={"Days": days}))
         wait_until(lambda: "old/z" not in self.keys(), "the unmoved key has expired")
         keys = self.keys(Prefix="old/")
-        if time.time() < moved + days - 1:
+        if time.time() < moved + days - 0.5:
             self.assertEqual(keys, ["old/back", "old/file", "old/linked", "old/tree/a/file"])
         wait_until(lambda: self.keys() == ["linked"], "the moved keys have expired")
 

@@ -248,6 +248,21 @@ class Mount(LockTestCase):
             self.put(f"{name}/key", b"next")
             self.assertEqual(self.get(f"{name}/key", VersionId=version), b"old")
 
+    def test_directories_return_from_the_trash_without_their_pins(self):
+        """The mount spreads these directories over the shards."""
+        s3test.gabion("trash", "set", self.directory, "--keep", "1d")
+        self.addCleanup(s3test.gabion, "trash", "set", self.directory, "--off")
+        for name in "abcd":
+            path = self.directory / name
+            path.mkdir()
+            self.put(f"{name}/key", b"data", ObjectLockLegalHoldStatus="ON")
+            self.hold(f"{name}/key", "OFF")
+            shutil.rmtree(path)
+            run("sync", self.directory)
+            s3test.gabion("trash", "restore", path)
+            path.rename(f"{path}-moved")
+            self.assertEqual(self.get(f"{name}-moved/key"), b"data")
+
     def test_keys_do_not_share_a_lock(self):
         version = self.put("mon", b"mail")["VersionId"]
         os.link(self.directory / "mon", self.directory / "tue")
