@@ -90,7 +90,7 @@ static int scan_entries(struct sweep *sweep,
 static int end_pin(struct sweep *sweep, uint64_t ino)
 {
     struct fs_info pin;
-    bool is_needed;
+    bool is_needed = true;
     int rc = fs_whole_loosen_pin(sweep->client, ino);
 
     if (rc == 0) {
