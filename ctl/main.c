@@ -650,12 +650,10 @@ static int exec_backup(const struct arguments *arguments)
 
 static int run_backup(const struct arguments *arguments)
 {
-    struct local_path local;
     struct errmsg msg = { "" };
     int rc = 0;
 
-    if (local_path_translate(arguments->path, &local, &msg) == 0 &&
-        local.hosts[0] != '\0') {
+    if (local_path_is_on_mount(arguments->path)) {
         rc = consent_ask(
             "the directory is on a Gabion mount. A backup that is stored in "
             "its own cluster is lost with that cluster: keep it elsewhere",

@@ -5,8 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/config/mountpoint_line.h"
+
+#define LINKS_MAX 40 /* in one path, as in Linux */
 
 /* Append the components of `more` to `path`, in which the root is "". Returns
  * whether they fit. */
@@ -31,30 +35,6 @@ static bool append(char path[PATH_MAX], const char *more)
         more += n + (more[n] == '/');
     }
     return true;
-}
-
-/* Like realpath(3), but the last components need not exist. */
-static bool make_absolute(const char *operand, char ret_path[PATH_MAX])
-{
-    char known[PATH_MAX];
-    char real[PATH_MAX];
-    size_t length = strlen(operand);
-
-    if (length >= sizeof known) {
-        return false;
-    }
-    memcpy(known, operand, length + 1);
-    while (length > 0 && realpath(known, real) == NULL) {
-        const char *slash = strrchr(known, '/');
-
-        length = slash != NULL ? (size_t)(slash - known) : 0;
-        known[length] = '\0';
-    }
-    if (length == 0 && (*operand == '/' || realpath(".", real) == NULL)) {
-        real[0] = '\0';
-    }
-    ret_path[0] = '\0';
-    return append(ret_path, real) && append(ret_path, operand + length);
 }
 
 /* Find the mount that shows `path`, and return the rest of the path below it.
@@ -90,6 +70,83 @@ static const char *find_mount(const char *path,
     return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
 }
 
+/* Whether the link `path` may be followed. Another user's link could steer a
+ * command into any tree, and so could one that root on any client has made. */
+static bool is_trusted_link(const char *path, const struct stat *st)
+{
+    struct mountpoint_line mount;
+
+    return (st->st_uid == 0 || st->st_uid == geteuid()) &&
+           find_mount(path, &mount) == NULL;
+}
+
+/* Go from the link `path` to where its target starts, and put that target in
+ * front of `rest`. Returns whether it fits. */
+static bool follow(char path[PATH_MAX], char rest[PATH_MAX])
+{
+    char target[PATH_MAX];
+    ssize_t length = readlink(path, target, sizeof target);
+    size_t size = strlen(rest) + 1;
+
+    if (length <= 0 || (size_t)length + 1 + size > PATH_MAX) {
+        return false;
+    }
+    memmove(rest + length + 1, rest, size);
+    memcpy(rest, target, (size_t)length);
+    rest[length] = '/';
+    if (target[0] == '/') {
+        path[0] = '\0';
+    }
+    return append(path, "..");
+}
+
+/* Like realpath(3), but from the first component that is missing or is an
+ * untrusted link, the path is only normalized. */
+static bool make_absolute(const char *operand,
+                          bool trusts_all,
+                          char ret_path[PATH_MAX])
+{
+    char rest[PATH_MAX];
+    char name[PATH_MAX];
+    unsigned n_links = 0;
+    bool fits =
+        (size_t)snprintf(rest, sizeof rest, "%s", operand) < sizeof rest;
+
+    ret_path[0] = '\0';
+    if (fits && *operand != '/' && getcwd(name, sizeof name) != NULL) {
+        fits = append(ret_path, name);
+    }
+    while (fits && rest[0] != '\0') {
+        size_t n = 1 + strcspn(rest + 1, "/");
+        struct stat st;
+
+        memcpy(name, rest, n);
+        name[n] = '\0';
+        memmove(rest, rest + n, strlen(rest + n) + 1);
+        fits = append(ret_path, name);
+        if (!fits || lstat(ret_path[0] != '\0' ? ret_path : "/", &st) != 0) {
+            break;
+        }
+        if (S_ISLNK(st.st_mode)) {
+            if (++n_links > LINKS_MAX ||
+                !(trusts_all || is_trusted_link(ret_path, &st))) {
+                break;
+            }
+            fits = follow(ret_path, rest);
+        }
+    }
+    return fits && append(ret_path, rest);
+}
+
+bool local_path_is_on_mount(const char *path)
+{
+    struct mountpoint_line mount;
+    char absolute[PATH_MAX];
+
+    return make_absolute(path, true, absolute) &&
+           find_mount(absolute, &mount) != NULL;
+}
+
 int local_path_translate(const char *operand,
                          struct local_path *ret_local,
                          struct errmsg *msg)
@@ -97,7 +154,7 @@ int local_path_translate(const char *operand,
     struct mountpoint_line mount;
     char absolute[PATH_MAX];
     char *path = ret_local->path;
-    bool fits = make_absolute(operand, absolute);
+    bool fits = make_absolute(operand, false, absolute);
     const char *rest =
         fits && *operand != '\0' ? find_mount(absolute, &mount) : NULL;
     const char *colon = rest != NULL ? strstr(mount.source, ":/") : NULL;

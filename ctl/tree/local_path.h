@@ -2,6 +2,7 @@
 #pragma once
 
 #include <limits.h>
+#include <stdbool.h>
 
 #include "common/err.h"
 
@@ -10,8 +11,12 @@ struct local_path {
     char hosts[PATH_MAX]; /* of the mount's source; "": it is not on a mount */
 };
 
+/* Whether a program that creates `path` would write to a Gabion mount. */
+bool local_path_is_on_mount(const char *path);
+
 /* Translate `operand`, whose last components need not exist. An absolute path
- * outside all Gabion mounts is only normalized.
+ * outside all Gabion mounts is only normalized. A symbolic link is followed
+ * only if it is outside Gabion, and belongs to root or the caller.
  *
  * Errors, described in `msg`: -EINVAL it is relative and not on a mount;
  * -ENAMETOOLONG */

@@ -138,7 +138,8 @@ int tree_path_find(struct rpc_client *rpc,
     }
     if (rc == 0 && local.hosts[0] != '\0' &&
         (is_other_cluster(&walk, local.hosts) ||
-         is_other_directory(operand, ret_path->ino))) {
+         (!S_ISLNK(ret_path->type) &&
+          is_other_directory(operand, ret_path->ino)))) {
         errmsg_set(msg,
                    "%s is mounted from %s, and may not be %s of this cluster: "
                    "check --cluster, or give the path from the root of the "
