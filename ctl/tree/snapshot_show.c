@@ -135,6 +135,13 @@ static void print_notes(const struct listing *listing,
     for (size_t i = 0; i < snapshot->n_hold; i++) {
         (void)fprintf(file, "  (hold: %s)", snapshot->hold[i]);
     }
+    for (size_t i = 0; i < snapshot->n_reader; i++) {
+        if (snapshot_reader_holds(snapshot->reader[i], listing->list->now_ms,
+                                  true)) {
+            (void)fprintf(file, "  (unfinished %s)",
+                          snapshot->reader[i]->command);
+        }
+    }
     (void)fprintf(file, "%s%s\n",
                   snapshot->n_late_session > 0 ? "  (a mount was not flushed)"
                                                : "",

@@ -108,6 +108,19 @@ int snapshot_check_limits(const Gabion__ListSnapshotsReply *list,
     return 0;
 }
 
+bool snapshot_reader_holds(const Gabion__SnapshotReader *reader,
+                           int64_t now_ms,
+                           bool is_by_schedule)
+{
+    int64_t period_ms =
+        INT64_C(1000) * (is_by_schedule && reader->keep_s > reader->hold_s
+                             ? reader->keep_s
+                             : reader->hold_s);
+
+    return reader->renewed_ms > now_ms - period_ms &&
+           reader->renewed_ms < now_ms + period_ms;
+}
+
 int snapshot_check_delete(const Gabion__Snapshot *snapshot,
                           int64_t agreed_ms,
                           struct errmsg *msg)

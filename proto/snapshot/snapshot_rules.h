@@ -48,6 +48,12 @@ MUST_CHECK int snapshot_check_delete(const Gabion__Snapshot *snapshot,
                                      int64_t agreed_ms,
                                      struct errmsg *msg);
 
+/* Whether the reader still prevents the deletion by a schedule or by a command.
+ * A time of renewal that a wrong clock has put far ahead prevents nothing. */
+bool snapshot_reader_holds(const Gabion__SnapshotReader *reader,
+                           int64_t now_ms,
+                           bool is_by_schedule);
+
 struct snapshot_text {
     char text[64];
 };

@@ -72,6 +72,7 @@ static int prepare(const struct meta_service *service,
         pending->pointers[i] = op;
         rc = validate_op(op, NULL);
     }
+    submit.is_undo = request->is_undo;
     submit.op = pending->submission.ops = pending->pointers;
     submit.n_op = pending->submission.n_ops = request->n_change;
     return rc != 0 ? rc : meta_admission_take(service->admission, &submit);

@@ -190,6 +190,10 @@ int meta_admission_take(struct meta_admission *admission,
         *(request->op[i]->is_granted ? &granted : &bytes) +=
             room_for(request->op[i]);
     }
+    if (request->is_undo) {
+        removed += bytes + kept;
+        bytes = kept = 0;
+    }
     rc = bytes > 0 ? space_take(&admission->space, bytes, false) : 0;
     if (rc == 0 && kept > 0) {
         rc = space_take(&admission->space, kept, true);

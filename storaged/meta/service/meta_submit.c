@@ -102,7 +102,7 @@ static bool has_only_probes(const Gabion__SubmitRequest *request)
 }
 
 /* Whether a client that is no administrator claims to manage retention, the
- * trash or a mirror. */
+ * trash, a mirror or an undo. */
 static bool exceeds_role(const struct rpc_request *rpc,
                          const Gabion__SubmitRequest *request)
 {
@@ -111,7 +111,8 @@ static bool exceeds_role(const struct rpc_request *rpc,
     for (size_t i = 0; i < request->n_op; i++) {
         const Gabion__Op *op = request->op[i];
 
-        if (request->is_of_mirror || op->manages_retention ||
+        if (request->is_of_mirror || request->is_undo ||
+            op->manages_retention ||
             (op->body_case == GABION__OP__BODY_LINK &&
              op->link->restores.len > 0)) {
             return rpc_request_caller(rpc, &caller) == 0 &&

@@ -4,6 +4,7 @@ storaged_sources += files(
   'shard_lists.c',
   'snapshot_change.c',
   'snapshot_nodes.c',
+  'snapshot_readers.c',
   'snapshot_realms.c',
   'snapshot_take.c',
   'snapshotter.c',

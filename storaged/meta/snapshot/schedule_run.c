@@ -105,7 +105,7 @@ static int take(struct snapshotter *snapshotter,
     wanted.path = schedule.path;
     wanted.is_scheduled = true;
     if (!is_taken(&snapshotter->catalog, &schedule)) {
-        rc = snapshot_take(snapshotter, &wanted, schedule.lock_s, &msg);
+        rc = snapshot_take(snapshotter, &wanted, schedule.lock_s, false, &msg);
     }
     if (rc == -EREMCHG || rc == -ECANCELED) {
         return rc;
@@ -144,9 +144,11 @@ static int take_if_due(struct snapshotter *snapshotter)
 
 /* A snapshot that its schedule does not keep and that may be deleted, or NULL.
  */
-static const Gabion__Snapshot *find_expired(const struct catalog *catalog,
-                                            int64_t agreed_ms)
+static const Gabion__Snapshot *find_expired(
+    const struct snapshotter *snapshotter)
 {
+    const struct catalog *catalog = &snapshotter->catalog;
+    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
     bool keeps[SNAPSHOTS_PER_REALM_MAX];
     struct series series;
 
@@ -156,8 +158,11 @@ static const Gabion__Snapshot *find_expired(const struct catalog *catalog,
         find_series(catalog, schedule->directory, &series);
         snapshot_schedule_keep(schedule, series.times_ms, series.n, keeps);
         for (size_t j = 0; j < series.n; j++) {
-            if (!keeps[j] && snapshot_check_delete(series.snapshots[j],
-                                                   agreed_ms, NULL) == 0) {
+            if (!keeps[j] &&
+                snapshot_check_delete(series.snapshots[j], agreed_ms, NULL) ==
+                    0 &&
+                snapshot_readers_check(snapshotter, series.snapshots[j], true,
+                                       NULL) == 0) {
                 return series.snapshots[j];
             }
         }
@@ -171,8 +176,7 @@ int schedule_run(struct snapshotter *snapshotter, int64_t *ret_wait_ms)
 
     *ret_wait_ms = 0;
     for (size_t i = 0; rc == 0 && i < DELETIONS_MAX; i++) {
-        const Gabion__Snapshot *expired = find_expired(
-            &snapshotter->catalog, snapshotter_agreed_ms(snapshotter));
+        const Gabion__Snapshot *expired = find_expired(snapshotter);
 
         if (expired == NULL) {
             const Gabion__SnapshotSchedule *next =

@@ -57,7 +57,8 @@ static int create(struct snapshotter *snapshotter,
     wanted.is_scheduled =
         request->origin != 0 &&
         find_mirror(&snapshotter->catalog, request->directory) != NULL;
-    return snapshot_take(snapshotter, &wanted, request->lock_s, msg);
+    return snapshot_take(snapshotter, &wanted, request->lock_s,
+                         request->is_undo, msg);
 }
 
 int snapshot_delete(struct snapshotter *snapshotter,
@@ -262,22 +263,32 @@ static int set_successions(struct catalog *catalog,
                : -EINVAL;
 }
 
+static int check_delete(const struct snapshotter *snapshotter,
+                        const Gabion__Snapshot *snapshot,
+                        struct errmsg *msg)
+{
+    int rc = snapshot_check_delete(snapshot, snapshotter_agreed_ms(snapshotter),
+                                   msg);
+
+    return rc != 0 ? rc
+                   : snapshot_readers_check(snapshotter, snapshot, false, msg);
+}
+
 static int change_existing(struct snapshotter *snapshotter,
                            const Gabion__Snapshot *snapshot,
                            const Gabion__ChangeSnapshotRequest *request,
                            struct errmsg *msg)
 {
-    int64_t agreed_ms = snapshotter_agreed_ms(snapshotter);
     int rc;
 
     switch (request->action) {
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE:
         return 0; /* a repetition */
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE:
-        rc = snapshot_check_delete(snapshot, agreed_ms, msg);
+        rc = check_delete(snapshotter, snapshot, msg);
         return rc != 0 ? rc : snapshot_delete(snapshotter, snapshot);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_CHECK_DELETE:
-        return snapshot_check_delete(snapshot, agreed_ms, msg);
+        return check_delete(snapshotter, snapshot, msg);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD:
         return set_hold(snapshotter, *snapshot, request->name, true, msg);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE:
@@ -321,6 +332,8 @@ int snapshot_change(struct snapshotter *snapshotter,
         return catalog_remove(catalog, true, request->directory);
     case GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_SUCCESSOR:
         return set_successor(catalog, request, msg);
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER:
+        return snapshot_readers_set(snapshotter, request, msg);
     default:
         errmsg_set(msg, "the snapshot has been deleted");
         return -ENOENT;

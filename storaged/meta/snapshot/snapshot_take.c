@@ -19,6 +19,7 @@ struct taking {
     struct snapshotter *snapshotter; /* borrowed */
     Gabion__Snapshot snapshot;       /* owns only its realms */
     struct cluster_pause pause;
+    bool is_undo;
     unsigned n_captures; /* each may have left a snapshot in some shards */
 };
 
@@ -76,6 +77,7 @@ static int begin_epochs(struct cluster_pause *pause, struct errmsg *msg)
     request.n_change = 1;
     request.change = &changes;
     request.pause = pause->id;
+    request.is_undo = taking->is_undo;
     round.request = &request.base;
     taking->n_captures++;
     shard_calls_run(pause->calls, &round);
@@ -191,11 +193,13 @@ static int take(struct taking *taking, uint32_t lock_s, struct errmsg *msg)
 int snapshot_take(struct snapshotter *snapshotter,
                   const Gabion__Snapshot *wanted,
                   uint32_t lock_s,
+                  bool is_undo,
                   struct errmsg *msg)
 {
     struct taking taking = {
         .snapshotter = snapshotter,
         .snapshot = *wanted,
+        .is_undo = is_undo,
         .pause = { .calls = &snapshotter->calls,
                    .prepare = choose_number,
                    .capture = begin_epochs,
@@ -203,7 +207,7 @@ int snapshot_take(struct snapshotter *snapshotter,
     };
     int rc = snapshotter_load_map(snapshotter);
 
-    if (rc == 0) {
+    if (rc == 0 && !is_undo) {
         rc = snapshot_nodes_check_space(snapshotter, msg);
     }
     if (rc == 0 && snapshotter->catalog.list->version == 0) {

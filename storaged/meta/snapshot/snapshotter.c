@@ -134,7 +134,8 @@ static void run_request(struct snapshotter *snapshotter,
 
     if (rc == 0) {
         if (message->action !=
-            GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR) {
+                GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR &&
+            message->action != GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER) {
             access_log_change(request->rpc);
         }
         rc = snapshot_change(snapshotter, message, &msg);

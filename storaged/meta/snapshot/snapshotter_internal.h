@@ -58,11 +58,26 @@ MUST_CHECK int snapshot_delete(struct snapshotter *snapshotter,
                                const Gabion__Snapshot *snapshot);
 
 /* snapshot_take.c: take a snapshot with the id, name, directory, path and
- * `is_scheduled` of `wanted`, which may not point into the catalog. */
+ * `is_scheduled` of `wanted`, which may not point into the catalog. `is_undo`
+ * is as in ChangeSnapshotRequest. */
 MUST_CHECK int snapshot_take(struct snapshotter *snapshotter,
                              const Gabion__Snapshot *wanted,
                              uint32_t lock_s,
+                             bool is_undo,
                              struct errmsg *msg);
+
+/* snapshot_readers.c: execute SNAPSHOT_SET_READER. */
+MUST_CHECK int snapshot_readers_set(
+    struct snapshotter *snapshotter,
+    const Gabion__ChangeSnapshotRequest *request,
+    struct errmsg *msg);
+
+/* snapshot_readers.c: check that no reader prevents the deletion by a schedule
+ * or by a command. `msg` may be NULL. Errors: -EPERM */
+MUST_CHECK int snapshot_readers_check(const struct snapshotter *snapshotter,
+                                      const Gabion__Snapshot *snapshot,
+                                      bool is_by_schedule,
+                                      struct errmsg *msg);
 
 /* snapshot_realms.c: set the realms that a snapshot of its directory must
  * cover. The caller frees `snapshot->realm`. */

@@ -128,6 +128,21 @@ START_TEST(limits_apply_to_each_realm_and_to_the_cluster)
 }
 END_TEST
 
+START_TEST(the_hold_of_a_reader_expires_whatever_the_clock_does)
+{
+    const Gabion__SnapshotReader reader = { .hold_s = 1,
+                                            .keep_s = 5,
+                                            .renewed_ms = 10000 };
+
+    ck_assert(snapshot_reader_holds(&reader, 10999, false));
+    ck_assert(!snapshot_reader_holds(&reader, 11000, false));
+    ck_assert(snapshot_reader_holds(&reader, 14999, true));
+    ck_assert(!snapshot_reader_holds(&reader, 15000, true));
+    ck_assert(snapshot_reader_holds(&reader, 9500, false));
+    ck_assert(!snapshot_reader_holds(&reader, 0, true));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("snapshot_rules");
@@ -140,6 +155,7 @@ int main(void)
     tcase_add_test(tcase, schedule_that_would_reach_the_limit_is_refused);
     tcase_add_test(tcase, lock_ends_only_by_an_agreed_time);
     tcase_add_test(tcase, limits_apply_to_each_realm_and_to_the_cluster);
+    tcase_add_test(tcase, the_hold_of_a_reader_expires_whatever_the_clock_does);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
