@@ -38,6 +38,11 @@ void meta_client_act_as_mirror(struct meta_client *client)
     client->is_mirror = true;
 }
 
+void meta_client_set_undo(struct meta_client *client)
+{
+    client->is_undo = true;
+}
+
 bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino)
 {
     return !client->is_mirror && ino_realm(ino) <= MAP_CLIENTS_MAX &&
@@ -728,6 +733,7 @@ int meta_client_submit(struct meta_client *client,
     request.n_op = submission->n_ops;
     request.wants_grant = submission->wants_grant;
     request.is_of_mirror = client->is_mirror;
+    request.is_undo = client->is_undo;
     op_stamp_apply(&request, client->stamp);
     rc = run_call(client, &call, ret_reply);
     submission->attempts = call.attempts;
