@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "proto/ino.h"
+#include "proto/property_table.h"
 #include "proto/root_only.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
@@ -10,6 +11,8 @@
 #include "client/fs_impl.h"
 #include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
+
+PROPERTY_ASSERT(VOLUME, LINK, CONFINE);
 
 bool fs_is_dots(const char *name)
 {

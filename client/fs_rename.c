@@ -14,11 +14,14 @@
 
 #include "common/clock.h"
 #include "proto/ino.h"
+#include "proto/property_table.h"
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
 #include "client/inode/layout_cache.h"
 #include "client/quota/quotas.h"
+
+PROPERTY_ASSERT(VOLUME, RENAME, CONFINE);
 
 _Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
                "metadata.proto's Rename.flags has the bits of renameat2(2)");

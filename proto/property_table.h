@@ -32,10 +32,10 @@ enum property_rule {
     PROPERTY_RULE_CONFINE,
     /* The result has the value of the snapshot. */
     PROPERTY_RULE_COPY,
-    /* The result has the value of the snapshot, except where the present one
-     * at the destination protects more. */
+    /* Of the snapshot's value and the present one at the destination, the
+     * result has the one that protects more. */
     PROPERTY_RULE_STRONGER,
-    /* The result has no value of its own. */
+    /* The value is not passed on. A destination keeps its own. */
     PROPERTY_RULE_DROP,
 };
 

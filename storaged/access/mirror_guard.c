@@ -3,7 +3,12 @@
 #include <errno.h>
 
 #include "proto/ino.h"
+#include "proto/property_table.h"
 #include "storaged/access/authorize.h"
+
+PROPERTY_ASSERT(MIRROR, RENAME, REFUSE);
+PROPERTY_ASSERT(MIRROR, LINK, REFUSE);
+PROPERTY_ASSERT(MIRROR, TRASH, REFUSE);
 
 #define ROOT_INO 1u
 

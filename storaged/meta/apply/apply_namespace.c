@@ -7,12 +7,18 @@
 #include <sys/stat.h>
 
 #include "proto/initial_attr.h"
+#include "proto/property_table.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/parents.h"
+
+PROPERTY_ASSERT(RETENTION, RENAME, REFUSE);
+PROPERTY_ASSERT(RETENTION, LINK, REFUSE);
+PROPERTY_ASSERT(LEGAL_HOLD, RENAME, REFUSE);
+PROPERTY_ASSERT(LEGAL_HOLD, LINK, REFUSE);
 
 #define FLAG_NOREPLACE 1u
 #define FLAG_EXCHANGE  2u
