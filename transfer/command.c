@@ -61,7 +61,10 @@ int command_check_directory(const struct command_run *run,
         return -ENOTDIR;
     }
     if (is_live && version->live.ino != 0 && !S_ISDIR(version->live.type)) {
-        errmsg_set(run->msg, "%s is no longer a directory", version->live.path);
+        errmsg_set(run->msg,
+                   "%s is no longer a directory%s: move it away first",
+                   version->live.path,
+                   S_ISLNK(version->live.type) ? ", but a symbolic link" : "");
         return -ENOTDIR;
     }
     return 0;
@@ -95,6 +98,7 @@ int command_take_snapshot(const struct command_run *run,
         gabion__change_snapshot_request__init(&request);
         request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE;
         request.name = name;
+        request.is_undo = true;
         request.directory = directory->ino;
         request.path = directory->path;
         rc = snapshot_client_change(&run->cluster, &request, ret_snapshot,

@@ -44,8 +44,8 @@ MUST_CHECK int command_check_directory(const struct command_run *run,
                                        const struct command_version *version,
                                        bool is_live);
 
-/* Take a snapshot of a directory, named by `prefix` and the time. The caller
- * frees the message. */
+/* Take a snapshot of a directory, named by `prefix` and the time, also on a
+ * full cluster. The caller frees the message. */
 MUST_CHECK int command_take_snapshot(const struct command_run *run,
                                      struct tree_path *directory,
                                      const char *prefix,

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "transfer/command.h"
+#include "transfer/read_hold.h"
 #include "transfer/report.h"
 
 static int compare(const struct command_run *run,
@@ -61,6 +62,7 @@ int command_diff(const struct command_run *run)
     size_t last = call->operands[1] != NULL;
     struct command_version versions[DIFF_SIDES];
     const char *paths[] = { versions[0].live.path, versions[last].live.path };
+    struct read_hold hold = { .run = run, .command = "diff" };
     struct diff diff = { 0 };
     int rc = 0;
 
@@ -68,6 +70,9 @@ int command_diff(const struct command_run *run)
         rc = command_find_version(run, call->operands[i], &versions[i]);
         if (rc == 0) {
             rc = command_check_directory(run, &versions[i], last == 0);
+        }
+        if (rc == 0) {
+            rc = read_hold_add(&hold, versions[i].root.snapshot);
         }
     }
     if (rc == 0 && last == 0) {
@@ -77,6 +82,7 @@ int command_diff(const struct command_run *run)
                      (struct diff_root[]){ versions[0].root, versions[1].root },
                      &diff);
     }
+    read_hold_close(&hold, true);
     if (rc == 0) {
         errmsg_set(run->msg, "%s", err_text(ENOMEM));
         rc = report_diff(&diff, paths, call->json, stdout);

@@ -4,6 +4,7 @@ transfer_sources = files(
   'diff_command.c',
   'extract_command.c',
   'mirror_command.c',
+  'read_hold.c',
   'receive_command.c',
   'report.c',
   'restore_command.c',

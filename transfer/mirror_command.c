@@ -15,12 +15,22 @@
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
+#include "proto/property_table.h"
 #include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
 #include "transfer/mirror/mirror_service.h"
 #include "transfer/stream_command.h"
+
+/* Promotion ends the mirror, and changes nothing else of the recovery point. */
+#define CHECK_PROMOTION(id, ...)                         \
+    _Static_assert((int)PROPERTY_##id##_AT_PROMOTE ==    \
+                       (PROPERTY_##id == PROPERTY_MIRROR \
+                            ? PROPERTY_RULE_DROP         \
+                            : PROPERTY_RULE_KEEP),       \
+                   "promote() does not implement this rule");
+PROPERTY_TABLE(CHECK_PROMOTION)
 
 #define MAX_AGE_S  7200u
 #define LOCK_TRIES 4 /* to outlast the session of a dead service */

@@ -8,12 +8,23 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
+#include "client/client.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply.h"
 #include "transfer/apply/quota_check.h"
 #include "transfer/apply/succession.h"
 #include "transfer/command.h"
+#include "transfer/read_hold.h"
 #include "transfer/report.h"
+
+/* Only a rollback calls succession_run(). */
+PROPERTY_ASSERT(QUOTA, RESTORE, DROP);
+PROPERTY_ASSERT(TRASH_RULE, RESTORE, DROP);
+PROPERTY_ASSERT(SCHEDULE, RESTORE, DROP);
+PROPERTY_ASSERT(QUOTA, ROLLBACK, KEEP);
+PROPERTY_ASSERT(TRASH_RULE, ROLLBACK, KEEP);
+PROPERTY_ASSERT(SCHEDULE, ROLLBACK, KEEP);
+PROPERTY_ASSERT(MIRROR, RESTORE, DROP);
 
 struct restoration {
     const struct command_run *run; /* borrowed */
@@ -29,6 +40,7 @@ struct restoration {
 static void print_json(const struct restoration *work)
 {
     json_t *result = json_object();
+    json_t *kept = json_object();
 
     json_put(&result, "path", json_text(work->target.path));
     json_put(&result, "snapshot", json_text(work->version.name));
@@ -42,6 +54,13 @@ static void print_json(const struct restoration *work)
     json_put(&result, "cloned_bytes", json_uint(work->totals.cloned_size));
     json_put(&result, "copied_bytes", json_uint(work->totals.copied_size));
     json_put(&result, "problems", json_uint(work->totals.n_problems));
+    for (enum property property = 0; property < PROPERTIES; property++) {
+        if (work->totals.n_kept[property] > 0) {
+            json_put(&kept, property_name(property),
+                     json_uint(work->totals.n_kept[property]));
+        }
+    }
+    json_put(&result, "kept", kept);
     json_print(result, stdout);
 }
 
@@ -67,6 +86,27 @@ static void print_text(const struct restoration *work)
         (void)printf("@%s", work->before->name);
     }
     (void)putchar('\n');
+}
+
+static void print_notes(const struct apply_totals *totals)
+{
+    for (enum property property = 0; property < PROPERTIES; property++) {
+        uint64_t n = totals->n_kept[property];
+
+        if (n > 0) {
+            (void)fprintf(stderr,
+                          "gabion: note: kept the present %s of %" PRIu64
+                          " path%s\n",
+                          property_name(property), n, n > 1 ? "s" : "");
+        }
+    }
+    if (totals->n_buckets > 0) {
+        (void)fprintf(stderr,
+                      "gabion: warning: %" PRIu64
+                      " bucket%s got the settings of the snapshot: check the "
+                      "owner, policy and lifecycle rules\n",
+                      totals->n_buckets, totals->n_buckets > 1 ? "s" : "");
+    }
 }
 
 static void describe_failure(const struct restoration *work, const char *why)
@@ -104,6 +144,8 @@ static int compare_and_apply(struct restoration *work, struct client *client)
     const struct apply_config config = {
         .client = client,
         .diff = &diff,
+        .operation =
+            work->is_rollback ? PROPERTY_AT_ROLLBACK : PROPERTY_AT_RESTORE,
         .root = target->ino,
         .parent = target->directory,
         .name = target->path + target->directory_length + 1,
@@ -152,16 +194,28 @@ static int restore(struct restoration *work)
 {
     const struct command_run *run = work->run;
     struct client *client = NULL;
-    int rc = command_connect(run, false, &client);
+    struct read_hold hold = {
+        .run = run,
+        .command = work->is_rollback ? "rollback" : "restore",
+        .path = work->is_rollback ? work->target.path : NULL
+    };
+    int rc = read_hold_add(&hold, work->version.root.snapshot);
 
+    if (rc == 0) {
+        rc = command_connect(run, false, &client);
+    }
     if (rc == 0 && work->is_rollback && work->target.ino != 0) {
         rc = command_take_snapshot(run, &work->target, "before-rollback",
                                    &work->before);
+        rc = rc != 0 ? rc : read_hold_add(&hold, work->before->number);
     }
     if (rc == 0) {
+        meta_client_set_undo(client->meta);
         rc = compare_and_apply(work, client);
     }
+    read_hold_close(&hold, rc == 0);
     (void)fs_disconnect(client); /* each change is durable already */
+    print_notes(&work->totals);
     if (rc != 0) {
         return rc == -EINVAL ? -EIO : rc;
     }
@@ -235,6 +289,14 @@ int command_rollback(const struct command_run *run)
         return rc;
     }
     work.target = work.version.live;
+    if (property_rule(PROPERTY_MIRROR, PROPERTY_AT_ROLLBACK) ==
+            PROPERTY_RULE_REFUSE &&
+        meta_client_is_mirrored(run->meta, work.target.directory)) {
+        errmsg_set(run->msg,
+                   "%s is in a read-only mirror: see gabion mirror promote",
+                   work.target.path);
+        return -EROFS;
+    }
     rc = work.target.ino != 0 ? 0 : check_target(&work);
     if (rc == 0) {
         rc = restore(&work);

@@ -9,6 +9,7 @@
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/properties.h"
 #include "transfer/archive_command.h"
+#include "transfer/read_hold.h"
 #include "transfer/stream/stream_file.h"
 #include "transfer/stream_command.h"
 
@@ -209,6 +210,7 @@ static int close_output(struct errmsg *msg)
 int command_send(const struct command_run *run)
 {
     struct stream_file output = { STDOUT_FILENO, run->is_interrupted };
+    struct read_hold hold = { .run = run, .command = "send" };
     struct command_sending sending;
     struct send_totals totals;
     int rc;
@@ -223,6 +225,12 @@ int command_send(const struct command_run *run)
     }
     rc = command_prepare_send(run, &sending);
     if (rc == 0) {
+        rc = read_hold_add(&hold, sending.config.snapshot->number);
+    }
+    if (rc == 0 && sending.config.base != NULL) {
+        rc = read_hold_add(&hold, sending.config.base->number);
+    }
+    if (rc == 0) {
         (void)signal(SIGPIPE, SIG_IGN);
         sending.config.sink = stream_file_sink(&output);
         rc = send_stream(&sending.config, &totals, run->msg);
@@ -233,6 +241,7 @@ int command_send(const struct command_run *run)
     if (rc == 0 && run->arguments->tree.json) {
         print_json(&sending.config, &totals);
     }
+    read_hold_close(&hold, true);
     command_close_send(&sending);
     return rc;
 }

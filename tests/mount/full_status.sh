@@ -1,6 +1,6 @@
 #!/bin/bash
 # Status and metrics report full disks, and report that writes fail exactly when they do.
-# Snapshots are then refused, but can be deleted.
+# Snapshots are then refused, but can be deleted, compared and rolled back.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_SHARDS=1
@@ -31,8 +31,27 @@ done
 MOUNT_OPTIONS=dirsync
 up_and_mount
 
+# damage NAME, must_undo NAME: of a directory whose files are copies of "old"
+damage() {
+    rm "$mnt/$1/removed"
+    write "$1/written"
+}
+must_undo() {
+    local said
+    gabion snapshot diff "/$1@second" | contains "/$1/written" || fail "no diff with full disks for $1"
+    said=$(gabion snapshot rollback "/$1@second")
+    cmp "$mnt/old" "$mnt/$1/removed"
+    cmp "$mnt/old" "$mnt/$1/written"
+    gabion snapshot delete "${said##* }"
+}
+
+write old
+mkdir "$mnt"/{blocks,metadata}
+tee "$mnt"/{blocks,metadata}/{removed,written} <"$mnt/old" >/dev/null
 gabion snapshot create / first
 gabion snapshot create / second
+damage blocks
+damage metadata
 leave 60 disk6
 await_status "code == 0 and 'less than 20 % free space for file data' in warnings"
 leave 30 disk6
@@ -45,6 +64,7 @@ await_status "code == 2 and s['writes'] == {'data': 'fail', 'metadata': 'ok', 'f
 python3 "$here/metrics.py" $((port + 10005)) | grep 'gabion_space_full 1' || fail "no metric for blocks"
 ! write two || fail "a write succeeds"
 expect_error "the cluster is full" gabion snapshot create / third
+must_undo blocks
 gabion snapshot delete /@first
 rm "$work"/disk?/ballast "$mnt/two"
 
@@ -59,6 +79,7 @@ is_refused() {
 }
 wait_until 60 is_refused || fail "files can be created"
 expect_error "the disks for metadata are full" gabion snapshot create / third
+must_undo metadata
 gabion snapshot delete /@second
 [ "$(gabion snapshot list)" = "no snapshots" ] || fail "$(gabion snapshot list)"
 rm "$work/ssd/ballast"

@@ -76,6 +76,42 @@ echo other >"$data/note"
 gabion snapshot rollback "$data@one" >/dev/null
 must_equal "$data" "a replaced tree after a rollback"
 
+echo "a second rollback copies only what differs"
+gabion snapshot create /volume one >/dev/null
+rm -r "$mnt/volume"
+gabion snapshot rollback /volume@one >/dev/null
+inodes=$(stat -c %i "$mnt"/volume/{a/large,scattered})
+echo TEXT >"$mnt/volume/note"
+touch -r "$data/note" "$mnt/volume/note"
+gabion snapshot rollback /volume@one >/dev/null
+must_equal "$mnt/volume" "a volume after two rollbacks"
+[ "$(stat -c %i "$mnt"/volume/{a/large,scattered})" = "$inodes" ] || fail "unchanged files are replaced"
+
+echo "a file with too many extents for one step"
+gabion snapshot create "$data" whole >/dev/null
+python3 -c 'import os, sys
+fd = os.open(sys.argv[1], os.O_WRONLY)
+for i in range(4200): os.pwrite(fd, b"x", i * 1900)' "$data/a/large"
+gabion snapshot rollback "$data@whole" >/dev/null
+must_equal "$data" "a fragmented file after a rollback"
+
+echo "symbolic links steer no command"
+mkdir -p "$mnt"/home/{ann,bob}/data/sub
+gabion snapshot create /home one >/dev/null
+touch "$mnt/home/bob/data/sub/new"
+rm -r "$mnt/home/ann/data"
+ln -s ../bob/data "$mnt/home/ann/data"
+ln -s mnt/home "$work/link"
+expect_error "symbolic link" gabion snapshot rollback "$mnt/home/ann/data@one"
+expect_error "/home/ann/data" gabion snapshot rollback "$work/link/ann/data/sub@one"
+expect_error "not a directory" gabion snapshot restore "$data@one" "$mnt/home/ann/data/copy"
+gabion snapshot diff "$work/link/bob@one" | contains sub/new || fail "another user's tree has changed"
+chown -h daemon "$work/link"
+expect_error "has no snapshot" gabion snapshot rollback "$work/link/bob@one"
+
+echo "an interrupted rollback"
+python3 "$here/rollback_states.py" "$build/ctl/gabion" "$mnt"
+
 echo "a file that the mount has just created"
 mkdir -p "$mnt/new/sub"
 echo old >"$mnt/new/sub/file"

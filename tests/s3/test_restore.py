@@ -114,6 +114,32 @@ class Restore(s3test.TestCase):
         self.assertEqual(self.get("locked"), b"1")
         self.assertFalse((directory / "other").exists())
 
+    def test_a_rollback_brings_back_locked_keys(self):
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        directory = s3test.MOUNTED_BUCKETS / self.bucket
+        keys = ["a/b/deleted", "overwritten", "locked-later"]
+        held = {"ObjectLockLegalHoldStatus": "ON"}
+        old = {key: self.put(key, b"old", **lock)["VersionId"]
+               for key, lock in zip(keys, [held, held, {}])}
+        s3test.gabion("snapshot", "create", directory, "s")
+        self.s3.delete_object(Bucket=self.bucket, Key=keys[0])
+        s3test.gabion("snapshot", "rollback", f"{directory}@s")
+        self.assertRaises(PermissionError, (directory / "a").rename, directory / "moved")
+        new = self.put(keys[1], b"new", ObjectLockLegalHoldStatus="ON")["VersionId"]
+        self.s3.put_object_legal_hold(Bucket=self.bucket, Key=keys[2], LegalHold={"Status": "ON"})
+        self.s3.delete_object(Bucket=self.bucket, Key=keys[2])
+        with self.assertRaisesRegex(AssertionError, "with 1: .*/versions/"):
+            s3test.gabion("snapshot", "rollback", f"{directory}@s")
+        for name in os.listdir(directory / ".snapshots"):
+            s3test.gabion("snapshot", "delete", f"{directory}@{name}")
+        for key in keys:
+            self.assertEqual(self.get(key), b"old")
+            self.put(key, b"later")
+            self.assertEqual(self.get(key, VersionId=old[key]), b"old")
+        for key, version in [*old.items(), (keys[1], new)]:
+            with self.assertFails(403):
+                self.s3.delete_object(Bucket=self.bucket, Key=key, VersionId=version)
+
     def test_encryption_lock_and_lifecycle_settings_come_back(self):
         self.enable_versioning()
         self.s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={

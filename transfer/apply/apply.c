@@ -7,6 +7,7 @@
 
 #include "common/array.h"
 #include "common/terminal/path_print.h"
+#include "proto/ino.h"
 
 #include "transfer/apply/apply_impl.h"
 #include "transfer/diff/parallel.h"
@@ -29,13 +30,54 @@ uint64_t apply_target(const struct apply *apply, uint64_t ino)
     return inode != NULL && inode->is_new ? inode->copy : ino;
 }
 
+/* The existing destination of a restore keeps as much as in a rollback. */
+struct protections apply_protections(const struct apply *apply,
+                                     uint64_t ino,
+                                     const Gabion__InodeInfo *present)
+{
+    enum property_operation at = apply->config->operation;
+
+    return (struct protections){
+        .at = at == PROPERTY_AT_RESTORE && present != NULL
+                  ? PROPERTY_AT_ROLLBACK
+                  : at,
+        .present = present,
+        .is_same_inode = present != NULL && present->attr->ino == ino,
+        .default_policy =
+            policies_encrypt(&apply->config->client->policies, 0) &
+            ~POLICY_ENCRYPTED,
+    };
+}
+
+void apply_count_kept(struct apply *apply, const struct protections *merge)
+{
+    (void)pthread_mutex_lock(&apply->lock);
+    for (enum property property = 0; property < PROPERTIES; property++) {
+        apply->totals.n_kept[property] += merge->is_kept[property];
+    }
+    apply->totals.n_buckets += merge->revives_bucket;
+    (void)pthread_mutex_unlock(&apply->lock);
+}
+
+void apply_count_data(struct apply *apply,
+                      const Gabion__Attr *goal,
+                      uint64_t target)
+{
+    (void)pthread_mutex_lock(&apply->lock);
+    *(ino_realm(goal->ino) == ino_realm(target) ? &apply->totals.cloned_size
+                                                : &apply->totals.copied_size) +=
+        goal->allocated;
+    (void)pthread_mutex_unlock(&apply->lock);
+}
+
 static const char *problem_text(int rc)
 {
     if (rc == -EXDEV) {
         return "it comes from another volume, so use a new directory as the "
                "target";
     }
-    return rc == -EUCLEAN ? "another client has changed it" : err_text(rc);
+    return rc == -EUCLEAN || rc == -EIDRM ? "another client has changed it"
+                                          : err_text(rc);
 }
 
 int apply_failed(void *context, const void *subject, int rc)
@@ -46,7 +88,7 @@ int apply_failed(void *context, const void *subject, int rc)
     char *path;
 
     if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
-        rc != -EXDEV && rc != -EUCLEAN) {
+        rc != -EXDEV && rc != -EUCLEAN && rc != -EIDRM) {
         return rc;
     }
     path = tree_name_path(subject, apply->config->path);
@@ -61,10 +103,10 @@ int apply_failed(void *context, const void *subject, int rc)
         (void)fputs("gabion: cannot change ", file);
         path_print(path, file);
         (void)fprintf(file, ": %s\n", why);
-    } else if (apply->n_problems == 0) {
+    } else if (apply->totals.n_problems == 0) {
         errmsg_set(apply->config->msg, "cannot change %s: %s", path, why);
     }
-    apply->n_problems++;
+    apply->totals.n_problems++;
     (void)pthread_mutex_unlock(&apply->lock);
     free(path);
     return file != NULL ? 0 : -EPERM;
@@ -82,6 +124,17 @@ static int add_step(struct plan *plan, struct apply_step step)
     return rc;
 }
 
+/* Whether the inode gets all its contents in PHASE_DRAFTS. */
+static bool is_drafted(const struct apply *apply,
+                       const struct diff_inode *inode)
+{
+    return apply->config->plan == NULL && S_ISREG(inode->type) &&
+           inode->is_new && !inode->is_reused &&
+           inode->ino != apply->goal->root->ino;
+}
+
+/* A rollback removes files as late as it can, since one may be the only live
+ * copy of what is about to return under another name. */
 static int plan_name(struct plan *plan, const struct diff_name *name)
 {
     struct apply_step step = { PHASE_DETACH, 0, name->inode, name };
@@ -91,17 +144,21 @@ static int plan_name(struct plan *plan, const struct diff_name *name)
     int rc;
 
     if (to == NULL && !is_directory) {
-        return add_step(plan, step);
+        if (plan->apply->config->rollback != NULL && !name->is_replaced) {
+            step.phase = PHASE_REMOVE;
+        }
+        return name->is_displaced ? 0 : add_step(plan, step);
     }
     rc = from != NULL && name->is_replaced ? add_step(plan, step) : 0;
     if (from != NULL && to == NULL) {
-        step.phase = PHASE_RMDIR;
+        step.phase = PHASE_REMOVE;
         step.rank = UINT32_MAX - from->parent->depth;
     } else if (to != NULL && is_directory) {
         step.phase = PHASE_DIRECTORIES;
         step.rank = to->parent->depth;
     } else if (step.inode->is_new && step.inode->copy == 0) {
-        step.phase = PHASE_FILES;
+        step.phase =
+            is_drafted(plan->apply, step.inode) ? PHASE_DRAFTS : PHASE_FILES;
         step.inode->copy = COPY_PLANNED;
     } else {
         step.phase = from != NULL ? PHASE_FILES : PHASE_LINKS;
@@ -134,6 +191,29 @@ static bool is_kept_file(const struct tree *goal,
            node != goal->root;
 }
 
+static int plan_inode(struct plan *plan, struct diff_inode *inode)
+{
+    bool is_kept = is_kept_file(plan->apply->goal, inode);
+    bool is_written = is_kept && S_ISREG(inode->type) && inode->has_other_data;
+    const bool has_step[] = {
+        [PHASE_RECALL] = is_kept || inode->is_displaced,
+        [PHASE_REVERT] = is_written,
+        [PHASE_REBUILD] = is_written,
+        [PHASE_INODES] =
+            !is_drafted(plan->apply, inode) &&
+            (inode->is_new || inode->has_other_data || inode->has_other_attr),
+    };
+    int rc = 0;
+
+    for (enum apply_phase phase = 0; rc == 0 && phase <= PHASE_INODES;
+         phase++) {
+        if (has_step[phase]) {
+            rc = add_step(plan, (struct apply_step){ phase, 0, inode, NULL });
+        }
+    }
+    return rc;
+}
+
 static int make_plan(struct plan *plan, const struct diff *diff)
 {
     int rc = 0;
@@ -142,17 +222,8 @@ static int make_plan(struct plan *plan, const struct diff *diff)
         rc = diff->names[i].is_reused ? 0 : plan_name(plan, &diff->names[i]);
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
-        struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
-
-        if (rc == 0 && plan->apply->config->plan == NULL &&
-            is_kept_file(plan->apply->goal, inode)) {
-            rc = add_step(plan,
-                          (struct apply_step){ PHASE_RECALL, 0, inode, NULL });
-        }
-        if (rc == 0 && plan->apply->config->plan == NULL &&
-            (inode->is_new || inode->has_other_data || inode->has_other_attr)) {
-            rc = add_step(plan,
-                          (struct apply_step){ PHASE_INODES, 0, inode, NULL });
+        if (rc == 0 && plan->apply->config->plan == NULL) {
+            rc = plan_inode(plan, HASH_ENTRY(link, struct diff_inode, link));
         }
     }
     if (plan->n_steps > 0) {
@@ -163,32 +234,47 @@ static int make_plan(struct plan *plan, const struct diff *diff)
 
 /* ----------------------------------------------------------------- running */
 
+static int run_steps(struct apply *apply,
+                     struct op_queue *queue,
+                     const struct apply_step *steps,
+                     size_t n)
+{
+    int rc = 0;
+
+    switch (steps->phase) {
+    case PHASE_RECALL:
+        return apply_recall(apply, steps, n);
+    case PHASE_DRAFTS:
+    case PHASE_REBUILD:
+        return apply_drafts(apply, queue, steps, n);
+    case PHASE_REVERT:
+        return apply_revert(apply, steps, n);
+    case PHASE_INODES:
+        return apply_inodes(apply, queue, steps, n);
+    default:
+        for (size_t i = 0; rc == 0 && i < n; i++) {
+            rc = apply_name(apply, queue, &steps[i]);
+        }
+        return rc;
+    }
+}
+
 static int run_chunk(void *context, size_t first, size_t n)
 {
     const struct plan *plan = context;
     struct apply *apply = plan->apply;
     const struct apply_step *steps = &plan->steps[plan->first + first];
-    bool has_names = steps->name != NULL;
+    bool has_names = steps->name != NULL && steps->phase != PHASE_DRAFTS;
     struct op_queue queue = { .client = apply->config->client,
                               .failed = apply_failed,
                               .context = apply };
-    int rc = 0;
+    int rc = op_queue_finish(&queue, run_steps(apply, &queue, steps, n));
 
-    if (!has_names) {
-        rc = steps->phase == PHASE_RECALL
-                 ? apply_recall(apply, steps, n)
-                 : apply_inodes(apply, &queue, steps, n);
-    }
-    for (size_t i = 0; rc == 0 && has_names && i < n; i++) {
-        rc = apply_name(apply, &queue, &steps[i]);
-    }
-    rc = op_queue_finish(&queue, rc);
     (void)pthread_mutex_lock(&apply->lock);
     apply->n_done += n;
     if (apply->config->progress != NULL) {
         progress_show(apply->config->progress, apply->n_done, plan->n_steps,
-                      steps->phase != PHASE_INODES ? "changing names"
-                                                   : "restoring contents");
+                      has_names ? "changing names" : "restoring contents");
     }
     (void)pthread_mutex_unlock(&apply->lock);
     return rc;
@@ -217,6 +303,7 @@ int apply_diff(const struct apply_config *config,
 {
     struct apply apply = { .config = config,
                            .goal = &config->diff->trees[DIFF_GOAL],
+                           .turn = PTHREAD_MUTEX_INITIALIZER,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
     struct diff_inode *root = diff_find(config->diff, apply.goal->root->ino);
     struct plan plan = { .apply = &apply };
@@ -224,10 +311,12 @@ int apply_diff(const struct apply_config *config,
 
     if (root != NULL) {
         root->copy = config->root;
+        root->is_reused = root->is_new && config->root != 0;
         rc = config->root == 0 ? apply_create_root(&apply, root) : 0;
     }
     if (rc == 0 && config->rollback != NULL) {
-        rc = apply_reuse_directories(&apply);
+        rc = apply_reuse_places(&apply);
+        rc = rc != 0 ? rc : apply_reuse_files(&apply);
     }
     if (rc == 0) {
         rc = make_plan(&plan, config->diff);
@@ -239,7 +328,6 @@ int apply_diff(const struct apply_config *config,
         rc = apply_publish_root(&apply);
     }
     free(plan.steps);
-    *ret_totals = (struct apply_totals){ apply.cloned_size, apply.copied_size,
-                                         apply.n_problems };
+    *ret_totals = apply.totals;
     return rc;
 }

@@ -2,10 +2,13 @@
  * ordinary ops. Kept inodes keep their numbers, and file data is shared.
  *
  * This is not atomic. At every moment the tree is a valid one that contains all
- * kept inodes, so a new diff from that state completes the work. */
+ * kept inodes, so a new diff from that state completes the work. A new file
+ * gets its name when it is complete, and a rollback changes the bytes of a kept
+ * one in one step. */
 #pragma once
 
 #include "ctl/tree/tree_command.h"
+#include "proto/property_table.h"
 
 #include "client/fs.h"
 #include "transfer/diff/diff.h"
@@ -15,6 +18,7 @@
 struct apply_config {
     struct client *client; /* without leases */
     struct diff *diff;
+    enum property_operation operation;
     /* The live inode that takes the place of the goal's root. If that is 0, the
      * tree is built in `parent`, and gets `name` when it is complete. */
     uint64_t root;
@@ -38,6 +42,9 @@ struct apply_totals {
     uint64_t cloned_size;
     uint64_t copied_size; /* data cannot be shared between realms */
     uint64_t n_problems;
+    /* Inodes in which the property differs from the goal, by its rule. */
+    uint64_t n_kept[PROPERTIES];
+    uint64_t n_buckets; /* that have got the settings of the goal */
 };
 
 /* A change that a shard refuses, because a file is retained or another client

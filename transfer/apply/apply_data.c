@@ -2,7 +2,6 @@
  * carry the snapshot's extents. Between realms the bytes are copied, because an
  * object's realm decides who may read it. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -16,20 +15,30 @@
 
 #define COPY_SIZE ((size_t)1 << 20)
 
-/* A larger file that is kept gets back only the ranges that have changed, since
- * the next incremental stream contains all that is cloned. Each range takes two
- * requests, so after RANGES_MAX the rest of the file counts as one. */
-#define WHOLE_SIZE_MAX (UINT64_C(1) << 20)
-#define RANGES_MAX     1024u
+/* Each changed range takes two requests. After this many, the rest of the file
+ * counts as one. */
+#define RANGES_MAX       1024u
+#define GROUP_RANGES_MAX (OP_QUEUE_MAX - 32u)
 
 /* ----------------------------------------------------------------- cloning */
 
+/* The cloning of one file. All pointers are borrowed. */
+struct cloning {
+    const struct apply *apply;
+    struct op_queue *queue;
+    uint32_t policy; /* of the target; the shard re-encodes data of another */
+    Gabion__Clone body;
+    uint64_t tail; /* from here on, everything is cloned */
+    unsigned n_ranges;
+};
+
 /* Queue the start of a range, as far as the layout describes it. `body->length`
  * is reduced to that. */
-static int add_clone(struct op_queue *queue,
+static int add_clone(const struct cloning *cloning,
                      const Gabion__InodeInfo *goal,
                      Gabion__Clone *body)
 {
+    struct op_queue *queue = cloning->queue;
     Gabion__Op op = GABION__OP__INIT;
     struct borrow *borrow = NULL;
     int rc = goal->layout != NULL
@@ -40,6 +49,7 @@ static int add_clone(struct op_queue *queue,
     op.body_case = GABION__OP__BODY_CLONE;
     op.clone = body;
     if (rc == 0) {
+        body->borrowed->policy = cloning->policy;
         rc = op_queue_add(queue, body->ino, &op);
     }
     borrow_free(borrow);
@@ -49,10 +59,10 @@ static int add_clone(struct op_queue *queue,
 /* A clone fails with ETIME if the cluster has moved its data meanwhile, or if
  * it would replace too many extents. A fresh layout and a shorter range help.
  */
-static int clone_by_pages(const struct apply *apply,
-                          struct op_queue *queue,
-                          Gabion__Clone body)
+static int clone_by_pages(const struct cloning *cloning, Gabion__Clone body)
 {
+    const struct apply *apply = cloning->apply;
+    struct op_queue *queue = cloning->queue;
     struct inspection page = { .snapshot = apply->goal->snapshot,
                                .n_extents = LOAN_OBJECTS_MAX,
                                .n = 1,
@@ -61,7 +71,7 @@ static int clone_by_pages(const struct apply *apply,
     uint64_t end = body.offset + body.length;
     uint64_t length_max = end;
     unsigned n_failures = 0;
-    int rc = op_queue_finish(queue, 0);
+    int rc = queue->is_group ? 0 : op_queue_finish(queue, 0);
 
     while (rc == 0 && page.offsets[0] < end) {
         body.offset = page.offsets[0];
@@ -69,7 +79,8 @@ static int clone_by_pages(const struct apply *apply,
         body.length = MIN(length_max, end - page.offsets[0]);
         rc = inspect_all(apply->goal->meta, &page);
         if (rc == 0) {
-            rc = op_queue_finish(queue, add_clone(queue, page.infos[0], &body));
+            rc = add_clone(cloning, page.infos[0], &body);
+            rc = queue->is_group ? rc : op_queue_finish(queue, rc);
         }
         inspect_clear(&page);
         if (rc == 0) {
@@ -84,59 +95,51 @@ static int clone_by_pages(const struct apply *apply,
     return rc;
 }
 
-/* The return of a kept file to the goal. All pointers are borrowed. */
-struct reversal {
-    const struct apply *apply;
-    struct op_queue *queue;
-    Gabion__Clone body;
-    uint64_t tail; /* from here on, everything is cloned */
-    unsigned n_ranges;
-};
-
 /* A changes_range_cb. */
 static int revert_range(void *context, const Gabion__ChangedRange *range)
 {
-    struct reversal *reversal = context;
-    Gabion__Clone body = reversal->body;
+    struct cloning *cloning = context;
+    Gabion__Clone body = cloning->body;
 
-    if (range->offset >= reversal->tail || reversal->n_ranges++ == RANGES_MAX) {
-        reversal->tail = MIN(reversal->tail, range->offset);
+    if (range->offset >= cloning->tail ||
+        cloning->n_ranges++ ==
+            (cloning->queue->is_group ? GROUP_RANGES_MAX : RANGES_MAX)) {
+        cloning->tail = MIN(cloning->tail, range->offset);
         return 0;
     }
     body.offset = range->offset;
-    body.length = MIN(range->length, reversal->tail - range->offset);
-    return clone_by_pages(reversal->apply, reversal->queue, body);
+    body.length = MIN(range->length, cloning->tail - range->offset);
+    return clone_by_pages(cloning, body);
 }
 
-static int clone_changes(const struct apply *apply,
-                         struct op_queue *queue,
-                         Gabion__Clone body)
+static int clone_changes(struct cloning *cloning)
 {
+    const struct apply *apply = cloning->apply;
+    Gabion__Clone body = cloning->body;
     const struct changes_file file = {
         .ino = body.ino,
         .older = apply->goal->snapshot,
         .newer = apply->config->diff->trees[DIFF_SOURCE].snapshot,
     };
     struct snapshot_inode source = { file.newer, { .ino = file.ino } };
-    struct reversal reversal = { .apply = apply, .queue = queue, .body = body };
     int rc = snapshot_find_attr(apply->goal->meta, &source);
 
     if (rc == 0) {
-        reversal.tail = MIN(source.attr.size, body.length);
+        cloning->tail = MIN(source.attr.size, body.length);
         rc = changes_visit_ranges(apply->goal->meta, file, revert_range,
-                                  &reversal);
+                                  cloning);
     }
-    body.offset = reversal.tail;
-    body.length -= reversal.tail;
-    return rc != 0 ? rc : clone_by_pages(apply, queue, body);
+    body.offset = cloning->tail;
+    body.length -= cloning->tail;
+    return rc != 0 ? rc : clone_by_pages(cloning, body);
 }
 
 /* ----------------------------------------------------------------- copying */
 
 /* Copy all but the holes. */
-static int copy_bytes(const struct fs_caller *caller,
+static int copy_bytes(const struct client *client,
                       struct file *from,
-                      struct fs_file *to)
+                      struct file *to)
 {
     uint8_t *bytes = malloc(COPY_SIZE);
     uint64_t offset = 0;
@@ -155,9 +158,9 @@ static int copy_bytes(const struct fs_caller *caller,
                            &length);
         }
         if (rc == 0) {
-            rc = meta_client_is_interrupted(caller->client->meta)
+            rc = meta_client_is_interrupted(client->meta)
                      ? -EINTR
-                     : fs_write(caller, to, offset, bytes, length);
+                     : file_write(to, offset, length, bytes, false);
         }
         offset += length;
     }
@@ -165,72 +168,103 @@ static int copy_bytes(const struct fs_caller *caller,
     return rc == -ENXIO ? 0 : rc;
 }
 
-static int copy_into(const struct fs_caller *caller,
-                     struct file *from,
-                     uint64_t size,
-                     uint64_t target)
-{
-    struct fs_setattr set = { .valid = FS_SET_SIZE, .size = size };
-    struct fs_attr attr;
-    int close_rc;
-    int rc = fs_open(caller, target, O_WRONLY, &set.file);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = copy_bytes(caller, from, set.file);
-    if (rc == 0) {
-        rc = fs_setattr(caller, target, &set, &attr);
-    }
-    if (rc == 0) {
-        rc = fs_fsync(set.file);
-    }
-    close_rc = fs_close(set.file, NULL, NULL);
-    return rc != 0 ? rc : close_rc;
-}
-
 /* The target is a new file, since a kept one is in its own realm. */
-static int copy_file(const struct apply *apply,
-                     const Gabion__Attr *goal,
-                     uint64_t target)
+static int copy_into(struct client *client,
+                     struct file *from,
+                     struct apply_file target)
 {
-    const struct fs_caller caller = { .client = apply->config->client };
-    struct fs_entry entry;
-    struct file *from;
-    int rc = fs_snapshot_get(caller.client, apply->goal->snapshot, goal->ino,
-                             &entry);
+    static const struct file_attr empty = { .data_version = 1 };
+    struct inode *inode;
+    struct file *to;
+    int rc = inode_hold(client->inodes, target.ino, &to, &inode);
 
     if (rc != 0) {
         return rc;
     }
-    rc = fs_snapshot_open(caller.client, entry.ino, &from);
+    file_created(to, &empty);
+    file_set_policy(to, target.policy);
+    rc = copy_bytes(client, from, to);
     if (rc == 0) {
-        rc = copy_into(&caller, from, goal->size, target);
-        file_put(from);
+        rc = file_sync_to_replace(to);
     }
-    fs_snapshot_forget(caller.client, entry.ino, 1);
+    if (rc != 0) {
+        file_store_discard(client->files, target.ino);
+    }
+    inode_close(inode);
     return rc;
 }
 
-int apply_data(struct apply *apply,
+int apply_open(struct client *client,
+               uint64_t snapshot,
+               uint64_t ino,
+               struct apply_reading *reading)
+{
+    struct fs_entry entry;
+    struct file *file;
+    int rc = fs_snapshot_get(client, snapshot, ino, &entry);
+
+    if (rc == 0) {
+        reading->node = entry.ino;
+        rc = fs_snapshot_open(client, entry.ino, &file);
+        reading->file = rc == 0 ? file : NULL;
+    }
+    return rc;
+}
+
+void apply_close(struct client *client, const struct apply_reading *reading)
+{
+    if (reading->file != NULL) {
+        file_put(reading->file);
+    }
+    if (reading->node != 0) {
+        fs_snapshot_forget(client, reading->node, 1);
+    }
+}
+
+static int copy_file(const struct apply *apply,
+                     struct op_queue *queue,
+                     const Gabion__Attr *goal,
+                     struct apply_file target)
+{
+    const struct stream_inode wanted = properties_of_attr(goal);
+    struct apply_reading from = { 0 };
+    int rc = op_queue_finish(queue, 0);
+
+    if (rc == 0) {
+        rc = apply_open(queue->client, apply->goal->snapshot, goal->ino, &from);
+    }
+    if (rc == 0) {
+        rc = copy_into(queue->client, from.file, target);
+    }
+    apply_close(queue->client, &from);
+    return rc != 0
+               ? rc
+               : properties_set_attr(queue, target.ino, &wanted, FS_SET_SIZE);
+}
+
+int apply_data(const struct apply *apply,
                struct op_queue *queue,
                Gabion__InodeInfo *goal,
-               uint64_t target)
+               struct apply_file target)
 {
-    Gabion__Clone body = GABION__CLONE__INIT;
+    struct cloning cloning = { .apply = apply,
+                               .queue = queue,
+                               .policy = target.policy,
+                               .body = GABION__CLONE__INIT };
 
-    if (ino_realm(goal->attr->ino) != ino_realm(target)) {
-        int rc = op_queue_finish(queue, 0);
-
-        return rc != 0 ? rc : copy_file(apply, goal->attr, target);
+    if (goal->attr->size == 0) {
+        return 0;
     }
-    body.source = goal->attr->ino;
-    body.ino = target;
-    body.length = goal->attr->size;
-    if (body.source == target && body.length > WHOLE_SIZE_MAX) {
-        return clone_changes(apply, queue, body);
+    if (ino_realm(goal->attr->ino) != ino_realm(target.ino)) {
+        return copy_file(apply, queue, goal->attr, target);
+    }
+    cloning.body.source = goal->attr->ino;
+    cloning.body.ino = target.ino;
+    cloning.body.length = goal->attr->size;
+    if (goal->attr->ino == target.ino && goal->attr->size > WHOLE_SIZE_MAX) {
+        return clone_changes(&cloning);
     }
     return goal->layout != NULL && goal->layout->end
-               ? add_clone(queue, goal, &body)
-               : clone_by_pages(apply, queue, body);
+               ? add_clone(&cloning, goal, &cloning.body)
+               : clone_by_pages(&cloning, cloning.body);
 }

@@ -2,40 +2,48 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdatomic.h>
 
 #include "client/client.h"
 #include "transfer/apply/apply.h"
 #include "transfer/apply/op_queue.h"
+#include "transfer/apply/protections.h"
+
+/* Files with at most this many extents are cloned together. */
+#define FEW_EXTENTS 64u
+
+/* A larger file that is kept gets back only the ranges that have changed, since
+ * the next incremental stream contains all that is cloned. */
+#define WHOLE_SIZE_MAX (UINT64_C(1) << 20)
 
 struct apply {
     const struct apply_config *config; /* borrowed */
     const struct tree *goal;           /* borrowed */
-    _Atomic uint64_t cloned_size;
-    _Atomic uint64_t copied_size;
+    pthread_mutex_t turn; /* as in struct op_queue; taken before `lock` */
     pthread_mutex_t lock; /* guards the output, and what follows */
-    uint64_t n_problems;
+    struct apply_totals totals;
     size_t n_done; /* steps */
 };
 
 /* In the order of execution. */
 enum apply_phase {
-    PHASE_RECALL,      /* end the mounts' ownership of kept files */
-    PHASE_DETACH,      /* remove files, and rename what is in the way */
+    PHASE_RECALL,      /* end the mounts' ownership of files */
+    PHASE_DETACH,      /* remove or park what is in the way */
     PHASE_DIRECTORIES, /* create and move them, from the top down */
+    PHASE_DRAFTS,      /* create regular files, with all their contents */
     PHASE_FILES,       /* create and move other inodes */
     PHASE_LINKS,
-    PHASE_RMDIR,  /* from the bottom up */
-    PHASE_INODES, /* data, xattrs, attributes and annotations */
+    PHASE_REVERT,  /* the data of kept files */
+    PHASE_REBUILD, /* replace those for which one step is not enough */
+    PHASE_REMOVE,  /* files, then directories from the bottom up */
+    PHASE_INODES,  /* policies, xattrs, attributes and annotations */
 };
 
 /* Steps of one phase and rank are independent of each other. */
 struct apply_step {
     enum apply_phase phase;
     uint32_t rank;
-    struct diff_inode *inode; /* borrowed */
-    const struct diff_name
-        *name; /* borrowed; NULL in the first and last phase */
+    struct diff_inode *inode;     /* borrowed */
+    const struct diff_name *name; /* borrowed; NULL for a step on an inode */
 };
 
 /* The live inode for an inode of the goal. */
@@ -44,7 +52,28 @@ uint64_t apply_target(const struct apply *apply, uint64_t ino);
 /* An op_queue_failed_cb for a `struct apply`, whose subject is a tree_name. */
 MUST_CHECK int apply_failed(void *context, const void *subject, int rc);
 
+/* The merge for an inode of the goal. `present` is as in struct protections. */
+struct protections apply_protections(const struct apply *apply,
+                                     uint64_t ino,
+                                     const Gabion__InodeInfo *present);
+
+/* Add the outcome of a merge to the totals. */
+void apply_count_kept(struct apply *apply, const struct protections *merge);
+
+/* Add the data that the live file `target` has got to the totals. */
+void apply_count_data(struct apply *apply,
+                      const Gabion__Attr *goal,
+                      uint64_t target);
+
 /* ----------------------------------------------------------- apply_names.c */
+
+/* Queue `body`, which lacks its place and condition, for a name of the goal. It
+ * replaces `occupant`, which may be NULL. */
+MUST_CHECK int apply_publish(const struct apply *apply,
+                             struct op_queue *queue,
+                             Gabion__Publish body,
+                             const struct tree_name *name,
+                             const struct diff_inode *occupant);
 
 MUST_CHECK int apply_name(struct apply *apply,
                           struct op_queue *queue,
@@ -59,15 +88,35 @@ MUST_CHECK int apply_publish_root(const struct apply *apply);
 /* Whether a name that `side` has is that of a volume's root. */
 bool apply_is_volume(const struct diff_name *name, enum diff_side side);
 
-/* Set `is_reused` in the names, and `copy` in their new inodes. That of the
- * root must be set. Errors: -ENOMEM */
-MUST_CHECK int apply_reuse_directories(const struct apply *apply);
+/* Set `is_reused` for directories, and `copy` in their new inodes. That of the
+ * root must be set. Set `occupant` for other names. Errors: -ENOMEM */
+MUST_CHECK int apply_reuse_places(const struct apply *apply);
+
+/* ------------------------------------------------------- apply_identical.c */
+
+/* Reuse each occupant that is identical to the new file that would replace it.
+ */
+MUST_CHECK int apply_reuse_files(const struct apply *apply);
+
+/* ------------------------------------------ apply_drafts.c, apply_revert.c */
+
+/* Run steps of PHASE_DRAFTS or PHASE_REBUILD. */
+MUST_CHECK int apply_drafts(struct apply *apply,
+                            struct op_queue *queue,
+                            const struct apply_step *steps,
+                            size_t n);
+
+/* Run steps of PHASE_REVERT. */
+MUST_CHECK int apply_revert(struct apply *apply,
+                            const struct apply_step *steps,
+                            size_t n);
 
 /* ---------------------------------------------------------- apply_inodes.c */
 
 /* A mount owns the files that it has created in a leased directory, and the
  * shard does not know that. A snapshot reveals their numbers, so look up their
- * live names, as any other client must. That recalls those leases. */
+ * live names, as any other client must. That recalls those leases. This also
+ * notes which files are retained. */
 MUST_CHECK int apply_recall(const struct apply *apply,
                             const struct apply_step *steps,
                             size_t n);
@@ -79,10 +128,29 @@ MUST_CHECK int apply_inodes(struct apply *apply,
 
 /* ------------------------------------------------------------ apply_data.c */
 
-/* Replace the bytes of the live file `target`, which has the right policy, up
- * to the size of `goal`. If that has a layout, which is consumed, the work may
- * only be queued: after -ETIME from the queue, repeat it without one. */
-MUST_CHECK int apply_data(struct apply *apply,
+/* A live file, and the policy that it has when the queued ops have run. */
+struct apply_file {
+    uint64_t ino;
+    uint32_t policy;
+};
+
+/* Replace the bytes of `target` up to the size of `goal`. If that has a layout,
+ * which is consumed, the work may only be queued: after -ETIME from the queue,
+ * repeat it without one. For a group, all work is only queued. */
+MUST_CHECK int apply_data(const struct apply *apply,
                           struct op_queue *queue,
                           Gabion__InodeInfo *goal,
-                          uint64_t target);
+                          struct apply_file target);
+
+/* A file in a snapshot that is open for reading. Zeroed at first, and closed
+ * also after an error. */
+struct apply_reading {
+    uint64_t node;
+    struct file *file; /* counted */
+};
+
+MUST_CHECK int apply_open(struct client *client,
+                          uint64_t snapshot,
+                          uint64_t ino,
+                          struct apply_reading *reading);
+void apply_close(struct client *client, const struct apply_reading *reading);

@@ -1,83 +1,10 @@
-/* Makes live inodes equal to those of the goal. Each is read first, since even
+/* Gives live inodes the properties of the goal. Each is read first, since even
  * a new one may have inherited a policy and ACLs. */
 #include <errno.h>
 
-#include "proto/ino.h"
-
+#include "client/whole/whole_impl.h"
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/properties.h"
-
-/* Files with at most this many extents are cloned together. */
-#define FEW_EXTENTS 64u
-
-/* The work on one inode. All pointers are borrowed. */
-struct update {
-    struct apply *apply;
-    struct op_queue *queue;
-    const struct diff_inode *inode;
-    Gabion__InodeInfo *goal;
-    const Gabion__InodeInfo *live;
-    struct properties_reader *reader; /* of the goal */
-    size_t index;                     /* in its inspection */
-};
-
-static bool needs_data(const struct diff_inode *inode)
-{
-    return S_ISREG(inode->type) && (inode->is_new || inode->has_other_data);
-}
-
-/* The present permissions of a file may not protect its old data. So it is
- * accessible only to its old owner until set_rest(). */
-static int set_data(const struct update *update)
-{
-    const Gabion__Attr *goal = update->goal->attr;
-    struct stream_inode interim = properties_of_attr(goal);
-    uint32_t valid = 0;
-    int rc;
-
-    if (goal->policy != update->live->attr->policy &&
-        (S_ISREG(goal->mode) || S_ISDIR(goal->mode))) {
-        valid = PROPERTIES_SET_POLICY;
-    }
-    if (!update->inode->is_new && needs_data(update->inode)) {
-        valid |= FS_SET_SIZE | FS_SET_MODE | FS_SET_UID | FS_SET_GID;
-    }
-    interim.mode &= S_IRWXU;
-    rc = valid != 0
-             ? properties_set_attr(update->queue, update->live->attr->ino,
-                                   &interim, valid)
-             : 0;
-    return rc == 0 && needs_data(update->inode) && goal->size > 0
-               ? apply_data(update->apply, update->queue, update->goal,
-                            update->live->attr->ino)
-               : rc;
-}
-
-static int set_rest(const struct update *update)
-{
-    const Gabion__Attr *goal = update->goal->attr;
-    struct apply *apply = update->apply;
-    const struct properties_target target = {
-        .ino = update->live->attr->ino,
-        .live = update->live,
-        .is_new = update->inode->is_new,
-        .keeps_token = apply->config->keeps_token &&
-                       update->live->attr->ino == apply->config->root,
-    };
-    struct properties wanted = { 0 };
-    int rc = properties_read(update->reader, update->index, &wanted);
-
-    if (rc == 0) {
-        rc = properties_apply(update->queue, &target, &wanted.inode);
-    }
-    properties_clear(&wanted);
-    if (needs_data(update->inode)) {
-        *(ino_realm(goal->ino) == ino_realm(update->live->attr->ino)
-              ? &apply->cloned_size
-              : &apply->copied_size) += goal->allocated;
-    }
-    return rc;
-}
 
 struct chunk {
     struct apply *apply;            /* borrowed */
@@ -85,47 +12,118 @@ struct chunk {
     const struct apply_step *steps; /* borrowed */
     struct inspection goal;
     struct inspection live;
+    struct properties_reader reader; /* of the goal */
 };
 
-/* Read the live inodes, and call `set` for each. */
-static int run_pass(struct chunk *chunk, int (*set)(const struct update *))
+static bool is_created(const struct diff_inode *inode)
 {
-    const struct tree *tree = chunk->apply->goal;
-    struct properties_reader reader = { .meta = tree->meta,
-                                        .inspection = &chunk->goal };
-    int rc = inspect_all(tree->meta, &chunk->goal);
-
-    if (rc == 0) {
-        rc = inspect_all(tree->meta, &chunk->live);
-    }
-    for (size_t i = 0; rc == 0 && i < chunk->goal.n; i++) {
-        const struct update update = { chunk->apply,
-                                       chunk->queue,
-                                       chunk->steps[i].inode,
-                                       chunk->goal.infos[i],
-                                       chunk->live.infos[i],
-                                       &reader,
-                                       i };
-        int error =
-            update.goal->error != 0 ? update.goal->error : update.live->error;
-
-        chunk->queue->subject = tree_find(tree, update.inode->ino)->names;
-        if (error == 0 && update.live->attr->is_retained &&
-            S_ISREG(update.inode->type)) {
-            error = EPERM;
-        }
-        if (error == 0) {
-            rc = set(&update);
-        } else if (set == set_rest) {
-            rc = apply_failed(chunk->apply, chunk->queue->subject, -error);
-        }
-    }
-    properties_reader_close(&reader);
-    inspect_clear(&chunk->live);
-    return op_queue_finish(chunk->queue, rc);
+    return inode->is_new && !inode->is_reused;
 }
 
-/* The second pass sees the content version that the first has left. */
+static int read_properties(struct chunk *chunk,
+                           size_t i,
+                           struct properties *wanted)
+{
+    const struct diff_inode *inode = chunk->steps[i].inode;
+    const Gabion__InodeInfo *live = chunk->live.infos[i];
+    struct protections merge = apply_protections(
+        chunk->apply, inode->ino, is_created(inode) ? NULL : live);
+    int rc = properties_read(&chunk->reader, i, wanted);
+
+    merge.is_in_place = true;
+    merge.inherited_policy = live->attr->policy;
+    if (rc == 0 && (S_ISREG(inode->type) || S_ISDIR(inode->type))) {
+        rc = protections_merge(&merge, wanted);
+        apply_count_kept(chunk->apply, &merge);
+    } else {
+        wanted->inode.policy = live->attr->policy;
+    }
+    return rc;
+}
+
+/* Fill a file that is the root, under its temporary name, and read the content
+ * version that this leaves. */
+static int fill_root(struct chunk *chunk, struct apply_file file)
+{
+    int rc = apply_data(chunk->apply, chunk->queue, chunk->goal.infos[0], file);
+
+    assert(chunk->goal.n == 1);
+    apply_count_data(chunk->apply, chunk->goal.infos[0]->attr, file.ino);
+    inspect_clear(&chunk->live);
+    rc = op_queue_finish(chunk->queue, rc);
+    if (rc == 0) {
+        rc = inspect_all(chunk->reader.meta, &chunk->live);
+    }
+    return rc != 0 ? rc : -chunk->live.infos[0]->error;
+}
+
+/* Only the annotation of a retained file can change. */
+static int update_retained(const struct chunk *chunk,
+                           size_t i,
+                           const struct stream_inode *wanted)
+{
+    const Gabion__InodeInfo *live = chunk->live.infos[i];
+    const struct stream_inode present = properties_of_attr(live->attr);
+
+    if (chunk->steps[i].inode->has_other_data || present.mode != wanted->mode ||
+        present.uid != wanted->uid || present.gid != wanted->gid ||
+        present.mtime_ns != wanted->mtime_ns) {
+        return apply_failed(chunk->apply, chunk->queue->subject, -EPERM);
+    }
+    return properties_set_annotation(chunk->queue, live, wanted->annotation,
+                                     true);
+}
+
+static int update(struct chunk *chunk,
+                  size_t i,
+                  const struct stream_inode *wanted)
+{
+    const struct apply_config *config = chunk->apply->config;
+    const struct diff_inode *inode = chunk->steps[i].inode;
+    const Gabion__Attr *live = chunk->live.infos[i]->attr;
+    struct properties_target target = {
+        .ino = live->ino,
+        .is_new = is_created(inode),
+        .keeps_token = config->keeps_token && live->ino == config->root,
+        .manages_retention = S_ISDIR(inode->type),
+    };
+    int rc = 0;
+
+    if (S_ISREG(inode->type) &&
+        (live->is_retained || (inode->is_retained && !inode->is_new))) {
+        return update_retained(chunk, i, wanted);
+    }
+    if (wanted->policy != live->policy) {
+        rc = properties_set_attr(chunk->queue, target.ino, wanted,
+                                 PROPERTIES_SET_POLICY);
+    }
+    if (rc == 0 && S_ISREG(inode->type) && target.is_new) {
+        rc =
+            fill_root(chunk, (struct apply_file){ target.ino, wanted->policy });
+    }
+    target.live = chunk->live.infos[i];
+    return rc != 0 ? rc : properties_apply(chunk->queue, &target, wanted);
+}
+
+static int run_step(struct chunk *chunk, size_t i)
+{
+    struct properties wanted = { 0 };
+    int rc = chunk->goal.infos[i]->error != 0 ? -chunk->goal.infos[i]->error
+                                              : -chunk->live.infos[i]->error;
+
+    chunk->queue->subject =
+        tree_find(chunk->apply->goal, chunk->goal.inos[i])->names;
+    if (rc != 0) {
+        return apply_failed(chunk->apply, chunk->queue->subject, rc);
+    }
+    rc = read_properties(chunk, i, &wanted);
+    if (rc == 0) {
+        rc = update(chunk, i, &wanted.inode);
+    }
+    properties_clear(&wanted);
+    return rc;
+}
+
 int apply_inodes(struct apply *apply,
                  struct op_queue *queue,
                  const struct apply_step *steps,
@@ -135,10 +133,9 @@ int apply_inodes(struct apply *apply,
         .apply = apply,
         .queue = queue,
         .steps = steps,
-        .goal = { .snapshot = apply->goal->snapshot,
-                  .n_extents = FEW_EXTENTS,
-                  .n = n },
+        .goal = { .snapshot = apply->goal->snapshot, .n = n },
         .live = { .n = n },
+        .reader = { .meta = apply->goal->meta, .inspection = &chunk.goal },
     };
     int rc;
 
@@ -146,16 +143,48 @@ int apply_inodes(struct apply *apply,
         chunk.goal.inos[i] = steps[i].inode->ino;
         chunk.live.inos[i] = apply_target(apply, steps[i].inode->ino);
     }
-    rc = run_pass(&chunk, set_data);
-    if (rc == -ETIME) {
-        inspect_clear(&chunk.goal);
-        chunk.goal.n_extents = 0;
-        rc = run_pass(&chunk, set_data);
-    }
+    rc = inspect_all(chunk.reader.meta, &chunk.goal);
     if (rc == 0) {
-        rc = run_pass(&chunk, set_rest);
+        rc = inspect_all(chunk.reader.meta, &chunk.live);
     }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = steps[i].inode->is_rebuilt ? 0 : run_step(&chunk, i);
+    }
+    properties_reader_close(&chunk.reader);
+    inspect_clear(&chunk.live);
     inspect_clear(&chunk.goal);
+    return rc;
+}
+
+/* `live` has the results of lookups. Those that are not enough are read again.
+ */
+static int note_retention(struct meta_client *meta,
+                          const struct apply_step *steps,
+                          struct inspection *live)
+{
+    int rc;
+
+    for (size_t i = 0; i < live->n; i++) {
+        Gabion__InodeInfo *info = live->infos[i];
+
+        live->inos[i] = steps[i].inode->ino;
+        live->names[i] = NULL;
+        if (info->error != 0 || info->attr->ino != live->inos[i] ||
+            whole_is_partial(info)) {
+            gabion__inode_info__free_unpacked(info, NULL);
+            live->infos[i] = NULL;
+        }
+    }
+    rc = inspect_all(meta, live);
+    for (size_t i = 0; rc == 0 && i < live->n; i++) {
+        const Gabion__InodeInfo *info = live->infos[i];
+
+        if (info->error == 0 && info->attr->is_retained) {
+            steps[i].inode->is_retained = true;
+            steps[i].inode->is_anchored =
+                info->retention != NULL && info->retention->anchor != 0;
+        }
+    }
     return rc;
 }
 
@@ -177,6 +206,9 @@ int apply_recall(const struct apply *apply,
         live.names[i] = node->names->text;
     }
     rc = inspect_all(source->meta, &live);
+    if (rc == 0) {
+        rc = note_retention(source->meta, steps, &live);
+    }
     inspect_clear(&live);
     return rc;
 }

@@ -1,5 +1,6 @@
-/* The steps that change names. A new inode is empty and belongs to root until
- * PHASE_INODES, so that no user sees it with the wrong permissions. */
+/* The steps that change names. An inode that they create is empty and belongs
+ * to root until PHASE_INODES, so that no user sees it with the wrong
+ * permissions. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,9 @@
 #include "client/cluster/map_watch.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
+
+PROPERTY_ASSERT(RETENTION, ROLLBACK, KEEP);
+PROPERTY_ASSERT(LEGAL_HOLD, ROLLBACK, KEEP);
 
 /* A name in the live tree. */
 struct place {
@@ -115,6 +119,12 @@ static int add_create(const struct apply *apply,
     return op_queue_add(queue, place.parent, &op);
 }
 
+static bool keeps_volumes(const struct apply *apply)
+{
+    return property_rule(PROPERTY_VOLUME, apply->config->operation) ==
+           PROPERTY_RULE_KEEP;
+}
+
 /* Create a volume that will have the path of `name`. */
 static int create_volume(struct apply *apply,
                          struct diff_inode *inode,
@@ -147,8 +157,96 @@ static struct place goal_place(const struct apply *apply,
     return (struct place){ apply_target(apply, name->parent->ino), name->text };
 }
 
+/* A locked version with an anchor keeps its name there, as below a newer one.
+ */
+int apply_publish(const struct apply *apply,
+                  struct op_queue *queue,
+                  Gabion__Publish body,
+                  const struct tree_name *name,
+                  const struct diff_inode *occupant)
+{
+    Gabion__Condition condition = GABION__CONDITION__INIT;
+    Gabion__Op op = session_op(&body.base);
+
+    condition.kind = GABION__CONDITION_KIND__CONDITION_ABSENT;
+    if (occupant != NULL) {
+        condition.kind = GABION__CONDITION_KIND__CONDITION_INODE;
+        condition.ino = occupant->ino;
+        op.manages_retention = occupant->is_anchored;
+    }
+    body.parent = goal_place(apply, name).parent;
+    body.name = wire_text(name->text);
+    body.condition = &condition;
+    return op_queue_add(queue, body.parent, &op);
+}
+
+/* Pin the directories above a name of the goal, as a retained file needs. */
+static int add_pins(const struct apply *apply,
+                    struct op_queue *queue,
+                    const struct tree_name *name)
+{
+    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
+    Gabion__Op op = session_op(&body.base);
+    int rc = 0;
+
+    op.manages_retention = true;
+    for (; rc == 0 && name != NULL; name = name->parent->names) {
+        body.ino = goal_place(apply, name).parent;
+        rc = op_queue_add(queue, body.ino, &op);
+    }
+    return rc;
+}
+
+/* Give an existing inode its name in the goal, in place of `from` unless that
+ * is NULL. Only Publish can link or replace a retained file. */
+static int add_name(const struct apply *apply,
+                    struct op_queue *queue,
+                    const struct diff_name *name,
+                    const struct place *from)
+{
+    Gabion__Publish body = GABION__PUBLISH__INIT;
+    const struct tree_name *to = name->in[DIFF_GOAL];
+    bool is_retained = name->inode->is_retained && !name->inode->is_new;
+    int rc;
+
+    body.ino = apply_target(apply, name->inode->ino);
+    if (!is_retained &&
+        (name->occupant == NULL || !S_ISREG(name->inode->type))) {
+        return from != NULL
+                   ? add_rename(queue, body.ino, *from, goal_place(apply, to))
+                   : add_link(queue, body.ino, goal_place(apply, to));
+    }
+    body.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
+    if (from != NULL) {
+        body.from_parent = from->parent;
+        body.from_name = wire_text(from->name);
+    }
+    rc = is_retained ? add_pins(apply, queue, to) : 0;
+    if (rc == 0) {
+        rc = apply_publish(apply, queue, body, to,
+                           name->occupant != NULL ? name->occupant->inode
+                                                  : NULL);
+    }
+    /* A pin may end for as long as no retained file is below it. */
+    return rc == 0 && is_retained ? add_pins(apply, queue, to) : rc;
+}
+
+/* A retained file cannot be renamed. It gets the new name, and the shard
+ * decides whether it loses the old one. */
+static int move_retained(const struct apply *apply,
+                         struct op_queue *queue,
+                         const struct diff_name *name,
+                         struct place from)
+{
+    int rc = add_name(apply, queue, name, NULL);
+
+    return rc != 0 || name->is_displaced ? rc
+                                         : add_unlink(queue, name->inode, from);
+}
+
 /* A name that is in the way is *parked* in its own directory, where its inode
- * stays in its realm and behind the same permissions. */
+ * stays in its realm and behind the same permissions. A displaced file also
+ * keeps its place until the other file takes that. */
 static int change_name(const struct apply *apply,
                        struct op_queue *queue,
                        const struct apply_step *step)
@@ -161,13 +259,19 @@ static int change_name(const struct apply *apply,
 
     (void)snprintf(text, sizeof text, "%s-%td", apply->config->temporary,
                    step->name - apply->config->diff->names);
+    if (to != NULL && step->inode->is_retained) {
+        return step->phase != PHASE_DETACH
+                   ? move_retained(apply, queue, step->name, place)
+                   : 0;
+    }
     if (step->phase != PHASE_DETACH) {
         place = step->name->is_replaced ? parked : place;
+    } else if (step->name->is_displaced) {
+        return add_link(queue, step->inode->ino, parked);
     } else if (to != NULL || S_ISDIR(step->inode->type)) {
         return add_rename(queue, step->inode->ino, place, parked);
     }
-    return to != NULL ? add_rename(queue, step->inode->ino, place,
-                                   goal_place(apply, to))
+    return to != NULL ? add_name(apply, queue, step->name, &place)
                       : add_unlink(queue, step->inode, place);
 }
 
@@ -194,18 +298,25 @@ int apply_name(struct apply *apply,
     if (crosses_volumes(apply, step)) {
         return apply_failed(apply, to, -EXDEV);
     }
+    queue->subject = to;
+    if (step->name->occupant != NULL && step->phase != PHASE_DETACH &&
+        !S_ISREG(step->inode->type)) {
+        int rc = add_unlink(queue, step->name->occupant->inode,
+                            goal_place(apply, to));
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
     if (step->name->in[DIFF_SOURCE] != NULL) {
         queue->subject = step->name->in[DIFF_SOURCE];
         return change_name(apply, queue, step);
     }
-    if (apply->config->rollback != NULL &&
-        apply_is_volume(step->name, DIFF_GOAL)) {
+    if (keeps_volumes(apply) && apply_is_volume(step->name, DIFF_GOAL)) {
         return create_volume(apply, step->inode, to, goal_place(apply, to));
     }
-    queue->subject = to;
     return step->phase == PHASE_LINKS
-               ? add_link(queue, apply_target(apply, step->inode->ino),
-                          goal_place(apply, to))
+               ? add_name(apply, queue, step->name, NULL)
                : add_create(apply, queue, step->inode, goal_place(apply, to));
 }
 
@@ -217,7 +328,7 @@ int apply_create_root(struct apply *apply, struct diff_inode *root)
     struct snapshot_inode goal = { apply->goal->snapshot,
                                    { .ino = root->ino } };
 
-    if (config->rollback != NULL) {
+    if (keeps_volumes(apply)) {
         int rc = snapshot_find_attr(apply->goal->meta, &goal);
 
         if (rc != 0 || ino_realm(goal.attr.parent) != ino_realm(root->ino)) {

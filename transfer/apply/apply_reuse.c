@@ -1,6 +1,9 @@
 /* Where the diff replaces a directory with another one of the same path, the
  * live one is used again. It so keeps what belongs to its inode: its quota and
  * other rules, its snapshots, and the programs and mounts that are inside it.
+ *
+ * Where it replaces a file, the two names are paired, so that one op can do
+ * that.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -10,7 +13,6 @@
 
 #include "transfer/apply/apply_impl.h"
 
-/* The name of a directory that only one side has. */
 struct candidate {
     struct hash_link link;
     struct diff_name *name; /* borrowed */
@@ -21,9 +23,11 @@ struct reuse {
     struct candidate *all;     /* owned */
     size_t n;
     struct hash_table removed; /* by parent and text */
+    struct hash_table files;   /* of the source, by parent and text */
     struct hash_table reused;  /* by inode number */
 };
 
+/* Whether it is the name of a directory that only one side has. */
 static bool is_candidate(const struct diff_name *name)
 {
     return S_ISDIR(name->inode->type) &&
@@ -68,6 +72,7 @@ static void pair(struct reuse *reuse, struct diff_name *added)
             apply_is_volume(old, DIFF_SOURCE) ==
                 apply_is_volume(added, DIFF_GOAL)) {
             added->inode->copy = old->inode->ino;
+            added->inode->is_reused = true;
             added->is_reused = old->is_reused = true;
             hash_table_remove(&reuse->removed, link);
             hash_table_insert(&reuse->reused, link, hash_u64(old->inode->ino));
@@ -91,7 +96,49 @@ static void pair_all(struct reuse *reuse)
     }
 }
 
-int apply_reuse_directories(const struct apply *apply)
+static void find_occupant(const struct reuse *reuse, struct diff_name *name)
+{
+    const struct tree_name *to = name->in[DIFF_GOAL];
+    uint64_t parent = apply_target(reuse->apply, to->parent->ino);
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &reuse->files,
+                               hash_place(parent, to->text)) {
+        struct diff_name *old = HASH_ENTRY(link, struct candidate, link)->name;
+        const struct tree_name *from = old->in[DIFF_SOURCE];
+
+        if (from->parent->ino != parent || strcmp(from->text, to->text) != 0) {
+            continue;
+        }
+        if (old == name) {
+            name->is_reused = true;
+        } else if (old->inode != name->inode || name->inode->is_new) {
+            name->occupant = old;
+            old->is_displaced = old->inode->is_displaced = true;
+        }
+    }
+}
+
+static void find_occupants(struct reuse *reuse, const struct diff *diff)
+{
+    for (size_t i = 0; i < diff->n_names; i++) {
+        const struct tree_name *from = diff->names[i].in[DIFF_SOURCE];
+
+        if (from != NULL && diff->names[i].is_replaced &&
+            !S_ISDIR(diff->names[i].inode->type)) {
+            reuse->all[reuse->n].name = &diff->names[i];
+            hash_table_insert(&reuse->files, &reuse->all[reuse->n++].link,
+                              hash_place(from->parent->ino, from->text));
+        }
+    }
+    for (size_t i = 0; i < diff->n_names; i++) {
+        if (diff->names[i].in[DIFF_GOAL] != NULL &&
+            !S_ISDIR(diff->names[i].inode->type)) {
+            find_occupant(reuse, &diff->names[i]);
+        }
+    }
+}
+
+int apply_reuse_places(const struct apply *apply)
 {
     struct diff *diff = apply->config->diff;
     struct reuse reuse = { .apply = apply,
@@ -117,6 +164,8 @@ int apply_reuse_directories(const struct apply *apply)
             diff->names[i].is_replaced = true;
         }
     }
+    find_occupants(&reuse, diff);
+    hash_table_close(&reuse.files);
     hash_table_close(&reuse.removed);
     hash_table_close(&reuse.reused);
     free(reuse.all);

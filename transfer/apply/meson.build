@@ -1,14 +1,18 @@
 transfer_sources += files(
   'apply.c',
   'apply_data.c',
+  'apply_drafts.c',
+  'apply_identical.c',
   'apply_inodes.c',
   'apply_names.c',
   'apply_reuse.c',
+  'apply_revert.c',
   'inspect.c',
   'lineage.c',
   'op_queue.c',
   'properties.c',
   'properties_apply.c',
+  'protections.c',
   'quota_check.c',
   'succession.c',
 )

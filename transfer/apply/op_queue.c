@@ -1,5 +1,6 @@
 #include "transfer/apply/op_queue.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/ino.h"
@@ -7,7 +8,8 @@
 #include "client/whole/whole_impl.h"
 
 /* A message ends when it has this size. */
-#define MESSAGE_SIZE (512u << 10)
+#define MESSAGE_SIZE   (512u << 10)
+#define GROUP_SIZE_MAX (2u << 20)
 
 /* Send one message with ops from `*next` on, and advance `*next`. */
 static int submit_some(const struct op_queue *queue, size_t *next)
@@ -41,8 +43,15 @@ int op_queue_finish(struct op_queue *queue, int rc)
 {
     size_t next = 0;
 
+    assert(rc != 0 || !queue->is_group);
+    if (queue->turn != NULL) {
+        (void)pthread_mutex_lock(queue->turn);
+    }
     while (rc == 0 && next < queue->n) {
         rc = submit_some(queue, &next);
+    }
+    if (queue->turn != NULL) {
+        (void)pthread_mutex_unlock(queue->turn);
     }
     while (queue->n > 0) {
         gabion__op__free_unpacked(queue->ops[--queue->n], NULL);
@@ -52,16 +61,46 @@ int op_queue_finish(struct op_queue *queue, int rc)
 }
 
 /* The ops of a message are for one slot, so that they follow it together. */
+static int make_room(struct op_queue *queue,
+                     uint64_t ino,
+                     size_t n,
+                     size_t size)
+{
+    bool is_full =
+        queue->n + n > OP_QUEUE_MAX ||
+        queue->size + size > (queue->is_group ? GROUP_SIZE_MAX : MESSAGE_SIZE);
+
+    if (queue->is_group) {
+        return is_full ? -E2BIG : 0;
+    }
+    return is_full || ino_slot(ino) != ino_slot(queue->ino)
+               ? op_queue_finish(queue, 0)
+               : 0;
+}
+
+int op_queue_add_group(struct op_queue *queue, struct op_queue *group)
+{
+    int rc = make_room(queue, group->ino, group->n, group->size);
+
+    if (rc != 0) {
+        return op_queue_finish(group, rc);
+    }
+    for (size_t i = 0; i < group->n; i++) {
+        queue->ops[queue->n] = group->ops[i];
+        queue->subjects[queue->n++] = queue->subject;
+    }
+    queue->ino = group->ino;
+    queue->size += group->size;
+    group->n = group->size = 0;
+    return 0;
+}
+
 int op_queue_add(struct op_queue *queue, uint64_t ino, const Gabion__Op *op)
 {
     size_t size = gabion__op__get_packed_size(op);
     uint8_t *bytes = malloc(size);
-    int rc = bytes != NULL ? 0 : -ENOMEM;
+    int rc = bytes != NULL ? make_room(queue, ino, 1, size) : -ENOMEM;
 
-    if (queue->n == OP_QUEUE_MAX || queue->size + size > MESSAGE_SIZE ||
-        ino_slot(ino) != ino_slot(queue->ino)) {
-        rc = op_queue_finish(queue, rc);
-    }
     if (rc == 0) {
         queue->ops[queue->n] =
             gabion__op__unpack(NULL, gabion__op__pack(op, bytes), bytes);

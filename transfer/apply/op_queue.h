@@ -4,6 +4,9 @@
  * Errors: those of session_submit(), and of `failed` */
 #pragma once
 
+#include <pthread.h>
+#include <stdbool.h>
+
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
@@ -19,6 +22,13 @@ struct op_queue {
     op_queue_failed_cb *failed; /* NULL: an op's error is returned */
     void *context;              /* borrowed */
     const void *subject;        /* borrowed: of the ops that are added next */
+    /* A *group* only collects ops on one inode, for op_queue_add_group().
+     * Adding more than a message takes fails with -E2BIG. */
+    bool is_group;
+    /* Borrowed, or NULL: held while ops are submitted. A session splits a
+     * message only if others are in flight, so queues that take groups share a
+     * turn. */
+    pthread_mutex_t *turn;
 
     /* Private, and 0 at first. */
     uint64_t ino; /* in the slot of the ops */
@@ -32,6 +42,11 @@ struct op_queue {
 MUST_CHECK int op_queue_add(struct op_queue *queue,
                             uint64_t ino,
                             const Gabion__Op *op);
+
+/* Move the ops of a group to the queue. They are sent in one message, and thus
+ * one log entry. The group is then empty, also after an error. */
+MUST_CHECK int op_queue_add_group(struct op_queue *queue,
+                                  struct op_queue *group);
 
 /* Submit the ops if `rc` is 0, and otherwise drop them and return `rc`. The
  * queue is then empty, and can be used again. */

@@ -48,14 +48,21 @@ struct properties_target {
     /* Borrowed. May be NULL if it has no xattrs, and neither has nor gets an
      * annotation. */
     const Gabion__InodeInfo *live;
-    bool is_new;      /* its atime becomes the mtime */
-    bool keeps_token; /* its resume token is not removed */
+    bool is_new;            /* its atime becomes the mtime */
+    bool keeps_token;       /* its resume token is not removed */
+    bool manages_retention; /* as in Op, for the annotation */
 };
 
 /* Queue the ops that set all properties but the size and the policy. */
 MUST_CHECK int properties_apply(struct op_queue *queue,
                                 const struct properties_target *target,
                                 const struct stream_inode *wanted);
+
+/* Queue the op that sets only the annotation, unless `live` has that one. */
+MUST_CHECK int properties_set_annotation(struct op_queue *queue,
+                                         const Gabion__InodeInfo *live,
+                                         ProtobufCBinaryData annotation,
+                                         bool manages_retention);
 
 /* Queue one op. The other bits of `valid` are FS_SET_*. */
 #define PROPERTIES_SET_POLICY 64u

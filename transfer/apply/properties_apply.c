@@ -99,9 +99,10 @@ static int remove_other_xattrs(struct op_queue *queue,
     return rc;
 }
 
-static int set_annotation(struct op_queue *queue,
-                          const Gabion__InodeInfo *live,
-                          ProtobufCBinaryData annotation)
+int properties_set_annotation(struct op_queue *queue,
+                              const Gabion__InodeInfo *live,
+                              ProtobufCBinaryData annotation,
+                              bool manages_retention)
 {
     const struct portable_inode original = {
         .bytes = { live->attr->ino, STREAM_CONTENT_VERSION },
@@ -121,6 +122,7 @@ static int set_annotation(struct op_queue *queue,
     body.expected = live->annotation;
     op.body_case = GABION__OP__BODY_ANNOTATE;
     op.annotate = &body;
+    op.manages_retention = manages_retention;
     if (rc == 0 && name_order_compare(&body.expected, &body.annotation) != 0) {
         rc = op_queue_add(queue, body.ino, &op);
     }
@@ -135,7 +137,10 @@ int properties_apply(struct op_queue *queue,
     const Gabion__InodeInfo *live = target->live;
     uint32_t valid = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_MTIME |
                      (target->is_new ? FS_SET_ATIME : 0);
-    int rc = live != NULL ? set_annotation(queue, live, wanted->annotation) : 0;
+    int rc = live != NULL
+                 ? properties_set_annotation(queue, live, wanted->annotation,
+                                             target->manages_retention)
+                 : 0;
 
     if (rc == 0 && live != NULL && live->attr->has_xattrs) {
         rc = remove_other_xattrs(queue, target, wanted);

@@ -26,6 +26,12 @@ struct diff_inode {
     bool is_new;
     bool has_other_data;
     bool has_other_attr; /* as in InodeChange, or a directory's entries */
+    /* The rest is set while the diff is being applied. */
+    bool is_reused;    /* it is new, but `copy` is an existing inode */
+    bool is_displaced; /* as one of its names */
+    bool is_retained;  /* the live file */
+    bool is_anchored;  /* the live file is retained, and has an anchor */
+    bool is_rebuilt;   /* it is kept, but a copy takes over its names */
 };
 
 /* A name that is added, removed or, for a kept inode, changed. */
@@ -35,7 +41,12 @@ struct diff_name {
     size_t next_unpaired;                   /* private */
     bool
         is_replaced; /* the goal may have the source's name for another inode */
-    bool is_reused;  /* needs no change, once the diff is being applied */
+    /* The rest is set while the diff is being applied. */
+    bool is_reused;    /* needs no change */
+    bool is_displaced; /* it is the `occupant` of another name */
+    /* Borrowed, or NULL: has in the source the place that this has in the goal.
+     * Neither is a directory. */
+    struct diff_name *occupant;
 };
 
 struct diff {

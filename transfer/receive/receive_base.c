@@ -211,6 +211,7 @@ int receive_apply_diff(const struct receiver *receiver,
     char temporary[40];
     const struct apply_config config = { .client = receiver->config->client,
                                          .diff = diff,
+                                         .operation = PROPERTY_AT_SEND,
                                          .root = receiver->config->root,
                                          .temporary = temporary,
                                          .path = receiver->config->path,

@@ -5,9 +5,29 @@
 #include <stdlib.h>
 
 #include "common/mix64.h"
+#include "proto/property_table.h"
 
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
+
+/* A stream has attributes, xattrs and whole annotations. Of a storage policy,
+ * the receiver applies only the encryption. */
+PROPERTY_ASSERT(PERMISSIONS, SEND, COPY);
+PROPERTY_ASSERT(BUCKET_OWNER, SEND, COPY);
+PROPERTY_ASSERT(BUCKET_POLICY, SEND, COPY);
+PROPERTY_ASSERT(VERSIONING, SEND, COPY);
+PROPERTY_ASSERT(LIFECYCLE, SEND, COPY);
+PROPERTY_ASSERT(OBJECT_LOCK, SEND, COPY);
+PROPERTY_ASSERT(OBJECT_ACL, SEND, COPY);
+PROPERTY_ASSERT(ENCRYPTION, SEND, STRONGER);
+PROPERTY_ASSERT(POLICY, SEND, DROP);
+PROPERTY_ASSERT(QUOTA, SEND, DROP);
+PROPERTY_ASSERT(TRASH_RULE, SEND, DROP);
+PROPERTY_ASSERT(SCHEDULE, SEND, DROP);
+PROPERTY_ASSERT(VOLUME, SEND, DROP);
+PROPERTY_ASSERT(MIRROR, SEND, DROP);
+PROPERTY_ASSERT(RETENTION, SEND, DROP);
+PROPERTY_ASSERT(LEGAL_HOLD, SEND, DROP);
 
 uint64_t send_origin(const Gabion__Snapshot *snapshot, uint64_t root)
 {

@@ -1,0 +1,18 @@
+#!/bin/bash
+# Walks the table of properties. Its quotas, rules and mirror need clusters of their own.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/../mount/lib.sh" "$@"
+# shellcheck source=tests/mount/second_cluster.sh
+. "$here/second_cluster.sh"
+N_NODES=3 N_SHARDS=2
+
+(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
+up_and_mount --set-node "keys=$work/data.key"
+up_and_mount2 --nodes 1 --shards 1 --set-node "keys=$work/data.key"
+export GABION_CLUSTER=127.0.0.1:$((port + 1)) GABION_BUILD=$build GABION_S3_MOUNT=$mnt
+"$build/gateway/gabion-s3" --cluster "$GABION_CLUSTER" --listen 127.0.0.1:0 >"$work/gateway.log" 2>&1 &
+loads+=($!)
+wait_until 120 grep -qw ready "$work/gateway.log" || fail "the gateway is not ready: $(cat "$work/gateway.log")"
+GABION_S3_ENDPOINTS=http://127.0.0.1:$(sed -n 's/.* listening .*port=\([0-9]*\).*/\1/p' "$work/gateway.log") \
+    GABION_SECOND_CLUSTER=127.0.0.1:$((port + 17)) python3 -B "$top/tests/s3/properties.py"
+check_metadata

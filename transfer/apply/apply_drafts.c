@@ -1,0 +1,272 @@
+/* Builds regular files as nameless drafts, and publishes each when it is
+ * complete. The shard reclaims the drafts of an interrupted command. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "proto/ino.h"
+
+#include "client/annotation/portable.h"
+#include "client/snapshot/snapshot_find.h"
+#include "client/whole/whole_impl.h"
+#include "transfer/apply/apply_impl.h"
+
+#define PUBLISHED_CONTENT_VERSION 1u
+
+/* Snapshots have no locks, so a copy has none. */
+PROPERTY_ASSERT(RETENTION, RESTORE, DROP);
+PROPERTY_ASSERT(LEGAL_HOLD, RESTORE, DROP);
+
+struct draft {
+    struct diff_inode *inode;          /* borrowed */
+    const struct tree_name *name;      /* borrowed: its first one */
+    const struct diff_inode *occupant; /* borrowed; may be NULL */
+    struct apply_file file;
+    struct inode *hold; /* open, so that the shard keeps the draft */
+    struct properties wanted;
+};
+
+struct batch {
+    struct apply *apply;      /* borrowed */
+    struct op_queue *names;   /* borrowed: reports problems, and continues */
+    struct op_queue contents; /* stops at any error */
+    struct inspection goal;
+    struct inspection parents;       /* live */
+    struct inspection occupants;     /* live; in place of none, the parent */
+    struct properties_reader reader; /* of the goal */
+    struct draft drafts[PARALLEL_CHUNK_MAX];
+};
+
+static void add_draft(struct batch *batch, const struct apply_step *step)
+{
+    size_t i = batch->goal.n++;
+    struct draft *draft = &batch->drafts[i];
+
+    draft->inode = step->inode;
+    if (step->inode->is_rebuilt) {
+        draft->name = tree_find(batch->apply->goal, step->inode->ino)->names;
+        draft->occupant = step->inode;
+    } else {
+        draft->name = step->name->in[DIFF_GOAL];
+        draft->occupant =
+            step->name->occupant != NULL ? step->name->occupant->inode : NULL;
+    }
+    batch->parents.n = batch->occupants.n = batch->goal.n;
+    batch->goal.inos[i] = step->inode->ino;
+    batch->parents.inos[i] =
+        apply_target(batch->apply, draft->name->parent->ino);
+    batch->occupants.inos[i] =
+        draft->occupant != NULL ? draft->occupant->ino : batch->parents.inos[i];
+}
+
+static int read_properties(struct batch *batch, size_t i)
+{
+    struct draft *draft = &batch->drafts[i];
+    const Gabion__InodeInfo *parent = batch->parents.infos[i];
+    const Gabion__InodeInfo *occupant;
+    struct protections merge;
+    int rc = -batch->goal.infos[i]->error;
+
+    if (rc == 0 && draft->occupant != NULL) {
+        rc = inspect_all(batch->reader.meta, &batch->occupants);
+    }
+    if (rc == 0) {
+        rc = properties_read(&batch->reader, i, &draft->wanted);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    occupant = batch->occupants.infos[i];
+    if (occupant != NULL &&
+        (occupant->error != 0 || !S_ISREG(occupant->attr->mode))) {
+        occupant = NULL;
+    }
+    merge = apply_protections(batch->apply, draft->inode->ino, occupant);
+    merge.inherited_policy = parent->error == 0 ? parent->attr->policy : 0;
+    rc = protections_merge(&merge, &draft->wanted);
+    apply_count_kept(batch->apply, &merge);
+    return rc;
+}
+
+static int create(struct batch *batch, size_t i)
+{
+    Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct client *client = batch->contents.client;
+    struct draft *draft = &batch->drafts[i];
+    const struct stream_inode *wanted = &draft->wanted.inode;
+    uint64_t parent = batch->parents.inos[i];
+    int rc = read_properties(batch, i);
+
+    if (rc == 0) {
+        rc = whole_new_ino(client, parent, ino_slot(parent), &body.ino);
+    }
+    if (rc == 0) {
+        rc = inode_hold(client->inodes, body.ino, NULL, &draft->hold);
+    }
+    if (rc == 0) {
+        body.policy = wanted->policy;
+        draft->file = (struct apply_file){ body.ino, body.policy };
+        draft->inode->copy = body.ino;
+        rc = op_queue_add(&batch->contents, body.ino, &op);
+    }
+    for (size_t j = 0; rc == 0 && j < wanted->n_xattrs; j++) {
+        rc =
+            properties_set_xattr(&batch->contents, body.ino, wanted->xattrs[j]);
+    }
+    return rc;
+}
+
+static int fill(struct batch *batch, size_t first, size_t end)
+{
+    int rc = inspect_all(batch->reader.meta, &batch->goal);
+
+    for (size_t i = first; rc == 0 && i < end; i++) {
+        Gabion__InodeInfo *goal = batch->goal.infos[i];
+
+        rc = goal->error != 0 ? -goal->error
+                              : apply_data(batch->apply, &batch->contents, goal,
+                                           batch->drafts[i].file);
+    }
+    return op_queue_finish(&batch->contents, rc);
+}
+
+/* Give a rebuilt file its other names. Their directories may not be in the
+ * diff, so they get back their times here. */
+static int relink(const struct batch *batch, const struct draft *draft)
+{
+    Gabion__Publish body = GABION__PUBLISH__INIT;
+    const struct apply *apply = batch->apply;
+    int rc = 0;
+
+    body.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
+    body.ino = draft->file.ino;
+    for (const struct tree_name *name = draft->name; rc == 0 && name != NULL;
+         name = name->next) {
+        struct snapshot_inode parent = { apply->goal->snapshot,
+                                         { .ino = name->parent->ino } };
+
+        batch->names->subject = name;
+        rc = snapshot_find_attr(apply->goal->meta, &parent);
+        if (rc == 0 && name != draft->name) {
+            rc = apply_publish(apply, batch->names, body, name, draft->inode);
+        }
+        if (rc == 0) {
+            const struct stream_inode old = properties_of_attr(&parent.attr);
+
+            rc = properties_set_attr(batch->names,
+                                     apply_target(apply, parent.attr.ino), &old,
+                                     FS_SET_MTIME);
+        }
+    }
+    return rc;
+}
+
+static int publish(const struct batch *batch, const struct draft *draft)
+{
+    const struct stream_inode *wanted = &draft->wanted.inode;
+    const struct portable_inode original = {
+        .bytes = { draft->file.ino, STREAM_CONTENT_VERSION },
+        .annotation = wanted->annotation
+    };
+    Gabion__FileProperties properties = GABION__FILE_PROPERTIES__INIT;
+    Gabion__Publish body = GABION__PUBLISH__INIT;
+    int rc = portable_clone(&original, PUBLISHED_CONTENT_VERSION,
+                            &properties.annotation);
+
+    properties.mode = wanted->mode;
+    properties.uid = wanted->uid;
+    properties.gid = wanted->gid;
+    body.source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
+    body.ino = draft->file.ino;
+    body.properties = &properties;
+    batch->names->subject = draft->name;
+    if (rc == 0) {
+        rc = apply_publish(batch->apply, batch->names, body, draft->name,
+                           draft->occupant);
+    }
+    free(properties.annotation.data);
+    if (rc == 0) {
+        rc = properties_set_attr(batch->names, body.ino, wanted,
+                                 FS_SET_ATIME | FS_SET_MTIME);
+    }
+    return rc == 0 && draft->inode->is_rebuilt ? relink(batch, draft) : rc;
+}
+
+static int complete(struct batch *batch, size_t first, size_t end)
+{
+    int rc = fill(batch, first, end);
+
+    if (rc == -ETIME) {
+        inspect_clear(&batch->goal);
+        batch->goal.n_extents = 0;
+        rc = fill(batch, first, end);
+    }
+    for (size_t i = first; rc == 0 && i < end; i++) {
+        apply_count_data(batch->apply, batch->goal.infos[i]->attr,
+                         batch->drafts[i].file.ino);
+        rc = publish(batch, &batch->drafts[i]);
+    }
+    return op_queue_finish(batch->names, rc);
+}
+
+static bool is_copied(const struct draft *draft)
+{
+    return ino_realm(draft->inode->ino) != ino_realm(draft->file.ino);
+}
+
+/* A copied file is published at once, so that an interruption loses little
+ * work. */
+static int build(struct batch *batch)
+{
+    size_t n = batch->goal.n;
+    int rc = inspect_all(batch->reader.meta, &batch->goal);
+
+    if (rc == 0) {
+        rc = inspect_all(batch->reader.meta, &batch->parents);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = create(batch, i);
+    }
+    rc = op_queue_finish(&batch->contents, rc);
+    for (size_t first = 0, end = 1; rc == 0 && end <= n; end++) {
+        if (end == n || is_copied(&batch->drafts[first]) ||
+            is_copied(&batch->drafts[end])) {
+            rc = complete(batch, first, end);
+            first = end;
+        }
+    }
+    return rc;
+}
+
+int apply_drafts(struct apply *apply,
+                 struct op_queue *queue,
+                 const struct apply_step *steps,
+                 size_t n)
+{
+    struct batch batch = {
+        .apply = apply,
+        .names = queue,
+        .contents = { .client = queue->client },
+        .goal = { .snapshot = apply->goal->snapshot, .n_extents = FEW_EXTENTS },
+        .reader = { .meta = apply->goal->meta, .inspection = &batch.goal },
+    };
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (steps[i].phase == PHASE_DRAFTS || steps[i].inode->is_rebuilt) {
+            add_draft(&batch, &steps[i]);
+        }
+    }
+    rc = build(&batch);
+    for (size_t i = 0; i < batch.goal.n; i++) {
+        if (batch.drafts[i].hold != NULL) {
+            inode_close(batch.drafts[i].hold);
+        }
+        properties_clear(&batch.drafts[i].wanted);
+    }
+    properties_reader_close(&batch.reader);
+    inspect_clear(&batch.goal);
+    inspect_clear(&batch.parents);
+    inspect_clear(&batch.occupants);
+    return rc;
+}

@@ -1,0 +1,243 @@
+/* A file that an earlier rollback has brought back has another inode number, so
+ * the diff replaces it. This finds the ones that are still identical. A
+ * repeated rollback thus continues, and needs no space for what is already in
+ * place. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/array.h"
+#include "proto/ino.h"
+#include "proto/name_order.h"
+
+#include "transfer/apply/apply_impl.h"
+
+#define COMPARE_SIZE ((size_t)1 << 20)
+
+/* A new file whose names all have the same occupant. */
+struct match {
+    struct diff_name **names; /* borrowed */
+    size_t n_names;
+};
+
+struct search {
+    const struct apply *apply; /* borrowed */
+    struct diff_name **names;  /* owned array: of the new files, by inode */
+    size_t n_names;
+    struct match *matches; /* owned */
+    size_t n_matches;
+};
+
+static const ProtobufCBinaryData *id_or_data(
+    const Gabion__GetLayoutReply *layout,
+    const Gabion__Extent *extent)
+{
+    return extent->object != 0 ? &layout->object[extent->object - 1]->id
+                               : &extent->data;
+}
+
+static bool has_same_extents(const Gabion__GetLayoutReply *a,
+                             const Gabion__GetLayoutReply *b)
+{
+    if (a == NULL || b == NULL || !a->end || !b->end ||
+        a->n_extent != b->n_extent) {
+        return false;
+    }
+    for (size_t i = 0; i < a->n_extent; i++) {
+        const Gabion__Extent *x = a->extent[i];
+        const Gabion__Extent *y = b->extent[i];
+
+        if (x->offset != y->offset || x->length != y->length ||
+            (x->object == 0) != (y->object == 0) ||
+            x->object_offset != y->object_offset || x->stream != y->stream ||
+            name_order_compare(id_or_data(a, x), id_or_data(b, y)) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Compare the next piece in which either file has data, and advance `*offset`.
+ * Errors: -ENXIO there is none; -EILSEQ it differs; those of file_read() */
+static int compare_piece(const struct apply_reading files[DIFF_SIDES],
+                         uint8_t *bytes,
+                         uint64_t *offset)
+{
+    uint64_t starts[DIFF_SIDES] = { 0 };
+    size_t lengths[DIFF_SIDES] = { 0 };
+    int rc = 0;
+
+    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        rc = file_seek(files[side].file, *offset, SEEK_DATA, &starts[side]);
+        if (rc == -ENXIO) {
+            starts[side] = UINT64_MAX;
+            rc = 0;
+        }
+    }
+    *offset = MIN(starts[0], starts[1]);
+    if (rc == 0 && *offset == UINT64_MAX) {
+        return -ENXIO;
+    }
+    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        rc = file_read(files[side].file, *offset, COMPARE_SIZE,
+                       bytes + side * COMPARE_SIZE, &lengths[side]);
+    }
+    *offset += lengths[0];
+    return rc == 0 && (lengths[0] != lengths[1] ||
+                       memcmp(bytes, bytes + COMPARE_SIZE, lengths[0]) != 0)
+               ? -EILSEQ
+               : rc;
+}
+
+/* A file that cannot be read counts as different. */
+static bool has_same_bytes(struct client *client,
+                           const struct inspection sides[DIFF_SIDES],
+                           size_t i)
+{
+    struct apply_reading files[DIFF_SIDES] = { 0 };
+    uint8_t *bytes = malloc(DIFF_SIDES * COMPARE_SIZE);
+    uint64_t offset = 0;
+    int rc = bytes != NULL ? 0 : -ENOMEM;
+
+    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        rc = apply_open(client, sides[side].snapshot, sides[side].inos[i],
+                        &files[side]);
+    }
+    while (rc == 0 && !meta_client_is_interrupted(client->meta)) {
+        rc = compare_piece(files, bytes, &offset);
+    }
+    apply_close(client, &files[DIFF_SOURCE]);
+    apply_close(client, &files[DIFF_GOAL]);
+    free(bytes);
+    return rc == -ENXIO;
+}
+
+/* Another owner could keep access through an open descriptor, and a further
+ * link would share the changes. Within a realm, a clone is cheaper than
+ * reading. */
+static bool is_identical(struct client *client,
+                         const struct inspection sides[DIFF_SIDES],
+                         size_t i,
+                         size_t n_names)
+{
+    const Gabion__InodeInfo *live = sides[DIFF_SOURCE].infos[i];
+    const Gabion__InodeInfo *goal = sides[DIFF_GOAL].infos[i];
+
+    return live->error == 0 && goal->error == 0 &&
+           live->attr->nlink == n_names &&
+           live->attr->size == goal->attr->size &&
+           live->attr->uid == goal->attr->uid &&
+           (has_same_extents(live->layout, goal->layout) ||
+            (ino_realm(live->attr->ino) != ino_realm(goal->attr->ino) &&
+             has_same_bytes(client, sides, i)));
+}
+
+static void reuse(const struct match *match)
+{
+    for (size_t i = 0; i < match->n_names; i++) {
+        struct diff_name *name = match->names[i];
+
+        name->inode->copy = name->occupant->inode->ino;
+        name->is_reused = name->inode->is_reused = true;
+    }
+}
+
+static int compare_chunk(void *context, size_t first, size_t n)
+{
+    const struct search *search = context;
+    const struct apply_config *config = search->apply->config;
+    const struct match *matches = &search->matches[first];
+    struct inspection sides[DIFF_SIDES] = { 0 };
+    int rc = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        sides[DIFF_SOURCE].inos[i] = matches[i].names[0]->occupant->inode->ino;
+        sides[DIFF_GOAL].inos[i] = matches[i].names[0]->inode->ino;
+    }
+    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
+        sides[side].snapshot = config->diff->trees[side].snapshot;
+        sides[side].n_extents = FEW_EXTENTS;
+        sides[side].n = n;
+        rc = inspect_all(search->apply->goal->meta, &sides[side]);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        if (is_identical(config->client, sides, i, matches[i].n_names)) {
+            reuse(&matches[i]);
+        }
+    }
+    inspect_clear(&sides[DIFF_SOURCE]);
+    inspect_clear(&sides[DIFF_GOAL]);
+    return rc;
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    uint64_t a = (*(struct diff_name *const *)left)->inode->ino;
+    uint64_t b = (*(struct diff_name *const *)right)->inode->ino;
+
+    return (a > b) - (a < b);
+}
+
+static bool is_match(struct match match)
+{
+    for (size_t i = 0; i < match.n_names; i++) {
+        const struct diff_name *old = match.names[i]->occupant;
+
+        if (old == NULL || old->in[DIFF_GOAL] != NULL ||
+            !S_ISREG(old->inode->type) ||
+            old->inode != match.names[0]->occupant->inode) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int find_matches(struct search *search)
+{
+    struct diff_name **names = search->names;
+    int rc = 0;
+
+    qsort(names, search->n_names, sizeof(struct diff_name *), compare_names);
+    for (size_t first = 0, end = 1; rc == 0 && end <= search->n_names; end++) {
+        const struct match match = { &names[first], end - first };
+
+        if (end < search->n_names && names[end]->inode == names[first]->inode) {
+            continue;
+        }
+        if (is_match(match) &&
+            (rc = ARRAY_GROW(&search->matches, search->n_matches)) == 0) {
+            search->matches[search->n_matches++] = match;
+        }
+        first = end;
+    }
+    return rc;
+}
+
+int apply_reuse_files(const struct apply *apply)
+{
+    const struct diff *diff = apply->config->diff;
+    struct search search = { .apply = apply };
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < diff->n_names; i++) {
+        struct diff_name *name = &diff->names[i];
+
+        if (name->in[DIFF_GOAL] != NULL && name->inode->is_new &&
+            S_ISREG(name->inode->type) &&
+            (rc = ARRAY_GROW(&search.names, search.n_names)) == 0) {
+            search.names[search.n_names++] = name;
+        }
+    }
+    if (rc == 0 && search.n_names > 0) {
+        rc = find_matches(&search);
+    }
+    if (rc == 0 && search.n_matches > 0) {
+        rc = parallel_for_chunks(PARALLEL_THREADS, search.n_matches,
+                                 compare_chunk, &search);
+    }
+    free(search.matches);
+    free(search.names);
+    return rc;
+}

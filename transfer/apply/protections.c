@@ -1,0 +1,325 @@
+#include "transfer/apply/protections.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/memory/arena.h"
+#include "common/object/policy.h"
+#include "proto/annotation.pb-c.h"
+
+#include "client/annotation/record.h"
+
+#define ANNOTATION_FORMAT 1u
+
+PROPERTY_ASSERT(PERMISSIONS, RESTORE, COPY);
+PROPERTY_ASSERT(PERMISSIONS, ROLLBACK, COPY);
+
+/* Whether the present value stays. `is_weaker` compares it with the snapshot's.
+ */
+static bool stays(const struct protections *merge,
+                  enum property property,
+                  bool is_weaker)
+{
+    enum property_rule rule = property_rule(property, merge->at);
+
+    assert(rule != PROPERTY_RULE_NONE && rule != PROPERTY_RULE_REFUSE);
+    return rule == PROPERTY_RULE_STRONGER ? !is_weaker
+                                          : rule != PROPERTY_RULE_COPY;
+}
+
+/* ---------------------------------------------------------------- policies */
+
+static uint32_t coding_of(const struct protections *merge, uint32_t policy)
+{
+    return policy != 0 ? policy & ~POLICY_ENCRYPTED : merge->default_policy;
+}
+
+uint32_t protections_merge_policy(struct protections *merge, uint32_t wanted)
+{
+    uint32_t present =
+        merge->present != NULL ? merge->present->attr->policy : wanted;
+    bool is_weaker = policy_m(coding_of(merge, present)) <
+                     policy_m(coding_of(merge, wanted));
+    uint32_t result =
+        stays(merge, PROPERTY_POLICY, is_weaker) ? present : wanted;
+    bool encrypts =
+        ((present | merge->inherited_policy) & POLICY_ENCRYPTED) != 0;
+    bool was_encrypted = (wanted & POLICY_ENCRYPTED) != 0;
+
+    if (!stays(merge, PROPERTY_ENCRYPTION, !encrypts)) {
+        encrypts = was_encrypted;
+    }
+    merge->is_kept[PROPERTY_POLICY] =
+        coding_of(merge, result) != coding_of(merge, wanted);
+    merge->is_kept[PROPERTY_ENCRYPTION] = encrypts != was_encrypted;
+    return encrypts ? policy_encrypt(coding_of(merge, result))
+                    : result & ~POLICY_ENCRYPTED;
+}
+
+/* ----------------------------------------------------------------- buckets */
+
+/* Copy the settings that belong to a property. */
+static void copy_settings(enum property property,
+                          const Gabion__S3__Bucket *from,
+                          Gabion__S3__Bucket *to)
+{
+    switch (property) {
+    case PROPERTY_ENCRYPTION:
+        to->encrypts = from->encrypts;
+        to->has_bucket_key = from->has_bucket_key;
+        break;
+    case PROPERTY_BUCKET_OWNER:
+        to->acl = from->acl;
+        to->ownership = from->ownership;
+        break;
+    case PROPERTY_BUCKET_POLICY:
+        to->policy = from->policy;
+        to->cors = from->cors;
+        to->has_public_access_block = from->has_public_access_block;
+        to->public_access_block = from->public_access_block;
+        break;
+    case PROPERTY_VERSIONING:
+        to->versioning = from->versioning;
+        break;
+    case PROPERTY_LIFECYCLE:
+        to->lifecycle = from->lifecycle;
+        break;
+    case PROPERTY_OBJECT_LOCK:
+        to->object_lock = from->object_lock;
+        break;
+    default:
+        break;
+    }
+}
+
+static bool is_weaker_setting(enum property property,
+                              const Gabion__S3__Bucket *a,
+                              const Gabion__S3__Bucket *b)
+{
+    switch (property) {
+    case PROPERTY_ENCRYPTION:
+        return !a->encrypts && b->encrypts;
+    case PROPERTY_VERSIONING:
+        return a->versioning == GABION__S3__BUCKET__VERSIONING__UNVERSIONED ||
+               b->versioning == GABION__S3__BUCKET__VERSIONING__ENABLED;
+    case PROPERTY_OBJECT_LOCK:
+        return a->object_lock == NULL;
+    default:
+        return false;
+    }
+}
+
+/* The settings of a property as bytes, without the progress of lifecycle rules.
+ */
+static ProtobufCBinaryData pack_settings(struct arena *arena,
+                                         enum property property,
+                                         const Gabion__S3__Bucket *bucket)
+{
+    Gabion__S3__Lifecycle rules = GABION__S3__LIFECYCLE__INIT;
+    ProtobufCBinaryData bytes;
+    Gabion__S3__Bucket part;
+
+    gabion__s3__bucket__init(&part);
+    copy_settings(property, bucket, &part);
+    if (part.lifecycle != NULL) {
+        rules.rules = part.lifecycle->rules;
+        rules.n_rules = part.lifecycle->n_rules;
+        part.lifecycle = &rules;
+    }
+    bytes.data =
+        arena_alloc(arena, gabion__s3__bucket__get_packed_size(&part) + 1);
+    bytes.len = gabion__s3__bucket__pack(&part, bytes.data);
+    return bytes;
+}
+
+static uint64_t owner_of(const Gabion__S3__Acl *acl)
+{
+    return acl != NULL ? acl->owner : 0;
+}
+
+/* The directory's owner and mode are part of a bucket's ACL. */
+static void keep_owner(const Gabion__Attr *live, struct stream_inode *wanted)
+{
+    wanted->uid = live->uid;
+    wanted->gid = live->gid;
+    wanted->mode &= live->mode | S_IRWXU;
+}
+
+/* Change the snapshot's `bucket` and `wanted`. Another user's bucket of the
+ * same name has no say in who gets the old data. */
+static void merge_bucket(struct protections *merge,
+                         struct arena *arena,
+                         const Gabion__S3__Bucket *present,
+                         Gabion__S3__Bucket *bucket,
+                         struct stream_inode *wanted)
+{
+    const Gabion__Attr *live = merge->present->attr;
+    bool has_other_uid =
+        owner_of(present->acl) == 0 && live->uid != wanted->uid;
+
+    merge->revives_bucket =
+        !merge->is_same_inode &&
+        (has_other_uid || owner_of(present->acl) != owner_of(bucket->acl));
+    for (enum property property = 0; property < PROPERTIES; property++) {
+        ProtobufCBinaryData now = pack_settings(arena, property, present);
+        ProtobufCBinaryData old = pack_settings(arena, property, bucket);
+        bool differs = now.len != old.len ||
+                       memcmp(now.data, old.data, now.len) != 0 ||
+                       (property == PROPERTY_BUCKET_OWNER && has_other_uid);
+
+        if (merge->revives_bucket &&
+            property_rule(property, merge->at) != PROPERTY_RULE_STRONGER) {
+            continue;
+        }
+        if (!differs || stays(merge, property,
+                              is_weaker_setting(property, present, bucket))) {
+            copy_settings(property, present, bucket);
+            merge->is_kept[property] |= differs;
+        }
+    }
+    if (merge->is_kept[PROPERTY_BUCKET_OWNER]) {
+        keep_owner(live, wanted);
+    }
+}
+
+/* ----------------------------------------------------------------- objects */
+
+static uint32_t permissions_of(const Gabion__S3__Acl *acl,
+                               const Gabion__S3__Grant *grantee)
+{
+    uint32_t permissions = 0;
+
+    for (size_t i = 0; acl != NULL && i < acl->n_grant; i++) {
+        if (acl->grant[i]->group == grantee->group &&
+            acl->grant[i]->user == grantee->user) {
+            permissions |= acl->grant[i]->permission;
+        }
+    }
+    return permissions;
+}
+
+/* Remove the grants to others than the owner that `present` lacks. Returns
+ * whether there were any. */
+static bool drop_revoked(const Gabion__S3__Acl *present, Gabion__S3__Acl *acl)
+{
+    size_t n = acl->n_grant;
+
+    acl->n_grant = 0;
+    for (size_t i = 0; i < n; i++) {
+        Gabion__S3__Grant *grant = acl->grant[i];
+
+        if ((grant->group == 0 && grant->user == acl->owner) ||
+            (grant->permission & ~permissions_of(present, grant)) == 0) {
+            acl->grant[acl->n_grant++] = grant;
+        }
+    }
+    return acl->n_grant < n;
+}
+
+/* Returns the resulting record. `old` may be NULL. A locked version keeps its
+ * identity, which the gateway may have recorded only when it locked it. */
+static Gabion__S3__Object *merge_object(struct protections *merge,
+                                        Gabion__S3__Object *present,
+                                        Gabion__S3__Object *old,
+                                        struct stream_inode *wanted)
+{
+    const Gabion__Attr *live = merge->present->attr;
+
+    if (old != NULL && old->acl != NULL &&
+        stays(merge, PROPERTY_OBJECT_ACL, false) &&
+        drop_revoked(present->acl, old->acl)) {
+        merge->is_kept[PROPERTY_OBJECT_ACL] = true;
+        wanted->mode &= live->mode | ~(uint32_t)S_IRWXO;
+    }
+    if (!merge->is_in_place || !live->is_retained || !S_ISREG(live->mode)) {
+        return old;
+    }
+    record_renew(present, (struct record_bytes){
+                              live->ino, merge->present->content_version });
+    present->content_version = STREAM_CONTENT_VERSION;
+    present->acl = old != NULL ? old->acl : NULL;
+    present->tags = old != NULL ? old->tags : NULL;
+    present->n_tags = old != NULL ? old->n_tags : 0;
+    return present;
+}
+
+/* ------------------------------------------------------------- annotations */
+
+/* Returns an empty annotation for no bytes, and NULL for an unknown format. */
+static Gabion__S3__Annotation *unpack(struct arena *arena,
+                                      ProtobufCBinaryData bytes)
+{
+    Gabion__S3__Annotation *annotation = arena_unpack(
+        arena, &gabion__s3__annotation__descriptor, bytes.data, bytes.len);
+
+    if (annotation != NULL && bytes.len == 0) {
+        annotation->format = ANNOTATION_FORMAT;
+    }
+    return annotation != NULL && annotation->format == ANNOTATION_FORMAT
+               ? annotation
+               : NULL;
+}
+
+static int replace_annotation(struct properties *wanted,
+                              const Gabion__S3__Annotation *annotation)
+{
+    ProtobufCBinaryData *bytes = &wanted->inode.annotation;
+    uint8_t *data = malloc(gabion__s3__annotation__get_packed_size(annotation));
+
+    if (data == NULL) {
+        return -ENOMEM;
+    }
+    free(bytes->data);
+    wanted->size -= bytes->len;
+    *bytes =
+        (ProtobufCBinaryData){ gabion__s3__annotation__pack(annotation, data),
+                               data };
+    wanted->size += bytes->len;
+    return 0;
+}
+
+static int merge_annotation(struct protections *merge,
+                            struct arena *arena,
+                            struct properties *wanted)
+{
+    Gabion__S3__Annotation *old = unpack(arena, wanted->inode.annotation);
+    const Gabion__S3__Annotation *present =
+        merge->present != NULL && merge->present->attr->ino != CLUSTER_ROOT_INO
+            ? unpack(arena, merge->present->annotation)
+            : NULL;
+
+    merge->revives_bucket = old != NULL && old->bucket != NULL;
+    if (old == NULL || present == NULL) {
+        return 0;
+    }
+    if (present->bucket != NULL && old->bucket != NULL) {
+        merge_bucket(merge, arena, present->bucket, old->bucket,
+                     &wanted->inode);
+    } else if (present->bucket != NULL &&
+               stays(merge, PROPERTY_BUCKET_POLICY, false)) {
+        old->bucket = present->bucket;
+        merge->is_kept[PROPERTY_BUCKET_POLICY] = true;
+        keep_owner(merge->present->attr, &wanted->inode);
+    }
+    if (present->object != NULL) {
+        old->object =
+            merge_object(merge, present->object, old->object, &wanted->inode);
+    }
+    return old->bucket != NULL || old->object != NULL
+               ? replace_annotation(wanted, old)
+               : 0;
+}
+
+int protections_merge(struct protections *merge, struct properties *wanted)
+{
+    struct arena arena = { 0 };
+    int rc;
+
+    wanted->inode.policy =
+        protections_merge_policy(merge, wanted->inode.policy);
+    rc = merge_annotation(merge, &arena, wanted);
+    arena_close(&arena);
+    return rc;
+}
