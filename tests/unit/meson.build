@@ -104,6 +104,7 @@ unit_tests = {
   'transfer/test_archive.c': ['lib/archive_fixture.c'],
   'transfer/test_local_target.c': ['lib/archive_fixture.c'],
   'transfer/test_mirror_plan.c': [],
+  'transfer/test_protections.c': [],
   'transfer/test_replication_stream.c': ['lib/stream_memory.c'],
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
