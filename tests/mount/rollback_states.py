@@ -69,10 +69,11 @@ def check_send_holds(version: str) -> None:
 
 def kill_rollback(version: str) -> bool:
     """Returns whether the rollback was unfinished."""
-    (ROOT / "removed0").unlink()
+    (ROOT / ("later/" * 30)).mkdir(parents=True, exist_ok=True)  # each level takes a message
+    names = os.listdir(ROOT / ".snapshots")
     with subprocess.Popen([GABION, "snapshot", "rollback", version],
                           stdout=subprocess.DEVNULL) as process:
-        while process.poll() is None and not (ROOT / "removed0").exists():
+        while process.poll() is None and os.listdir(ROOT / ".snapshots") == names:
             os.sched_yield()
         process.kill()
     # The directory gets its time last, so without that no release is in flight.

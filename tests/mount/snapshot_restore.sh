@@ -110,7 +110,7 @@ chown -h daemon "$work/link"
 expect_error "has no snapshot" gabion snapshot rollback "$work/link/bob@one"
 
 echo "an interrupted rollback"
-python3 "$here/rollback_states.py" "$build/ctl/gabion" "$mnt"
+GABION_CLUSTER=127.0.0.1:$((port + 1)) python3 "$here/rollback_states.py" "$build/ctl/gabion" "$mnt"
 
 echo "a file that the mount has just created"
 mkdir -p "$mnt/new/sub"

@@ -140,6 +140,8 @@ class Properties(s3test.TestCase):
         for row in UNLOCKED:
             self.check(row, "prune", (row not in PREFIXES or self.path(row).exists())
                        and self.has(row), "REFUSE")
+        for row in PREFIXES:
+            self.path(row).mkdir(exist_ok=True)
 
     def walk_rename(self):
         old = self.path()

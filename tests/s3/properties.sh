@@ -8,6 +8,7 @@ N_NODES=3 N_SHARDS=2
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 up_and_mount --set-node "keys=$work/data.key"
+gabion config set policy ec:2+1 --yes >/dev/null # so that a stronger one exists
 up_and_mount2 --nodes 1 --shards 1 --set-node "keys=$work/data.key"
 export GABION_CLUSTER=127.0.0.1:$((port + 1)) GABION_BUILD=$build GABION_S3_MOUNT=$mnt
 "$build/gateway/gabion-s3" --cluster "$GABION_CLUSTER" --listen 127.0.0.1:0 >"$work/gateway.log" 2>&1 &
