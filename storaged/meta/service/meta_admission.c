@@ -28,10 +28,15 @@
 #define LAST_RESERVE_DIVISOR 8u
 #define LAST_RESERVE_MAX     (UINT64_C(64) << 20)
 
+/* An undo must work after removals have used their part, so it leaves only this
+ * fraction of the last reserve. */
+#define UNDO_RESERVE_DIVISOR 4u
+
 struct meta_admission {
     struct meta_admission_config config; /* without its path */
     struct space space;                  /* owns its descriptor */
     struct space removal_space;  /* the same disk, with the last reserve */
+    struct space undo_space;     /* the same disk, with a part of that */
     struct space_grants *grants; /* owned */
 };
 
@@ -199,7 +204,9 @@ int meta_admission_take(struct meta_admission *admission,
         rc = space_take(&admission->space, kept, true);
     }
     if (rc == 0 && removed > 0) {
-        rc = space_take(&admission->removal_space, removed, false);
+        rc = space_take(request->is_undo ? &admission->undo_space
+                                         : &admission->removal_space,
+                        removed, false);
     }
     if (rc == 0 && granted > 0) {
         rc = take_granted(&admission->space, request->op[0]->session, granted);
@@ -263,6 +270,7 @@ int meta_admission_new(const struct meta_admission_config *config,
     struct meta_admission *admission = calloc(1, sizeof *admission);
     int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
     int removal_rc;
+    int undo_rc;
     int rc;
 
     if (dir < 0) {
@@ -275,6 +283,10 @@ int meta_admission_new(const struct meta_admission_config *config,
     removal_rc = space_init(
         &admission->removal_space, dir,
         MIN(config->reserve / LAST_RESERVE_DIVISOR, LAST_RESERVE_MAX));
+    undo_rc =
+        space_init(&admission->undo_space, dir,
+                   admission->removal_space.reserve / UNDO_RESERVE_DIVISOR);
+    rc = rc != 0 ? rc : undo_rc;
     if (rc == 0) {
         rc = removal_rc != 0
                  ? removal_rc
@@ -292,6 +304,7 @@ void meta_admission_free(struct meta_admission *admission)
 {
     if (admission != NULL) {
         space_grants_free(admission->grants);
+        space_close(&admission->undo_space);
         space_close(&admission->removal_space);
         space_close(&admission->space);
         (void)close(admission->space.fd);
