@@ -41,6 +41,9 @@
 #define FEATURE_LEVEL_TRASH      FEATURE_LEVEL_GRANTS
 #define FEATURE_LEVEL_LOCK_QUEUE FEATURE_LEVEL_GRANTS
 
+/* The trash is indexed by directory, and records series, moves and restores. */
+#define FEATURE_LEVEL_TRASH_SERIES FEATURE_LEVEL_REVOCATION
+
 /* Shards remember which ops of an expired session they have applied. */
 #define FEATURE_LEVEL_RECEIPTS FEATURE_LEVEL_REVOCATION
 

@@ -23,7 +23,14 @@ MUST_CHECK int trash_rules_get(struct trash_rules *rules,
                                uint64_t directory,
                                Gabion__TrashRule *ret_rule);
 
-/* Find for how long to keep an entry that has attributes; 0: not at all.
+/* Replace the cached period of a directory, to find what a new rule would do.
+ * Errors: those of trash_rules_get() */
+MUST_CHECK int trash_rules_assume(struct trash_rules *rules,
+                                  uint64_t directory,
+                                  const Gabion__TrashRule *rule);
+
+/* Find for how long to keep an entry that has attributes; 0: not at all. A new
+ * entry is also covered by the rule of the place where it was removed.
  * Errors: -EAGAIN directories have moved meanwhile; those of trash_rules_get()
  */
 MUST_CHECK int trash_rules_keep(struct trash_rules *rules,

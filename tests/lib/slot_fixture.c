@@ -63,6 +63,9 @@ static void fill_trash(void)
     (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_TRASH, &op);
     (void)meta_fixture_file(first, directory, "binned");
     (void)meta_fixture_unlink(first, directory, "binned", false);
+    (void)meta_fixture_directory(first, META_ROOT_INO, "moved");
+    (void)meta_fixture_rename(first, META_ROOT_INO, "moved", directory, "moved",
+                              0);
     op = (Gabion__ChangeTrash){ .turns_off = true };
     (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_TRASH, &op);
 }

@@ -370,7 +370,8 @@ int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
 
 static int drop_link(struct apply *apply,
                      struct meta_inode *inode,
-                     const struct meta_dentry *dentry)
+                     const struct meta_dentry *dentry,
+                     int64_t series_ns)
 {
     int rc;
 
@@ -378,7 +379,7 @@ static int drop_link(struct apply *apply,
     rc = parents_drop(apply->db, inode, dentry->parent, &dentry->name);
     if (rc == 0) {
         rc = trash_record(apply->db, inode, dentry->parent, &dentry->name,
-                          apply->op->now_ns);
+                          apply->op->now_ns, series_ns);
     }
     return rc != 0 ? rc : apply_put_dropped(apply, inode);
 }
@@ -438,7 +439,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
         rc = meta_inode_put(apply->db, &parent);
     }
     if (rc == 0) {
-        rc = drop_link(apply, &victim, &dentry);
+        rc = drop_link(apply, &victim, &dentry, op->series_ns);
     }
     return rc != 0 ? rc : add_attrs(apply, &victim, &parent);
 }
@@ -585,6 +586,12 @@ static int move_inode(const struct apply *apply,
                       struct rename_end *from,
                       const struct rename_end *to)
 {
+    int rc = trash_note_move(apply->db, &from->inode, to->directory->ino,
+                             apply->op->now_ns);
+
+    if (rc != 0) {
+        return rc;
+    }
     meta_inode_note_arrival(apply->db, &from->inode, apply->op->now_ns);
     if (meta_inode_is_directory(&from->inode)) {
         from->inode.parent = to->directory->ino;
@@ -652,7 +659,7 @@ static int replace(struct apply *apply,
     apply_count_entry(apply, to->directory, meta_inode_is_directory(&to->inode),
                       -1);
     rc = repoint(apply, to, &from->inode);
-    return rc != 0 ? rc : drop_link(apply, &to->inode, &to->dentry);
+    return rc != 0 ? rc : drop_link(apply, &to->inode, &to->dentry, 0);
 }
 
 static int rename_ends(struct apply *apply,

@@ -304,10 +304,10 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
     }
     rc = parents_drop(work->apply->db, &inode->inode, step->lost_parent,
                       &step->lost_name);
-    return rc != 0
-               ? rc
-               : trash_record(work->apply->db, &inode->inode, step->lost_parent,
-                              &step->lost_name, work->apply->op->now_ns);
+    return rc != 0 ? rc
+                   : trash_record(work->apply->db, &inode->inode,
+                                  step->lost_parent, &step->lost_name,
+                                  work->apply->op->now_ns, step->series_ns);
 }
 
 static int do_move(struct work *work, const Gabion__TxnStep *step)
@@ -324,15 +324,19 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     if (meta_inode_is_retained(&inode->inode)) {
         return -EPERM;
     }
+    if (work->is_execution) {
+        rc = trash_note_move(work->apply->db, &inode->inode, step->parent,
+                             work->apply->op->now_ns);
+    }
     meta_inode_note_arrival(work->apply->db, &inode->inode,
                             work->apply->op->now_ns);
     if (meta_inode_is_directory(&inode->inode)) {
         inode->inode.parent = step->parent;
     }
     inode->is_changed = true;
-    return work->is_execution
+    return rc == 0 && work->is_execution
                ? parents_move(work->apply->db, &inode->inode, lost, gained)
-               : 0;
+               : rc;
 }
 
 /* Add the new file of a Publish. An earlier step must have named it, in the

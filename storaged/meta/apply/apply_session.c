@@ -336,7 +336,7 @@ static int apply_free_inode(struct apply *apply,
         rc = meta_xattr_delete_all(db, inode->ino);
     }
     if (rc == 0 && meta_inode_is_directory(inode)) {
-        rc = trash_delete_rule(db, inode->ino);
+        rc = trash_forget_directory(db, inode->ino);
     }
     if (rc == 0 && S_ISLNK(inode->mode)) {
         rc = delete_symlink(db, inode->ino);

@@ -76,6 +76,24 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE INDEX receipt_client ON receipt_session(client);"
         "CREATE TABLE receipt(session INTEGER, sequence INTEGER,"
         " PRIMARY KEY (session, sequence)) WITHOUT ROWID;"
+        /* The index omits the existing entries, and so needs no space now.
+         * `n_unindexed` counts them, also as they move between shards. */
+        "ALTER TABLE trash ADD COLUMN series_ns;"
+        "CREATE INDEX trash_place ON trash(key) WHERE series_ns IS NOT NULL;"
+        "ALTER TABLE trash_total ADD COLUMN n_unindexed;"
+        "UPDATE trash_total SET n_unindexed = n;"
+        "CREATE TRIGGER trash_unindexed_added BEFORE INSERT ON trash WHEN"
+        " new.series_ns IS NULL OR (SELECT n_unindexed FROM trash_total) > 0"
+        " BEGIN UPDATE trash_total SET n_unindexed = n_unindexed"
+        " + (new.series_ns IS NULL) - (SELECT count(*) FROM trash"
+        " WHERE ino = new.ino AND key = new.key AND series_ns IS NULL); END;"
+        "CREATE TRIGGER trash_unindexed_deleted AFTER DELETE ON trash"
+        " WHEN old.series_ns IS NULL BEGIN"
+        " UPDATE trash_total SET n_unindexed = n_unindexed - 1; END;"
+        "CREATE TABLE trash_move(ino INTEGER, number INTEGER, parent, moved_ns,"
+        " PRIMARY KEY (ino, number)) WITHOUT ROWID;"
+        "CREATE TABLE trash_undo(number INTEGER PRIMARY KEY,"
+        " command INTEGER UNIQUE, first_ns, last_ns, beside);"
         "UPDATE meta SET value = 13 WHERE key = 'format';",
 };
 

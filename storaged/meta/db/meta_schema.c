@@ -431,7 +431,8 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         "SELECT removed_ns FROM trash WHERE ino = ?1 AND key = ?2",
     [META_TRASH_ANY] = "SELECT 1 FROM trash WHERE ino = ?1",
     [META_TRASH_INSERT] =
-        "INSERT OR REPLACE INTO trash VALUES (?1, ?4, ?2, ?3, 0, 0)",
+        "INSERT OR REPLACE INTO trash(ino, key, removed_ns, size, since_ms,"
+        " until_ms) VALUES (?1, ?4, ?2, ?3, 0, 0)",
     /* A mount may commit a file's data just after its removal. */
     [META_TRASH_DATE] =
         "UPDATE trash SET since_ms = ?2, until_ms = ?3,"

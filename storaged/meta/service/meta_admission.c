@@ -80,6 +80,7 @@ static uint64_t room_for(const Gabion__Op *op)
                    ? OP_BYTES + op->create->presets->annotation.len
                    : OP_BYTES;
     case GABION__OP__BODY_LINK:
+        return op->link->restores.len > 0 ? 0 : OP_BYTES;
     case GABION__OP__BODY_CREATE_DRAFT:
         return OP_BYTES;
     case GABION__OP__BODY_CLONE:
@@ -194,6 +195,11 @@ int meta_admission_take(struct meta_admission *admission,
     for (size_t i = 0; i < request->n_op; i++) {
         *(request->op[i]->is_granted ? &granted : &bytes) +=
             room_for(request->op[i]);
+        /* A name from the trash takes the place of its entry. */
+        if (request->op[i]->body_case == GABION__OP__BODY_LINK &&
+            request->op[i]->link->restores.len > 0) {
+            removed += HISTORY_BYTES;
+        }
     }
     if (request->is_undo) {
         removed += bytes + kept;

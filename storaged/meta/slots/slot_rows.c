@@ -164,9 +164,9 @@ static size_t n_counted(const Gabion__SlotRow *row)
     }
 }
 
-/* Whether the row has the columns of feature level 2, without `born` and change
- * marks. Its source has not migrated yet. */
-static bool is_of_level_2(const Gabion__SlotRow *row)
+/* Whether the row lacks the columns that a feature level has added: `born` and
+ * change marks, or `series_ns`. Its source has not migrated yet. */
+static bool is_of_lower_level(const Gabion__SlotRow *row)
 {
     static const size_t n_columns[SLOT_TABLES] = {
         [SLOT_TABLE_INODE] = META_INODE_N_COLUMNS,
@@ -176,13 +176,14 @@ static bool is_of_level_2(const Gabion__SlotRow *row)
         [SLOT_TABLE_SYMLINK] = 2,
         [SLOT_TABLE_XATTR] = 3,
         [SLOT_TABLE_INODE_EXTRA] = 4,
+        [SLOT_TABLE_TRASH] = 6,
     };
 
     return !row->is_removal && strlen(row->types) == n_columns[row->table];
 }
 
 /* Check that the row fits its table and belongs to the slots. Errors:
- * -EINVAL; -EAGAIN this shard does not have the table yet */
+ * -EINVAL; -EAGAIN this shard does not have the table or a column yet */
 static int check_row(struct slot_tables *tables,
                      const struct slot_set *slots,
                      const Gabion__SlotRow *row)
@@ -198,7 +199,11 @@ static int check_row(struct slot_tables *tables,
     rc = slot_tables_get(tables, row->table,
                          row->is_removal ? SLOT_DELETE : SLOT_INSERT,
                          &statement);
-    return rc == 0 && !is_of_level_2(row) &&
+    if (rc == 0 && row->table == SLOT_TABLE_TRASH &&
+        strlen(row->types) > (size_t)sqlite3_bind_parameter_count(statement)) {
+        return -EAGAIN;
+    }
+    return rc == 0 && !is_of_lower_level(row) &&
                    strlen(row->types) !=
                        (size_t)sqlite3_bind_parameter_count(statement)
                ? -EINVAL

@@ -33,6 +33,8 @@ static const struct table {
     [SLOT_TABLE_RETENTION] = { "retention", "ino", NULL, "ino", NULL },
     [SLOT_TABLE_TRASH] = { "trash", "ino", "key", "ino,key", NULL },
     [SLOT_TABLE_TRASH_RULE] = { "trash_rule", "ino", NULL, "ino", NULL },
+    [SLOT_TABLE_TRASH_MOVE] = { "trash_move", "ino", "number", "ino,number",
+                                NULL },
     [SLOT_TABLE_OLD_INODE] = { "old_inode", "ino", "died", "ino,died", NULL },
     [SLOT_TABLE_OLD_DENTRY] = { "old_dentry", "parent", "name",
                                 "parent,name,died", "died" },

@@ -48,6 +48,7 @@ enum slot_table {
     SLOT_TABLE_OLD_LINK,
     SLOT_TABLE_TRASH,
     SLOT_TABLE_TRASH_RULE,
+    SLOT_TABLE_TRASH_MOVE,
     SLOT_TABLES
 };
 

@@ -4,19 +4,27 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/feature.h"
 #include "proto/trash_key.h"
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
-#define ENTRIES                                                           \
-    "SELECT t.ino, key, removed_ns, since_ms, until_ms, i.* FROM trash t" \
-    " CROSS JOIN inode i ON i.ino = t.ino WHERE "
-#define FIRST_INODE_COLUMN 5
+#define ENTRIES(series)                                                  \
+    "SELECT t.ino, key, removed_ns, since_ms, until_ms, " series ", i.*" \
+    " FROM trash t CROSS JOIN inode i ON i.ino = t.ino WHERE "
+#define FIRST_INODE_COLUMN 6
+#define BY_INODE           "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key"
 
-static const char entries_by_key[] =
-    ENTRIES "(t.ino, key) > (?1, ?3) ORDER BY t.ino, key";
-static const char entries_by_end[] = ENTRIES
-    "(until_ms, t.ino, key) > (?2, ?1, ?3)"
-    " AND t.ino NOT IN (SELECT ino FROM lock) ORDER BY until_ms, t.ino, key";
+static const char entries_by_inode[] = ENTRIES("series_ns") BY_INODE;
+static const char entries_of_level_3[] = ENTRIES("0") BY_INODE;
+static const char entries_by_place[] =
+    ENTRIES("series_ns") "series_ns IS NOT NULL AND (key, t.ino) > (?3, ?1) "
+                         "AND key <= ?4"
+                         " ORDER BY key, t.ino";
+static const char entries_by_end[] =
+    ENTRIES("0") "(until_ms, t.ino, key) > (?2, ?1, ?3)"
+                 " AND t.ino NOT IN (SELECT ino FROM lock) ORDER BY until_ms, "
+                 "t.ino, key";
 
 /* Both have the columns of add_rule(). */
 static const char stored_rules[] =
@@ -32,6 +40,7 @@ struct query {
     const char *text;
     Gabion__TrashEntry after;
     int64_t now_ms;
+    const Gabion__ReadTrashRequest *request; /* borrowed; chooses `text` */
 };
 
 /* Frozen slots count, because their next shard does not list them yet. */
@@ -43,12 +52,15 @@ static bool is_here(const struct meta_reader *reader, sqlite3_stmt *row)
     return state == META_SLOT_SERVED || state == META_SLOT_FROZEN;
 }
 
-static int add_entry(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
+static int add_entry(struct meta_reader *reader,
+                     Gabion__ReadTrashReply *reply,
+                     sqlite3_stmt *row)
 {
     Gabion__TrashEntry *entry = ARRAY_GROW(&reply->entry, reply->n_entry) == 0
                                     ? malloc(sizeof *entry)
                                     : NULL;
     struct meta_inode inode;
+    int rc;
 
     if (entry == NULL) {
         return -ENOMEM;
@@ -60,10 +72,13 @@ static int add_entry(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
     entry->removed_ns = sqlite3_column_int64(row, 2);
     entry->since_ms = sqlite3_column_int64(row, 3);
     entry->until_ms = sqlite3_column_int64(row, 4);
-    entry->attr = meta_inode_attr(&inode);
-    if (entry->attr == NULL ||
-        meta_reader_copy_bytes(&entry->key, row, 1) != 0) {
-        return -ENOMEM;
+    entry->series_ns = sqlite3_column_int64(row, 5);
+    rc = meta_reader_attr(reader, &entry->attr, &inode);
+    if (rc == 0) {
+        rc = meta_reader_copy_bytes(&entry->key, row, 1);
+    }
+    if (rc != 0) {
+        return rc;
     }
     return trash_key_is_valid(&entry->key) ? 0 : -EBADMSG;
 }
@@ -115,7 +130,7 @@ static int list_ancestors(struct meta_reader *reader,
     return rc == 0 && reply->n_rule == 0 ? -EBADSLT : rc;
 }
 
-static int list_page(const struct meta_reader *reader,
+static int list_page(struct meta_reader *reader,
                      sqlite3_stmt *rows,
                      const struct query *query,
                      Gabion__ReadTrashReply *reply)
@@ -132,12 +147,169 @@ static int list_page(const struct meta_reader *reader,
     }
     while (rc == 0 && !is_last && (rc = meta_sql_row(rows)) == 0) {
         if (is_here(reader, rows)) {
-            rc = has_rules ? add_rule(reply, rows) : add_entry(reply, rows);
+            rc = has_rules ? add_rule(reply, rows)
+                           : add_entry(reader, reply, rows);
             is_last = reply->n_entry + reply->n_rule == TRASH_PAGE_MAX ||
                       sqlite3_column_int64(rows, 4) > query->now_ms;
         }
     }
     return rc == -ENOENT ? 0 : rc;
+}
+
+static int list_moves(struct meta_reader *reader,
+                      uint64_t ino,
+                      Gabion__ReadTrashReply *reply)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc =
+        meta_sql_query(&reader->sql,
+                       "SELECT parent, moved_ns FROM trash_move WHERE ino = ?1"
+                       " ORDER BY number",
+                       (int64_t[]){ (int64_t)ino }, 1, &rows);
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        Gabion__TrashMove *move = ARRAY_GROW(&reply->move, reply->n_move) == 0
+                                      ? malloc(sizeof *move)
+                                      : NULL;
+
+        if (move == NULL) {
+            (void)sqlite3_reset(rows);
+            return -ENOMEM;
+        }
+        reply->move[reply->n_move++] = move;
+        gabion__trash_move__init(move);
+        move->ino = ino;
+        move->parent = (uint64_t)sqlite3_column_int64(rows, 0);
+        move->moved_ns = sqlite3_column_int64(rows, 1);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int list_place(struct meta_reader *reader,
+                      struct query query,
+                      ProtobufCBinaryData place,
+                      Gabion__ReadTrashReply *reply)
+{
+    uint8_t last[TRASH_KEY_MAX];
+    sqlite3_stmt *rows;
+    int rc =
+        place.len == sizeof(uint64_t) || trash_key_is_valid(&place)
+            ? meta_sql_query(&reader->sql, entries_by_place, NULL, 0, &rows)
+            : -EINVAL;
+
+    if (rc != 0) {
+        return rc;
+    }
+    memset(last, UINT8_MAX, sizeof last);
+    memcpy(last, place.data, place.len);
+    meta_sql_bind_bytes(rows, 4, last,
+                        trash_key_is_valid(&place) ? place.len : sizeof last);
+    if (trash_key_compare(&query.after.key, &place) < 0) {
+        query.after = (Gabion__TrashEntry){ .key = place };
+    }
+    rc = list_page(reader, rows, &query, reply);
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+static int list_places(struct meta_reader *reader,
+                       const struct query *query,
+                       Gabion__ReadTrashReply *reply)
+{
+    const Gabion__ReadTrashRequest *request = query->request;
+    int64_t counts[2];
+    int rc = request->n_place <= TRASH_PAGE_MAX
+                 ? meta_sql_fetch(&reader->sql,
+                                  "SELECT n, n_unindexed FROM trash_total",
+                                  NULL, 0, counts)
+                 : -EINVAL;
+
+    if (rc != 0 || counts[1] > 0) {
+        return rc;
+    }
+    reply->is_selective = true;
+    reply->total = (uint64_t)counts[0];
+    for (size_t i = 0;
+         rc == 0 && i < request->n_place && reply->n_entry < TRASH_PAGE_MAX;
+         i++) {
+        rc = list_place(reader, *query, request->place[i], reply);
+    }
+    return rc;
+}
+
+static int find_undo(struct meta_reader *reader,
+                     uint64_t id,
+                     Gabion__ReadTrashReply *reply)
+{
+    int64_t row[3];
+    int rc = meta_sql_fetch(
+        &reader->sql,
+        "SELECT first_ns, last_ns, beside FROM trash_undo WHERE command = ?1",
+        (int64_t[]){ (int64_t)id }, 1, row);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    reply->undo = malloc(sizeof *reply->undo);
+    if (reply->undo == NULL) {
+        return -ENOMEM;
+    }
+    gabion__trash_undo__init(reply->undo);
+    reply->undo->id = id;
+    reply->undo->first_ns = row[0];
+    reply->undo->last_ns = row[1];
+    reply->undo->beside = (uint64_t)row[2];
+    return 0;
+}
+
+static int list_rows(struct meta_reader *reader,
+                     const struct query *query,
+                     Gabion__ReadTrashReply *reply)
+{
+    sqlite3_stmt *rows;
+    int rc = meta_sql_query(&reader->sql, query->text, NULL, 0, &rows);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = query->text == one_rule
+             ? list_ancestors(reader, rows, query->after.ino, reply)
+             : list_page(reader, rows, query, reply);
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+static int serve(struct meta_reader *reader,
+                 struct query query,
+                 Gabion__ReadTrashReply *reply)
+{
+    const Gabion__ReadTrashRequest *request = query.request;
+    uint32_t level = FEATURE_LEVEL_BASE;
+    int rc = meta_migrate_read_level(&reader->sql, &level);
+    bool has_series = level >= FEATURE_LEVEL_TRASH_SERIES;
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (request->undo != 0) {
+        return has_series ? find_undo(reader, request->undo, reply) : 0;
+    }
+    if (request->n_place > 0) {
+        return has_series ? list_places(reader, &query, reply) : 0;
+    }
+    if (request->directory == 0) {
+        query.text = request->lists_rules ? stored_rules
+                     : has_series         ? entries_by_inode
+                                          : entries_of_level_3;
+        return list_rows(reader, &query, reply);
+    }
+    query.text = one_rule;
+    query.after.ino = request->directory;
+    rc = list_rows(reader, &query, reply);
+    for (size_t i = 0; rc == 0 && has_series && i < reply->n_rule; i++) {
+        rc = list_moves(reader, reply->rule[i]->ino, reply);
+    }
+    return rc;
 }
 
 /* A reader_body. */
@@ -148,7 +320,6 @@ static int fill(struct meta_reader *reader,
     const struct query *query = query_ptr;
     Gabion__ReadTrashReply *reply = reply_ptr;
     Gabion__SlotState *state;
-    sqlite3_stmt *rows;
     int rc = meta_slots_read_state(&reader->sql, &state);
 
     if (rc != 0) {
@@ -156,15 +327,8 @@ static int fill(struct meta_reader *reader,
     }
     reply->moved = state->moved;
     gabion__slot_state__free_unpacked(state, NULL);
-    rc = meta_sql_query(&reader->sql, query->text, NULL, 0, &rows);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = query->text == one_rule
-             ? list_ancestors(reader, rows, query->after.ino, reply)
-             : list_page(reader, rows, query, reply);
-    (void)sqlite3_reset(rows);
-    return rc;
+    return query->request != NULL ? serve(reader, *query, reply)
+                                  : list_rows(reader, query, reply);
 }
 
 static int run(struct meta_reader *reader,
@@ -189,15 +353,11 @@ int trash_read(struct meta_reader *reader,
                const Gabion__ReadTrashRequest *request,
                Gabion__ReadTrashReply **ret_reply)
 {
-    struct query query = { request->lists_rules ? stored_rules : entries_by_key,
-                           { .ino = request->after_ino,
-                             .key = request->after_key },
-                           INT64_MAX };
+    const struct query query = { .after = { .ino = request->after_ino,
+                                            .key = request->after_key },
+                                 .now_ms = INT64_MAX,
+                                 .request = request };
 
-    if (request->directory != 0) {
-        query.text = one_rule;
-        query.after.ino = request->directory;
-    }
     return run(reader, &query, ret_reply);
 }
 
@@ -206,7 +366,7 @@ int trash_read_due(struct meta_reader *reader,
                    int64_t now_ms,
                    Gabion__ReadTrashReply **ret_reply)
 {
-    return run(reader, &(struct query){ entries_by_end, *after, now_ms },
+    return run(reader, &(struct query){ entries_by_end, *after, now_ms, NULL },
                ret_reply);
 }
 

@@ -496,12 +496,16 @@ static enum txn_need plan_op(const Gabion__Op *op,
     }
 }
 
-void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op)
+void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op)
 {
     if (op->is_late) {
         step->writer = op->writer;
         step->seen = op->seen;
         step->n_seen = op->n_seen;
+    }
+    if (step->kind == TXN_STEP_DROP &&
+        op->body_case == GABION__OP__BODY_UNLINK) {
+        step->series_ns = op->unlink->series_ns;
     }
 }
 
@@ -541,7 +545,7 @@ enum txn_need txn_plan(const Gabion__Op *op,
 
     for (size_t i = 0; i < ret_plan->n_parts; i++) {
         for (size_t j = 0; j < ret_plan->parts[i].n; j++) {
-            txn_step_set_late(&ret_plan->parts[i].steps[j], op);
+            txn_step_inherit(&ret_plan->parts[i].steps[j], op);
             note_names(ret_plan, &ret_plan->parts[i].steps[j]);
         }
     }

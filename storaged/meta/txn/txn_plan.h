@@ -90,8 +90,9 @@ enum txn_need txn_plan(const Gabion__Op *op,
  * is not known. */
 struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks);
 
-/* Give a step of the op the conditions of Op.is_late, which it borrows. */
-void txn_step_set_late(Gabion__TxnStep *step, const Gabion__Op *op);
+/* Give a step of the op the conditions of Op.is_late, which it borrows, and
+ * Unlink.series_ns. */
+void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op);
 
 /* If `other`, a step of the same op, gives a name to the step's inode or takes
  * one from it, add that entry to the step. */

@@ -61,7 +61,7 @@ static bool add(struct txn_steps *steps,
     added->op = steps->n_numbered;
     added->now_ns = op->now_ns;
     added->held_open = op->held_open;
-    txn_step_set_late(added, op);
+    txn_step_inherit(added, op);
     steps->parts[steps->n++] = (uint8_t)part;
     return true;
 }

@@ -81,6 +81,7 @@ START_TEST(every_table_moves_or_is_known_to_stay)
     static const char staying[] =
         " meta counter object repair refused forgotten loan refused_loan"
         " link_offer name_pass quota trash_total receipt receipt_session"
+        " trash_undo"
         " session gone_session result orphan cluster_map txn intent lock"
         " tombstone mark inline_upgrade hold kept catalog history epoch "
         "epoch_realm prune old_run ";
@@ -338,6 +339,25 @@ START_TEST(a_source_of_level_2_hands_its_rows_to_a_newer_target)
 }
 END_TEST
 
+START_TEST(a_source_of_level_3_hands_its_trash_to_a_newer_target)
+{
+    Gabion__ChangeTrash op = { .turns_on = true };
+
+    meta_fixture_close(first);
+    meta_fixture_open(first);
+    meta_fixture_migrate(first, FEATURE_LEVEL_TRASH);
+    first->next_ino = ino_make(SLOT, first->next_ino);
+    directory = meta_fixture_directory(first, META_ROOT_INO, "directory");
+    (void)meta_fixture_apply_own(first, GABION__OP__BODY_CHANGE_TRASH, &op);
+    (void)meta_fixture_file(first, directory, "binned");
+    ck_assert_int_eq(meta_fixture_unlink(first, directory, "binned", false), 0);
+    move(0, 1);
+    ck_assert_int_eq(
+        meta_fixture_query(&shards[1], "SELECT n_unindexed FROM trash_total"),
+        1);
+}
+END_TEST
+
 START_TEST(malformed_steps_change_nothing)
 {
     Gabion__SlotTransfer transfer = GABION__SLOT_TRANSFER__INIT;
@@ -393,6 +413,8 @@ int main(void)
     tcase_add_test(tcase,
                    a_new_shard_serves_exactly_the_snapshots_of_the_source);
     tcase_add_test(tcase, a_source_of_level_2_hands_its_rows_to_a_newer_target);
+    tcase_add_test(tcase,
+                   a_source_of_level_3_hands_its_trash_to_a_newer_target);
     tcase_add_loop_test(tcase, malformed_steps_change_nothing, 0, 3);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -142,6 +142,67 @@ START_TEST(a_late_expiry_spares_a_newer_removal)
 }
 END_TEST
 
+START_TEST(a_size_counts_while_only_the_trash_keeps_the_file)
+{
+    meta_fixture_migrate(&f, FEATURE_LEVEL_TRASH_SERIES);
+    OK(meta_fixture_link(&f, file, ROOT, "x"));
+    OK(meta_fixture_link(&f, file, ROOT, "y"));
+    OK(meta_fixture_unlink(&f, ROOT, "x", false));
+    OK(meta_fixture_unlink(&f, ROOT, "y", false));
+    OK(meta_fixture_unlink(&f, ROOT, "file", false));
+    delete_first(list());
+    EXPECT("size FROM trash_total", SIZE);
+    OK(restore(file, "x", "x"));
+    EXPECT("size FROM trash_total", 0);
+    turn(false);
+    OK(meta_fixture_unlink(&f, ROOT, "x", false));
+    EXPECT("size FROM trash_total", SIZE);
+}
+END_TEST
+
+/* The entries of a directory, or of one name in it; -1: cannot select. */
+static int count_place(uint64_t directory, const char *name)
+{
+    const ProtobufCBinaryData bytes =
+        meta_fixture_bytes(name != NULL ? name : "x");
+    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
+    uint8_t space[TRASH_KEY_MAX];
+    ProtobufCBinaryData place = trash_key(directory, &bytes, space);
+    Gabion__ReadTrashReply *page;
+    int n;
+
+    place.len -= name == NULL;
+    request.place = &place;
+    request.n_place = 1;
+    OK(trash_read(f.reader, &request, &page));
+    OK(page->error);
+    n = page->is_selective ? (int)page->n_entry : -1;
+    gabion__read_trash_reply__free_unpacked(page, NULL);
+    return n;
+}
+
+START_TEST(places_are_selected_once_all_entries_are_indexed)
+{
+    uint64_t directory = meta_fixture_directory(&f, ROOT, "d");
+
+    OK(meta_fixture_link(&f, file, directory, "a"));
+    OK(meta_fixture_unlink(&f, directory, "a", false));
+    OK(meta_fixture_link(&f, file, directory, "a"));
+    OK(meta_fixture_unlink(&f, ROOT, "file", false));
+    ck_assert_int_eq(count_place(ROOT, NULL), -1);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_TRASH_SERIES);
+    OK(restore(file, "file", "file2"));
+    ck_assert_int_eq(count_place(ROOT, NULL), -1);
+    OK(meta_fixture_unlink(&f, directory, "a", false));
+    OK(meta_fixture_unlink(&f, ROOT, "file2", false));
+    OK(meta_fixture_unlink(&f, ROOT, "d", true));
+    ck_assert_int_eq(count_place(ROOT, NULL), 2);
+    ck_assert_int_eq(count_place(ROOT, "file"), 0);
+    ck_assert_int_eq(count_place(ROOT, "file2"), 1);
+    ck_assert_int_eq(count_place(directory, NULL), 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("trash_rows");
@@ -153,6 +214,8 @@ int main(void)
     tcase_add_test(tcase, a_restore_replaces_nothing);
     tcase_add_test(tcase, an_inode_lasts_until_its_last_entry_is_deleted);
     tcase_add_test(tcase, a_late_expiry_spares_a_newer_removal);
+    tcase_add_test(tcase, a_size_counts_while_only_the_trash_keeps_the_file);
+    tcase_add_test(tcase, places_are_selected_once_all_entries_are_indexed);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
