@@ -34,6 +34,7 @@
 #include "client/meta/session_marker.h"
 #include "client/name/lost_creates.h"
 #include "client/name/name_cache.h"
+#include "client/name/removal_series.h"
 #include "client/name/rename_guard.h"
 
 /* All members are owned, and set for the lifetime of the client. */
@@ -56,6 +57,7 @@ struct client {
     struct name_cache *names;
     struct thread_pool *listings; /* fetches pages ahead */
     struct rename_guard *renames;
+    struct removal_series removals;
     struct lost_creates *lost_creates;
     struct dir_placement placement;
     struct inspect_queue inspections;

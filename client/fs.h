@@ -184,6 +184,14 @@ MUST_CHECK int fs_rmdir(struct client *client,
                         uint64_t parent,
                         const char *name);
 
+/* fs_unlink() or fs_rmdir() for the thread `pid`. The trash can then restore
+ * together what one process has removed. */
+MUST_CHECK int fs_remove(struct client *client,
+                         pid_t pid,
+                         uint64_t parent,
+                         const char *name,
+                         bool is_directory);
+
 /* renameat2(2), with its RENAME_* `flags`. A file's data is made durable before
  * the file replaces another. The front end must refuse to move a directory into
  * itself. Errors: -EXDEV the directories are in different realms */

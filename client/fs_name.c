@@ -2,6 +2,8 @@
  * directory is leased (client/lease/leases.h), and otherwise by its shard. */
 #include <string.h>
 
+#include "common/clock.h"
+#include "common/feature.h"
 #include "proto/ino.h"
 #include "proto/property_table.h"
 #include "proto/root_only.h"
@@ -131,6 +133,7 @@ int fs_create_inode(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
+    removal_series_end(&client->removals, caller->pid);
     inode_name_set(*ret_inode, body->parent, name);
     body->name = wire_text(name);
     body->umask = caller->umask & 0777u;
@@ -331,10 +334,11 @@ static void discard_failed(struct client *client, const Gabion__Attr *attr)
     file_put(file);
 }
 
-static int remove_name(struct client *client,
-                       uint64_t parent,
-                       const char *name,
-                       bool is_directory)
+int fs_remove(struct client *client,
+              pid_t pid,
+              uint64_t parent,
+              const char *name,
+              bool is_directory)
 {
     Gabion__Unlink body = GABION__UNLINK__INIT;
     Gabion__Op op = session_op(&body.base);
@@ -348,6 +352,15 @@ static int remove_name(struct client *client,
     body.parent = parent;
     body.name = wire_text(name);
     body.directory = is_directory;
+    if (session_has_trash(client->session) &&
+        session_feature_level(client->session, 0) >=
+            FEATURE_LEVEL_TRASH_SERIES) {
+        body.series_ns =
+            removal_series_extend(&client->removals, pid, clock_real_ns());
+    }
+    if (!is_directory) {
+        rename_guard_note_removal(client->renames, parent, name);
+    }
     if (rc == 0) {
         rc = file_locks_is_fenced(client->locks, &op)
                  ? -EIO
@@ -378,11 +391,10 @@ static int remove_name(struct client *client,
 
 int fs_unlink(struct client *client, uint64_t parent, const char *name)
 {
-    rename_guard_note_removal(client->renames, parent, name);
-    return remove_name(client, parent, name, false);
+    return fs_remove(client, 0, parent, name, false);
 }
 
 int fs_rmdir(struct client *client, uint64_t parent, const char *name)
 {
-    return remove_name(client, parent, name, true);
+    return fs_remove(client, 0, parent, name, true);
 }

@@ -443,6 +443,7 @@ int fs_rename(const struct fs_caller *caller,
                              .new_name = new_name };
     unsigned others = flags & ~(unsigned)RENAME_WHITEOUT;
 
+    removal_series_end(&caller->client->removals, caller->pid);
     return flags != others ? rename_with_whiteout(caller, &rename, others)
                            : move_name(caller->client, &rename, flags);
 }

@@ -4,5 +4,6 @@ client_sources += files(
   'name_fetch.c',
   'name_table.c',
   'name_walk.c',
+  'removal_series.c',
   'rename_guard.c',
 )

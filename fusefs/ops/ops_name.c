@@ -193,10 +193,10 @@ void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client *client = ops_begin(req);
 
-    ops_reply_error(req,
-                    ops_is_snapshot(req, parent)
-                        ? -EROFS
-                        : fs_unlink(client, ops_ino(client, parent), name));
+    ops_reply_error(req, ops_is_snapshot(req, parent)
+                             ? -EROFS
+                             : fs_remove(client, fuse_req_ctx(req)->pid,
+                                         ops_ino(client, parent), name, false));
 }
 
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -205,7 +205,8 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
     ops_reply_error(req, ops_is_snapshot(req, parent)
                              ? -EROFS
-                             : fs_rmdir(client, ops_ino(client, parent), name));
+                             : fs_remove(client, fuse_req_ctx(req)->pid,
+                                         ops_ino(client, parent), name, true));
 }
 
 void ops_rename(fuse_req_t req,

@@ -1,0 +1,28 @@
+/* Groups the removals of each process, so that the trash can undo one `rm -r`
+ * as a whole: see Unlink.series_ns. A *series* ends when its process creates or
+ * renames a file, or removes nothing for a minute. Thread-safe. */
+#pragma once
+
+#include <stdint.h>
+#include <sys/types.h>
+
+#define REMOVAL_SERIES_SLOTS 256u
+
+/* Zero it. Both tables are indexed by the low bits of an id. A collision or a
+ * race splits a series, or joins two that run at the same time. */
+struct removal_series {
+    _Atomic uint64_t threads[REMOVAL_SERIES_SLOTS]; /* thread << 32 | process */
+    struct removal_series_slot {
+        _Atomic pid_t process; /* 0: none */
+        _Atomic int64_t first_ns, last_ns;
+    } slots[REMOVAL_SERIES_SLOTS];
+};
+
+/* Note a removal by `thread`, and return the time at which its series began.
+ * Returns 0 if `thread` is 0, which stands for an unknown one. */
+int64_t removal_series_extend(struct removal_series *series,
+                              pid_t thread,
+                              int64_t now_ns);
+
+/* End the series, if any, to which `thread` has added. */
+void removal_series_end(struct removal_series *series, pid_t thread);
