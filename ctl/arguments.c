@@ -740,7 +740,8 @@ int arguments_parse(int argc,
     if (rc == 0 && !is_in(syntax->command, NEED_NO_CLUSTER)) {
         rc = read_environment(ret_arguments, msg);
     } else if (rc == 0 &&
-               is_in(syntax->command, IN(IDENTITY) | IN(NODE_TOKEN))) {
+               (ret_arguments->recursive ||
+                is_in(syntax->command, IN(IDENTITY) | IN(NODE_TOKEN)))) {
         struct errmsg ignored; /* the cluster is optional */
 
         (void)read_environment(ret_arguments, &ignored);

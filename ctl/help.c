@@ -330,7 +330,8 @@ static const char policy_page[] =
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
     "\n"
     "Options:\n"
-    "  -R               also set the policy of everything below the directory\n" JSON_OPTION
+    "  -R               also set the policy of everything below the directory; with\n"
+    "                   an administrator's identity, also in its trash\n" JSON_OPTION
     "\n"
     "Exit status: 0 success; 1 failure; 3 usage error.\n"
     "\n"

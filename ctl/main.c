@@ -407,7 +407,7 @@ static int run_dashboard(const struct arguments *arguments)
     return finish(dashboard_run(&options, stdout, &msg), &msg);
 }
 
-/* Policies are read and set through a mount, without contacting a node. */
+/* Policies are read and set through a mount, except those in the trash. */
 static int run_policy(const struct arguments *arguments)
 {
     struct errmsg msg = { "" };
@@ -415,7 +415,8 @@ static int run_policy(const struct arguments *arguments)
 
     if (arguments->policy != NULL) {
         rc = path_policy_set(arguments->path, arguments->policy,
-                             arguments->recursive, stderr, &msg);
+                             arguments->recursive, arguments->identity, stderr,
+                             &msg);
     }
     if (rc == 0 && (arguments->policy == NULL || arguments->json)) {
         rc = path_policy_show(arguments->path, arguments->json, stdout, &msg);

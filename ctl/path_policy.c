@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
+#include "ctl/tree/trash.h"
 #include "ctl/util/json.h"
 #include "proto/history_escape.h"
 
@@ -218,13 +219,36 @@ static bool encrypts(const char *policy)
            (suffixes & POLICY_ENCRYPTED) != 0;
 }
 
+static int set_trash(const char *path,
+                     const char *policy,
+                     const char *identity,
+                     FILE *errors,
+                     struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    int rc = trash_follow_policy(path, identity, &why);
+
+    if (rc != 0 && rc != -EACCES) {
+        errmsg_set(msg, "files in the trash keep their policy: %s", why.text);
+        return rc;
+    }
+    if (rc != 0 && encrypts(policy)) {
+        (void)fputs("gabion: without an administrator's identity, any files in "
+                    "the trash are encrypted only when they are restored\n",
+                    errors);
+    }
+    return 0;
+}
+
 int path_policy_set(const char *path,
                     const char *policy,
                     bool recursive,
+                    const char *identity,
                     FILE *errors,
                     struct errmsg *msg)
 {
     char copy[PATH_MAX];
+    int trash_rc;
     int rc = set_one(path, policy, msg);
 
     if (rc != 0 || !recursive) {
@@ -235,6 +259,8 @@ int path_policy_set(const char *path,
         return -ENAMETOOLONG;
     }
     rc = set_selected((struct selection){ copy, NULL }, policy, errors, msg);
+    trash_rc = set_trash(path, policy, identity, errors, msg);
+    rc = rc != 0 ? rc : trash_rc;
     if (!encrypts(policy) || realpath(path, copy) == NULL) {
         return rc;
     }

@@ -18,12 +18,14 @@ MUST_CHECK int path_policy_show(const char *path,
 /* Set the policy of `path` to `policy`, which is "default" or text that
  * policy_parse() reads. With `recursive`, also set it on everything in the
  * directory. Entries that cannot be changed are reported to `errors`, and the
- * others are still changed.
+ * others are still changed. The directory's trash is included if `identity`, a
+ * file or NULL, gives access to it.
  *
  * Errors, described in `msg`: those of path_policy_show(); the setxattr(2)
- * error of one of the entries */
+ * error of one of the entries; those of trash_follow_policy() */
 MUST_CHECK int path_policy_set(const char *path,
                                const char *policy,
                                bool recursive,
+                               const char *identity,
                                FILE *errors,
                                struct errmsg *msg);

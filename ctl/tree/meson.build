@@ -10,13 +10,10 @@ ctl_sources += files(
   'snapshot_schedule.c',
   'snapshot_show.c',
   'transfer_exec.c',
-  'trash.c',
-  'trash_restore.c',
-  'trash_set.c',
-  'trash_view.c',
   'tree_arguments.c',
   'tree_command.c',
   'tree_path.c',
   'verify.c',
   'volume.c',
 )
+subdir('trash')

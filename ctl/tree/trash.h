@@ -1,13 +1,25 @@
-/* `gabion trash`. */
+/* `gabion trash`, which is implemented in trash/. */
 #pragma once
 
-#include "ctl/tree/trash_view.h"
+#include "ctl/tree/tree_command.h"
+#include "proto/metadata.pb-c.h"
+
+struct trash_view;
 
 extern const struct tree_group trash_group;
 
 /* The tree_command.run of `set` and of `restore`. */
 MUST_CHECK int trash_set(const struct tree_call *call, struct errmsg *msg);
 MUST_CHECK int trash_restore(const struct tree_call *call, struct errmsg *msg);
+
+/* Give the files in the trash below a directory on a mount the policy of that
+ * directory. `identity` is a file, or NULL.
+ *
+ * Errors: -EACCES the cluster cannot be reached as an administrator; others are
+ * described in `msg` */
+MUST_CHECK int trash_follow_policy(const char *path,
+                                   const char *identity,
+                                   struct errmsg *msg);
 
 /* Store a rule. The directory's ancestors are kept as long, since its paths
  * lead through them. Errors: those of trash_view_change() */

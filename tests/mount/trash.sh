@@ -71,6 +71,59 @@ gabion trash restore "$home/new"
 [ "$(find "$home/new" -type f | wc -l)" = 10 ] || fail "the directory is not restored"
 exec 8<&-
 
+echo "one moment, which a repeated command keeps to"
+sql() {
+    python3 -c 'import sqlite3, sys
+db = sqlite3.connect(sys.argv[1], isolation_level=None)
+print(*(row[0] for query in sys.argv[2:] for row in db.execute(query)))' "$home/app/db" "$@"
+}
+mkdir -p "$home"/app/sub
+sql 'create table t(x)' 'insert into t values (7)'
+touch "$home"/app/{old,index.lock,sub/file}
+rm "$home"/app/{old,index.lock}
+rm -r "$home/app"
+gabion trash restore "$home/app" --dry-run | contains '^/top/home/app/db$' || fail "no plan is shown"
+[ ! -e "$home/app" ] || fail "a dry run restores"
+for _ in first again; do
+    gabion trash restore "$home/app" | contains '^moment: .* UTC' || fail "no moment is shown"
+    [ "$(cd "$home/app" && echo *) $(sql 'select x from t')" = "db sub 7" ] || fail "$(ls "$home/app")"
+done
+gabion trash restore "$home/app" --all --merge
+[ "$(cd "$home/app" && echo *)" = "db old sub" ] || fail "$(ls "$home/app")"
+
+echo "a directory that exists again"
+chmod 700 "$home/app"
+rm -r "$home/app"
+mkdir -m 755 "$home/app"
+echo 1 >"$home/app/newer"
+expect_error "would be mixed" gabion trash restore "$home/app"
+gabion trash restore "$home/app" --merge
+[ "$(stat -c %a "$home/app")" = 700 ] || fail "private files are exposed"
+
+echo "policies reach the trash"
+rm -r "$home/app/sub"
+gabion policy "$home/app" copies:2 -R
+gabion trash restore "$home/app/sub"
+[ "$(gabion policy "$home/app/sub/file")" = copies:2 ] || fail "-R skips the trash"
+
+echo "a killed restore to another place"
+mkdir -p "$home"/app/sub/1/2/3/4/5/6
+touch "$home"/app/sub/{1..1100}.txt
+before=$(contents "$home/app")
+rm -r "$home/app"
+"$build/ctl/gabion" trash restore "$home/app" --to "$home/copy" &
+while [ ! -e "$home/copy" ] && ! has_ended $!; do :; done
+kill -9 $! 2>/dev/null || true
+wait $! || true
+gabion trash restore "$home/app" --to "$home/copy"
+diff <(echo "$before") <(contents "$home/copy") || fail "the restore does not finish"
+
+echo "a directory that leaves right after a removal"
+rm "$home"/copy/sub/{1..20}.txt
+mv "$home/copy" "$mnt/outside"
+[ "$(listed inode /outside/copy/sub | wc -w)" = 20 ] || fail "$(gabion trash list)"
+gabion trash empty / >/dev/null
+
 echo "a tree, removed from above the trash"
 for dir in "$home"/tree/?; do
     head -c 100000 /dev/urandom >"$dir/sub/large"
@@ -99,10 +152,15 @@ diff <(echo "$before") <(echo "$after") || fail "the tree has changed"
 
 echo "the new shard keeps files, and they expire"
 exec 8<"$home/brief"
-n=$(find "$home" -mindepth 1 -printf x | wc -c)
-rm -r "${home:?}"/*
+n=$(find "$home/tree" -printf x | wc -c)
+rm -r "$home/tree"
 [ "$(listed inode "$home" | wc -w)" = "$n" ] || fail "$(gabion trash list)"
-gabion trash set "$home" --keep 1s
+gabion trash set "$home" --keep 1 2>&1 | contains "deletes $n entries" || fail "there is no warning"
+for end in $(listed expires_s "$home"); do
+    [ $(((end - EPOCHSECONDS + 1800) / 3600)) = 24 ] || fail "$(gabion trash list)"
+done
+gabion trash empty "$home" | contains "deleted $n " || fail "a shorter period deletes at once"
+rm -r "${home:?}"/*
 wait_until 60 sums_to trash_entries 0 || fail "nothing expires: $(gabion trash list)"
 [ "$(cat <&8)" = "version 1" ] || fail "an open file has expired"
 exec 8<&-

@@ -62,6 +62,12 @@ gabion trash restore /pc/dir
 [ "$(cat "$work/pc/dir/file")" = kept ] || fail "the client's file is not restored"
 fusermount3 -u "$work/pc"
 
+echo "a directory that is encrypted after the removal"
+gabion policy "$mnt/busy" default,encrypted
+rm "$mnt/link"
+gabion trash restore /busy/file
+gabion policy "$mnt/busy/file" | contains encrypted || fail "a file returns unencrypted"
+
 echo "a full cluster"
 mkdir "$mnt/tree"
 seq 200 | split -l 1 - "$mnt/tree/"
@@ -93,6 +99,8 @@ grep -q "No space left" "$work/said" || fail "$(cat "$work/said")"
 # not yet applied, and checkpoints, still take a few MiB of this.
 leave_free 22
 rm "$mnt"/tree/??
+gabion trash restore /tree/aa
+[ "$(cat "$mnt/tree/aa")" = 1 ] || fail "a full cluster does not restore"
 truncate -s 0 "$mnt/after"
 [ "$(cat "$mnt"/.snapshots/last/tree/*)" = "$(seq 200)" ] || fail "the last snapshot has changed"
 gabion snapshot delete /@last

@@ -43,7 +43,7 @@ class Restore(s3test.TestCase):
         for key, body in bodies.items():
             self.put(key, b"replaced")
             etags[key] = self.put(key, body, Metadata={"note": key})["ETag"]
-            self.s3.delete_object(Bucket=self.bucket, Key=key)
+        self.s3.delete_objects(Bucket=self.bucket, Delete={"Objects": [{"Key": k} for k in bodies]})
         s3test.gabion("trash", "restore", self.directory)
         for key, body in bodies.items():
             got = self.s3.get_object(Bucket=self.bucket, Key=key)
@@ -52,6 +52,25 @@ class Restore(s3test.TestCase):
         s3test.gabion("trash", "restore", self.directory / "large")
         self.assertEqual([path.read_bytes() for path in self.directory.glob("large.restored-*")],
                          [b"replaced"])
+        self.check_purged_versions_come_back()
+
+    def check_purged_versions_come_back(self):
+        def versions():
+            listing = self.s3.list_object_versions(Bucket=self.bucket, Prefix="v")
+            return [(entry["Key"], entry["VersionId"], entry["IsLatest"])
+                    for entry in listing["DeleteMarkers"] + listing["Versions"]]
+
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Enabled"})
+        for key in ["v/kept", "v/deleted"] * 3:
+            self.put(key)
+        self.s3.delete_object(Bucket=self.bucket, Key="v/deleted")
+        before = versions()
+        for order in before, before[::-1]:
+            self.s3.delete_objects(Bucket=self.bucket, Delete={
+                "Objects": [{"Key": key, "VersionId": version} for key, version, _ in order]})
+            s3test.gabion("trash", "restore", self.directory)
+            self.assertEqual(versions(), before)
 
     def test_a_bucket_comes_back_from_a_snapshot(self):
         sample_bucket.fill(self)

@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
-#include "ctl/tree/trash_view.h"
+#include "ctl/tree/trash/trash_view.h"
 #include "ctl/tree/volume.h"
 #include "ctl/util/usage_text.h"
 #include "proto/ino.h"

@@ -1,4 +1,4 @@
-#include "ctl/tree/trash_view.h"
+#include "ctl/tree/trash/trash_view.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -10,15 +10,16 @@
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
+#include "ctl/tree/trash/live_tree.h"
+#include "ctl/tree/trash/trash_walk.h"
 #include "ctl/util/shard_call.h"
 #include "proto/ino.h"
 #include "proto/snapshot/cluster_pause.h"
 #include "proto/trash_key.h"
 
-#define ROOT_INO     UINT64_C(1)
-#define PAGE_ENTRIES 4096u
-#define CALL_MS      10000
-#define POLL_MS      50
+#define ROOT_INO UINT64_C(1)
+#define CALL_MS  10000
+#define POLL_MS  50
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -92,6 +93,9 @@ int trash_view_change(const struct trash_view *view,
     const struct cluster_map *map = view->call->map;
     int rc = 0;
 
+    if (change->undo != NULL) {
+        return change_shard(view, 0, change);
+    }
     if (change->rule != NULL) {
         return change_shard(view, map->slot_shard[ino_slot(change->rule->ino)],
                             change);
@@ -143,6 +147,9 @@ int trash_view_store(struct trash_view *view)
 static int pass_page(const Gabion__ReadTrashReply *page,
                      Gabion__ReadTrashRequest *request)
 {
+    if (request->n_place > 0 && !page->is_selective) {
+        return -E2BIG;
+    }
     for (size_t i = 0; i < page->n_entry; i++) {
         const Gabion__TrashEntry *entry = page->entry[i];
 
@@ -155,23 +162,22 @@ static int pass_page(const Gabion__ReadTrashReply *page,
     if (page->n_rule > 0) {
         request->after_ino = page->rule[page->n_rule - 1]->ino;
     }
-    if (page->n_entry + page->n_rule == 0) {
+    if (page->n_entry + page->n_rule < TRASH_PAGE_MAX) {
         request->shard++;
         request->after_ino = 0;
+        request->after_key.len = 0;
     }
     return 0;
 }
 
-int trash_view_read(const struct trash_view *view,
-                    bool lists_rules,
-                    struct trash_pages *pages)
+int trash_view_query(const struct trash_view *view,
+                     Gabion__ReadTrashRequest request,
+                     struct trash_pages *pages)
 {
     const struct cluster_map *map = view->call->map;
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     int rc = 0;
 
     request.cluster = map->id;
-    request.lists_rules = lists_rules;
     while (rc == 0 && request.shard < map->n_shards) {
         const struct call_spec spec = { request.shard, "/gabion.Meta/ReadTrash",
                                         &request.base,
@@ -190,7 +196,17 @@ int trash_view_read(const struct trash_view *view,
                                                   : pass_page(page, &request);
         }
     }
-    return trash_view_fail(view, rc);
+    return rc;
+}
+
+int trash_view_read(const struct trash_view *view,
+                    bool lists_rules,
+                    struct trash_pages *pages)
+{
+    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
+
+    request.lists_rules = lists_rules;
+    return trash_view_fail(view, trash_view_query(view, request, pages));
 }
 
 void trash_pages_close(struct trash_pages *pages)
@@ -211,10 +227,10 @@ static const struct directory *find_directory(const struct trash_view *view,
                       struct directory, link);
 }
 
-static int add_directory(struct trash_view *view,
-                         uint64_t ino,
-                         uint64_t parent,
-                         ProtobufCBinaryData name)
+int trash_view_name(struct trash_view *view,
+                    uint64_t ino,
+                    uint64_t parent,
+                    ProtobufCBinaryData name)
 {
     struct directory *directory;
 
@@ -231,39 +247,13 @@ static int add_directory(struct trash_view *view,
     return 0;
 }
 
-static int add_subdirectories(struct trash_view *view, uint64_t parent)
+static int add_subdirectory(void *view,
+                            uint64_t parent,
+                            const Gabion__DirEntry *entry)
 {
-    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
-    const struct inode_spec spec = { parent, "/gabion.Meta/ReadDir",
-                                     &request.base,
-                                     &gabion__read_dir_reply__descriptor };
-    bool is_last = false;
-    int rc = 0;
-
-    request.ino = parent;
-    request.limit = PAGE_ENTRIES;
-    while (rc == 0 && !is_last) {
-        ProtobufCMessage *reply = NULL;
-        const Gabion__ReadDirReply *page;
-
-        rc = inode_call(view->call->rpc, view->call->map, &spec, &reply,
-                        view->msg);
-        if (rc != 0) {
-            return rc == -ENOENT ? 0 : rc;
-        }
-        page = (const Gabion__ReadDirReply *)reply;
-        is_last = page->end || page->n_entry == 0;
-        for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
-            const Gabion__DirEntry *entry = page->entry[i];
-
-            request.after = entry->cookie;
-            rc = S_ISDIR(entry->mode)
-                     ? add_directory(view, entry->ino, parent, entry->name)
-                     : 0;
-        }
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return S_ISDIR(entry->mode)
+               ? trash_view_name(view, entry->ino, parent, entry->name)
+               : 0;
 }
 
 /* Add a directory that is not in the trash. If it is not in the tree either, it
@@ -275,14 +265,15 @@ static int name_directory(struct trash_view *view, uint64_t ino)
     int rc = trash_rules_get(&view->rules, ino, &rule);
 
     if (rc == 0 && rule.parent != 0) {
-        rc = add_subdirectories(view, rule.parent);
+        rc = live_tree_list(view->call, rule.parent, add_subdirectory, view,
+                            view->msg);
     }
     (void)snprintf(lost, sizeof lost, "lost+found/%" PRIu64,
                    ino_to_st_ino(ino));
     return rc != 0 ? rc
-                   : add_directory(view, ino, ROOT_INO,
-                                   (ProtobufCBinaryData){ strlen(lost),
-                                                          (uint8_t *)lost });
+                   : trash_view_name(view, ino, ROOT_INO,
+                                     (ProtobufCBinaryData){ strlen(lost),
+                                                            (uint8_t *)lost });
 }
 
 static int prepend(char **path, const char *name, size_t size)
@@ -325,8 +316,9 @@ static int find_path(struct trash_view *view, struct trash_item *item)
 static int add_if_directory(struct trash_view *view, Gabion__TrashEntry *entry)
 {
     return S_ISDIR(entry->attr->mode)
-               ? add_directory(view, entry->ino, trash_key_parent(&entry->key),
-                               trash_key_name(&entry->key))
+               ? trash_view_name(view, entry->ino,
+                                 trash_key_parent(&entry->key),
+                                 trash_key_name(&entry->key))
                : 0;
 }
 
@@ -384,9 +376,14 @@ static int compare_items(const void *a_ptr, const void *b_ptr)
 
 int trash_view_load(struct trash_view *view)
 {
-    int rc = trash_view_read(view, false, &view->entries);
+    int rc;
 
-    trash_rules_close(&view->rules);
+    trash_view_close(view);
+    rc = trash_walk(view);
+    if (rc == -E2BIG) {
+        trash_pages_close(&view->entries);
+        rc = trash_view_read(view, false, &view->entries);
+    }
     if (rc == 0) {
         rc = visit_entries(view, add_if_directory);
     }
@@ -429,12 +426,10 @@ static int parse_age(const struct trash_view *view,
     return 0;
 }
 
-int trash_view_open(struct trash_view *view,
-                    const struct tree_call *call,
-                    struct errmsg *msg)
+void trash_view_init(struct trash_view *view,
+                     const struct tree_call *call,
+                     struct errmsg *msg)
 {
-    int rc;
-
     *view = (struct trash_view){
         .call = call,
         .msg = msg,
@@ -444,6 +439,15 @@ int trash_view_open(struct trash_view *view,
                    .timeout_ms = CALL_MS },
     };
     progress_init(&view->progress, call->progress);
+}
+
+int trash_view_open(struct trash_view *view,
+                    const struct tree_call *call,
+                    struct errmsg *msg)
+{
+    int rc;
+
+    trash_view_init(view, call, msg);
     if (parse_age(view, "since", &view->since_ns) != 0 ||
         parse_age(view, "before", &view->before_ns) != 0) {
         return -EINVAL;
@@ -472,6 +476,8 @@ void trash_view_close(struct trash_view *view)
         free(view->items[i].path);
     }
     free(view->items);
+    view->items = NULL;
+    view->n_items = 0;
     HASH_TABLE_FOR_EACH (link, &view->directories) {
         free(HASH_ENTRY(link, struct directory, link));
     }

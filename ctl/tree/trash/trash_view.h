@@ -1,4 +1,4 @@
-/* The cluster's trash as one list of paths. All errors are described in the
+/* The trash of a tree as one list of paths. All errors are described in the
  * `msg` that the view was opened with. */
 #pragma once
 
@@ -34,6 +34,11 @@ struct trash_view {
     struct hash_table directories; /* owned; private */
 };
 
+/* Make an empty view without options. The caller sets the path of `top`. */
+void trash_view_init(struct trash_view *view,
+                     const struct tree_call *call,
+                     struct errmsg *msg);
+
 /* Check the command's options and find its path, which need not exist. Close
  * the view also after an error.
  * Errors: -EINVAL; -EOPNOTSUPP; those of tree_path_find() */
@@ -42,7 +47,7 @@ MUST_CHECK int trash_view_open(struct trash_view *view,
                                struct errmsg *msg);
 void trash_view_close(struct trash_view *view);
 
-/* Fill in the items, once. Errors: -ENOMEM, -EPROTO; those of shard_call() */
+/* Read the items afresh. Errors: -ENOMEM, -EPROTO; those of shard_call() */
 MUST_CHECK int trash_view_load(struct trash_view *view);
 
 /* Whether the item is at or below `top`, and was removed in the period that the
@@ -55,6 +60,7 @@ bool trash_view_selects(const struct trash_view *view,
 MUST_CHECK int trash_view_store(struct trash_view *view);
 
 /* Apply a change at all shards or, if it has a rule, at that of its directory.
+ * One with `undo` goes to shard 0.
  * Errors: those of shard_call() */
 MUST_CHECK int trash_view_change(const struct trash_view *view,
                                  Gabion__ChangeTrash *change);
@@ -65,6 +71,18 @@ MUST_CHECK int trash_view_read(const struct trash_view *view,
                                bool lists_rules,
                                struct trash_pages *pages);
 void trash_pages_close(struct trash_pages *pages);
+
+/* Append the pages with which all shards reply to a request. Errors: -E2BIG a
+ * shard cannot select places; those of trash_view_load() */
+MUST_CHECK int trash_view_query(const struct trash_view *view,
+                                Gabion__ReadTrashRequest request,
+                                struct trash_pages *pages);
+
+/* Note the name of a directory, for the paths of items. Errors: -ENOMEM */
+MUST_CHECK int trash_view_name(struct trash_view *view,
+                               uint64_t ino,
+                               uint64_t parent,
+                               ProtobufCBinaryData name);
 
 /* Describe `rc`, unless it is 0 or has been described, and return it. */
 int trash_view_fail(const struct trash_view *view, int rc);

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/trash_view.h"
+#include "ctl/tree/trash/trash_view.h"
 #include "ctl/util/help_options.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
@@ -15,35 +15,41 @@
 
 /* clang-format off */
 static const char help[] =
-    "gabion trash set DIR --keep TIME | --off\n"
+    "gabion trash set DIR --keep TIME [--yes] | --off\n"
     "gabion trash list [PATH] [--since AGE] [--before AGE] [--rules]\n"
     "gabion trash restore PATH [--to DEST] [--since AGE] [--before AGE]\n"
-    "                          [--inode NUMBER]\n"
+    "                          [--inode NUMBER] [--all] [--merge] [--dry-run]\n"
     "gabion trash empty PATH [--before AGE]\n"
     "\n"
     "Keep what is removed or replaced below a directory, and bring it back.\n"
     "\n"
-    "restore brings back the newest entry of each path at or below PATH, and replaces\n"
-    "nothing. If PATH is a file that exists, the old one appears beside it. empty\n"
-    "deletes the entries at or below PATH permanently.\n"
+    "restore undoes the latest removal at or below PATH, such as one rm -r, and\n"
+    "replaces nothing. If PATH is a file that exists, the old one appears beside it.\n"
+    "empty deletes the entries at or below PATH permanently. A shorter period deletes\n"
+    "nothing that is in the trash already for another day.\n"
     "\n"
     TREE_PATHS
     "\n"
     "  --keep TIME      how long to keep removed files, such as 7d; 0 exempts DIR\n"
     "                   from the trash of a directory above it\n"
+    "  --yes            do not ask before shortening the period\n"
     "  --off            delete the rule of DIR; entries stay until they expire\n"
     "  --since AGE      only what was removed in the last AGE, such as 30m\n"
     "  --before AGE     only what was removed more than AGE ago\n"
     "  --rules          list the directories that have a rule instead\n"
     "  --to DEST        restore PATH as DEST\n"
     "  --inode NUMBER   restore this version of the file, as listed\n"
+    "  --all            undo all removals: restore the newest entry of each path\n"
+    "  --merge          restore also beside newer files, or into a directory that\n"
+    "                   has been created again with other owners\n"
+    "  --dry-run        list what would be restored\n"
     JSON_OPTION
     CLUSTER_OPTIONS
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Example:\n"
-    "  gabion trash restore /mnt/gabion/home/ann/thesis --since 1h\n";
+    "  gabion trash restore /mnt/gabion/home/ann/thesis --dry-run\n";
 /* clang-format on */
 
 /* -------------------------------------------------------------------- list */
@@ -230,12 +236,12 @@ static int empty(const struct tree_call *call, struct errmsg *msg)
 }
 
 static const struct tree_command commands[] = {
-    { "set", { "directory" }, 0, { "keep=", "off" }, trash_set },
+    { "set", { "directory" }, 0, { "keep=", "off", "yes" }, trash_set },
     { "list", { NULL }, 1, { "since=", "before=", "rules" }, list },
     { "restore",
       { "path" },
       0,
-      { "to=", "since=", "before=", "inode=" },
+      { "to=", "since=", "before=", "inode=", "all", "merge", "dry-run" },
       trash_restore },
     { "empty", { "path" }, 0, { "before=" }, empty },
 };

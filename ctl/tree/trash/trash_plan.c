@@ -1,0 +1,295 @@
+#include "ctl/tree/trash/trash_plan.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "common/acl.h"
+#include "common/object/policy.h"
+#include "common/terminal/path_print.h"
+#include "ctl/util/shard_call.h"
+#include "proto/ino.h"
+#include "proto/property_table.h"
+#include "proto/trash_key.h"
+#include "proto/wire.h"
+
+/* The order makes every interruption safe: nothing appears unprotected, and no
+ * database without its journal. A directory's stage is its depth. */
+#define STAGE_PROTECTION 0u
+#define STAGE_JOURNALS   (SIZE_MAX - 1)
+#define STAGE_FILES      SIZE_MAX
+
+#define OPEN_TO_ALL (S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH)
+
+#define REFUSAL "nothing is restored without --to or --merge, because "
+
+/* Users choose the names, which must not reach a terminal as they are. */
+static struct errmsg quote(const char *path)
+{
+    struct errmsg quoted = { "" };
+    FILE *file = fmemopen(quoted.text, sizeof quoted.text - 1, "w");
+
+    if (file != NULL) {
+        path_print(path, file);
+        (void)fclose(file);
+    }
+    return quoted;
+}
+
+static void protect(struct trash_plan *plan,
+                    enum trash_op_kind kind,
+                    const Gabion__Attr *attr,
+                    const char *path)
+{
+    plan->ops[plan->n_ops++] = (struct trash_op){
+        .kind = kind,
+        .value = kind == TRASH_OP_MODE ? attr->mode & ALLPERMS : attr->policy,
+        .ino = attr->ino,
+        .path = path,
+        .stage = STAGE_PROTECTION
+    };
+}
+
+/* ------------------------------------------- a directory that exists again */
+
+static int read_acl(const struct live_tree *live,
+                    const Gabion__Attr *attr,
+                    ProtobufCBinaryData *ret_acl)
+{
+    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    const struct inode_spec spec = { attr->ino, "/gabion.Meta/GetXattr",
+                                     &request.base,
+                                     &gabion__get_xattr_reply__descriptor };
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    request.ino = attr->ino;
+    request.name = wire_text(ACL_XATTR_ACCESS);
+    *ret_acl = wire_text("");
+    rc = attr->has_xattrs ? inode_call(live->call->rpc, live->call->map, &spec,
+                                       &reply, live->msg)
+                          : -ENODATA;
+    if (rc == 0) {
+        *ret_acl = ((const Gabion__GetXattrReply *)reply)->value;
+        ret_acl->data =
+            (uint8_t *)arena_copy(live->arena, ret_acl->data, ret_acl->len);
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc == -ENODATA ? 0 : rc;
+}
+
+/* Whether `now` may admit users that `old` did not, even with its mode. */
+static int admits_others(const struct live_tree *live,
+                         const Gabion__Attr *old,
+                         const Gabion__Attr *now,
+                         bool *ret_admits)
+{
+    ProtobufCBinaryData old_acl, acl;
+    int rc = read_acl(live, old, &old_acl);
+
+    if (rc == 0) {
+        rc = read_acl(live, now, &acl);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (old_acl.len == 0 && (old->mode & OPEN_TO_ALL) == OPEN_TO_ALL) {
+        *ret_admits = now->uid != old->uid && now->uid != 0;
+    } else {
+        *ret_admits =
+            now->uid != old->uid || now->gid != old->gid ||
+            acl.len != old_acl.len ||
+            (acl.len > 0 && memcmp(acl.data, old_acl.data, acl.len) != 0);
+    }
+    return 0;
+}
+
+/* The contents of `old` return into another directory. */
+static int merge_directory(struct trash_plan *plan,
+                           const Gabion__Attr *old,
+                           struct live_node *node,
+                           const char *path)
+{
+    PROPERTY_ASSERT(PERMISSIONS, TRASH, KEEP);
+    bool is_named = plan->is_elsewhere && strcmp(path, plan->to) == 0;
+    bool admits = false;
+    uint32_t excess;
+    int rc = live_tree_stat(plan->live, node);
+
+    if (rc == 0) {
+        rc = admits_others(plan->live, old, &node->attr, &admits);
+    }
+    excess = node->attr.mode & ~old->mode & (S_IRWXG | S_IRWXO);
+    if (rc != 0 || (!admits && excess == 0)) {
+        return rc;
+    }
+    if (!admits && !is_named) {
+        node->attr.mode &= ~excess;
+        protect(plan, TRASH_OP_MODE, &node->attr, path);
+        return 0;
+    }
+    if (is_named || plan->merges) {
+        (void)fprintf(stderr,
+                      "gabion: warning: %s has other owners or permissions "
+                      "than the removed directory\n",
+                      quote(path).text);
+        return 0;
+    }
+    errmsg_set(plan->live->msg,
+               REFUSAL
+               "other owners or permissions would expose the files in %s",
+               quote(path).text);
+    return -EEXIST;
+}
+
+/* ----------------------------------------------------------- a vacant name */
+
+static int check_neighbours(const struct trash_plan *plan,
+                            struct live_node *directory,
+                            const char *path)
+{
+    if (directory->is_checked) {
+        return 0;
+    }
+    assert(directory->is_listed);
+    directory->is_checked = true;
+    for (struct live_node *node = directory->children; node != NULL;
+         node = node->sibling) {
+        int rc;
+
+        if (node->attr.ino == 0 || S_ISDIR(node->attr.mode)) {
+            continue;
+        }
+        rc = live_tree_stat(plan->live, node);
+        if (rc != 0) {
+            return rc;
+        }
+        if (trash_earliest_ns(&node->attr) > plan->last_ns) {
+            path = arena_printf(plan->live->arena, "%.*s/%s",
+                                (int)(strrchr(path, '/') - path), path,
+                                node->name);
+            errmsg_set(plan->live->msg,
+                       REFUSAL
+                       "old files would be mixed with newer ones, such as %s",
+                       quote(path).text);
+            return -EEXIST;
+        }
+    }
+    return 0;
+}
+
+static size_t stage_of(const struct trash_candidate *candidate,
+                       const struct live_node *node)
+{
+    size_t depth = 0;
+
+    if (!S_ISDIR(node->attr.mode)) {
+        return candidate->role == TRASH_PLAIN ? STAGE_FILES : STAGE_JOURNALS;
+    }
+    for (; node->parent != NULL; node = node->parent) {
+        depth++;
+    }
+    return depth;
+}
+
+/* Its directory may have been encrypted since the removal. */
+static bool needs_encryption(const struct live_node *node)
+{
+    return property_rule(PROPERTY_ENCRYPTION, PROPERTY_AT_RESTORE) ==
+               PROPERTY_RULE_STRONGER &&
+           node->attr.nlink == 0 &&
+           (S_ISREG(node->attr.mode) || S_ISDIR(node->attr.mode)) &&
+           (node->parent->attr.policy & ~node->attr.policy &
+            POLICY_ENCRYPTED) != 0;
+}
+
+static void add_link(struct trash_plan *plan,
+                     const struct trash_candidate *candidate,
+                     struct live_node *node,
+                     const char *path)
+{
+    Gabion__Attr *attr = &node->attr;
+
+    assert(attr->ino == 0);
+    *attr = *candidate->entry->attr;
+    if (needs_encryption(node)) {
+        attr->policy = attr->policy != 0 ? policy_encrypt(attr->policy)
+                                         : node->parent->attr.policy;
+        protect(plan, TRASH_OP_POLICY, attr, path);
+    }
+    attr->nlink++;
+    node->is_listed = true;
+    plan->ops[plan->n_ops++] =
+        (struct trash_op){ .kind = TRASH_OP_LINK,
+                           .ino = node->parent->attr.ino,
+                           .entry = candidate->entry,
+                           .path = path,
+                           .stage = stage_of(candidate, node) };
+}
+
+/* Returns NULL if the entry can be linked into the directory. */
+static const char *find_obstacle(const Gabion__TrashEntry *entry,
+                                 const Gabion__Attr *directory)
+{
+    PROPERTY_ASSERT(VOLUME, TRASH, CONFINE);
+
+    if (!S_ISDIR(directory->mode)) {
+        return "a directory is missing: create it, or use --to";
+    }
+    return ino_realm(directory->ino) != ino_realm(trash_key_parent(&entry->key))
+               ? "the destination is in another volume"
+               : NULL;
+}
+
+static int fill_vacancy(struct trash_plan *plan,
+                        const struct trash_candidate *candidate,
+                        struct live_node *node,
+                        const char *path)
+{
+    int rc = live_tree_stat(plan->live, node->parent);
+    const char *obstacle = find_obstacle(candidate->entry, &node->parent->attr);
+
+    if (rc != 0 || obstacle != NULL) {
+        if (rc == 0 && plan->n_blocked++ == 0) {
+            errmsg_set(&plan->why, "%s", obstacle);
+        }
+        return rc;
+    }
+    if (!plan->merges && !plan->is_elsewhere &&
+        !S_ISDIR(candidate->entry->attr->mode) &&
+        !trash_path_is_in(plan->to, path)) {
+        rc = check_neighbours(plan, node->parent, path);
+    }
+    if (rc == 0) {
+        add_link(plan, candidate, node, path);
+    }
+    return rc;
+}
+
+int trash_plan_add(struct trash_plan *plan,
+                   const struct trash_candidate *candidate,
+                   const char *path)
+{
+    const Gabion__Attr *old = candidate->entry->attr;
+    struct live_tree *live = plan->live;
+    struct live_node *database = NULL;
+    struct live_node *node;
+    int rc =
+        live_tree_find(live, path, !trash_path_is_in(plan->to, path), &node);
+
+    if (rc == 0 && candidate->role == TRASH_JOURNAL) {
+        rc = live_tree_find(live, trash_database_path(live->arena, path), true,
+                            &database);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (S_ISDIR(node->attr.mode) && S_ISDIR(old->mode)) {
+        return merge_directory(plan, old, node, path);
+    }
+    if (node->attr.ino != 0 ||
+        (database != NULL && database->attr.ino != candidate->database)) {
+        plan->n_taken++;
+        return 0;
+    }
+    return fill_vacancy(plan, candidate, node, path);
+}

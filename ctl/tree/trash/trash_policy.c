@@ -1,0 +1,105 @@
+/* The part of `gabion policy -R` that no mount can do. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "ctl/tree/trash.h"
+#include "ctl/tree/trash/live_tree.h"
+#include "ctl/tree/trash/trash_ops.h"
+#include "ctl/tree/tree_arguments.h"
+#include "proto/cluster_client.h"
+
+#define MAP_MS 4000
+
+/* As on a mount, users change only their own files. One that still has a name
+ * is not the trash's to change. */
+static bool needs_change(const Gabion__Attr *attr, uint32_t policy)
+{
+    return (S_ISREG(attr->mode) || S_ISDIR(attr->mode)) && attr->nlink == 0 &&
+           attr->policy != policy && (geteuid() == 0 || geteuid() == attr->uid);
+}
+
+static int change_items(struct trash_view *view, uint32_t policy)
+{
+    struct trash_op *ops = calloc(view->n_items + 1, sizeof *ops);
+    size_t n = 0;
+    int rc;
+
+    if (ops == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < view->n_items; i++) {
+        const struct trash_item *item = &view->items[i];
+
+        if (trash_view_selects(view, item) &&
+            needs_change(item->entry->attr, policy)) {
+            ops[n++] = (struct trash_op){ .kind = TRASH_OP_POLICY,
+                                          .value = policy,
+                                          .ino = item->entry->ino,
+                                          .path = item->path };
+        }
+    }
+    rc = trash_ops_run(view, ops, n);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        view->msg->text[0] = '\0';
+        rc = ops[i].error != ENOENT ? -ops[i].error : 0; /* it has expired */
+    }
+    free(ops);
+    return rc;
+}
+
+static int change_tree(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct live_tree live = { .call = call, .msg = msg };
+    struct trash_view view;
+    int rc = trash_view_open(&view, call, msg);
+    struct live_node top = { .attr.ino = view.top.ino };
+
+    if (rc == 0) {
+        rc = live_tree_stat(&live, &top);
+    }
+    if (rc == 0 && S_ISDIR(top.attr.mode)) {
+        rc = trash_view_load(&view);
+    }
+    if (rc == 0) {
+        rc = change_items(&view, top.attr.policy);
+    }
+    rc = trash_view_fail(&view, rc);
+    trash_view_close(&view);
+    return rc;
+}
+
+int trash_follow_policy(const char *path,
+                        const char *identity,
+                        struct errmsg *msg)
+{
+    static const struct tree_command without_options = { .word = "" };
+    char real[PATH_MAX];
+    struct tree_call call = {
+        .command = &without_options,
+        .operands = { realpath(path, real) != NULL ? real : path }
+    };
+    struct cluster_query query = { .deadline_ms = clock_mono_ms() + MAP_MS };
+    char **seeds = NULL;
+    int rc = -EACCES;
+
+    if (tree_arguments_find_seeds(&call, &seeds, &query.n_seeds) &&
+        cluster_client_new(identity, &call.rpc, msg) == 0) {
+        query.seeds = (const char *const *)seeds;
+        if (cluster_client_get_map(call.rpc, &query, &call.map, msg) == 0) {
+            rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
+                     ? change_tree(&call, msg)
+                     : 0;
+        }
+        cluster_map_unref(call.map);
+        rpc_client_free(call.rpc);
+    }
+    for (size_t i = 0; i < query.n_seeds; i++) {
+        free(seeds[i]);
+    }
+    free(seeds);
+    return rc;
+}
