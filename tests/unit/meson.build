@@ -92,6 +92,7 @@ unit_tests = {
   'ctl/dashboard/test_dashboard.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
   'ctl/test_scrub.c': ['lib/block_fixture.c'],
+  'ctl/test_trash_moment.c': [],
   'ctl/fsck/test_crossings.c': ['lib/cluster_oracle.c', 'lib/crossing_lists.c'],
   'ctl/fsck/test_damaged_files.c': [],
   'ctl/fsck/test_find_files.c': [],
