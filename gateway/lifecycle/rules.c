@@ -326,7 +326,7 @@ static void write_filter(struct xml_writer *xml,
 {
     unsigned depth = xml->depth;
 
-    if (rule->has_filter) {
+    if (rule->has_filter || !rule->has_prefix) { /* 0.3.0 accepted neither */
         xml_open(xml, "Filter");
     }
     if (rule->has_and) {
