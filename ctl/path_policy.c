@@ -219,25 +219,25 @@ static bool encrypts(const char *policy)
            (suffixes & POLICY_ENCRYPTED) != 0;
 }
 
-static int set_trash(const char *path,
-                     const char *policy,
-                     const char *identity,
-                     FILE *errors,
-                     struct errmsg *msg)
+/* A failure is no error, because a restore encrypts what it brings back. */
+static void set_trash(const char *path,
+                      const char *policy,
+                      const char *identity,
+                      FILE *errors)
 {
     struct errmsg why = { "" };
     int rc = trash_follow_policy(path, identity, &why);
 
     if (rc != 0 && rc != -EACCES) {
-        errmsg_set(msg, "files in the trash keep their policy: %s", why.text);
-        return rc;
-    }
-    if (rc != 0 && encrypts(policy)) {
+        (void)fprintf(
+            errors,
+            "gabion: warning: any files in the trash keep their policy: %s\n",
+            why.text);
+    } else if (rc != 0 && encrypts(policy)) {
         (void)fputs("gabion: without an administrator's identity, any files in "
                     "the trash are encrypted only when they are restored\n",
                     errors);
     }
-    return 0;
 }
 
 int path_policy_set(const char *path,
@@ -248,7 +248,6 @@ int path_policy_set(const char *path,
                     struct errmsg *msg)
 {
     char copy[PATH_MAX];
-    int trash_rc;
     int rc = set_one(path, policy, msg);
 
     if (rc != 0 || !recursive) {
@@ -259,8 +258,7 @@ int path_policy_set(const char *path,
         return -ENAMETOOLONG;
     }
     rc = set_selected((struct selection){ copy, NULL }, policy, errors, msg);
-    trash_rc = set_trash(path, policy, identity, errors, msg);
-    rc = rc != 0 ? rc : trash_rc;
+    set_trash(path, policy, identity, errors);
     if (!encrypts(policy) || realpath(path, copy) == NULL) {
         return rc;
     }

@@ -22,6 +22,7 @@ int shard_session_submit_all(struct shard_session *session,
     ProtobufCMessage *message = NULL;
     int rc;
 
+    request.is_undo = session->is_undo;
     for (size_t i = 0; i < n; i++) {
         ops[i]->session = session->number;
         ops[i]->sequence = ++session->sequence;

@@ -15,6 +15,7 @@ struct shard_session {
     const struct cluster_map *map; /* borrowed */
     uint32_t shard;
     const char *purpose; /* borrowed: completes "cannot ..." in messages */
+    bool is_undo;        /* see SubmitRequest.is_undo */
     uint64_t number;     /* 0: none yet */
     uint64_t sequence;   /* of the last op */
 };

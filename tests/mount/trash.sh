@@ -106,6 +106,16 @@ gabion policy "$home/app" copies:2 -R
 gabion trash restore "$home/app/sub"
 [ "$(gabion policy "$home/app/sub/file")" = copies:2 ] || fail "-R skips the trash"
 
+echo "the latest removal returns elsewhere, although its name is in use again"
+mkdir "$home/again"
+for name in older latest; do
+    echo 1 >"$home/again/$name"
+    rm "$home/again/$name"
+done
+echo 2 >"$home/again/latest"
+gabion trash restore "$home/again" --to "$home/elsewhere"
+[ "$(ls "$home/elsewhere")" = latest ] || fail "$(ls "$home/elsewhere")"
+
 echo "a killed restore to another place"
 mkdir -p "$home"/app/sub/1/2/3/4/5/6
 touch "$home"/app/sub/{1..1100}.txt

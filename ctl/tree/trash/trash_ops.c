@@ -62,7 +62,8 @@ static int submit(struct trash_view *view, struct trash_op *ops, size_t n)
     uint32_t shard = shard_of(view, ops[0].ino);
     struct shard_session first = { .rpc = view->call->rpc,
                                    .map = view->call->map,
-                                   .purpose = "change the trash" };
+                                   .purpose = "change the trash",
+                                   .is_undo = true };
     struct shard_session other = first;
     Gabion__Op *batch[TXN_BATCH_OPS_MAX];
     Gabion__SubmitReply *reply = NULL;

@@ -180,8 +180,10 @@ static int look_around(struct restore *restore,
     struct live_node *node;
     int rc = live_tree_find(&restore->live, candidate->path, lists, &node);
 
+    /* With --to, a name that was unlinked and created again is free. */
     candidate->is_taken =
-        node->attr.ino != 0 && !goes_beside(restore, candidate);
+        node->attr.ino != 0 && !goes_beside(restore, candidate) &&
+        !(has_option(restore, "to") && candidate->entry->series_ns != 0);
     if (rc == 0 && database != NULL) {
         rc = live_tree_find(&restore->live, database, lists, &node);
         candidate->has_live_database = S_ISREG(node->attr.mode);
@@ -256,6 +258,18 @@ static int add_candidates(struct restore *restore)
     return rc;
 }
 
+static int64_t newest_ns(const struct trash_tree *tree)
+{
+    int64_t ns = INT64_MIN;
+
+    for (size_t i = 0; i < tree->n; i++) {
+        if (tree->candidates[i].role == TRASH_PLAIN) {
+            ns = MAX(ns, tree->candidates[i].entry->removed_ns);
+        }
+    }
+    return ns;
+}
+
 static void choose(struct restore *restore)
 {
     struct trash_tree *tree = &restore->tree;
@@ -271,7 +285,8 @@ static void choose(struct restore *restore)
         undo->first_ns = has_option(restore, "all")
                              ? restore->view.since_ns
                              : MAX(period.first_ns, restore->view.since_ns);
-        undo->last_ns = period.last_ns;
+        undo->last_ns =
+            has_option(restore, "all") ? newest_ns(tree) : period.last_ns;
         undo->beside = 0;
     }
     trash_moment_choose(tree,
