@@ -209,8 +209,10 @@ static int restore(struct restoration *work)
                                    &work->before);
         rc = rc != 0 ? rc : read_hold_add(&hold, work->before->number);
     }
-    if (rc == 0) {
+    if (rc == 0 && work->is_rollback) {
         meta_client_set_undo(client->meta);
+    }
+    if (rc == 0) {
         rc = compare_and_apply(work, client);
     }
     read_hold_close(&hold, rc == 0);

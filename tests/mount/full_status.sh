@@ -79,6 +79,7 @@ is_refused() {
 }
 wait_until 60 is_refused || fail "files can be created"
 expect_error "the disks for metadata are full" gabion snapshot create / third
+expect_error "cannot restore" gabion snapshot restore /metadata@second /copy
 must_undo metadata
 gabion snapshot delete /@second
 [ "$(gabion snapshot list)" = "no snapshots" ] || fail "$(gabion snapshot list)"
