@@ -110,10 +110,13 @@ class Properties(s3test.TestCase):
             {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject",
              "Resource": f"arn:aws:s3:::{self.bucket}/secret"}]}))
         self.enable_versioning()
-        s3.put_bucket_lifecycle_configuration(**bucket, LifecycleConfiguration={
-            "Rules": [{"Status": "Disabled", "Prefix": "tmp/", "Expiration": {"Days": 9}}]})
+        self.set_lifecycle()
         s3.put_object_lock_configuration(**bucket,
                                          ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"})
+
+    def set_lifecycle(self):
+        self.s3.put_bucket_lifecycle_configuration(Bucket=self.bucket, LifecycleConfiguration={
+            "Rules": [{"Status": "Disabled", "Prefix": "tmp/", "Expiration": {"Days": 9}}]})
 
     def set_rules(self):
         gabion("quota", "set", self.path("QUOTA"), "--files", "99")
@@ -176,13 +179,16 @@ class Properties(s3test.TestCase):
         self.path("POLICY/key").write_bytes(b"other")
         kept = json.loads(gabion("snapshot", "rollback", f"{self.path()}@bare", "--json"))["kept"]
         self.assertLessEqual({"encryption", "bucket policy"}, set(kept))
-        self.check_rows(UNLOCKED, "rollback", "KEEP", "STRONGER")
+        self.check_rows(set(UNLOCKED) - {"LIFECYCLE"}, "rollback", "KEEP", "STRONGER")
+        self.check_rows(["LIFECYCLE"], "rollback", "KEEP")  # fewer rules are stronger
         for row in "POLICY", "ENCRYPTION":
             self.assertTrue(self.has(row, f"{row}/key"))
             self.assertEqual(self.get(f"{row}/key"), b"1")
             gabion("policy", self.path(row), "default", "-R")
         gabion("snapshot", "rollback", f"{self.path()}@protected")
         self.check_rows(INHERITED, "rollback", "COPY", "STRONGER")
+        self.check_rows(["LIFECYCLE"], "rollback", "COPY")
+        self.set_lifecycle()
 
     def send(self, version, *destination):
         program = s3test.BUILD / "ctl/gabion"

@@ -134,6 +134,57 @@ static ProtobufCBinaryData pack_settings(struct arena *arena,
     return bytes;
 }
 
+static ProtobufCBinaryData pack_rule(struct arena *arena,
+                                     const Gabion__S3__LifecycleRule *rule)
+{
+    uint8_t *data = arena_alloc(
+        arena, gabion__s3__lifecycle_rule__get_packed_size(rule) + 1);
+
+    return (ProtobufCBinaryData){ gabion__s3__lifecycle_rule__pack(rule, data),
+                                  data };
+}
+
+static bool is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return a.len == b.len && memcmp(a.data, b.data, a.len) == 0;
+}
+
+static bool has_rule(const Gabion__S3__Lifecycle *lifecycle,
+                     const Gabion__S3__LifecycleRule *rule)
+{
+    struct arena arena = { 0 };
+    ProtobufCBinaryData wanted = pack_rule(&arena, rule);
+    bool is_found = false;
+
+    for (size_t i = 0; !is_found && i < lifecycle->n_rules; i++) {
+        is_found = is_equal(wanted, pack_rule(&arena, lifecycle->rules[i]));
+    }
+    arena_close(&arena);
+    return is_found;
+}
+
+/* Every rule deletes, so fewer protect more. Reduce `present` to the rules that
+ * `old` has too, and return it. NULL stands for no rules. */
+static Gabion__S3__Lifecycle *common_rules(Gabion__S3__Lifecycle *present,
+                                           const Gabion__S3__Lifecycle *old)
+{
+    size_t n = 0;
+
+    if (present == NULL || old == NULL) {
+        return NULL;
+    }
+    for (size_t i = 0; i < present->n_rules; i++) {
+        if (has_rule(old, present->rules[i])) {
+            present->rules[n++] = present->rules[i];
+        }
+    }
+    if (n < present->n_rules) {
+        present->n_rules = n;
+        present->generation++; /* ends a pass that uses the others */
+    }
+    return n > 0 ? present : NULL;
+}
+
 static uint64_t owner_of(const Gabion__S3__Acl *acl)
 {
     return acl != NULL ? acl->owner : 0;
@@ -165,8 +216,7 @@ static void merge_bucket(struct protections *merge,
     for (enum property property = 0; property < PROPERTIES; property++) {
         ProtobufCBinaryData now = pack_settings(arena, property, present);
         ProtobufCBinaryData old = pack_settings(arena, property, bucket);
-        bool differs = now.len != old.len ||
-                       memcmp(now.data, old.data, now.len) != 0 ||
+        bool differs = !is_equal(now, old) ||
                        (property == PROPERTY_BUCKET_OWNER && has_other_uid);
 
         if (merge->revives_bucket &&
@@ -293,6 +343,13 @@ static int merge_annotation(struct protections *merge,
     merge->revives_bucket = old != NULL && old->bucket != NULL;
     if (old == NULL || present == NULL) {
         return 0;
+    }
+    if (present->bucket != NULL &&
+        property_rule(PROPERTY_LIFECYCLE, merge->at) ==
+            PROPERTY_RULE_STRONGER) {
+        present->bucket->lifecycle =
+            common_rules(present->bucket->lifecycle,
+                         old->bucket != NULL ? old->bucket->lifecycle : NULL);
     }
     if (present->bucket != NULL && old->bucket != NULL) {
         merge_bucket(merge, arena, present->bucket, old->bucket,

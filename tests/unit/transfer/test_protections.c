@@ -109,6 +109,34 @@ START_TEST(a_user_who_took_the_name_of_a_bucket_does_not_get_its_data)
 }
 END_TEST
 
+START_TEST(only_lifecycle_rules_that_both_have_stay)
+{
+    Gabion__S3__LifecycleRule rules[3];
+    Gabion__S3__LifecycleRule *list[] = { &rules[0], &rules[1], &rules[2] };
+    Gabion__S3__Lifecycle lifecycles[2];
+    const Gabion__S3__Lifecycle *result;
+    Gabion__S3__Bucket buckets[2];
+
+    for (uint32_t i = 0; i < 3; i++) {
+        gabion__s3__lifecycle_rule__init(&rules[i]);
+        rules[i].days = i + 1;
+    }
+    for (size_t i = 0; i < 2; i++) {
+        gabion__s3__bucket__init(&buckets[i]);
+        gabion__s3__lifecycle__init(&lifecycles[i]);
+        buckets[i].lifecycle = &lifecycles[i];
+        lifecycles[i].rules = &list[i];
+        lifecycles[i].n_rules = 2;
+    }
+    result = roll_back(&buckets[0], &buckets[1])->lifecycle;
+    ck_assert(result->n_rules == 1 && result->rules[0]->days == 2);
+    ck_assert_uint_ne(result->generation, lifecycles[0].generation);
+    ck_assert_ptr_null(roll_back(&buckets[0], NULL)->lifecycle);
+    buckets[0].lifecycle = NULL;
+    ck_assert_ptr_null(roll_back(&buckets[0], &buckets[1])->lifecycle);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("protections");
@@ -120,6 +148,7 @@ int main(void)
                         0, 2);
     tcase_add_test(tcase,
                    a_user_who_took_the_name_of_a_bucket_does_not_get_its_data);
+    tcase_add_test(tcase, only_lifecycle_rules_that_both_have_stay);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
