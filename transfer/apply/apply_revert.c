@@ -1,6 +1,7 @@
 /* Gives kept files the data of the goal. In a rollback, all ops for one file
  * are in one log entry, so an interruption leaves it with its old or its new
- * bytes. A file that needs more is left to PHASE_REBUILD. */
+ * bytes. A file that needs more, or whose data has moved, is left to
+ * PHASE_REBUILD. */
 #include <errno.h>
 
 #include "transfer/apply/apply_impl.h"
@@ -14,6 +15,7 @@ struct reversal {
     struct op_queue queue;          /* its subjects are steps */
     struct inspection goal;
     struct inspection live;
+    bool is_tried[PARALLEL_CHUNK_MAX];
     bool must_repeat[PARALLEL_CHUNK_MAX];
     bool is_repeating;
 };
@@ -102,11 +104,7 @@ static int revert(struct reversal *work, size_t i)
     work->queue.subject = &work->steps[i];
     rc = rc == 0 ? op_queue_add_group(&work->queue, &group)
                  : op_queue_finish(&group, rc);
-    if (rc == -E2BIG && is_atomic) {
-        work->steps[i].inode->is_rebuilt = true;
-        return 0;
-    }
-    apply_count_data(work->apply, goal, goal->ino);
+    work->is_tried[i] = true;
     if (rc == -E2BIG || rc == -ETIME) {
         work->must_repeat[i] = true;
         return 0;
@@ -122,6 +120,19 @@ static int repeat(struct reversal *work, size_t i)
     work->is_repeating = true;
     work->queue.subject = &work->steps[i];
     return op_queue_finish(&work->queue, add_ops(work, &work->queue, i));
+}
+
+/* repeat() is not atomic, so a rollback replaces the file instead. */
+static int conclude(struct reversal *work, size_t i)
+{
+    const Gabion__Attr *goal = work->goal.infos[i]->attr;
+
+    if (work->must_repeat[i] && work->apply->config->rollback != NULL) {
+        work->steps[i].inode->is_rebuilt = true;
+        return 0;
+    }
+    apply_count_data(work->apply, goal, goal->ino);
+    return work->must_repeat[i] ? repeat(work, i) : 0;
 }
 
 /* PHASE_INODES reports the files that are missing or retained. */
@@ -157,7 +168,7 @@ int apply_revert(struct apply *apply, const struct apply_step *steps, size_t n)
     }
     rc = op_queue_finish(&work.queue, rc);
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = work.must_repeat[i] ? repeat(&work, i) : 0;
+        rc = work.is_tried[i] ? conclude(&work, i) : 0;
     }
     inspect_clear(&work.goal);
     inspect_clear(&work.live);
