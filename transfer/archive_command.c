@@ -11,6 +11,7 @@
 
 #include "transfer/archive/archive_send.h"
 #include "transfer/archive/part_writer.h"
+#include "transfer/read_hold.h"
 #include "transfer/stream_command.h"
 
 #define KEPT_MAX 10000u
@@ -128,6 +129,7 @@ static void print_text(const struct archive_send_config *config,
 int command_send_to(const struct command_run *run)
 {
     const struct tree_call *call = &run->arguments->tree;
+    struct read_hold hold = { .run = run, .command = "send" };
     struct command_sending sending = { 0 };
     struct archive_send_config config = { .send = &sending.config,
                                           .cluster = &run->cluster,
@@ -137,6 +139,9 @@ int command_send_to(const struct command_run *run)
 
     if (rc == 0) {
         rc = command_prepare_send(run, &sending);
+    }
+    if (rc == 0) {
+        rc = read_hold_add(&hold, sending.config.snapshot->number);
     }
     if (rc == 0) {
         rc = connect_store(run, tree_call_option(call, "to"), true,
@@ -150,6 +155,7 @@ int command_send_to(const struct command_run *run)
         (call->json ? print_json : print_text)(&config, &result);
     }
     store_disconnect(config.store);
+    read_hold_close(&hold, true);
     command_close_send(&sending);
     return rc;
 }

@@ -123,6 +123,7 @@ class Backup(s3test.TestCase):
         process = self.start(*first, *key)
         self.assertTrue(is_stuck.wait(s3test.TIMEOUT))
         self.assertIn("another gabion send", self.command(*first, *key, status=1))
+        self.assertIn("unfinished send", gabion("snapshot", "list", self.source))
         process.kill()
         process.wait()
         is_killed.set()
