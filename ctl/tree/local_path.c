@@ -70,6 +70,15 @@ static const char *find_mount(const char *path,
     return rest != NULL && mountpoint_is_gabion(ret_mount) ? rest : NULL;
 }
 
+/* Whether the link's target is below the directory that has the link. */
+static bool leads_down(const char *path)
+{
+    char target[PATH_MAX] = "";
+
+    return readlink(path, target, sizeof target - 1) > 0 && target[0] != '/' &&
+           strstr(target, "..") == NULL;
+}
+
 /* Whether the link `path` may be followed. Another user's link could steer a
  * command into any tree, and so could one that root on any client has made. */
 static bool is_trusted_link(const char *path, const struct stat *st)
@@ -77,7 +86,7 @@ static bool is_trusted_link(const char *path, const struct stat *st)
     struct mountpoint_line mount;
 
     return (st->st_uid == 0 || st->st_uid == geteuid()) &&
-           find_mount(path, &mount) == NULL;
+           (leads_down(path) || find_mount(path, &mount) == NULL);
 }
 
 /* Go from the link `path` to where its target starts, and put that target in
