@@ -107,7 +107,7 @@ gabion trash restore "$home/app/sub"
 [ "$(gabion policy "$home/app/sub/file")" = copies:2 ] || fail "-R skips the trash"
 
 echo "the latest removal returns elsewhere, although its name is in use again"
-mkdir "$home/again"
+mkdir "$home"/{again,elsewhere}
 for name in older latest; do
     echo 1 >"$home/again/$name"
     rm "$home/again/$name"
