@@ -29,7 +29,9 @@ struct mount_sim {
     pthread_mutex_t renaming; /* between directories: one at a time */
     pthread_mutex_t locks[LOCKS];
     fuse_ino_t held[HELD]; /* each looked up once */
-    fuse_ino_t current;    /* see mount_sim_chdir() */
+    size_t n_holds;
+    bool forgets_oldest;
+    fuse_ino_t current; /* see mount_sim_chdir() */
 };
 
 /* -------------------------------------------------- in the place of libfuse */
@@ -212,10 +214,17 @@ int mount_sim_end(struct fuse_req *req)
     return -req->error;
 }
 
+void mount_sim_forget_oldest(struct mount_sim *mount)
+{
+    mount->forgets_oldest = true;
+}
+
 /* The kernel remembers the inode, and forgets another one. */
 static void hold(struct mount_sim *mount, fuse_ino_t node)
 {
-    fuse_ino_t *place = &mount->held[thread_sim_random(HELD)];
+    fuse_ino_t *place =
+        &mount->held[mount->forgets_oldest ? mount->n_holds++ % HELD
+                                           : thread_sim_random(HELD)];
     fuse_ino_t old = *place;
 
     *place = node;

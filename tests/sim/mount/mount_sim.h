@@ -18,6 +18,10 @@ struct mount_sim;
 /* Never fails. `n_shards`: as in shards_sim_open() */
 struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards);
 
+/* Make the kernel forget its oldest lookup instead of a random one. A change of
+ * a forgotten file is not deferred. */
+void mount_sim_forget_oldest(struct mount_sim *mount);
+
 /* Unmount. Errors: of fs_disconnect() */
 int mount_sim_free(struct mount_sim *mount);
 

@@ -98,6 +98,7 @@ static void begin(size_t file_size)
     thread_sim_begin(1, 0);
     shards_sim_open(folder, 1);
     writer = mount_sim_new(true, 1);
+    mount_sim_forget_oldest(writer);
     other = mount_sim_new(false, 1);
     ck_assert_int_eq(mount_sim_mkdir(writer, "d"), 0);
     ck_assert_int_eq(mount_sim_chdir(writer, "d"), 0);

@@ -78,7 +78,7 @@ START_TEST(sessions_outlive_a_time_when_nobody_could_hear_them)
     mount = mount_open();
     ck_assert_int_eq(mount_beat(&mount, 0, NULL, 0), 0);
     (void)usleep(1500 * 1000); /* the reaper waits for the session */
-    freeze(5);
+    freeze(7);                 /* well above LATE_MS of reaper.c */
     (void)usleep(500 * 1000);
     ck_assert_int_eq(mount_beat(&mount, 0, NULL, 0), 0);
     (void)mount_create(&mount, "a");
