@@ -4,9 +4,10 @@ Each page is a register. A read must return the value of the last change that it
 of a later change that had started before the read ended.
 """
 from collections.abc import Iterator
+from dataclasses import replace
 
 from .content import GARBAGE, UNREADABLE, ZEROS, Run
-from .history import FileHistory, Op
+from .history import Crash, FileHistory, Op
 
 # The id of a write and the index of a page within it.
 Value = tuple[int, int]
@@ -64,12 +65,23 @@ def check(history: FileHistory) -> Iterator[str]:
             yield f"{read}: {problem}"
 
 
-def check_exclusion(history: FileHistory) -> Iterator[str]:
+def check_exclusion(history: FileHistory, crashes: list[Crash]) -> Iterator[str]:
     """Of two operations that held the exclusive lock at the same time, one must have failed."""
     holders = [op for op in history.changes if op.ok]
     for first, second in zip(holders, holders[1:]):
-        if second.start < first.end:
+        if second.start < first.end and not _only_returned_late(history, crashes, first, second):
             yield f"two lock holders: {first} and {second}"
+
+
+def _only_returned_late(history: FileHistory, crashes: list[Crash], first: Op, second: Op) -> bool:
+    """Whether a stopped program lost its lock after its change, which the next holder read."""
+    if not any(crash.is_expiry and crash.mount == first.mount
+               and crash.overlaps(first.start, second.start) for crash in crashes):
+        return False
+    earlier = [op for op in history.changes if op.start < second.start and op is not first]
+    done = FileHistory([*earlier, replace(first, end=first.start, synced=True)], crashes)
+    return any(_check_read(done, read) is None for read in history.reads
+               if read.mount == second.mount and first.start < read.start < second.start)
 
 
 def _check_read(history: FileHistory, read: Op) -> str | None:

@@ -44,7 +44,7 @@ def _check_file(file: str, ops: list[Op], crashes: list[Crash],
         case "pages":
             yield from check_pages.check(history)
         case "locks":
-            yield from check_pages.check_exclusion(history)
+            yield from check_pages.check_exclusion(history, crashes)
             yield from check_pages.check(history)
         case "guarded":
             yield from check_pages.check(check_handover.GuardedHistory(ops, crashes))

@@ -142,6 +142,16 @@ class Locks(HistoryTest):
         first.ok = False
         self.accepts(second)
 
+    def test_an_expired_holder_succeeds_only_if_the_next_has_read_its_change(self) -> None:
+        first = self.add("write", 1)
+        self.crash("mount1", is_expiry=True)
+        read, second = self.add("read", 0, mount="mount2"), self.add("write", 1, mount="mount2")
+        first.end = second.end
+        self.rejects("two lock holders", second)
+        read.runs = [Run(first.id, 0, 1)]
+        self.accepts(second)
+        self.rejects("page 0", first)
+
     def test_an_expired_holder_cannot_truncate_the_next_holders_data(self) -> None:
         expired, holder = self.add("truncate", 0, ok=False), self.add("write", 1, mount="mount2")
         expired.end = holder.end + 0.5
