@@ -1,6 +1,7 @@
-"""Measure Gabion, without and with TLS, beside GlusterFS and libfuse's passthrough_ll.
+"""Measure Gabion, without and with TLS, beside GlusterFS, CephFS and libfuse's passthrough_ll.
 
 The systems take turns in each round, each time with a new, empty filesystem.
+'scripts/bench disks' measures Gabion alone on emulated hard disks, with workloads of its own.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
 """
 import argparse
@@ -11,12 +12,14 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+from benchmark.ceph import Ceph
+from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.report import Results, rounded
 from benchmark.systems import TOP, Gabion, GabionTls, Gluster, Passthrough, System, run
 from benchmark.workloads import WORKLOADS, Job
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
-    "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "passthrough_ll": Passthrough}
+    "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough}
 
 
 def positive(text: str) -> int:
@@ -28,8 +31,12 @@ def positive(text: str) -> int:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__)
     add = parser.add_argument
-    add("--only", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="workloads to run")
-    add("--peers", nargs="*", choices=PEERS, default=list(PEERS), help="systems to compare with")
+    on_disks = "disks" in sys.argv[1:2]
+    workloads = list(DISK_WORKLOADS) if on_disks else list(WORKLOADS)
+    peers = [] if on_disks else list(PEERS)
+    parser.set_defaults(on_disks=on_disks)
+    add("--only", nargs="+", choices=workloads, default=workloads, help="workloads to run")
+    add("--peers", nargs="*", choices=peers, default=peers, help="systems to compare with")
     add("--baseline", type=Path, metavar="BUILD", help="also measure this build folder of Gabion")
     add("--rounds", type=positive, default=3, help="default: %(default)s")
     add("--files", type=positive, default=1000,
@@ -39,7 +46,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--dir", type=Path, default=Path("/var/tmp"),
         help="a directory on the disk to use; default: %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")
-    arguments = parser.parse_args()
+    arguments = parser.parse_args(sys.argv[2 if on_disks else 1:])
     if "large" in arguments.only and arguments.files > arguments.size * 256:
         parser.error("the large file has fewer 4 KiB pages than --files; raise --size")
     if arguments.baseline and not (arguments.baseline / "storaged/gabion-storaged").exists():
@@ -47,10 +54,11 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def make_system(name: str, directory: Path, baseline: Path) -> System:
+def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> System:
     if name in PEERS:
         return PEERS[name](name, directory)
-    return Gabion(name, directory, TOP / "build" if name == "Gabion" else baseline.resolve())
+    build = TOP / "build" if name == "Gabion" else arguments.baseline.resolve()
+    return (HardDisks if arguments.on_disks else Gabion)(name, directory, build)
 
 
 def run_workloads(system: System, arguments: argparse.Namespace, results: Results) -> None:
@@ -60,7 +68,8 @@ def run_workloads(system: System, arguments: argparse.Namespace, results: Result
     try:
         system.mount()
         for workload in arguments.only:
-            for row in WORKLOADS[workload](job):
+            for row in (DISK_WORKLOADS[workload](system) if isinstance(system, HardDisks)
+                        else WORKLOADS[workload](job)):
                 print(f"{system.name}: {row.name}: {rounded(row.rate)} {row.unit}", file=sys.stderr)
                 results.add(system.name, row)
     finally:
@@ -78,7 +87,7 @@ def main() -> None:
     for _ in range(arguments.rounds):
         for name in results.systems:
             with tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir) as state:
-                system = make_system(name, Path(state).resolve(), arguments.baseline)
+                system = make_system(name, Path(state).resolve(), arguments)
                 run_workloads(system, arguments, results)
     print(results.table())
     if arguments.chart:

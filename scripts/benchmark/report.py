@@ -5,7 +5,7 @@ from pathlib import Path
 
 from benchmark.workloads import Row
 
-COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7")
+COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7", "#d55e00")
 
 
 def rounded(rate: float) -> str:
@@ -39,12 +39,13 @@ class Results:
         return "\n".join("| " + " | ".join(line) + " |" for line in lines)
 
     def write_chart(self, path: Path) -> None:
-        """An SVG bar chart of the medians. Each row is scaled to its fastest system."""
+        """An SVG bar chart of the median rates. Each row is scaled to its fastest system."""
+        units = {name: unit for name, unit in self.units.items() if unit.endswith("/s")}
         script = [
-            f"set terminal svg size 760,{70 + 17 * len(self.units) * (len(self.systems) + 1)} "
+            f"set terminal svg size 760,{70 + 17 * len(units) * (len(self.systems) + 1)} "
             "font 'sans-serif,12' background 'white' noenhanced",
             "unset border; unset xtics; set ytics scale 0 nomirror; set xrange [0:1.2]",
-            f"set yrange [{len(self.units) - 0.5}:-0.5]; set style fill solid noborder",
+            f"set yrange [{len(units) - 0.5}:-0.5]; set style fill solid noborder",
             "set key above left Left reverse samplen 1",
             "set title 'Longer is faster. Each row is scaled to its fastest system.'",
         ]
@@ -52,7 +53,7 @@ class Results:
         plots = []
         for i, system in enumerate(self.systems):
             script.append(f"$bars{i} << END")
-            for j, (name, unit) in enumerate(self.units.items()):
+            for j, (name, unit) in enumerate(units.items()):
                 rate = self.median(name, system)
                 length = rate / max(self.median(name, other) for other in self.systems)
                 script.append(f'{length} {j + (i + 1) * height - 0.5} "{rounded(rate)} {unit}"')
@@ -62,7 +63,7 @@ class Results:
                 f"linecolor '{COLOURS[i]}' title '{system}'",
                 f"$bars{i} using 1:2:3 with labels left offset 0.4,0 font ',10' notitle",
             ]
-        labels = ", ".join(f'"{name}" {j}' for j, name in enumerate(self.units))
+        labels = ", ".join(f'"{name}" {j}' for j, name in enumerate(units))
         script += [f"set ytics ({labels})", "plot " + ", ".join(plots)]
         svg = subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True,
                              stdout=subprocess.PIPE).stdout

@@ -3,6 +3,7 @@
 All of them run in the network, mount and pid namespaces that scripts/bench creates.
 """
 import abc
+import contextlib
 import os
 import shlex
 import subprocess
@@ -25,6 +26,16 @@ def run_until_it_works(*command: object, seconds: float = 60) -> None:
             run(*command)  # shows the error
             return
         time.sleep(0.3)
+
+
+def server_seconds() -> float:
+    """The CPU time of all other processes of the pid namespace: the servers and the client."""
+    ticks = 0
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        if path.parent.name != str(os.getpid()):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                ticks += sum(map(int, path.read_text().rpartition(")")[2].split()[11:13]))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 class System(abc.ABC):
@@ -67,9 +78,12 @@ class Gabion(System):
         return run(TOP / "scripts/dev-cluster", "--build", self.build,
                    "--dir", self.directory / "cluster", *arguments)
 
+    def gabion(self, command: str) -> None:
+        run_until_it_works(self.build / "ctl/gabion", command, "--cluster", "127.0.0.1:7701")
+
     def start(self) -> None:
         self.cluster("up")
-        run_until_it_works(self.build / "ctl/gabion", "status", "--cluster", "127.0.0.1:7701")
+        self.gabion("status")
 
     def mount(self) -> None:
         self.cluster("mount", self.mountpoint)

@@ -1,4 +1,4 @@
-"""The workloads. Each yields rows, in which a higher rate is better.
+"""The workloads. Each yields rows of rates or times.
 
 Every row starts with cold caches. A row that writes is timed until fsync has returned.
 """
@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark.systems import System, run
+from benchmark.systems import System, run, server_seconds
 
 MIB = 1 << 20
 NOISE = os.urandom(MIB)
@@ -21,6 +21,7 @@ class Row:
     name: str
     unit: str
     rate: float
+    cpu_seconds: float = 0
 
 
 @dataclass(frozen=True)
@@ -39,17 +40,19 @@ class Job:
         self.system.drop_caches()
         for path in self.scratch.glob("tree/*/*"):  # the source of a copy is not under test
             path.read_bytes()
-        start = time.monotonic()
+        cpu_start, start = server_seconds(), time.monotonic()
         work()
         if sync is not None:
             run("sync", sync)
-        return Row(name, unit, amount / (time.monotonic() - start))
+        return Row(name, unit, amount / (time.monotonic() - start), server_seconds() - cpu_start)
 
 
-def write_file(path: Path, size: int) -> None:
+def write_file(path: Path, size: int, syncs: bool = False) -> None:
     with open(path, "xb", buffering=0) as file:
         for offset in range(0, size, MIB):
             file.write(NOISE[:size - offset])
+        if syncs:
+            os.fsync(file.fileno())
 
 
 def read_file(path: Path, size: int) -> None:
@@ -88,8 +91,12 @@ def large_file(job: Job) -> Iterator[Row]:
                 os.pwrite(file.fileno(), NOISE[:4096], offset)
                 os.fsync(file.fileno())
 
-    yield job.measure("sequential write", "MB/s", size / 1e6, lambda: write_file(path, size), path)
-    yield job.measure("sequential read", "MB/s", size / 1e6, lambda: read_file(path, size))
+    write = job.measure("sequential write", "MB/s", size / 1e6, lambda: write_file(path, size),
+                        path)
+    read = job.measure("sequential read", "MB/s", size / 1e6, lambda: read_file(path, size))
+    for row in write, read:
+        yield row
+        yield Row(f"{row.name}, CPU time", "s/GiB", row.cpu_seconds * 1024 / job.size_mib)
     yield job.measure("random 4 KiB read", "ops/s", len(offsets), read_pages)
     yield job.measure("random 4 KiB write + fsync", "ops/s", len(offsets), write_pages)
 

@@ -9,3 +9,4 @@ foreach b : ['bench_apply', 'bench_history']
 endforeach
 executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
   dependencies: everything, build_by_default: false)
+executable('hdd', 'hdd.c', dependencies: fuse3, build_by_default: false)
