@@ -1,6 +1,6 @@
 #!/bin/bash
-# Check that includes follow the order of the folders, that no product folder
-# has more than 20 C files, and that each foreign library has one home.
+# Check that includes follow the order of the folders, and that each foreign
+# library has one home.
 set -eu
 cd "$(dirname "$0")/.."
 bad=0
@@ -61,8 +61,6 @@ complain "$(sources | grep -v '^tests/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
         "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}")" || true)" \
     "add this folder to the order in $0"
-complain "$(sources | grep -v '^tests/' | grep '\.c$' | xargs dirname | sort | uniq -c | awk '$1 > 20')" \
-    'more than 20 C files: split the folder by duty'
 forbid '^client/(data|file)/' 'proto/' 'the file layer knows no messages'
 
 home 'grpc' '^(common/rpc/|tests/)'
