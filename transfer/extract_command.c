@@ -1,6 +1,7 @@
 /* gabion receive with --from, --local or --path. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -180,6 +181,7 @@ static int receive_named(const struct retrieval *work,
                    backup->manifest.name, backup->manifest.id.random);
     config.name = is_name_taken(work, backup) ? name : NULL;
     config.is_intermediate = backup != work->backup;
+    config.goal = work->backup->manifest.name;
     return receive_stream(&config, work->source.reader.stream, ret_totals,
                           work->run->msg);
 }
@@ -250,6 +252,21 @@ static int report_earlier_losses(struct retrieval *work)
     return rc;
 }
 
+/* Lost attributes leave no placeholder, so no later stream reports them. */
+static int report_earlier_attributes(struct retrieval *work)
+{
+    char *path;
+    int rc =
+        receive_lost_attributes(work->run->meta, work->receiving.config.root,
+                                work->backup->manifest.name, &path);
+
+    if (path != NULL) {
+        print_lost(work, path, false);
+    }
+    free(path);
+    return rc;
+}
+
 static int receive_chain(struct retrieval *work)
 {
     int rc = snapshot_client_list(&work->run->cluster, false, &work->list,
@@ -262,6 +279,9 @@ static int receive_chain(struct retrieval *work)
                    "%s still has the snapshot %s: use gabion snapshot rollback",
                    work->receiving.config.path, work->backup->manifest.name);
         return -EALREADY;
+    }
+    if (rc == 0 && next > 0) {
+        rc = report_earlier_attributes(work);
     }
     for (; rc == 0 && next < work->backup->chain_length; next++) {
         rc = receive_backup(work, archive_chain_member(work->backup, next));

@@ -95,6 +95,14 @@ for copy in paths data; do
     same_but original "$mnt2/$copy" "${lost[@]}"
 done
 
+echo "a repeated restore remembers lost attributes"
+mkdir "$mnt/bare"
+setfattr -n user.noise -v "0s$(head -c 40K /dev/urandom | base64 -w0)" "$mnt/bare"
+gabion send /bare --to bare
+overwrite bare/00000001-*/* 4
+names "attributes of \." gabion2 receive /bare --from bare
+names "attributes of \." gabion2 receive /bare --from bare
+
 echo "unreadable files"
 pipe() {
     gabion send "/home@$1" ${2:+--since "$2"} | gabion2 receive /piped

@@ -271,6 +271,9 @@ int receive_stream(const struct receive_config *config,
     }
     if (rc == 0 && (rc = resume(&receiver, header)) == -EUCLEAN) {
         rc = begin(&receiver, header);
+        if (rc == 0 && header->base_origin == 0) {
+            rc = receive_mark_attributes(&receiver, NULL);
+        }
     }
     if (rc == 0) {
         rc = receive_contents(&receiver);

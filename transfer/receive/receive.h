@@ -33,6 +33,7 @@ struct receive_config {
     bool keeps_locks;
     /* Another stream follows, so only the losses of this one are reported. */
     bool is_intermediate;
+    const char *goal; /* the last snapshot of a chain of backups, or NULL */
     struct progress *progress; /* may be NULL */
     FILE *problems;            /* as in struct apply_config */
     /* Called once no other receiver is at work, before any change. Its error

@@ -317,8 +317,11 @@ static int lose_node(struct writing *writing, uint32_t node)
         receive_report_lost(
             receiver, stream_plan_path(plan, node, STREAM_GOAL).text, is_file);
     }
-    return is_file && node >= writing->start.node &&
-                   !receiver->inodes[node].is_lost
+    if (!is_file) {
+        return receive_mark_attributes(
+            receiver, stream_plan_path(plan, node, STREAM_GOAL).text);
+    }
+    return node >= writing->start.node && !receiver->inodes[node].is_lost
                ? replace_node(writing, node, node + 1)
                : 0;
 }

@@ -146,6 +146,11 @@ MUST_CHECK int receive_is_placeholder(struct meta_client *meta,
 MUST_CHECK int receive_mark_lost(const struct receiver *receiver,
                                  bool is_marked);
 
+/* Record the first path whose attributes a restore loses, or with NULL forget
+ * it. */
+MUST_CHECK int receive_mark_attributes(const struct receiver *receiver,
+                                       const char *path);
+
 /* Print and count the loss of a file, or of the attributes of another inode. */
 void receive_report_lost(const struct receiver *receiver,
                          const char *path,

@@ -12,6 +12,9 @@
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/receive/receive_impl.h"
 
+/* Of the root: "SNAPSHOT/PATH", for receive_lost_attributes(). */
+#define ATTRIBUTES_XATTR RECEIVE_LOST_XATTR "-attributes"
+
 struct search {
     struct diff listing;
     pthread_mutex_t lock;      /* guards `lost` */
@@ -129,7 +132,57 @@ int receive_lost_resolve(const struct receive_lost *lost,
     return 0;
 }
 
+int receive_lost_attributes(struct meta_client *meta,
+                            uint64_t root,
+                            const char *goal,
+                            char **ret_path)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply = NULL;
+    size_t length = strlen(goal);
+    int rc;
+
+    *ret_path = NULL;
+    query.ino = root;
+    query.name = wire_text(ATTRIBUTES_XATTR);
+    rc = meta_client_get_xattr(meta, &query, &reply);
+    if (rc == 0 && reply->value.len > length &&
+        reply->value.data[length] == '/' &&
+        memcmp(reply->value.data, goal, length) == 0) {
+        *ret_path = strndup((const char *)reply->value.data + length + 1,
+                            reply->value.len - length - 1);
+        rc = *ret_path != NULL ? 0 : -ENOMEM;
+    }
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    return rc == -ENODATA ? 0 : rc;
+}
+
 /* ---------------------------------------------------------------- receiver */
+
+int receive_mark_attributes(const struct receiver *receiver, const char *path)
+{
+    const struct receive_config *config = receiver->config;
+    struct stream_xattr xattr = { .name = wire_text(ATTRIBUTES_XATTR) };
+    struct op_queue queue = { .client = config->client };
+    char value[PATH_MAX];
+    char *known = NULL;
+    int rc;
+
+    if (config->goal == NULL) {
+        return 0;
+    }
+    rc = receive_lost_attributes(config->client->meta, config->root,
+                                 config->goal, &known);
+    if (rc == 0 && path != NULL && known == NULL) {
+        (void)snprintf(value, sizeof value, "%s/%s", config->goal, path);
+        xattr.value = wire_text(value);
+        rc = properties_set_xattr(&queue, config->root, xattr);
+    } else if (path == NULL && known != NULL) {
+        rc = properties_remove_xattr(&queue, config->root, xattr.name);
+    }
+    free(known);
+    return op_queue_finish(&queue, rc);
+}
 
 int receive_mark_lost(const struct receiver *receiver, bool is_marked)
 {

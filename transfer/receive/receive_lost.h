@@ -39,3 +39,10 @@ MUST_CHECK int receive_lost_resolve(const struct receive_lost *lost,
                                     struct diff_root root,
                                     uint64_t **ret_inos,
                                     size_t *ret_n);
+
+/* Return the path of a node whose attributes the restore of the snapshot `goal`
+ * has lost, or NULL. The caller frees it. */
+MUST_CHECK int receive_lost_attributes(struct meta_client *meta,
+                                       uint64_t root,
+                                       const char *goal,
+                                       char **ret_path);
