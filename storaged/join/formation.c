@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/cluster_client.h"
@@ -44,6 +46,7 @@ struct peer {
     struct rpc_call call;
     bool has_chosen_ours;          /* stays true once it is reported */
     bool by_host;                  /* as in its last HelloReply */
+    uint32_t feature_level;        /* likewise */
     enum problem problem;          /* in this round */
     enum problem logged;           /* the last problem logged */
     struct initial_member founder; /* valid with NO_PROBLEM or NO_CHOICE */
@@ -212,8 +215,10 @@ static void handle_hello(struct rpc_request *rpc, void *context)
         reply.self = &self;
         reply.conf = formation->conf;
         reply.by_host = formation->choice == NULL || formation->choice->by_host;
+        reply.feature_level = FEATURE_LEVEL_MAX;
     }
     if (reply.error == 0 && formation->choice != NULL) {
+        reply.feature_level = formation->choice->map->feature_level;
         reply.chosen = formation->choice->founder;
         reply.n_chosen = formation->choice->n_founder;
         reply.agreed = formation->state != FORMATION_WAITING;
@@ -230,6 +235,7 @@ static bool is_same_choice(const Gabion__Formation *choice,
                            const Gabion__HelloReply *reply)
 {
     return !choice->by_host == !reply->by_host &&
+           choice->map->feature_level == reply->feature_level &&
            formation_is_same(choice, reply->chosen, reply->n_chosen);
 }
 
@@ -309,6 +315,7 @@ static enum problem classify_reply(struct formation *formation,
                                              .incarnation = self->incarnation,
                                              .started_ns = self->started_ns };
     peer->by_host = reply->by_host;
+    peer->feature_level = reply->feature_level;
     return compare_choice(formation, peer, reply);
 }
 
@@ -373,6 +380,7 @@ static void classify_peer(struct formation *formation, struct peer *peer)
         peer->problem = NO_PROBLEM;
         peer->founder = formation->self;
         peer->by_host = true;
+        peer->feature_level = FEATURE_LEVEL_MAX;
         peer->has_chosen_ours = formation->choice != NULL;
     }
 }
@@ -381,6 +389,8 @@ static void choose(struct formation *formation)
 {
     size_t n = formation->map->n_nodes;
     struct initial_member *founders = calloc(n + 1, sizeof *founders);
+    uint32_t level = FEATURE_LEVEL_MAX;
+    Gabion__Formation *choice;
     bool by_host = true;
 
     if (founders == NULL) {
@@ -389,9 +399,13 @@ static void choose(struct formation *formation)
     for (size_t i = 0; i < n; i++) {
         founders[i] = formation->peers[i].founder;
         by_host = by_host && formation->peers[i].by_host;
+        level = MIN(level, formation->peers[i].feature_level);
     }
-    (void)save_choice(formation,
-                      formation_choice_new(formation->map, founders, by_host));
+    choice = formation_choice_new(formation->map, founders, by_host);
+    if (choice != NULL) {
+        choice->map->feature_level = level;
+    }
+    (void)save_choice(formation, choice);
     free(founders);
 }
 

@@ -13,8 +13,9 @@
  *      └─────────────────────────────┴──► JOINING
  *            a peer reports that a list without this directory is agreed
  *
- * The choice includes whether the first map is placed by host. It is if all
- * founders support that, so that nodes of different releases form one cluster.
+ * The choice includes the feature level of the first map, and whether that is
+ * placed by host. Both are what all founders support, so that nodes of
+ * different releases form one cluster.
  *
  * A node is JOINING if it was given an empty disk or was added later. It waits
  * until the cluster map assigns replicas to it.

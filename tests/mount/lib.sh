@@ -164,7 +164,7 @@ wait_until() {
     done
 }
 
-# await_new_cluster [FOLDER]: its map, feature level and leaders change in its first seconds.
+# await_new_cluster [FOLDER]: its weights and leaders change in its first seconds.
 await_new_cluster() {
     python3 "$here/new_cluster.py" "$build/ctl/gabion" "${1:-$work/cluster}"
 }

@@ -2,8 +2,7 @@
 
     new_cluster.py GABION CLUSTER-FOLDER
 
-Then every node has the newest map, every shard has migrated to the cluster's feature level, and
-the preferred replicas lead. The planner raises the level after its other changes of the map.
+Then the disks are weighed, every node has the newest map, and the preferred replicas lead.
 """
 import json
 import re
@@ -13,11 +12,13 @@ import time
 from pathlib import Path
 
 GABION, CLUSTER = sys.argv[1], Path(sys.argv[2])
+CONF = (CLUSTER / "cluster.conf").read_text()
+FIRST_VERSION = 2
 PATIENCE_S = 120
 
 
 def read_status():
-    seeds = re.findall(r"^address = (.*)", (CLUSTER / "cluster.conf").read_text(), re.MULTILINE)
+    seeds = re.findall(r"^address = (.*)", CONF, re.MULTILINE)
     identity = CLUSTER / "identities/admin.pem"
     options = ["--identity", identity] if identity.exists() else []
     return subprocess.run([GABION, "status", "--json", "--cluster", ",".join(seeds), *options],
@@ -26,17 +27,15 @@ def read_status():
 
 def find_pending():
     logs = [path.read_text(errors="replace") for path in CLUSTER.glob("node*/log")]
-    if not any("shard database migrated" in log for log in logs):
-        return "the feature level does not rise"
     result = read_status()
     if not result.stdout:
         return f"there is no status: {result.stderr}"
     status = json.loads(result.stdout)
+    if status["version"] <= FIRST_VERSION and "\nweight" not in CONF:
+        return "the disks are not weighed"
     if not all(f"new cluster map version={status['version']}\n" in log for log in logs):
         return f"a node lacks version {status['version']} of the map"
     for shard in status["shards"]:
-        if not any(f"shard database migrated shard={shard['id']} " in log for log in logs):
-            return f"shard {shard['id']} does not migrate"
         if shard.get("leader") != shard["replicas"][0]["node"]:
             return f"the preferred replica does not lead: {shard}"
     return None

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
@@ -114,8 +115,9 @@ static void applied(void *context, const Gabion__Batch *batch)
 /* --------------------------------------------------------------- lifecycle */
 
 /* Start serving as the leader. First a linearizable read confirms the
- * leadership and that all committed entries are applied. Then the apply thread
- * loads the sessions. */
+ * leadership and that all committed entries are applied. Then the database
+ * reaches the cluster's feature level, and the apply thread loads the sessions.
+ */
 static void begin_to_serve(struct meta_service *service)
 {
     uint64_t leads = __atomic_load_n(&service->leads, __ATOMIC_ACQUIRE);
@@ -136,6 +138,39 @@ static void begin_ready(struct shard_read *read, int rc)
     pool_task_post(&service->begin_task);
 }
 
+static void migration_done(struct shard_request *request)
+{
+    begin_ready(request->context, request->rc);
+}
+
+/* Return whether a migration was submitted, as it is for every new database.
+ * If it fails, the shard serves at its level, and replica_manager retries. */
+static bool begin_migration(struct meta_service *service)
+{
+    struct cluster_map *map = service->view->map(service->view->context);
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *ops[] = { &op };
+
+    migrate.feature_level = map->feature_level;
+    cluster_map_unref(map);
+    if (service->migration_term == service->begin_term ||
+        migrate.feature_level > FEATURE_LEVEL_MAX ||
+        migrate.feature_level <= shard_feature_level(service->shard)) {
+        return false;
+    }
+    op.body_case = GABION__OP__BODY_MIGRATE;
+    op.migrate = &migrate;
+    service->is_beginning = true;
+    service->migration_term = service->begin_term;
+    service->migration = (struct shard_request){ .ops = ops,
+                                                 .n_ops = 1,
+                                                 .done = migration_done,
+                                                 .context = &service->begin };
+    shard_submit(service->shard, &service->migration);
+    return true;
+}
+
 static void begin_step(struct pool_task *task)
 {
     struct meta_service *service =
@@ -148,6 +183,9 @@ static void begin_step(struct pool_task *task)
         return;
     }
     if (rc == 0 && leads == service->begin_term) {
+        if (begin_migration(service)) {
+            return;
+        }
         rc = session_loader_run(service->shard, leads, service->sessions,
                                 service->shared_leases);
     }

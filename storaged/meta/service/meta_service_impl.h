@@ -52,6 +52,9 @@ struct meta_service {
     int begin_rc;                /* result of `begin` */
     bool is_beginning;           /* apply thread: `begin` is in flight */
     uint64_t begin_term;         /* apply thread: the term of `begin` */
+
+    struct shard_request migration; /* follows `begin`, once in a term */
+    uint64_t migration_term;        /* apply thread */
 };
 
 /* Whether the service `context` leads its shard and has loaded the sessions. */

@@ -10,6 +10,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/replica_id.h"
@@ -222,6 +223,7 @@ static void check_formed(void)
         ck_assert_ptr_nonnull(list);
         ck_assert_int_eq(list->created_ns, created_ns);
         ck_assert_uint_eq(list->map->version, 2);
+        ck_assert_uint_eq(list->map->feature_level, FEATURE_LEVEL_MAX);
         ck_assert_uint_eq(list->map->n_nodes, N_NODES);
         for (size_t j = 0; j < N_NODES; j++) {
             ck_assert_uint_eq(list->map->nodes[j].incarnation, incarnation(j));
