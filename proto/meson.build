@@ -39,6 +39,7 @@ proto_sources = files(
   'legacy_map.c',
   'link_faults.c',
   'map_follow.c',
+  'op.c',
   'shard_plan.c',
   'snapshot/backup_job.c',
   'snapshot/cluster_pause.c',

@@ -112,8 +112,6 @@ MUST_CHECK int validate_op(const Gabion__Op *op, struct errmsg *msg);
 MUST_CHECK int validate_move_slots(const Gabion__MoveSlots *op,
                                    struct errmsg *msg);
 
-/* Whether the source of a move of slots may send the op to another shard. */
-bool validate_is_of_move(const Gabion__Op *op);
 MUST_CHECK int validate_submit(const Gabion__SubmitRequest *request,
                                struct errmsg *msg);
 

@@ -71,8 +71,15 @@ MUST_CHECK int validate_range(uint64_t offset,
                               struct errmsg *msg);
 
 /* Validation of cross-shard transaction ops (validate_txn.c). */
-bool validate_is_txn(const Gabion__Op *op);
-MUST_CHECK int validate_txn_body(const Gabion__Op *op, struct errmsg *msg);
+MUST_CHECK int validate_txn_begin(const Gabion__TxnBegin *op,
+                                  struct errmsg *msg);
+MUST_CHECK int validate_txn_prepare(const Gabion__TxnPrepare *op,
+                                    struct errmsg *msg);
+MUST_CHECK int validate_txn_commit(const Gabion__TxnCommit *op,
+                                   struct errmsg *msg);
+MUST_CHECK int validate_txn_part(uint64_t number,
+                                 uint32_t part,
+                                 struct errmsg *msg);
 MUST_CHECK int validate_cross_shard(const Gabion__Op *op, struct errmsg *msg);
 
 /* Validation of whole-file ops and their parts (validate_whole.c). `condition`
@@ -99,9 +106,9 @@ MUST_CHECK int validate_loans(Gabion__Loan *const *loans,
                               struct errmsg *msg);
 MUST_CHECK int validate_borrowed(const Gabion__Clone *op, struct errmsg *msg);
 
-/* Check that an otherwise valid op does not cross a realm boundary
+/* Whether an otherwise valid op of a client crosses no realm boundary
  * (validate_realm.c). */
-MUST_CHECK int validate_realms(const Gabion__Op *op, struct errmsg *msg);
+bool validate_is_in_realm(const Gabion__Op *op);
 
 MUST_CHECK int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg);
 MUST_CHECK int validate_settle_files(const Gabion__SettleFiles *op,

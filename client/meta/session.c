@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/op.h"
 #include "proto/session_number.h"
 
 #include "client/meta/session_impl.h"
@@ -50,20 +51,7 @@ Gabion__Op session_op(ProtobufCMessage *body)
 
 uint64_t session_op_changed_ino(const Gabion__Op *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_SET_ATTR:
-        return op->set_attr->ino;
-    case GABION__OP__BODY_SET_XATTR:
-        return op->set_xattr->ino;
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return op->remove_xattr->ino;
-    case GABION__OP__BODY_ALLOCATE:
-        return op->allocate->ino;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->ino;
-    default:
-        return 0;
-    }
+    return op_has(op, OP_EDITS) ? op_home(op) : 0;
 }
 
 void session_result_clear(struct session_result *result)

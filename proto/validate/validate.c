@@ -10,6 +10,7 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
+#include "proto/op_table.h"
 #include "proto/validate_internal.h"
 
 /* ------------------------------------------------------------------ pieces */
@@ -566,104 +567,21 @@ static int validate_refuse(const Gabion__RefuseObjects *op, struct errmsg *msg)
     return rc != 0 ? rc : validate_loans(op->loan, op->n_loan, msg);
 }
 
-/* The ops that shards submit themselves. */
-static int validate_internal_body(const Gabion__Op *op, struct errmsg *msg)
+static int validate_reserve(const Gabion__ReserveInodes *op, struct errmsg *msg)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_REAP_ORPHANS:
-        return validate_inodes(op->reap_orphans->ino, op->reap_orphans->n_ino,
-                               msg);
-    case GABION__OP__BODY_FORGET_OBJECTS:
-        return validate_object_ids(op->forget_objects->id,
-                                   op->forget_objects->n_id, msg);
-    case GABION__OP__BODY_SET_MAP:
-        return validate_set_map(op->set_map, msg);
-    case GABION__OP__BODY_MARK_OBJECTS:
-        return validate_mark(op->mark_objects, msg);
-    case GABION__OP__BODY_SETTLE_OBJECTS:
-        return validate_settle(op->settle_objects, msg);
-    case GABION__OP__BODY_SET_LAYOUT:
-        return validate_set_layout(op->set_layout, msg);
-    case GABION__OP__BODY_REFUSE_OBJECTS:
-        return validate_refuse(op->refuse_objects, msg);
-    case GABION__OP__BODY_END_LOANS:
-        return validate_loans(op->end_loans->loan, op->end_loans->n_loan, msg);
-    case GABION__OP__BODY_CLAIM_OBJECT:
-        return validate_claim(op->claim_object->number, msg);
-    case GABION__OP__BODY_MOVE_EXTENTS:
-        return validate_move(op->move_extents, msg);
-    case GABION__OP__BODY_SETTLE_FILES:
-        return validate_settle_files(op->settle_files, msg);
-    default:
-        return validate_txn_body(op, msg);
-    }
+    return REQUIRE(op->count >= 1 && op->count <= RESERVE_INODES_MAX, msg,
+                   "inode count %" PRIu32 " is out of range", op->count);
+}
+
+/* For unknown ops, and those that no request may contain. */
+static int refuse_type(const Gabion__Op *op, struct errmsg *msg)
+{
+    return INVALID(msg, "unknown op type %d", (int)op->body_case);
 }
 
 static int validate_body(const Gabion__Op *op, struct errmsg *msg)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return validate_create(op->create, msg);
-    case GABION__OP__BODY_LINK:
-        return validate_link(op->link, msg);
-    case GABION__OP__BODY_UNLINK:
-        return validate_entry(op->unlink->parent, &op->unlink->name, msg);
-    case GABION__OP__BODY_RENAME:
-        return validate_rename(op->rename, msg);
-    case GABION__OP__BODY_SET_ATTR:
-        return validate_set_attr(op->set_attr, msg);
-    case GABION__OP__BODY_SET_XATTR:
-        return validate_set_xattr(op->set_xattr, msg);
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return validate_xattr_name(op->remove_xattr->ino,
-                                   &op->remove_xattr->name, msg);
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return validate_commit(op->commit_writes, msg);
-    case GABION__OP__BODY_ALLOCATE:
-        return validate_allocate(op->allocate, msg);
-    case GABION__OP__BODY_CLONE:
-        return validate_clone(op->clone, msg);
-    case GABION__OP__BODY_LEND_OBJECTS:
-        return validate_lend(op->lend_objects, msg);
-    case GABION__OP__BODY_CHANGE_HISTORY:
-        return validate_change_history(op->change_history, msg);
-    case GABION__OP__BODY_OPEN_SESSION:
-        return validate_open_session(op->open_session, msg);
-    case GABION__OP__BODY_CLOSE_SESSION:
-    case GABION__OP__BODY_CHANGE_HOLD:
-    case GABION__OP__BODY_CHANGE_CATALOG:
-    case GABION__OP__BODY_END_RETENTION:
-    case GABION__OP__BODY_CHANGE_TRASH:
-    case GABION__OP__BODY_LEAP:
-    case GABION__OP__BODY_CHANGE_USAGE:
-    case GABION__OP__BODY_MIGRATE:
-        return 0;
-    case GABION__OP__BODY_RESERVE_INODES:
-        return REQUIRE(op->reserve_inodes->count >= 1 &&
-                           op->reserve_inodes->count <= RESERVE_INODES_MAX,
-                       msg, "inode count %" PRIu32 " is out of range",
-                       op->reserve_inodes->count);
-    case GABION__OP__BODY_TAKE_LEASE:
-        return validate_inode(op->take_lease->ino, msg);
-    case GABION__OP__BODY_GIVE_LEASES:
-        return validate_give(op->give_leases, msg);
-    case GABION__OP__BODY_NOTE_READS:
-        return validate_reads(op->note_reads, msg);
-    case GABION__OP__BODY_LOCK_FILE:
-        return validate_lock(op->lock_file, msg);
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return validate_create_draft(op->create_draft, msg);
-    case GABION__OP__BODY_PUBLISH:
-        return validate_publish_op(op, msg);
-    case GABION__OP__BODY_SET_RETENTION:
-        return validate_set_retention(op, msg);
-    case GABION__OP__BODY_REMOVE:
-        return validate_remove(op->remove, msg);
-    case GABION__OP__BODY_ANNOTATE:
-        return validate_annotate(op->annotate, msg);
-    default:
-        return validate_internal_body(op, msg);
-    }
+    OP_RETURN_CELL(OP_ROWS, VALIDATE, refuse_type(op, msg));
 }
 
 /* The ops that the session has abandoned. If `op` is a retry, some of them may
@@ -709,7 +627,10 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
     if (rc == 0 && op->cross_shard != NULL) {
         rc = validate_cross_shard(op, msg);
     }
-    return rc != 0 ? rc : validate_realms(op, msg);
+    return rc != 0 || !op_has(op, OP_BY_CLIENT)
+               ? rc
+               : REQUIRE(validate_is_in_realm(op), msg,
+                         "op crosses a realm boundary");
 }
 
 int validate_submit(const Gabion__SubmitRequest *request, struct errmsg *msg)
@@ -720,7 +641,7 @@ int validate_submit(const Gabion__SubmitRequest *request, struct errmsg *msg)
         if (rc != 0) {
             return rc;
         }
-        if (validate_is_txn(request->op[i])) {
+        if (op_has(request->op[i], OP_TXN)) {
             return INVALID(msg,
                            "transaction ops are accepted only from shards");
         }

@@ -1,9 +1,11 @@
 /* Directory entries and file data must stay in their realm (proto/ino.h). Nodes
  * authorize confined clients by the realm in inode numbers and object ids, so
- * this rule applies to every mount, whatever its permissions. */
+ * this rule applies to every mount, whatever its permissions. Only a new
+ * directory may begin another realm. */
 #include <sys/stat.h>
 
 #include "proto/ino.h"
+#include "proto/op_table.h"
 #include "proto/trash_key.h"
 #include "proto/validate_internal.h"
 
@@ -40,44 +42,29 @@ static bool are_own_objects(const Gabion__CommitWrites *op)
     return true;
 }
 
-static bool stays_in_realm(const Gabion__Publish *op)
+static bool publishes_in_realm(const Gabion__Publish *op)
 {
     return is_same_realm(op->ino, op->parent) &&
            (op->from_parent == 0 || is_same_realm(op->ino, op->from_parent)) &&
            (op->content == NULL || are_own_objects(op->content));
 }
 
-int validate_realms(const Gabion__Op *op, struct errmsg *msg)
+/* The trash may have the root of a realm. */
+static bool links_in_realm(const Gabion__Link *op)
 {
-    bool is_valid = true;
+    return is_same_realm(trash_key_is_valid(&op->restores)
+                             ? trash_key_parent(&op->restores)
+                             : op->ino,
+                         op->parent);
+}
 
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE: /* a directory may begin another realm */
-        is_valid = is_same_realm(op->create->ino, op->create->parent) ||
-                   S_ISDIR(op->create->mode);
-        break;
-    case GABION__OP__BODY_LINK: /* the trash may have the root of a realm */
-        is_valid = is_same_realm(trash_key_is_valid(&op->link->restores)
-                                     ? trash_key_parent(&op->link->restores)
-                                     : op->link->ino,
-                                 op->link->parent);
-        break;
-    case GABION__OP__BODY_RENAME:
-        is_valid = is_same_realm(op->rename->parent, op->rename->new_parent);
-        break;
-    case GABION__OP__BODY_CLONE:
-        is_valid = is_same_realm(op->clone->ino, op->clone->source) &&
-                   (op->clone->borrowed == NULL ||
-                    are_own_objects(op->clone->borrowed->content));
-        break;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        is_valid = are_own_objects(op->commit_writes);
-        break;
-    case GABION__OP__BODY_PUBLISH:
-        is_valid = stays_in_realm(op->publish);
-        break;
-    default:
-        break;
-    }
-    return REQUIRE(is_valid, msg, "op crosses a realm boundary");
+static bool clones_in_realm(const Gabion__Clone *op)
+{
+    return is_same_realm(op->ino, op->source) &&
+           (op->borrowed == NULL || are_own_objects(op->borrowed->content));
+}
+
+bool validate_is_in_realm(const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_CLIENT_ROWS, REALM, false);
 }

@@ -115,9 +115,3 @@ int validate_move_slots(const Gabion__MoveSlots *op, struct errmsg *msg)
     }
     return rc == 0 && op->chunk != NULL ? validate_chunk(op->chunk, msg) : rc;
 }
-
-bool validate_is_of_move(const Gabion__Op *op)
-{
-    return op->session == 0 && (op->body_case == GABION__OP__BODY_MOVE_SLOTS ||
-                                op->body_case == GABION__OP__BODY_LEND_OBJECTS);
-}

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "proto/ino.h"
+#include "proto/op.h"
 #include "proto/validate_internal.h"
 
 static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
@@ -117,7 +118,7 @@ static int validate_steps(Gabion__TxnStep *const *steps,
     return rc;
 }
 
-static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
+int validate_txn_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
 {
     int rc = validate_errno(op->error, msg);
 
@@ -134,16 +135,16 @@ static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
                                          : rc;
 }
 
-static int validate_part(uint64_t number, uint32_t part, struct errmsg *msg)
+int validate_txn_part(uint64_t number, uint32_t part, struct errmsg *msg)
 {
     return REQUIRE(number > 0 && number <= INT64_MAX && part < TXN_PARTS_MAX,
                    msg, "invalid transaction %" PRIu64 ", part %" PRIu32,
                    number, part);
 }
 
-static int validate_prepare(const Gabion__TxnPrepare *op, struct errmsg *msg)
+int validate_txn_prepare(const Gabion__TxnPrepare *op, struct errmsg *msg)
 {
-    int rc = validate_part(op->number, op->part, msg);
+    int rc = validate_txn_part(op->number, op->part, msg);
 
     if (rc == 0) {
         rc = REQUIRE(op->low <= op->number, msg,
@@ -153,9 +154,9 @@ static int validate_prepare(const Gabion__TxnPrepare *op, struct errmsg *msg)
     return rc != 0 ? rc : validate_steps(op->step, op->n_step, msg);
 }
 
-static int validate_txn_commit(const Gabion__TxnCommit *op, struct errmsg *msg)
+int validate_txn_commit(const Gabion__TxnCommit *op, struct errmsg *msg)
 {
-    int rc = validate_part(op->number, 0, msg);
+    int rc = validate_txn_part(op->number, 0, msg);
 
     if (rc == 0) {
         rc = REQUIRE(op->n_attr == op->n_place && op->n_attr <= TXN_RESULTS_MAX,
@@ -169,34 +170,6 @@ static int validate_txn_commit(const Gabion__TxnCommit *op, struct errmsg *msg)
         }
     }
     return rc;
-}
-
-int validate_txn_body(const Gabion__Op *op, struct errmsg *msg)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_TXN_BEGIN:
-        return validate_begin(op->txn_begin, msg);
-    case GABION__OP__BODY_TXN_PREPARE:
-        return validate_prepare(op->txn_prepare, msg);
-    case GABION__OP__BODY_TXN_COMMIT:
-        return validate_txn_commit(op->txn_commit, msg);
-    case GABION__OP__BODY_TXN_ABORT:
-        return validate_errno(op->txn_abort->error, msg);
-    case GABION__OP__BODY_TXN_FINISH:
-        return validate_part(op->txn_finish->number, op->txn_finish->part, msg);
-    case GABION__OP__BODY_TXN_FORGET:
-        return validate_part(op->txn_forget->number, 0, msg);
-    case GABION__OP__BODY_MOVE_SLOTS:
-        return validate_move_slots(op->move_slots, msg);
-    default:
-        return INVALID(msg, "unknown op type %d", (int)op->body_case);
-    }
-}
-
-bool validate_is_txn(const Gabion__Op *op)
-{
-    return op->body_case >= GABION__OP__BODY_TXN_BEGIN &&
-           op->body_case <= GABION__OP__BODY_TXN_FORGET;
 }
 
 static bool is_inode_beside(uint64_t ino, uint64_t directory)
@@ -250,11 +223,11 @@ int validate_txn_request(const Gabion__TxnRequest *request, struct errmsg *msg)
 
     switch (request->body_case) {
     case GABION__TXN_REQUEST__BODY_OP:
-        rc = REQUIRE(request->op != NULL &&
-                         (validate_is_txn(request->op) ||
-                          validate_is_of_move(request->op)) &&
-                         request->n_more == 0,
-                     msg, "op is not a transaction op");
+        rc = REQUIRE(
+            request->op != NULL &&
+                (op_has(request->op, OP_TXN) || op_is_of_peer(request->op)) &&
+                request->n_more == 0,
+            msg, "op is not a transaction op");
         return rc != 0 ? rc : validate_op(request->op, msg);
     case GABION__TXN_REQUEST__BODY_PEEK:
         if (request->peek == NULL || request->peek->ino > INT64_MAX) {

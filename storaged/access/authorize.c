@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "proto/ino.h"
+#include "proto/op_table.h"
 #include "proto/root_only.h"
 #include "proto/session_number.h"
 #include "proto/snapshot.pb-c.h"
@@ -141,25 +142,24 @@ static void squash_attr(const struct authorizer *authorizer,
     }
 }
 
-static bool is_root_only(const Gabion__Op *op)
+static int check_set_attr(const struct authorizer *authorizer,
+                          Gabion__SetAttr *set)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return root_only_node(op->create->mode, op->create->rdev) ||
-               (op->create->presets != NULL &&
-                op->create->presets->annotation.len > 0);
-    case GABION__OP__BODY_PUBLISH:
-        return op->publish->properties != NULL &&
-               op->publish->properties->annotation.len > 0;
-    case GABION__OP__BODY_ANNOTATE:
-        return op->annotate->annotation.len > 0 ||
-               op->annotate->expected.len > 0;
-    case GABION__OP__BODY_SET_XATTR:
-        return root_only_xattr(op->set_xattr->name.data,
-                               op->set_xattr->name.len);
-    default:
-        return false;
+    squash_attr(authorizer, set);
+    return 0;
+}
+
+static int check_root(const struct authorizer *authorizer,
+                      bool is_root_only,
+                      struct errmsg *why)
+{
+    if (!is_root_only ||
+        authorizer->confines->squash == GABION__SQUASH__SQUASH_NONE) {
+        return 0;
     }
+    errmsg_set(why, "root is squashed, and may not create device files or "
+                    "set file capabilities or S3 metadata");
+    return -EACCES;
 }
 
 /* Only administrators may create a realm. */
@@ -167,7 +167,10 @@ static int check_create(const struct authorizer *authorizer,
                         Gabion__Create *create,
                         struct errmsg *why)
 {
-    int rc = check_ino(authorizer, create->parent, why);
+    bool is_root_only =
+        root_only_node(create->mode, create->rdev) ||
+        (create->presets != NULL && create->presets->annotation.len > 0);
+    int rc = check_root(authorizer, is_root_only, why);
 
     if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
         errmsg_set(why, "only administrators may create client directories");
@@ -202,69 +205,49 @@ static int check_publish(const struct authorizer *authorizer,
                          struct errmsg *why)
 {
     Gabion__FileProperties *properties = publish->properties;
+    int rc = 0;
 
     if (properties != NULL) {
+        rc = check_root(authorizer, properties->annotation.len > 0, why);
         properties->uid = squash(authorizer, properties->uid);
         properties->gid = squash(authorizer, properties->gid);
         properties->mode = squash_mode(authorizer, properties->mode);
     }
-    return publish->content != NULL
+    return rc == 0 && publish->content != NULL
                ? check_commit(authorizer, publish->content, why)
-               : 0;
+               : rc;
 }
 
-/* Squash and check what an op of authorize_find_inos() has besides its inodes.
- */
-static int check_details(const struct authorizer *authorizer,
-                         const Gabion__Op *op,
-                         struct errmsg *why)
+static int check_annotate(const struct authorizer *authorizer,
+                          const Gabion__Annotate *annotate,
+                          struct errmsg *why)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_SET_ATTR:
-        squash_attr(authorizer, op->set_attr);
-        return 0;
-    case GABION__OP__BODY_PUBLISH:
-        return check_publish(authorizer, op->publish, why);
-    case GABION__OP__BODY_ANNOTATE:
-        if (op->annotate->set != NULL) {
-            squash_attr(authorizer, op->annotate->set);
-        }
-        return check_annotation(op->annotate->ino, why);
-    default:
-        return 0;
+    bool is_root_only =
+        annotate->annotation.len > 0 || annotate->expected.len > 0;
+    int rc = check_root(authorizer, is_root_only, why);
+
+    if (annotate->set != NULL) {
+        squash_attr(authorizer, annotate->set);
     }
+    return rc != 0 ? rc : check_annotation(annotate->ino, why);
 }
 
 /* Inode numbers are finite, so a client gets one range at a time. */
-static int check_reserve(const struct authorizer *authorizer,
-                         const Gabion__ReserveInodes *reserve,
+static int check_reserve(const Gabion__ReserveInodes *reserve,
                          struct errmsg *why)
 {
-    int rc = check_writer(authorizer, why);
-
-    if (rc == 0 && reserve->count > INO_RANGE) {
-        errmsg_set(why, "too many inode numbers requested");
-        rc = -EACCES;
+    if (reserve->count <= INO_RANGE) {
+        return 0;
     }
-    return rc;
+    errmsg_set(why, "too many inode numbers requested");
+    return -EACCES;
 }
 
-/* Updating access times requires write access. */
-static int check_reads(const struct authorizer *authorizer,
-                       const Gabion__NoteReads *reads,
-                       struct errmsg *why)
-{
-    int rc = check_writer(authorizer, why);
-
-    return rc != 0 ? rc : check_inos(authorizer, reads->ino, reads->n_ino, why);
-}
-
-/* A loan costs space until it ends, so it requires write access. */
 static int check_lend(const struct authorizer *authorizer,
                       const Gabion__LendObjects *lend,
                       struct errmsg *why)
 {
-    int rc = check_writer(authorizer, why);
+    int rc = 0;
 
     for (size_t i = 0; i < lend->n_id && rc == 0; i++) {
         rc = check_object(authorizer, &lend->id[i], false, why);
@@ -272,114 +255,33 @@ static int check_lend(const struct authorizer *authorizer,
     return rc;
 }
 
-/* Ops that change no file. Read-only clients may take locks too. */
-static int check_other_op(const struct authorizer *authorizer,
-                          const Gabion__Op *op,
-                          struct errmsg *why)
+static int bind_session(const struct authorizer *authorizer,
+                        Gabion__OpenSession *open)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_OPEN_SESSION:
-        op->open_session->client = authorizer->confines->number;
-        return 0;
-    case GABION__OP__BODY_CLOSE_SESSION:
-        return 0;
-    case GABION__OP__BODY_RESERVE_INODES:
-        return check_reserve(authorizer, op->reserve_inodes, why);
-    case GABION__OP__BODY_TAKE_LEASE:
-        return check_ino(authorizer, op->take_lease->ino, why);
-    case GABION__OP__BODY_GIVE_LEASES:
-        return check_inos(authorizer, op->give_leases->ino,
-                          op->give_leases->n_ino, why);
-    case GABION__OP__BODY_NOTE_READS:
-        return check_reads(authorizer, op->note_reads, why);
-    case GABION__OP__BODY_LOCK_FILE:
-        return check_ino(authorizer, op->lock_file->ino, why);
-    case GABION__OP__BODY_LEND_OBJECTS:
-        return check_lend(authorizer, op->lend_objects, why);
-    default:
-        errmsg_set(why, "only nodes may do that");
-        return -EACCES;
-    }
-}
-
-bool authorize_find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_LINK:
-        ret_inos[0] = op->link->ino;
-        ret_inos[1] = op->link->parent;
-        return true;
-    case GABION__OP__BODY_UNLINK:
-        ret_inos[0] = ret_inos[1] = op->unlink->parent;
-        return true;
-    case GABION__OP__BODY_RENAME:
-        ret_inos[0] = op->rename->parent;
-        ret_inos[1] = op->rename->new_parent;
-        return true;
-    case GABION__OP__BODY_SET_ATTR:
-        ret_inos[0] = ret_inos[1] = op->set_attr->ino;
-        return true;
-    case GABION__OP__BODY_SET_XATTR:
-        ret_inos[0] = ret_inos[1] = op->set_xattr->ino;
-        return true;
-    case GABION__OP__BODY_REMOVE_XATTR:
-        ret_inos[0] = ret_inos[1] = op->remove_xattr->ino;
-        return true;
-    case GABION__OP__BODY_ALLOCATE:
-        ret_inos[0] = ret_inos[1] = op->allocate->ino;
-        return true;
-    case GABION__OP__BODY_CLONE:
-        ret_inos[0] = op->clone->source;
-        ret_inos[1] = op->clone->ino;
-        return true;
-    case GABION__OP__BODY_CREATE_DRAFT:
-        ret_inos[0] = ret_inos[1] = op->create_draft->ino;
-        return true;
-    case GABION__OP__BODY_PUBLISH: /* a valid one stays in one realm */
-        ret_inos[0] = op->publish->ino;
-        ret_inos[1] = op->publish->parent;
-        return true;
-    case GABION__OP__BODY_REMOVE:
-        ret_inos[0] = ret_inos[1] = op->remove->parent;
-        return true;
-    case GABION__OP__BODY_ANNOTATE:
-        ret_inos[0] = ret_inos[1] = op->annotate->ino;
-        return true;
-    default:
-        return false;
-    }
+    open->client = authorizer->confines->number;
+    return 0;
 }
 
 static int check_op(const struct authorizer *authorizer,
                     const Gabion__Op *op,
                     struct errmsg *why)
 {
-    bool is_create = op->body_case == GABION__OP__BODY_CREATE;
-    bool is_commit = op->body_case == GABION__OP__BODY_COMMIT_WRITES;
-    uint64_t inos[2] = { 0, 0 };
-    int rc;
+    enum op_permission permission = op_permission(op);
+    int rc = 0;
 
-    if (!is_create && !is_commit && !authorize_find_inos(op, inos)) {
-        return check_other_op(authorizer, op, why);
+    if (permission == OP_FOR_WRITERS) {
+        rc = check_writer(authorizer, why);
+    } else if (permission != OP_FOR_READERS) {
+        errmsg_set(why, "only nodes may do that");
+        rc = -EACCES;
     }
-    rc = check_writer(authorizer, why);
+    for (size_t i = 0; rc == 0 && i < op_n_inodes(op); i++) {
+        rc = check_ino(authorizer, op_inode(op, i), why);
+    }
     if (rc != 0) {
         return rc;
     }
-    if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE &&
-        is_root_only(op)) {
-        errmsg_set(why, "root is squashed, and may not create device files or "
-                        "set file capabilities or S3 metadata");
-        return -EACCES;
-    }
-    if (is_create) {
-        return check_create(authorizer, op->create, why);
-    }
-    if (is_commit) {
-        return check_commit(authorizer, op->commit_writes, why);
-    }
-    rc = check_inos(authorizer, inos, 2, why);
-    return rc != 0 ? rc : check_details(authorizer, op, why);
+    OP_RETURN_CELL(OP_CLIENT_ROWS, CONFINE, -EACCES);
 }
 
 /* The request is validated first, so that its ops are safe to inspect. */

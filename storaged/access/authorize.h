@@ -21,7 +21,3 @@ struct authorizer {
 MUST_CHECK int authorize_request(const struct authorizer *authorizer,
                                  const ProtobufCMessage *request,
                                  struct errmsg *why);
-
-/* Return the inodes of an op that changes one or two existing inodes; false for
- * any other op. */
-bool authorize_find_inos(const Gabion__Op *op, uint64_t ret_inos[2]);

@@ -5,16 +5,8 @@
 
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/op.h"
 #include "proto/usage.pb-c.h"
-
-/* Delaying these ops would block other clients or expire the session. */
-static bool is_free(const Gabion__Op *op)
-{
-    return op->body_case == GABION__OP__BODY_OPEN_SESSION ||
-           op->body_case == GABION__OP__BODY_CLOSE_SESSION ||
-           op->body_case == GABION__OP__BODY_RESERVE_INODES ||
-           op->body_case == GABION__OP__BODY_GIVE_LEASES;
-}
 
 /* Count the bytes of inline data, which is stored in the shard. */
 static uint64_t count_inline(const Gabion__CommitWrites *writes)
@@ -46,7 +38,7 @@ static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
             cost.ops++;
             cost.bytes += count_inline(op->publish->content);
         } else {
-            cost.ops += !is_free(op);
+            cost.ops += !op_has(op, OP_UNMETERED);
         }
     }
     return cost;

@@ -3,8 +3,8 @@
 #include <errno.h>
 
 #include "proto/ino.h"
+#include "proto/op.h"
 #include "proto/property_table.h"
-#include "storaged/access/authorize.h"
 
 PROPERTY_ASSERT(MIRROR, RENAME, REFUSE);
 PROPERTY_ASSERT(MIRROR, LINK, REFUSE);
@@ -21,32 +21,31 @@ static bool may_change(const struct cluster_map *map,
            cluster_map_is_mirrored(map, ino_realm(ino)) == is_mirror;
 }
 
+/* Readers update access times, and a mirror also pins the directories above its
+ * volume. */
+static bool is_exempt(bool is_mirror, const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_SET_RETENTION) {
+        return is_mirror && op->set_retention->retention == NULL &&
+               op->set_retention->pin == GABION__PIN_CHANGE__PIN_SET;
+    }
+    return op_permission(op) == OP_FOR_READERS ||
+           op->body_case == GABION__OP__BODY_NOTE_READS;
+}
+
 static bool may_apply(const struct cluster_map *map,
                       bool is_mirror,
                       const Gabion__Op *op)
 {
-    uint64_t inos[2];
-
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return may_change(map, is_mirror, op->create->parent);
-    case GABION__OP__BODY_SET_RETENTION:
-        /* A mirror also pins the directories above its volume. */
-        return (is_mirror && op->set_retention->retention == NULL &&
-                op->set_retention->pin == GABION__PIN_CHANGE__PIN_SET) ||
-               may_change(map, is_mirror, op->set_retention->ino);
-    case GABION__OP__BODY_COMMIT_WRITES:
-        for (size_t i = 0; i < op->commit_writes->n_file; i++) {
-            if (!may_change(map, is_mirror, op->commit_writes->file[i]->ino)) {
-                return false;
-            }
-        }
+    if (is_exempt(is_mirror, op)) {
         return true;
-    default:
-        return !authorize_find_inos(op, inos) ||
-               (may_change(map, is_mirror, inos[0]) &&
-                may_change(map, is_mirror, inos[1]));
     }
+    for (size_t i = 0; i < op_n_inodes(op); i++) {
+        if (!may_change(map, is_mirror, op_inode(op, i))) {
+            return false;
+        }
+    }
+    return op_has(op, OP_BY_CLIENT);
 }
 
 int mirror_guard_check(const struct cluster_map *map,

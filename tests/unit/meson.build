@@ -136,6 +136,7 @@ unit_tests = {
   'storaged/test_notify.c': [],
   'storaged/access/test_access.c': ['lib/identity_files.c'],
   'storaged/access/test_call_cost.c': [],
+  'storaged/access/test_op_guards.c': [],
   'storaged/access/test_authorize.c': ['lib/valid_op.c'],
   'storaged/access/test_connection_limit.c': [],
   'storaged/backup/test_restore.c': ['lib/host_dirs.c', 'lib/meta_fixture.c'],

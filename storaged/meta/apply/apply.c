@@ -133,139 +133,65 @@ int apply_get_directory(struct apply *apply,
                : apply_check_lease(apply, ret_inode);
 }
 
-/* Ops of mounts. */
+int apply_change_catalog(struct apply *apply, const Gabion__ChangeCatalog *op)
+{
+    return catalog_table_change(&apply->db->writer, op);
+}
+
+int apply_change_hold(struct apply *apply, const Gabion__ChangeHold *op)
+{
+    return meta_hold_change(apply->db, op);
+}
+
+int apply_change_trash(struct apply *apply, const Gabion__ChangeTrash *op)
+{
+    return trash_change(apply->db, op);
+}
+
+int apply_change_usage(struct apply *apply, const Gabion__ChangeUsage *op)
+{
+    return usage_change_apply(apply->db, op);
+}
+
+int apply_end_retention(struct apply *apply, const Gabion__EndRetention *op)
+{
+    return meta_retention_end_due(apply->db, op->agreed_ms);
+}
+
+/* The op only marks an entry. It has the result of an unknown op. */
+int apply_take_digest(struct apply *apply, const Gabion__TakeDigest *op)
+{
+    (void)apply;
+    (void)op;
+    return -ESTALE;
+}
+
+#define OP_CASE_HANDLER(id, member, handler, ...) \
+    OP_CASE(id, member, handler(apply, body))
+
+static int call_handler(struct apply *apply, const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_ROWS, HANDLER, -EINVAL);
+}
+
+/* Ops of sessions. */
 static int dispatch(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
-    int rc = op->cross_shard != NULL ? -EREMOTE /* it returns as a TxnApply */
-                                     : apply_check_slots(apply);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
+    if (op->cross_shard != NULL) {
+        return -EREMOTE; /* it returns as a TxnApply */
     }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return apply_create(apply, op->create);
-    case GABION__OP__BODY_LINK:
-        return apply_link(apply, op->link);
-    case GABION__OP__BODY_UNLINK:
-        return apply_unlink(apply, op->unlink);
-    case GABION__OP__BODY_RENAME:
-        return apply_rename(apply, op->rename);
-    case GABION__OP__BODY_SET_ATTR:
-        return apply_set_attr(apply, op->set_attr);
-    case GABION__OP__BODY_SET_XATTR:
-        return apply_set_xattr(apply, op->set_xattr);
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return apply_remove_xattr(apply, op->remove_xattr);
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return apply_commit_writes(apply, op->commit_writes);
-    case GABION__OP__BODY_ALLOCATE:
-        return apply_allocate(apply, op->allocate);
-    case GABION__OP__BODY_CLONE:
-        return op->clone->borrowed != NULL
-                   ? apply_clone_borrowed(apply, op->clone)
-                   : apply_clone(apply, op->clone);
-    case GABION__OP__BODY_LEND_OBJECTS:
-        return apply_lend_objects(apply, op->lend_objects);
-    case GABION__OP__BODY_OPEN_SESSION:
-        return apply_open_session(apply, op->open_session);
-    case GABION__OP__BODY_CLOSE_SESSION:
-        return apply_close_session(apply);
-    case GABION__OP__BODY_RESERVE_INODES:
-        return apply_reserve_inodes(apply, op->reserve_inodes);
-    case GABION__OP__BODY_TXN_BEGIN:
-        return apply_txn_begin(apply, op->txn_begin);
-    case GABION__OP__BODY_TXN_APPLY:
-        return apply_txn_apply(apply, op->txn_apply);
-    case GABION__OP__BODY_TAKE_LEASE:
-        return apply_take_lease(apply, op->take_lease);
-    case GABION__OP__BODY_GIVE_LEASES:
-        return apply_give_leases(apply, op->give_leases);
-    case GABION__OP__BODY_NOTE_READS:
-        return apply_note_reads(apply, op->note_reads);
-    case GABION__OP__BODY_LOCK_FILE:
-        return apply_lock_file(apply, op->lock_file);
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return apply_create_draft(apply, op->create_draft);
-    case GABION__OP__BODY_PUBLISH:
-        return apply_publish(apply, op->publish);
-    case GABION__OP__BODY_REMOVE:
-        return apply_remove(apply, op->remove);
-    case GABION__OP__BODY_ANNOTATE:
-        return apply_annotate(apply, op->annotate);
-    case GABION__OP__BODY_SET_RETENTION:
-        return apply_set_retention(apply, op->set_retention);
-    default:
-        return -EINVAL; /* also for newer ops, so that all replicas agree */
-    }
+    rc = op_has(op, OP_BY_COORDINATOR) ? 0 : apply_check_slots(apply);
+    return rc != 0 ? rc : call_handler(apply, op);
 }
 
 /* Internal ops. They are idempotent, so their results are not stored. */
 static int dispatch_own(struct apply *apply)
 {
-    const Gabion__Op *op = apply->op;
-
-    switch (op->body_case) {
-    case GABION__OP__BODY_REAP_ORPHANS:
-        return apply_reap_orphans(apply, op->reap_orphans);
-    case GABION__OP__BODY_FORGET_OBJECTS:
-        return apply_forget_objects(apply, op->forget_objects);
-    case GABION__OP__BODY_CHANGE_HISTORY:
-        return apply_change_history(apply, op->change_history);
-    case GABION__OP__BODY_CHANGE_HOLD:
-        return meta_hold_change(apply->db, op->change_hold);
-    case GABION__OP__BODY_END_RETENTION:
-        return meta_retention_end_due(apply->db, op->end_retention->agreed_ms);
-    case GABION__OP__BODY_CHANGE_USAGE:
-        return usage_change_apply(apply->db, op->change_usage);
-    case GABION__OP__BODY_CHANGE_TRASH:
-        return trash_change(apply->db, op->change_trash);
-    case GABION__OP__BODY_SET_MAP:
-        return apply_set_map(apply, op->set_map);
-    case GABION__OP__BODY_CHANGE_CATALOG:
-        return catalog_table_change(&apply->db->writer, op->change_catalog);
-    case GABION__OP__BODY_MARK_OBJECTS:
-        return apply_mark_objects(apply, op->mark_objects);
-    case GABION__OP__BODY_SETTLE_OBJECTS:
-        return apply_settle_objects(apply, op->settle_objects);
-    case GABION__OP__BODY_SET_LAYOUT:
-        return apply_set_layout(apply, op->set_layout);
-    case GABION__OP__BODY_REFUSE_OBJECTS:
-        return apply_refuse_objects(apply, op->refuse_objects);
-    case GABION__OP__BODY_END_LOANS:
-        return apply_end_loans(apply, op->end_loans);
-    case GABION__OP__BODY_LEND_OBJECTS: /* for a move of slots */
-        return apply_lend_objects(apply, op->lend_objects);
-    case GABION__OP__BODY_MOVE_SLOTS:
-        return apply_move_slots(apply, op->move_slots);
-    case GABION__OP__BODY_CLAIM_OBJECT:
-        return apply_claim_object(apply, op->claim_object);
-    case GABION__OP__BODY_MOVE_EXTENTS:
-        return apply_move_extents(apply, op->move_extents);
-    case GABION__OP__BODY_SETTLE_FILES:
-        return apply_settle_files(apply, op->settle_files);
-    case GABION__OP__BODY_LEAP:
-        return apply_leap(apply, op->leap);
-    case GABION__OP__BODY_MIGRATE:
-        return apply_migrate(apply, op->migrate);
-    case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
-        return apply_commit_writes(apply, op->commit_writes);
-    case GABION__OP__BODY_TXN_BEGIN: /* a blank */
-        return apply_txn_begin(apply, op->txn_begin);
-    case GABION__OP__BODY_TXN_PREPARE:
-        return apply_txn_prepare(apply, op->txn_prepare);
-    case GABION__OP__BODY_TXN_COMMIT:
-        return apply_txn_commit(apply, op->txn_commit);
-    case GABION__OP__BODY_TXN_ABORT:
-        return apply_txn_abort(apply, op->txn_abort);
-    case GABION__OP__BODY_TXN_FINISH:
-        return apply_txn_finish(apply, op->txn_finish);
-    case GABION__OP__BODY_TXN_FORGET:
-        return apply_txn_forget(apply, op->txn_forget);
-    default:
-        return -ESTALE;
-    }
+    return op_has(apply->op, OP_BY_LEADER) ? call_handler(apply, apply->op)
+                                           : -ESTALE;
 }
 
 static int check_level(const struct apply *apply)
@@ -600,25 +526,6 @@ static int apply_op(struct meta_db *db,
     return rc;
 }
 
-/* Mounts send these ops in long runs that change the same few directories. Of
- * the rows of rare_rows.h, they insert cuts, extras and trash entries. */
-static int merge_if_possible(struct meta_db *db, const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-    case GABION__OP__BODY_LINK:
-    case GABION__OP__BODY_UNLINK:
-    case GABION__OP__BODY_RENAME:
-    case GABION__OP__BODY_SET_ATTR:
-    case GABION__OP__BODY_SET_XATTR:
-    case GABION__OP__BODY_COMMIT_WRITES:
-        meta_inode_begin_merge(db);
-        return 0;
-    default:
-        return meta_inode_end_merge(db);
-    }
-}
-
 int apply_entry(struct meta_db *db,
                 uint64_t index,
                 const Gabion__Batch *batch,
@@ -638,7 +545,11 @@ int apply_entry(struct meta_db *db,
         }
     }
     for (size_t i = 0; rc == 0 && i < batch->n_op; i++) {
-        rc = merge_if_possible(db, batch->op[i]);
+        if (op_has(batch->op[i], OP_MERGES)) {
+            meta_inode_begin_merge(db);
+        } else {
+            rc = meta_inode_end_merge(db);
+        }
         if (rc == 0) {
             rc = apply_op(db, batch, i,
                           i > 0 ? ret_results->results[i - 1] : NULL,

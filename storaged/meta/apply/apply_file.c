@@ -766,7 +766,7 @@ static int check_clone(const Gabion__Clone *op,
     return 0;
 }
 
-int apply_clone(struct apply *apply, const Gabion__Clone *op)
+int apply_clone_local(struct apply *apply, const Gabion__Clone *op)
 {
     struct meta_inode source;
     struct meta_inode inode;

@@ -12,6 +12,7 @@
 
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/op_table.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_dentry.h"
@@ -41,6 +42,12 @@ struct apply {
     size_t n_rest;
     bool follows_success; /* of an op of the same session and batch */
 };
+
+/* The handlers that proto/op_table.h names. `op` is the body of `apply->op`. */
+#define APPLY_DECLARE(id, member, handler, ...) \
+    MUST_CHECK int handler(struct apply *apply, \
+                           const OP_BODY_TYPE(member) * op);
+OP_ROWS(APPLY_DECLARE)
 
 /* Whether an errno comes from SQLite or malloc and must stop the replica. */
 bool apply_is_fatal(int rc);
@@ -231,42 +238,8 @@ MUST_CHECK int apply_publish_write(struct apply *apply,
                                    const Gabion__Publish *op,
                                    struct meta_inode *inode);
 
-/* Handlers (apply_whole.c). */
-MUST_CHECK int apply_create_draft(struct apply *apply,
-                                  const Gabion__CreateDraft *op);
-MUST_CHECK int apply_publish(struct apply *apply, Gabion__Publish *op);
-MUST_CHECK int apply_remove(struct apply *apply, const Gabion__Remove *op);
-MUST_CHECK int apply_annotate(struct apply *apply, const Gabion__Annotate *op);
-MUST_CHECK int apply_set_retention(struct apply *apply,
-                                   const Gabion__SetRetention *op);
-
-/* Handlers (apply_txn.c). */
-MUST_CHECK int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op);
-MUST_CHECK int apply_txn_prepare(struct apply *apply,
-                                 const Gabion__TxnPrepare *op);
-MUST_CHECK int apply_txn_apply(struct apply *apply, const Gabion__TxnApply *op);
-MUST_CHECK int apply_txn_commit(struct apply *apply,
-                                const Gabion__TxnCommit *op);
-MUST_CHECK int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op);
-MUST_CHECK int apply_txn_finish(struct apply *apply,
-                                const Gabion__TxnFinish *op);
-MUST_CHECK int apply_txn_forget(struct apply *apply,
-                                const Gabion__TxnForget *op);
-
-/* Handlers (apply_namespace.c). */
-MUST_CHECK int apply_create(struct apply *apply, const Gabion__Create *op);
-MUST_CHECK int apply_link(struct apply *apply, const Gabion__Link *op);
-MUST_CHECK int apply_unlink(struct apply *apply, const Gabion__Unlink *op);
-MUST_CHECK int apply_rename(struct apply *apply, const Gabion__Rename *op);
-
-/* Handlers (apply_file.c). */
-MUST_CHECK int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op);
-MUST_CHECK int apply_note_reads(struct apply *apply,
-                                const Gabion__NoteReads *op);
-MUST_CHECK int apply_commit_writes(struct apply *apply,
-                                   const Gabion__CommitWrites *op);
-MUST_CHECK int apply_allocate(struct apply *apply, const Gabion__Allocate *op);
-MUST_CHECK int apply_clone(struct apply *apply, const Gabion__Clone *op);
+/* Apply a Clone whose source is in this shard. */
+MUST_CHECK int apply_clone_local(struct apply *apply, const Gabion__Clone *op);
 
 /* Make the extents of the one file of `content` the only ones from `offset` to
  * its `end`, write the inode and add it to the result. The objects must be in
@@ -284,32 +257,13 @@ MUST_CHECK int apply_note_rewrite(struct meta_db *db,
                                   const struct meta_inode *inode);
 
 /* apply_loan.c */
-MUST_CHECK int apply_lend_objects(struct apply *apply,
-                                  const Gabion__LendObjects *op);
-MUST_CHECK int apply_end_loans(struct apply *apply, const Gabion__EndLoans *op);
 MUST_CHECK int apply_refuse_loans(struct apply *apply,
                                   const Gabion__RefuseObjects *op);
 /* Whether the op's group allows it: see Op.group_size. */
 MUST_CHECK int apply_check_group(const struct apply *apply);
-MUST_CHECK int apply_clone_borrowed(struct apply *apply,
-                                    const Gabion__Clone *op);
-
-/* Handlers (apply_xattr.c). */
-MUST_CHECK int apply_set_xattr(struct apply *apply, const Gabion__SetXattr *op);
-MUST_CHECK int apply_remove_xattr(struct apply *apply,
-                                  const Gabion__RemoveXattr *op);
-
-/* Handlers (apply_lease.c). */
-MUST_CHECK int apply_take_lease(struct apply *apply,
-                                const Gabion__TakeLease *op);
-MUST_CHECK int apply_give_leases(struct apply *apply,
-                                 const Gabion__GiveLeases *op);
 
 /* Release the leases of a session that ends. */
 MUST_CHECK int apply_end_leases(struct apply *apply, uint64_t session);
-
-/* Handlers (apply_file_lock.c). */
-MUST_CHECK int apply_lock_file(struct apply *apply, const Gabion__LockFile *op);
 
 /* Lease the locks of a regular file to the op's session, or release that lease.
  * Errors: -EBUSY as for TakeLease */
@@ -331,45 +285,6 @@ MUST_CHECK int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino);
  * data. Errors: -EINPROGRESS another session may have uncommitted appends */
 MUST_CHECK int apply_check_no_appends(struct apply *apply, uint64_t ino);
 
-/* Handlers (apply_map.c). */
-MUST_CHECK int apply_set_map(struct apply *apply, const Gabion__SetMap *op);
-
-/* Handlers (apply_repair.c). */
-MUST_CHECK int apply_mark_objects(struct apply *apply,
-                                  const Gabion__MarkObjects *op);
-MUST_CHECK int apply_settle_objects(struct apply *apply,
-                                    const Gabion__SettleObjects *op);
-MUST_CHECK int apply_set_layout(struct apply *apply,
-                                const Gabion__SetLayout *op);
-
-/* Handlers (apply_move.c). */
-MUST_CHECK int apply_claim_object(struct apply *apply,
-                                  const Gabion__ClaimObject *op);
-MUST_CHECK int apply_move_extents(struct apply *apply,
-                                  const Gabion__MoveExtents *op);
-MUST_CHECK int apply_settle_files(struct apply *apply,
-                                  const Gabion__SettleFiles *op);
-
-/* Handlers (apply_refuse.c). */
-MUST_CHECK int apply_refuse_objects(struct apply *apply,
-                                    const Gabion__RefuseObjects *op);
-
 /* Open a session that another shard has reported, unless it is or was open in
  * this one. Its mount may still attach to this shard afterwards. */
 MUST_CHECK int apply_adopt_session(struct apply *apply, uint64_t id);
-
-/* Handlers (apply_session.c). */
-MUST_CHECK int apply_open_session(struct apply *apply,
-                                  const Gabion__OpenSession *op);
-MUST_CHECK int apply_close_session(struct apply *apply);
-MUST_CHECK int apply_reserve_inodes(struct apply *apply,
-                                    const Gabion__ReserveInodes *op);
-MUST_CHECK int apply_leap(struct apply *apply, const Gabion__Leap *op);
-MUST_CHECK int apply_reap_orphans(struct apply *apply,
-                                  const Gabion__ReapOrphans *op);
-MUST_CHECK int apply_forget_objects(struct apply *apply,
-                                    const Gabion__ForgetObjects *op);
-
-/* Snapshots and their pruning (apply_session.c). */
-MUST_CHECK int apply_change_history(struct apply *apply,
-                                    const Gabion__ChangeHistory *op);

@@ -183,7 +183,7 @@ static int check_target(struct apply *apply,
                : -ETIME;
 }
 
-int apply_clone_borrowed(struct apply *apply, const Gabion__Clone *op)
+static int clone_borrowed(struct apply *apply, const Gabion__Clone *op)
 {
     const Gabion__CommitWrites *content = op->borrowed->content;
     struct meta_inode inode;
@@ -202,4 +202,10 @@ int apply_clone_borrowed(struct apply *apply, const Gabion__Clone *op)
         apply->result->length = op->length;
     }
     return rc;
+}
+
+int apply_clone(struct apply *apply, const Gabion__Clone *op)
+{
+    return op->borrowed != NULL ? clone_borrowed(apply, op)
+                                : apply_clone_local(apply, op);
 }

@@ -240,7 +240,7 @@ static int begin_grace(const struct apply *apply, uint64_t id)
         (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan }, 2);
 }
 
-int apply_close_session(struct apply *apply)
+int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
 {
     struct meta_db *db = apply->db;
     struct meta_session *session = meta_db_session(db, apply->op->session);
@@ -251,7 +251,7 @@ int apply_close_session(struct apply *apply)
     }
     rc = meta_db_run(db, META_SESSION_DELETE,
                      (int64_t[]){ (int64_t)session->id }, 1);
-    if (rc == 0 && apply->op->close_session->expired) {
+    if (rc == 0 && op->expired) {
         rc = meta_receipt_add_session(db, session);
     }
     if (rc == 0) {

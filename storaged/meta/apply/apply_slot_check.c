@@ -6,47 +6,6 @@
 
 #include "storaged/meta/apply/apply_slots.h"
 
-/* The inode that determines the op's shard; 0 if there is none or several. */
-static uint64_t home_of(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return op->create->parent;
-    case GABION__OP__BODY_LINK:
-        return op->link->parent;
-    case GABION__OP__BODY_UNLINK:
-        return op->unlink->parent;
-    case GABION__OP__BODY_RENAME:
-        return op->rename->parent;
-    case GABION__OP__BODY_SET_ATTR:
-        return op->set_attr->ino;
-    case GABION__OP__BODY_SET_XATTR:
-        return op->set_xattr->ino;
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return op->remove_xattr->ino;
-    case GABION__OP__BODY_ALLOCATE:
-        return op->allocate->ino;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->ino;
-    case GABION__OP__BODY_TAKE_LEASE:
-        return op->take_lease->ino;
-    case GABION__OP__BODY_LOCK_FILE:
-        return op->lock_file->ino;
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return op->create_draft->ino;
-    case GABION__OP__BODY_PUBLISH:
-        return op->publish->parent;
-    case GABION__OP__BODY_REMOVE:
-        return op->remove->parent;
-    case GABION__OP__BODY_ANNOTATE:
-        return op->annotate->ino;
-    case GABION__OP__BODY_SET_RETENTION:
-        return op->set_retention->ino;
-    default:
-        return 0;
-    }
-}
-
 static int check_files(const struct meta_db *db, const Gabion__CommitWrites *op)
 {
     int rc = 0;
@@ -121,32 +80,27 @@ static int check_open_session(struct apply *apply,
                : 0;
 }
 
+static int check_reserve(const struct apply *apply)
+{
+    return apply->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN
+               ? -EINPROGRESS
+               : check_version(apply);
+}
+
+/* The coordinator could not plan an op in another shard's directory. */
+static int check_owned(const struct meta_db *db, uint64_t parent)
+{
+    return meta_db_owns(db, parent) ? 0 : -ENOENT;
+}
+
 int apply_check_slots(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
-    uint64_t home = home_of(op);
+    uint64_t home = op_home(op);
     int rc = home != 0 ? meta_slots_check(&apply->db->slots, home) : 0;
 
     if (rc != 0) {
         return rc;
     }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return check_create(apply, op->create);
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return check_files(apply->db, op->commit_writes);
-    case GABION__OP__BODY_PUBLISH:
-    case GABION__OP__BODY_REMOVE: /* the coordinator could not plan them */
-        return meta_db_owns(apply->db, home) ? 0 : -ENOENT;
-    case GABION__OP__BODY_TAKE_LEASE:
-        return check_take_lease(apply);
-    case GABION__OP__BODY_OPEN_SESSION:
-        return check_open_session(apply, op->open_session);
-    case GABION__OP__BODY_RESERVE_INODES:
-        return apply->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN
-                   ? -EINPROGRESS
-                   : check_version(apply);
-    default:
-        return 0;
-    }
+    OP_RETURN_CELL(OP_CLIENT_ROWS, SLOTS, -EINVAL);
 }

@@ -387,6 +387,7 @@ int apply_move_slots(struct apply *apply, const Gabion__MoveSlots *op)
     return rc;
 }
 
+/* Also extends the change log of a move to new tables. */
 int apply_migrate(struct apply *apply, const Gabion__Migrate *op)
 {
     struct meta_db *db = apply->db;

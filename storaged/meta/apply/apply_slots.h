@@ -4,13 +4,6 @@
 
 #include "storaged/meta/apply/apply_internal.h"
 
-/* The handler of MoveSlots. */
-MUST_CHECK int apply_move_slots(struct apply *apply,
-                                const Gabion__MoveSlots *op);
-
-/* The handler of Migrate. It extends the change log of a move to new tables. */
-MUST_CHECK int apply_migrate(struct apply *apply, const Gabion__Migrate *op);
-
 /* Check that the stored map, if any, admits a mount of release 0.1
  * (apply_map.c). Errors: -EPROTONOSUPPORT it does not; -ENOMEM */
 MUST_CHECK int apply_check_legacy_mount(struct apply *apply);
@@ -18,5 +11,5 @@ MUST_CHECK int apply_check_legacy_mount(struct apply *apply);
 /* Check that no move keeps a client's op from this shard (apply_slot_check.c).
  * Errors: -EBADSLT the op belongs to another shard, or the client's map is
  * outdated; -EINPROGRESS it must wait for the move; -EBUSY a lease is refused;
- * those of apply_check_legacy_mount() */
+ * -EINVAL the op is internal or unknown; those of apply_check_legacy_mount() */
 MUST_CHECK int apply_check_slots(struct apply *apply);

@@ -74,7 +74,7 @@ static int run_steps(struct apply *apply, struct whole_steps *steps)
     return rc != 0 ? rc : part_add_attrs(apply, &answers, false);
 }
 
-int apply_publish(struct apply *apply, Gabion__Publish *op)
+int apply_publish(struct apply *apply, const Gabion__Publish *op)
 {
     struct whole_steps steps;
     struct meta_dentry dentry;
@@ -83,7 +83,7 @@ int apply_publish(struct apply *apply, Gabion__Publish *op)
     if (rc != 0) {
         return rc;
     }
-    whole_steps_of_publish(op, dentry.ino, dentry.type, &steps);
+    whole_steps_of_publish(apply->op->publish, dentry.ino, dentry.type, &steps);
     return run_steps(apply, &steps);
 }
 

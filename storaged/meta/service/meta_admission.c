@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "proto/op_table.h"
 #include "proto/session_number.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/session/space_grants.h"
@@ -31,6 +32,12 @@
 /* An undo must work after removals have used their part, so it leaves only this
  * fraction of the last reserve. */
 #define UNDO_RESERVE_DIVISOR 4u
+
+/* The old rows that snapshots keep of an op; 0: none that count. */
+enum kept_rows {
+    KEEPS_CHANGED = 1,
+    KEEPS_REMOVED, /* they only move to the history, and grow slightly */
+};
 
 struct meta_admission {
     struct meta_admission_config config; /* without its path */
@@ -71,78 +78,32 @@ static uint64_t room_for_publish(const Gabion__Publish *op)
            (op->content != NULL ? room_for_extents(op->content) : 0);
 }
 
+static uint64_t room_for_create(const Gabion__Create *op)
+{
+    return OP_BYTES + (op->presets != NULL ? op->presets->annotation.len : 0);
+}
+
+static uint64_t room_for_clone(const Gabion__Clone *op)
+{
+    return OP_BYTES +
+           (op->borrowed != NULL ? room_for_extents(op->borrowed->content) : 0);
+}
+
+static uint64_t room_for_annotate(const Gabion__Annotate *op)
+{
+    return op->annotation.len > op->expected.len ? OP_BYTES + op->annotation.len
+                                                 : 0;
+}
+
 /* Bytes that the op adds to the database; 0 if it may free space. */
 static uint64_t room_for(const Gabion__Op *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return op->create->presets != NULL
-                   ? OP_BYTES + op->create->presets->annotation.len
-                   : OP_BYTES;
-    case GABION__OP__BODY_LINK:
-        return op->link->restores.len > 0 ? 0 : OP_BYTES;
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return OP_BYTES;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->borrowed != NULL
-                   ? OP_BYTES + room_for_extents(op->clone->borrowed->content)
-                   : OP_BYTES;
-    case GABION__OP__BODY_CHANGE_HISTORY:
-        return op->change_history->action ==
-                       GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH
-                   ? OP_BYTES
-                   : 0;
-    case GABION__OP__BODY_LEND_OBJECTS:
-        return OP_BYTES + EXTENT_BYTES * op->lend_objects->n_id;
-    case GABION__OP__BODY_LOCK_FILE:
-        return op->lock_file->type != 0 ? OP_BYTES : 0;
-    case GABION__OP__BODY_SET_XATTR:
-        return OP_BYTES + op->set_xattr->value.len;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return room_for_commit(op->commit_writes);
-    case GABION__OP__BODY_PUBLISH:
-        return OP_BYTES + room_for_publish(op->publish);
-    case GABION__OP__BODY_ANNOTATE:
-        return op->annotate->annotation.len > op->annotate->expected.len
-                   ? OP_BYTES + op->annotate->annotation.len
-                   : 0;
-    default:
-        return 0;
-    }
+    OP_RETURN_CELL(OP_ROWS, SPACE, OP_BYTES);
 }
 
-/* Whether the op removes a name or data. Its rows then only move to the
- * history, where they take slightly more space. */
-static bool is_removal(const Gabion__Op *op)
+static enum kept_rows kept_rows_of(const Gabion__Op *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_UNLINK:
-    case GABION__OP__BODY_REMOVE:
-    case GABION__OP__BODY_ALLOCATE:
-        return true;
-    case GABION__OP__BODY_SET_ATTR:
-        return (op->set_attr->valid & VALID_SIZE) != 0;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return room_for(op) == 0;
-    default:
-        return false;
-    }
-}
-
-/* Whether the op changes rows in another way, although room_for() may count
- * nothing for it. */
-static bool adds_history(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_RENAME:
-    case GABION__OP__BODY_SET_ATTR:
-    case GABION__OP__BODY_REMOVE_XATTR:
-    case GABION__OP__BODY_COMMIT_WRITES:
-    case GABION__OP__BODY_ANNOTATE:
-        return !is_removal(op);
-    default:
-        return false;
-    }
+    OP_RETURN_CELL(OP_CLIENT_ROWS, HISTORY, 0);
 }
 
 /* While snapshots exist, every change grows the database. Removals may use most
@@ -150,7 +111,7 @@ static bool adds_history(const Gabion__Op *op)
  * snapshot, which needs no admission. */
 static uint64_t room_for_history(const struct meta_admission *admission,
                                  const Gabion__SubmitRequest *request,
-                                 bool (*counts)(const Gabion__Op *op))
+                                 enum kept_rows kind)
 {
     const struct meta_db *db = shard_hold(admission->config.shard);
     bool has_snapshots = db != NULL && meta_db_has_snapshots(db);
@@ -160,7 +121,8 @@ static uint64_t room_for_history(const struct meta_admission *admission,
         shard_release(admission->config.shard);
     }
     for (size_t i = 0; has_snapshots && i < request->n_op; i++) {
-        if (!request->op[i]->is_granted && counts(request->op[i])) {
+        if (!request->op[i]->is_granted &&
+            kept_rows_of(request->op[i]) == kind) {
             bytes += HISTORY_BYTES;
         }
     }
@@ -212,8 +174,8 @@ int meta_admission_take(struct meta_admission *admission,
 {
     const struct meta_admission_config *config = &admission->config;
     static struct log_limit limit;
-    uint64_t kept = room_for_history(admission, request, adds_history);
-    uint64_t removed = room_for_history(admission, request, is_removal);
+    uint64_t kept = room_for_history(admission, request, KEEPS_CHANGED);
+    uint64_t removed = room_for_history(admission, request, KEEPS_REMOVED);
     uint64_t payload = payload_of(request);
     uint64_t granted = 0;
     uint64_t bytes = 0;

@@ -8,6 +8,7 @@
 #include "common/container.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "proto/op.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -55,32 +56,11 @@ static void applied(void *context, const Gabion__Batch *batch)
     usage_service_wake(service->usage, batch);
     for (size_t i = 0; i < batch->n_op; i++) {
         switch (batch->op[i]->body_case) {
-
         case GABION__OP__BODY_CLOSE_SESSION:
         case GABION__OP__BODY_TXN_FINISH:
             if (serves(service)) {
                 txn_shard_wake(meta_submit_txns(service->submit));
             }
-            /* fall through */
-        case GABION__OP__BODY_UNLINK:
-        case GABION__OP__BODY_RENAME:
-        case GABION__OP__BODY_CHANGE_HISTORY:
-        case GABION__OP__BODY_CHANGE_TRASH:
-        case GABION__OP__BODY_TXN_COMMIT:
-            reaper_wake(service->reaper);
-            garbage_wake(service->garbage);
-            break;
-        case GABION__OP__BODY_SET_ATTR:
-        case GABION__OP__BODY_COMMIT_WRITES:
-        case GABION__OP__BODY_ALLOCATE:
-        case GABION__OP__BODY_CLONE:
-        case GABION__OP__BODY_PUBLISH:
-        case GABION__OP__BODY_REMOVE:
-        case GABION__OP__BODY_REAP_ORPHANS:
-        case GABION__OP__BODY_MOVE_EXTENTS:
-        case GABION__OP__BODY_CHANGE_HOLD:
-        case GABION__OP__BODY_SET_RETENTION:
-            garbage_wake(service->garbage);
             break;
         case GABION__OP__BODY_MARK_OBJECTS:
             healer_apply_marks(service->healer, batch->op[i]->mark_objects);
@@ -95,7 +75,6 @@ static void applied(void *context, const Gabion__Batch *batch)
                                    service->lease_service,
                                    batch->op[i]->move_slots);
             }
-            garbage_wake(service->garbage); /* only loans may be left */
             break;
         case GABION__OP__BODY_MIGRATE:
             log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
@@ -108,6 +87,12 @@ static void applied(void *context, const Gabion__Batch *batch)
             break;
         default:
             break;
+        }
+        if (op_has(batch->op[i], OP_ORPHANS)) {
+            reaper_wake(service->reaper);
+        }
+        if (op_has(batch->op[i], OP_FREES)) {
+            garbage_wake(service->garbage);
         }
     }
 }

@@ -7,6 +7,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
+#include "proto/op.h"
 #include "proto/validate.h"
 #include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply.h"
@@ -43,16 +44,7 @@ static bool is_of_mounts(const Gabion__Op *op)
     if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         return !op->close_session->expired;
     }
-    return (op->body_case >= GABION__OP__BODY_CREATE &&
-            op->body_case <= GABION__OP__BODY_RESERVE_INODES) ||
-           op->body_case == GABION__OP__BODY_TAKE_LEASE ||
-           op->body_case == GABION__OP__BODY_GIVE_LEASES ||
-           op->body_case == GABION__OP__BODY_NOTE_READS ||
-           op->body_case == GABION__OP__BODY_LOCK_FILE ||
-           op->body_case == GABION__OP__BODY_LEND_OBJECTS ||
-           op->body_case == GABION__OP__BODY_SET_RETENTION ||
-           (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
-            op->body_case <= GABION__OP__BODY_ANNOTATE);
+    return op_has(op, OP_BY_CLIENT);
 }
 
 /* Check that a mount may send these ops together. `*ret_session` is their
@@ -497,16 +489,6 @@ static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
     free(foreign);
 }
 
-/* Whether another shard's coordinator may send the request: its only ops are
- * Prepare, Finish and those that move slots. */
-static bool is_foreign_op(const Gabion__TxnRequest *request)
-{
-    return request->body_case != GABION__TXN_REQUEST__BODY_OP ||
-           request->op->body_case == GABION__OP__BODY_TXN_PREPARE ||
-           request->op->body_case == GABION__OP__BODY_TXN_FINISH ||
-           validate_is_of_move(request->op);
-}
-
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
 {
     const ProtobufCMessageDescriptor *type = &gabion__txn_reply__descriptor;
@@ -519,7 +501,8 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
         meta_reply_error(rpc, type, EINVAL, msg.text);
         return;
     }
-    if (!is_foreign_op(request)) {
+    if (request->body_case == GABION__TXN_REQUEST__BODY_OP &&
+        !op_is_of_peer(request->op)) {
         meta_reply_error(rpc, type, EINVAL,
                          "clients may not submit this internal op");
         return;

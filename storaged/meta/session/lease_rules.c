@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/object_id.h"
+#include "proto/op.h"
 
 /* Partial attributes, which have only the inode's number and type, get no
  * lease. `attr` may be NULL. */
@@ -65,25 +66,6 @@ static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
     }
 }
 
-/* The results of whole-file ops are not cached, so a lease would only delay the
- * next change by another session. Those of transactions have other shards'
- * inodes. */
-static bool grants_leases(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_TXN_BEGIN:
-    case GABION__OP__BODY_TXN_APPLY:
-    case GABION__OP__BODY_CREATE_DRAFT:
-    case GABION__OP__BODY_PUBLISH:
-    case GABION__OP__BODY_REMOVE:
-    case GABION__OP__BODY_ANNOTATE:
-    case GABION__OP__BODY_SET_RETENTION:
-        return false;
-    default:
-        return true;
-    }
-}
-
 static void op_is_done(void *context,
                        const Gabion__Op *op,
                        Gabion__OpResult *result)
@@ -101,7 +83,7 @@ static void op_is_done(void *context,
         shared_leases_set_idle(context, op->session,
                                op->give_leases->idleness ==
                                    GABION__IDLENESS__IDLENESS_BEGINS);
-    } else if (grants_leases(op)) {
+    } else if (!op_has(op, OP_UNCACHED)) {
         for (size_t i = 0; i < result->n_attr; i++) {
             grant_attr(context, op->session, SHARED_LEASES_NOW,
                        result->attr[i]);

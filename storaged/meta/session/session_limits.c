@@ -2,6 +2,8 @@
 
 #include <errno.h>
 
+#include "proto/op_table.h"
+
 /* An op that comes again, for a session that it has opened, counts nothing. */
 static int check_sessions(struct sessions *sessions, const Gabion__Op *op)
 {
@@ -14,24 +16,18 @@ static int check_sessions(struct sessions *sessions, const Gabion__Op *op)
                : -EUSERS;
 }
 
-/* Locks and leases that the op adds, at most: a lock of the same owner's may be
- * cut in two. */
+/* A lock of the same owner may be cut in two. */
+static uint64_t count_locks(const Gabion__LockFile *op)
+{
+    bool may_cut = op->first > 0 && op->last < INT64_MAX;
+
+    return op->ends_wait ? 0 : (op->type != 0 ? 1u : 0u) + may_cut;
+}
+
+/* An op that clients may not submit exceeds every quota. */
 static uint64_t count_taken(const Gabion__Op *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_LOCK_FILE:
-        if (op->lock_file->ends_wait) {
-            return 0;
-        }
-        return (op->lock_file->type != 0 ? 1u : 0u) +
-               (op->lock_file->first > 0 && op->lock_file->last < INT64_MAX);
-    case GABION__OP__BODY_TAKE_LEASE:
-        return 1;
-    case GABION__OP__BODY_CREATE:
-        return op->create->lease ? 1 : 0;
-    default:
-        return 0;
-    }
+    OP_RETURN_CELL(OP_CLIENT_ROWS, LOCKS, SESSION_LOCKS_MAX + 1);
 }
 
 /* What has been given back shows only in the database. */

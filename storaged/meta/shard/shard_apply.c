@@ -11,6 +11,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/memory/arena.h"
+#include "proto/op.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
@@ -268,9 +269,7 @@ static void report_conflicts(struct shard *shard,
             .ino = result->leased,
             .holder = result->holder,
             .waiter = op->session,
-            .is_woken = op->session != 0 &&
-                        op->body_case != GABION__OP__BODY_TXN_BEGIN &&
-                        op->body_case != GABION__OP__BODY_TXN_APPLY,
+            .is_woken = op->session != 0 && !op_has(op, OP_BY_COORDINATOR),
         };
 
         if (leased.ino != 0 && shard->config.leased != NULL) {

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "proto/op.h"
 #include "storaged/meta/apply/whole_steps.h"
 
 #define FLAG_NOREPLACE 1u
@@ -432,27 +433,20 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
 
 /* The name that the op changes in the coordinator's shard, or NULL if the op
  * never involves several shards. */
-static const ProtobufCBinaryData *find_name(const Gabion__Op *op,
-                                            uint64_t *ret_parent)
+static const ProtobufCBinaryData *find_name(const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
-        *ret_parent = op->create->parent;
         return &op->create->name;
     case GABION__OP__BODY_LINK:
-        *ret_parent = op->link->parent;
         return &op->link->name;
     case GABION__OP__BODY_UNLINK:
-        *ret_parent = op->unlink->parent;
         return &op->unlink->name;
     case GABION__OP__BODY_RENAME:
-        *ret_parent = op->rename->parent;
         return &op->rename->name;
     case GABION__OP__BODY_PUBLISH:
-        *ret_parent = op->publish->parent;
         return &op->publish->name;
     case GABION__OP__BODY_REMOVE:
-        *ret_parent = op->remove->parent;
         return &op->remove->name;
     default:
         return NULL;
@@ -465,8 +459,8 @@ static enum txn_need plan_op(const Gabion__Op *op,
                              Gabion__TxnPeek *ret_peek,
                              struct txn_plan *ret_plan)
 {
-    uint64_t parent = 0;
-    const ProtobufCBinaryData *name = find_name(op, &parent);
+    uint64_t parent = op_home(op);
+    const ProtobufCBinaryData *name = find_name(op);
     int error;
 
     memset(ret_plan, 0, sizeof *ret_plan);

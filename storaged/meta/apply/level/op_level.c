@@ -1,4 +1,6 @@
 /* The feature level and the entry version that an op needs. */
+#include <sys/param.h>
+
 #include "common/object/policy.h"
 #include "proto/session_number.h"
 #include "proto/validate.h"
@@ -66,52 +68,27 @@ static bool has_compressed(const Gabion__CommitWrites *op)
     return has;
 }
 
-static bool is_whole(const Gabion__Op *op)
+static uint32_t whole_files_if(bool is_needed)
 {
-    if (op->cross_shard != NULL) {
-        return true;
+    return is_needed ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
+}
+
+static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
+{
+    return op->counts_in != 0
+               ? FEATURE_LEVEL_FULL_USAGE
+               : whole_files_if((op->valid & VALID_POLICY) != 0 &&
+                                policy_is_compressed(op->policy));
+}
+
+static uint32_t level_of_retention(const Gabion__SetRetention *op)
+{
+    if (op->pin != GABION__PIN_CHANGE__PIN_SET) {
+        return FEATURE_LEVEL_UNPINNING;
     }
-    switch (op->body_case) {
-    case GABION__OP__BODY_TAKE_LEASE:
-        return op->take_lease->is_file_lease;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return has_cuts(op->commit_writes) || has_compressed(op->commit_writes);
-    case GABION__OP__BODY_SET_ATTR:
-        return (op->set_attr->valid & VALID_POLICY) != 0 &&
-               policy_is_compressed(op->set_attr->policy);
-    case GABION__OP__BODY_CREATE_DRAFT:
-    case GABION__OP__BODY_PUBLISH:
-    case GABION__OP__BODY_REMOVE:
-    case GABION__OP__BODY_ANNOTATE:
-    case GABION__OP__BODY_LEND_OBJECTS:
-    case GABION__OP__BODY_END_LOANS:
-    case GABION__OP__BODY_MOVE_SLOTS:
-    case GABION__OP__BODY_TXN_APPLY:
-        return true;
-    case GABION__OP__BODY_CREATE:
-        return op->create->presets != NULL;
-    case GABION__OP__BODY_RENAME:
-        return op->rename->replaces != 0 || op->rename->data_version != 0 ||
-               op->rename->is_repeated;
-    case GABION__OP__BODY_CLONE:
-        return op->clone->source_version != 0 || op->clone->borrowed != NULL;
-    case GABION__OP__BODY_MOVE_EXTENTS:
-        return op->move_extents->n_packed > 0;
-    case GABION__OP__BODY_GIVE_LEASES:
-        return op->give_leases->idleness !=
-               GABION__IDLENESS__IDLENESS_UNCHANGED;
-    case GABION__OP__BODY_REFUSE_OBJECTS:
-        return op->refuse_objects->n_loan > 0;
-    case GABION__OP__BODY_TXN_BEGIN:
-        return op->txn_begin->is_blank ||
-               has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
-               (op->txn_begin->create != NULL &&
-                op->txn_begin->create->presets != NULL);
-    case GABION__OP__BODY_TXN_PREPARE:
-        return has_whole_step(op->txn_prepare->step, op->txn_prepare->n_step);
-    default:
-        return false;
-    }
+    return op->retention != NULL && op->retention->is_copy
+               ? FEATURE_LEVEL_CARRYING
+               : FEATURE_LEVEL_RETENTION;
 }
 
 static bool publishes_retention(const Gabion__Publish *op)
@@ -119,27 +96,36 @@ static bool publishes_retention(const Gabion__Publish *op)
     return op->properties != NULL && op->properties->retention != NULL;
 }
 
-/* The coordinator has checked its own level with the client's op. */
-static bool uses_retention(const Gabion__Op *op)
+static uint32_t level_of_publish(const Gabion__Publish *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_SET_RETENTION:
-    case GABION__OP__BODY_END_RETENTION:
-        return true;
-    case GABION__OP__BODY_PUBLISH:
-        return publishes_retention(op->publish);
-    case GABION__OP__BODY_TXN_PREPARE:
-        for (size_t i = 0; i < op->txn_prepare->n_step; i++) {
-            const Gabion__Publish *publish = op->txn_prepare->step[i]->publish;
+    const Gabion__FileProperties *set = op->properties;
 
-            if (publish != NULL && publishes_retention(publish)) {
-                return true;
-            }
-        }
-        return false;
-    default:
-        return false;
+    if (publishes_retention(op)) {
+        return FEATURE_LEVEL_RETENTION;
     }
+    return set != NULL && (set->access_acl.len > 0 || set->policy != 0)
+               ? FEATURE_LEVEL_SHARED_OBJECTS
+               : FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* The coordinator has checked its own level with the client's op. */
+static uint32_t level_of_begin(const Gabion__TxnBegin *op)
+{
+    return whole_files_if(op->is_blank ||
+                          has_whole_step(op->step, op->n_step) ||
+                          (op->create != NULL && op->create->presets != NULL));
+}
+
+static uint32_t level_of_prepare(const Gabion__TxnPrepare *op)
+{
+    for (size_t i = 0; i < op->n_step; i++) {
+        const Gabion__Publish *publish = op->step[i]->publish;
+
+        if (publish != NULL && publishes_retention(publish)) {
+            return FEATURE_LEVEL_RETENTION;
+        }
+    }
+    return whole_files_if(has_whole_step(op->step, op->n_step));
 }
 
 static uint32_t level_of_catalog(const Gabion__ChangeCatalog *op)
@@ -152,51 +138,17 @@ static uint32_t level_of_catalog(const Gabion__ChangeCatalog *op)
     return FEATURE_LEVEL_HISTORY;
 }
 
-static bool publishes_acl_or_policy(const Gabion__Op *op)
+/* The dispatcher refuses an unknown op, with the same error at every level. */
+static uint32_t level_of_body(const Gabion__Op *op)
 {
-    const Gabion__FileProperties *properties =
-        op->body_case == GABION__OP__BODY_PUBLISH ? op->publish->properties
-                                                  : NULL;
-
-    return properties != NULL &&
-           (properties->access_acl.len > 0 || properties->policy != 0);
+    OP_RETURN_CELL(OP_ROWS, LEVEL, FEATURE_LEVEL_BASE);
 }
 
 uint32_t apply_feature_level(const Gabion__Op *op)
 {
-    if (op->body_case == GABION__OP__BODY_SET_RETENTION &&
-        op->set_retention->pin != GABION__PIN_CHANGE__PIN_SET) {
-        return FEATURE_LEVEL_UNPINNING;
-    }
-    if (op->body_case == GABION__OP__BODY_SET_ATTR &&
-        op->set_attr->counts_in != 0) {
-        return FEATURE_LEVEL_FULL_USAGE;
-    }
-    if (op->body_case == GABION__OP__BODY_SET_RETENTION &&
-        op->set_retention->retention != NULL &&
-        op->set_retention->retention->is_copy) {
-        return FEATURE_LEVEL_CARRYING;
-    }
-    if (uses_retention(op)) {
-        return FEATURE_LEVEL_RETENTION;
-    }
-    if (publishes_acl_or_policy(op)) {
-        return FEATURE_LEVEL_SHARED_OBJECTS;
-    }
-    if (op->body_case == GABION__OP__BODY_LINK && op->link->restores.len > 0) {
-        return FEATURE_LEVEL_TRASH;
-    }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CHANGE_CATALOG:
-        return level_of_catalog(op->change_catalog);
-    case GABION__OP__BODY_CHANGE_HISTORY:
-    case GABION__OP__BODY_CHANGE_HOLD:
-    case GABION__OP__BODY_CHANGE_TRASH:
-    case GABION__OP__BODY_CHANGE_USAGE:
-        return FEATURE_LEVEL_GRANTS;
-    default:
-        return is_whole(op) ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
-    }
+    uint32_t level = level_of_body(op);
+
+    return MAX(level, whole_files_if(op->cross_shard != NULL));
 }
 
 uint32_t apply_version(const Gabion__Op *op)
@@ -206,7 +158,7 @@ uint32_t apply_version(const Gabion__Op *op)
     if (level != FEATURE_LEVEL_BASE) {
         return 2 + level;
     }
-    switch (op->body_case) {
+    switch (op->body_case) { /* level 0 is frozen, so this list is final */
     case GABION__OP__BODY_SET_ATTR:
         return policy_is_encrypted(op->set_attr->policy) ? 2 : 1;
     case GABION__OP__BODY_COMMIT_WRITES:
