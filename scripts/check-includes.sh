@@ -17,7 +17,7 @@ node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/meta/{history,sums,cache,db,db/receipt,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
     storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard} ctl)
+tool=(cli ctl/{util,host,tree,tree/trash,status,fsck,dashboard} ctl)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {
