@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "ctl/create.h"
 #include "ctl/tree/realm.h"
+#include "ctl/util/cluster_time.h"
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
 
@@ -239,22 +240,22 @@ int client_set_s3(struct rpc_client *rpc,
     return send_change(rpc, map, &role, &request, &number, msg);
 }
 
-int client_renew(const struct cluster_map *map,
-                 const char *name,
-                 const char *authority,
-                 const char *path,
-                 struct errmsg *msg)
+int client_renew(const struct tree_call *call, struct errmsg *msg)
 {
+    const char *name = call->operands[0];
     struct role role = { .kind = ROLE_CLIENT };
     const struct cluster_client_entry *client;
-    int rc = client_find(map, name, &client, msg);
+    int rc = cluster_time_adopt(call->rpc, call->map, msg);
 
+    if (rc == 0) {
+        rc = client_find(call->map, name, &client, msg);
+    }
     if (rc != 0) {
         return rc;
     }
     role.id = client->id;
     (void)snprintf(role.name, sizeof role.name, "%s", name);
-    return create_identity(authority, &role, path, msg);
+    return create_identity(call->authority, &role, call->operands[1], msg);
 }
 
 int client_remove(struct rpc_client *rpc,
@@ -369,38 +370,36 @@ json_t *client_json(const struct cluster_client_entry *client)
     return object;
 }
 
-void client_list(const struct cluster_map *map, bool json, FILE *file)
+int client_list(const struct tree_call *call, struct errmsg *msg)
 {
-    json_t *clients = json ? json_array() : NULL;
+    json_t *clients = call->json ? json_array() : NULL;
 
-    for (size_t i = 0; i < map->n_clients; i++) {
-        if (map->clients[i].is_removed) {
+    (void)msg;
+    for (size_t i = 0; i < call->map->n_clients; i++) {
+        if (call->map->clients[i].is_removed) {
             continue;
         }
-        if (json) {
-            json_append(&clients, client_json(&map->clients[i]));
+        if (call->json) {
+            json_append(&clients, client_json(&call->map->clients[i]));
         } else {
-            print_client(&map->clients[i], file);
+            print_client(&call->map->clients[i], call->file);
         }
     }
-    if (json) {
-        json_print(json_pack("{s:o}", "clients", clients), file);
+    if (call->json) {
+        json_print(json_pack("{s:o}", "clients", clients), call->file);
     }
+    return 0;
 }
 
-int client_show(const struct cluster_map *map,
-                const char *name,
-                bool json,
-                FILE *file,
-                struct errmsg *msg)
+int client_show(const struct tree_call *call, struct errmsg *msg)
 {
     const struct cluster_client_entry *client;
-    int rc = client_find(map, name, &client, msg);
+    int rc = client_find(call->map, call->operands[0], &client, msg);
 
-    if (rc == 0 && json) {
-        json_print(client_json(client), file);
+    if (rc == 0 && call->json) {
+        json_print(client_json(client), call->file);
     } else if (rc == 0) {
-        print_client(client, file);
+        print_client(client, call->file);
     }
     return rc;
 }

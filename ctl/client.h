@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cli/tree_command.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
@@ -64,11 +65,7 @@ MUST_CHECK int client_set_s3(struct rpc_client *rpc,
 /* Issue another identity for an existing client, to replace one that expires or
  * to rotate its key. The old identity remains valid. Errors: those of
  * create_identity(); -ENOENT */
-MUST_CHECK int client_renew(const struct cluster_map *map,
-                            const char *name,
-                            const char *authority,
-                            const char *path,
-                            struct errmsg *msg);
+MUST_CHECK int client_renew(const struct tree_call *call, struct errmsg *msg);
 
 /* Revoke a client's access, including that of its active mounts. Errors: those
  * of map_change(); -ENOENT */
@@ -101,13 +98,9 @@ void client_print_settings(const struct cluster_client_entry *client,
 /* The client as `gabion client list --json` shows it. */
 json_t *client_json(const struct cluster_client_entry *client);
 
-/* Print one client in the format of client_list(). Errors, described in `msg`:
- * -ENOENT */
-MUST_CHECK int client_show(const struct cluster_map *map,
-                           const char *name,
-                           bool json,
-                           FILE *file,
-                           struct errmsg *msg);
+/* Print the client of the call in the format of client_list(). Errors,
+ * described in `msg`: -ENOENT */
+MUST_CHECK int client_show(const struct tree_call *call, struct errmsg *msg);
 
 /* Print the clients that may mount, as text or as one JSON object. */
-void client_list(const struct cluster_map *map, bool json, FILE *file);
+MUST_CHECK int client_list(const struct tree_call *call, struct errmsg *msg);

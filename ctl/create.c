@@ -10,12 +10,12 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "cli/node_files.h"
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
 #include "common/tls/authority.h"
 #include "ctl/join.h"
 #include "ctl/node.h"
-#include "ctl/node_files.h"
 #include "ctl/status/forecast.h"
 #include "proto/cluster_map.h"
 

@@ -1,16 +1,19 @@
-#include "ctl/disk.h"
-
+/* `gabion disk`: adding and replacing the disks of this machine, which already
+ * has a node. The commands authenticate as one of its nodes. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
+#include "cli/node_files.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "ctl/host_setup.h"
 #include "ctl/node.h"
-#include "ctl/node_files.h"
 #include "ctl/status/status.h"
 #include "proto/cluster_client.h"
 #include "proto/identity/renewal.h"
@@ -275,7 +278,15 @@ static int add_nodes(const struct machine *machine, struct errmsg *msg)
     return rc;
 }
 
-int disk_add(const struct host_setup *setup, struct errmsg *msg)
+/* Add a node for each data directory, in the zone of this host and on its next
+ * free port, and start it. Unless `setup` has a metadata directory, the nodes
+ * get that of the machine's last node. A command that has failed can be run
+ * again.
+ *
+ * Errors, described in `msg`: -ENOENT this machine has no node; -EHOSTUNREACH
+ * the cluster, or its certificate authority, is unreachable; those of
+ * host_setup.h and of the cluster */
+static int disk_add(const struct host_setup *setup, struct errmsg *msg)
 {
     struct machine machine = { .setup = setup };
     struct host_disks *disks = setup->disks;
@@ -449,9 +460,15 @@ static int replace(struct machine *machine,
     return rc;
 }
 
-int disk_replace(const struct host_setup *setup,
-                 const char *old,
-                 struct errmsg *msg)
+/* Restart a node on an empty directory, so that the cluster rebuilds it. `old`
+ * is the node's id or its data directory. The new directory is the one in
+ * `setup`, or the same path if `setup` has none.
+ *
+ * Errors, described in `msg`: those of disk_add(); -EBUSY the old disk is in
+ * use, and the cluster cannot do without it now */
+static int disk_replace(const struct host_setup *setup,
+                        const char *old,
+                        struct errmsg *msg)
 {
     struct machine machine = { .setup = setup };
     int rc = machine_open(&machine, msg);
@@ -464,3 +481,81 @@ int disk_replace(const struct host_setup *setup,
     machine_close(&machine);
     return rc;
 }
+
+/* --------------------------------------------------------- the command line */
+
+static int parse_disk(struct tree_call *call,
+                      const char *text,
+                      struct errmsg *msg)
+{
+    bool is_old = tree_call_is(call, "replace") && call->n_operands == 0;
+
+    return is_old ? 0 : host_setup_add_disks(call, call->request, text, msg);
+}
+
+static int run_add(const struct tree_call *call, struct errmsg *msg)
+{
+    struct host_setup setup;
+    int rc = host_setup_parse(call, call->request, &setup, msg);
+
+    return rc == 0 ? disk_add(&setup, msg) : rc;
+}
+
+static int run_replace(const struct tree_call *call, struct errmsg *msg)
+{
+    struct host_setup setup;
+    int rc = host_setup_parse(call, call->request, &setup, msg);
+
+    return rc == 0 ? disk_replace(&setup, call->operands[0], msg) : rc;
+}
+
+/* clang-format off */
+static const char help[] =
+    "gabion disk add DIR... [--metadata DIR] [--no-start] [--dir DIR]\n"
+    "gabion disk replace ID|OLD [NEW] [--no-start] [--dir DIR]\n"
+    "\n"
+    "Change the disks of this machine, as root, while the cluster stays online. The\n"
+    "machine must already have a node, whose identity the commands use. Mount the new\n"
+    "disk first, and list it in /etc/fstab.\n"
+    "\n"
+    "Commands:\n"
+    "  add      make a node for each empty directory, in the zone of this host and on\n"
+    "           its next free port, and start it. The node with authority.pem must\n"
+    "           be up. Data then moves to the disk, in proportion to its size\n"
+    "  replace  restart the node ID, or the one whose data directory is OLD, on the\n"
+    "           empty directory NEW, by default the same path. The cluster rebuilds\n"
+    "           its data. Refused if the node is up and no disk may fail now\n"
+    "\n"
+    "Options:\n"
+    METADATA_OPTION
+    "                   (default: as for the machine's last node)\n"
+    NO_START_OPTION
+    "  --dir DIR        the directory of the nodes' files (default: /etc/gabion)\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion disk add /srv/disk5\n"
+    "  gabion disk replace /srv/disk2 && gabion repair\n";
+/* clang-format on */
+
+static const struct tree_command subcommands[] = {
+    { "add", .required = { "the data directory on the new disk" },
+      .n_optional = TREE_ANY_NUMBER,
+      .options = { "metadata=", "no-start", "dir=" },
+      .parse_operand = parse_disk, .run = run_add },
+    { "replace", .required = { "the id or the data directory of the node" },
+      .n_optional = 1, .options = { "no-start", "dir=" },
+      .parse_operand = parse_disk, .run = run_replace },
+    { 0 },
+};
+
+const struct tree_group disk_group = {
+    .name = "disk",
+    .summary = "add or replace a disk of this machine",
+    .help = help,
+    .flags =
+        TREE_LOCAL | TREE_NO_CLUSTER_OPTIONS | TREE_NO_JSON | TREE_PRECHECKED,
+    .subcommands = subcommands,
+    .request_size = sizeof(struct host_disks),
+};

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/node_files.h"
 #include "ctl/host/host_service.h"
-#include "ctl/node_files.h"
 #include "ctl/util/node_wait.h"
 
 #define REGISTER_MS 120000
@@ -176,4 +176,45 @@ int host_setup_join(const struct host_setup *setup,
                     setup->file);
     }
     return rc;
+}
+
+static void clear_disks(void *disks)
+{
+    host_disks_clear(disks);
+}
+
+int host_setup_add_disks(struct tree_call *call,
+                         struct host_disks *disks,
+                         const char *list,
+                         struct errmsg *msg)
+{
+    if (disks->n == 0) {
+        arena_defer(&call->arena, clear_disks, disks);
+    }
+    return host_disks_add(disks, list, msg);
+}
+
+int host_setup_parse(const struct tree_call *call,
+                     struct host_disks *disks,
+                     struct host_setup *ret_setup,
+                     struct errmsg *msg)
+{
+    const char *dir = tree_call_option(call, "dir");
+    const char *metadata = tree_call_option(call, "metadata");
+
+    *ret_setup = (struct host_setup){
+        .dir = dir != NULL ? dir : NODE_FILES_DIR,
+        .disks = disks,
+        .is_manual = tree_call_has(call, "no-start"),
+        .file = stdout,
+    };
+    if (metadata == NULL) {
+        return 0;
+    }
+    if (disks->n == 0) {
+        errmsg_set(msg, "--metadata needs --data with the data directories");
+        return -EINVAL;
+    }
+    disks->metadata = strdup(metadata);
+    return disks->metadata != NULL ? 0 : -ENOMEM;
 }

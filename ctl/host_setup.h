@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/tree_command.h"
 #include "common/err.h"
 #include "ctl/host/host_disks.h"
 
@@ -19,6 +20,19 @@ struct host_setup {
     bool is_renewal; /* the nodes were set up before, and may be running */
     FILE *file;      /* borrowed: for what was done and what to do next */
 };
+
+/* host_disks_add() for disks in the call's request, which it then releases. */
+MUST_CHECK int host_setup_add_disks(struct tree_call *call,
+                                    struct host_disks *disks,
+                                    const char *list,
+                                    struct errmsg *msg);
+
+/* Describe the setup of `disks` with the call's --metadata, --dir and
+ * --no-start. Errors: -EINVAL, -ENOMEM */
+MUST_CHECK int host_setup_parse(const struct tree_call *call,
+                                struct host_disks *disks,
+                                struct host_setup *ret_setup,
+                                struct errmsg *msg);
 
 /* Check, before anything is changed, that the directories suit the `n` nodes
  * from `first` on: each is empty and unused, or already that node's. `first` is

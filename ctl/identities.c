@@ -1,21 +1,27 @@
-#include "ctl/identities.h"
-
+/* `gabion identity`: issuing identities, and listing those of administrators
+ * and gateways in the cluster map.
+ *
+ * Errors are described in `msg`. Each subcommand can fail with -EOPNOTSUPP if
+ * the feature level is too low, and with -EACCES if a client runs it. */
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
+#include "cli/local_cluster.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
+#include "ctl/create.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/newest_map.h"
 #include "proto/cluster_admins.h"
-#include "proto/cluster_client.h"
 
 #define PATIENCE_MS 4000
 #define POLL_MS     200
@@ -63,13 +69,13 @@ static bool is_complete(const struct view *view)
            (view->own.name[0] == '\0' || find_own(view) != NULL);
 }
 
-static int fill_view(const struct invocation *invocation,
+static int fill_view(const struct tree_call *call,
                      struct view *view,
                      struct errmsg *msg)
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + PATIENCE_MS, POLL_MS);
-    const char *path = invocation->arguments->identity;
+    const char *path = call->identity;
     enum role_kind kind = ROLE_ADMIN;
     int rc = path != NULL ? read_file(path, &kind, &view->own, msg) : 0;
 
@@ -79,7 +85,7 @@ static int fill_view(const struct invocation *invocation,
         return -EACCES;
     }
     while (rc == 0 && !is_complete(view) && backoff_wait(&backoff) == 0) {
-        rc = newest_map(invocation->rpc, &view->map);
+        rc = newest_map(call->rpc, &view->map);
     }
     if (rc == 0 && view->map->feature_level < FEATURE_LEVEL_REVOCATION) {
         errmsg_set(msg,
@@ -165,17 +171,16 @@ static void print_table(const struct view *view, FILE *file)
     }
 }
 
-int identities_list(const struct invocation *invocation, struct errmsg *msg)
+static int identities_list(const struct tree_call *call, struct errmsg *msg)
 {
-    struct view view = { .map = cluster_map_ref(invocation->map) };
-    int rc = fill_view(invocation, &view, msg);
+    struct view view = { .map = cluster_map_ref(call->map) };
+    int rc = fill_view(call, &view, msg);
 
     if (rc == 0) {
         /* Without an agreed time, the local clock decides what shows as
          * expired. */
-        (void)!cluster_time_adopt(invocation->rpc, view.map, NULL);
-        (invocation->arguments->json ? print_json
-                                     : print_table)(&view, invocation->file);
+        (void)!cluster_time_adopt(call->rpc, view.map, NULL);
+        (call->json ? print_json : print_table)(&view, call->file);
     }
     cluster_map_unref(view.map);
     return rc;
@@ -266,51 +271,55 @@ static int submit(struct rpc_client *rpc,
     return map_change_administer(rpc, map, &request, msg);
 }
 
-static void print_change(const struct invocation *invocation,
+static void print_change(const struct tree_call *call,
                          const struct cluster_admin *admin)
 {
-    if (invocation->arguments->json) {
-        json_print(to_json(admin), invocation->file);
+    if (call->json) {
+        json_print(to_json(admin), call->file);
     } else if (is_name(admin)) {
-        (void)fprintf(invocation->file,
-                      "all identities of admin/%s are revoked.\n", admin->name);
+        (void)fprintf(call->file, "all identities of admin/%s are revoked.\n",
+                      admin->name);
     } else {
-        (void)fprintf(invocation->file, "identity %s of admin/%s is %s.\n",
+        (void)fprintf(call->file, "identity %s of admin/%s is %s.\n",
                       admin->certificate.serial, admin->name, state_of(admin));
     }
 }
 
-int identities_add(const struct invocation *invocation, struct errmsg *msg)
+/* List the identity in a file as valid. Errors: -EINVAL it is not an
+ * administrator's; those of identity_load() and map_change_administer() */
+static int identities_add(const struct tree_call *call, struct errmsg *msg)
 {
-    struct view view = { .map = cluster_map_ref(invocation->map) };
+    struct view view = { .map = cluster_map_ref(call->map) };
     struct cluster_admin admin;
-    int rc = fill_view(invocation, &view, msg);
+    int rc = fill_view(call, &view, msg);
 
     if (rc == 0) {
-        rc = read_admin(invocation->arguments->words[0], &admin, msg);
+        rc = read_admin(call->operands[0], &admin, msg);
     }
     if (rc == 0) {
-        rc = submit(invocation->rpc, view.map, &admin, msg);
+        rc = submit(call->rpc, view.map, &admin, msg);
     }
     if (rc == 0) {
-        print_change(invocation, &admin);
+        print_change(call, &admin);
     }
     cluster_map_unref(view.map);
     return rc;
 }
 
-int identities_revoke(const struct invocation *invocation, struct errmsg *msg)
+/* Revoke a name, a serial number or the identity in a file. Errors: -ENOENT it
+ * is not listed; -EPERM the command uses it; those of identities_add() */
+static int identities_revoke(const struct tree_call *call, struct errmsg *msg)
 {
-    const char *word = invocation->arguments->words[0];
-    struct view view = { .map = cluster_map_ref(invocation->map) };
+    const char *word = call->operands[0];
+    struct view view = { .map = cluster_map_ref(call->map) };
     struct cluster_admin admin;
-    int rc = fill_view(invocation, &view, msg);
+    int rc = fill_view(call, &view, msg);
 
     if (rc == 0) {
         rc = parse_target(view.map, word, &admin, msg);
     }
     /* A mistyped name must not look like a successful revocation. */
-    if (rc == 0 && !invocation->arguments->yes &&
+    if (rc == 0 && !tree_call_has(call, "yes") &&
         !is_listed(view.map, &admin)) {
         errmsg_set(msg,
                    "%s is not in gabion identity list: to revoke it "
@@ -320,31 +329,27 @@ int identities_revoke(const struct invocation *invocation, struct errmsg *msg)
     }
     if (rc == 0) {
         admin.is_revoked = true;
-        rc = submit(invocation->rpc, view.map, &admin, msg);
+        rc = submit(call->rpc, view.map, &admin, msg);
     }
     if (rc == 0) {
-        print_change(invocation, &admin);
+        print_change(call, &admin);
     }
     cluster_map_unref(view.map);
     return rc;
 }
 
-void identities_try_add(const struct arguments *arguments)
+/* Add the new identity, if a cluster is known. A failure
+ * is only a warning on standard error. */
+static void try_add(const struct tree_call *call)
 {
-    const struct cluster_query query = {
-        .seeds = (const char *const *)arguments->seeds,
-        .n_seeds = arguments->n_seeds,
-        .deadline_ms = clock_mono_ms() + PATIENCE_MS,
-    };
     struct errmsg ignored = { "" };
     struct rpc_client *rpc = NULL;
     struct cluster_map *map = NULL;
     struct cluster_admin admin;
 
-    if (arguments->n_seeds > 0 &&
-        (read_admin(arguments->path, &admin, &ignored) != 0 ||
-         cluster_client_new(arguments->identity, &rpc, &ignored) != 0 ||
-         cluster_client_get_map(rpc, &query, &map, &ignored) != 0 ||
+    if (call->n_seeds > 0 &&
+        (read_admin(call->operands[1], &admin, &ignored) != 0 ||
+         tree_call_connect(call, &rpc, &map, &ignored) != 0 ||
          (map->feature_level >= FEATURE_LEVEL_REVOCATION &&
           submit(rpc, map, &admin, &ignored) != 0))) {
         (void)fputs("warning: cannot add the identity to the cluster's list. "
@@ -355,3 +360,86 @@ void identities_try_add(const struct arguments *arguments)
     cluster_map_unref(map);
     rpc_client_free(rpc);
 }
+
+static int parse_role(struct tree_call *call,
+                      const char *text,
+                      struct errmsg *msg)
+{
+    struct role *role = call->request;
+
+    if (call->n_operands == 0 &&
+        (role_parse(text, role) != 0 || role->kind == ROLE_CLIENT)) {
+        errmsg_set(msg, "invalid role '%s': expected node/ID or admin/NAME",
+                   text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int identities_issue(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct role *role = call->request;
+    int rc;
+
+    cluster_time_try(call->identity, call->seeds, call->n_seeds);
+    rc = create_identity(call->authority, role, call->operands[1], msg);
+    if (rc == 0 && role->kind == ROLE_ADMIN) {
+        try_add(call);
+    }
+    return rc;
+}
+
+/* clang-format off */
+static const char help[] =
+    "gabion identity node/ID|admin/NAME FILE [--authority FILE]\n"
+    "gabion identity list [--json]\n"
+    "gabion identity revoke admin/NAME|SERIAL|FILE [--yes] [--json]\n"
+    "gabion identity add FILE [--json]\n"
+    "\n"
+    "Manage the identities of administrators and S3 gateways. The first form writes\n"
+    "one to the new file FILE, valid for ten years, and adds it if the cluster is\n"
+    "reachable. It also serves for a node that does not join with a token.\n"
+    "\n"
+    "Commands:\n"
+    "  list    list the identities that have been added, used or revoked\n"
+    "  revoke  revoke all identities of a name, or one by its serial number or file.\n"
+    "          Their mounts and gateways fail within seconds and lose their unwritten\n"
+    "          data. This cannot be undone, and an identity cannot revoke itself\n"
+    "  add     list an identity that was created without the cluster. If its name was\n"
+    "          ever revoked, it works only after this\n"
+    "\n"
+    "Options:\n"
+    CLUSTER_OPTIONS JSON_OPTION AUTHORITY_OPTION
+    "  --yes            revoke: accept a name or a file that is not listed\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion identity admin/ann ann.pem --authority /etc/gabion/authority.pem\n"
+    "  gabion identity revoke admin/ann --cluster host1\n";
+/* clang-format on */
+
+static const struct tree_command subcommands[] = {
+    { "list", .run = identities_list },
+    { "add", .required = { "the identity file" }, .run = identities_add },
+    { "revoke",
+      .required = { "admin/NAME, a serial number or an identity file" },
+      .options = { "yes" }, .run = identities_revoke },
+    { 0 },
+};
+
+const struct tree_group identity_group = {
+    .name = "identity",
+    .summary =
+        "create, list and revoke identities of administrators and gateways",
+    .help = help,
+    .command = { .required = { "the role, node/ID or admin/NAME",
+                               "the name of the identity file to create" },
+                 .options = { "authority=" },
+                 .flags = TREE_SEEDS_OPTIONAL | TREE_PRECHECKED,
+                 .parse_operand = parse_role,
+                 .check = local_cluster_require_authority,
+                 .run = identities_issue },
+    .subcommands = subcommands,
+    .request_size = sizeof(struct role),
+};

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/node_files.h"
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/thread/backoff.h"
@@ -14,7 +15,6 @@
 #include "common/tls/identity.h"
 #include "common/tls/key_request.h"
 #include "common/tls/trust_bootstrap.h"
-#include "ctl/node_files.h"
 #include "proto/cluster_client.h"
 #include "proto/join_address.h"
 

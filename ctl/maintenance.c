@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/config.h"
+#include "ctl/node.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
@@ -70,18 +71,18 @@ static void print_text(const Gabion__SetMaintenance *change, FILE *file)
                   is_one ? "it is" : "they are");
 }
 
-int maintenance_set(const struct invocation *invocation, struct errmsg *msg)
+int maintenance_set(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
-    const struct cluster_map *map = invocation->map;
+    const struct node_request *wanted = call->request;
+    const struct cluster_map *map = call->map;
     Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetMaintenance change = GABION__SET_MAINTENANCE__INIT;
     bool is_chosen[PLACEMENT_NODES_MAX] = { false };
     uint32_t nodes[PLACEMENT_NODES_MAX];
     int rc = 0;
 
-    for (size_t i = 0; i < arguments->n_words && rc == 0; i++) {
-        rc = choose(map, arguments->words[i], is_chosen, msg);
+    for (size_t i = 0; i < call->n_operands && rc == 0; i++) {
+        rc = choose(map, call->operands[i], is_chosen, msg);
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         if (is_chosen[i]) {
@@ -89,16 +90,16 @@ int maintenance_set(const struct invocation *invocation, struct errmsg *msg)
         }
     }
     change.node = nodes;
-    change.duration_s = arguments->cancel || arguments->duration_s != 0
-                            ? arguments->duration_s
+    change.duration_s = tree_call_has(call, "cancel") || wanted->duration_s != 0
+                            ? wanted->duration_s
                             : DURATION_S_DEFAULT;
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_MAINTENANCE;
     request.maintenance = &change;
     if (rc == 0) {
-        rc = map_change_administer(invocation->rpc, map, &request, msg);
+        rc = map_change_administer(call->rpc, map, &request, msg);
     }
     if (rc == 0) {
-        (arguments->json ? print_json : print_text)(&change, invocation->file);
+        (call->json ? print_json : print_text)(&change, call->file);
     }
     return rc;
 }

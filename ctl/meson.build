@@ -1,18 +1,17 @@
 ctl_sources = files(
-  'argument_values.c',
-  'arguments.c',
+  'backup.c',
   'client.c',
+  'client_command.c',
+  'cluster_command.c',
   'create.c',
   'disk.c',
-  'help.c',
   'host_setup.c',
   'identities.c',
   'join.c',
-  'local_cluster.c',
   'maintenance.c',
   'mounts.c',
   'node.c',
-  'node_files.c',
+  'node_command.c',
   'path_policy.c',
   's3_user.c',
   'scrub.c',
@@ -26,7 +25,7 @@ subdir('status')
 subdir('fsck')
 subdir('dashboard')
 
-ctl_lib = static_library('ctl', ctl_sources, dependencies: [proto, jansson, microhttpd])
-ctl = declare_dependency(link_with: ctl_lib, dependencies: [proto, jansson])
+ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])
+ctl = declare_dependency(link_with: ctl_lib, dependencies: [cli, jansson])
 ctl_program = executable('gabion', 'main.c', dependencies: ctl,
   c_args: version_arg, install: true)

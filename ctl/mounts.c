@@ -1,9 +1,10 @@
-#include "ctl/mounts.h"
-
+/* `gabion mounts`: listing and evicting mounts and S3 gateways. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/thread/backoff.h"
@@ -23,27 +24,28 @@ struct victims {
     size_t n;
 };
 
-static int fetch(const struct invocation *invocation,
+static int fetch(const struct tree_call *call,
                  Gabion__ListMountsReply **ret_list,
                  struct errmsg *msg)
 {
-    return mount_list_fetch(invocation->rpc, invocation->map,
-                            clock_mono_ms() + FETCH_MS, ret_list, msg);
+    return mount_list_fetch(call->rpc, call->map, clock_mono_ms() + FETCH_MS,
+                            ret_list, msg);
 }
 
-int mounts_list(const struct invocation *invocation, struct errmsg *msg)
+/* Errors: those of mount_list_fetch() */
+static int mounts_list(const struct tree_call *call, struct errmsg *msg)
 {
     Gabion__ListMountsReply *list;
-    int rc = fetch(invocation, &list, msg);
+    int rc = fetch(call, &list, msg);
 
     if (rc != 0) {
         return rc;
     }
-    if (invocation->arguments->json) {
+    if (call->json) {
         json_print(json_pack("{s:o}", "mounts", mount_list_json(list)),
-                   invocation->file);
+                   call->file);
     } else {
-        mount_list_print(list, invocation->file);
+        mount_list_print(list, call->file);
     }
     gabion__list_mounts_reply__free_unpacked(list, NULL);
     return 0;
@@ -106,13 +108,13 @@ static int add_victims(const Gabion__ListMountsReply *list,
 
 /* Whether the sessions are known to have ended. A mount closes its session at
  * shard 0 last, and the other shards expire it at about the same time. */
-static bool have_ended(const struct invocation *invocation,
+static bool have_ended(const struct tree_call *call,
                        const struct victims *victims)
 {
     Gabion__ListMountsReply *list;
     bool is_listed = false;
 
-    if (fetch(invocation, &list, NULL) != 0) {
+    if (fetch(call, &list, NULL) != 0) {
         return false;
     }
     for (size_t i = 0; i < list->n_mount; i++) {
@@ -122,14 +124,14 @@ static bool have_ended(const struct invocation *invocation,
     return !is_listed;
 }
 
-static int await_end(const struct invocation *invocation,
+static int await_end(const struct tree_call *call,
                      const struct victims *victims,
                      struct errmsg *msg)
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + RELEASE_MS, POLL_MS);
 
-    while (!have_ended(invocation, victims)) {
+    while (!have_ended(call, victims)) {
         if (backoff_wait(&backoff) != 0) {
             errmsg_set(msg, "the eviction is recorded, but locks may not be "
                             "released yet: see gabion status");
@@ -139,10 +141,10 @@ static int await_end(const struct invocation *invocation,
     return 0;
 }
 
-static void print_evicted(const struct invocation *invocation,
+static void print_evicted(const struct tree_call *call,
                           const struct victims *victims)
 {
-    bool json = invocation->arguments->json;
+    bool json = call->json;
     json_t *ids = json ? json_array() : NULL;
 
     for (size_t i = 0; i < victims->n; i++) {
@@ -151,46 +153,95 @@ static void print_evicted(const struct invocation *invocation,
         if (json) {
             json_append(&ids, json_uint(mount->report->id));
         } else {
-            (void)fprintf(invocation->file,
+            (void)fprintf(call->file,
                           "mount %" PRIu64 " on %s is evicted, and its locks "
                           "and leases are released.\n",
                           mount->report->id, mount->host);
         }
     }
     if (json) {
-        json_print(json_pack("{s:o}", "evicted", ids), invocation->file);
+        json_print(json_pack("{s:o}", "evicted", ids), call->file);
     }
 }
 
-int mounts_evict(const struct invocation *invocation, struct errmsg *msg)
+/* Evict the mounts that the operands name by id or by host, and wait until
+ * their sessions have ended. Errors, described in `msg`: -ENOENT an operand
+ * names no mount; -E2BIG they name too many; -ETIMEDOUT the mounts are evicted,
+ * but may still hold locks; those of mount_list_fetch() and
+ * map_change_administer() */
+static int mounts_evict(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
     Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__EvictSessions evict = GABION__EVICT_SESSIONS__INIT;
     Gabion__ListMountsReply *list;
     struct victims victims = { .n = 0 };
-    int rc = fetch(invocation, &list, msg);
+    int rc = fetch(call, &list, msg);
 
     if (rc != 0) {
         return rc;
     }
-    for (size_t i = 0; i < arguments->n_words && rc == 0; i++) {
-        rc = add_victims(list, arguments->words[i], &victims, msg);
+    for (size_t i = 0; i < call->n_operands && rc == 0; i++) {
+        rc = add_victims(list, call->operands[i], &victims, msg);
     }
     evict.session = victims.sessions;
     evict.n_session = victims.n;
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_EVICT;
     request.evict = &evict;
     if (rc == 0) {
-        rc = map_change_administer(invocation->rpc, invocation->map, &request,
-                                   msg);
+        rc = map_change_administer(call->rpc, call->map, &request, msg);
     }
     if (rc == 0) {
-        rc = await_end(invocation, &victims, msg);
+        rc = await_end(call, &victims, msg);
     }
     if (rc == 0) {
-        print_evicted(invocation, &victims);
+        print_evicted(call, &victims);
     }
     gabion__list_mounts_reply__free_unpacked(list, NULL);
     return rc;
 }
+
+/* clang-format off */
+static const char help[] =
+    "gabion mounts [--json]\n"
+    "gabion mounts evict ID|HOST... [--json]\n"
+    "\n"
+    "List the mounts and S3 gateways with their host, version, identity and load. The\n"
+    "load is that of the last 3 s: requests of programs or S3 clients, and file data.\n"
+    "Mounts of release 0.1 report neither version nor load.\n"
+    "\n"
+    "Commands:\n"
+    "  list   list them, which is the default\n"
+    "  evict  disconnect a mount, or all mounts of a host, and wait until their locks\n"
+    "         and leases are released: at most 15 s if they do not respond. Changes\n"
+    "         that they have not committed are discarded, and their programs get\n"
+    "         errors. The host can mount again: gabion client remove prevents that\n"
+    "\n"
+    "States:\n"
+    "  active        it sends heartbeats\n"
+    "  unresponsive  it has missed heartbeats, and expires after 15 s without one\n"
+    "  evicted       it can change nothing, and its locks are about to be released\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion mounts --cluster host1\n"
+    "  gabion mounts evict 42 --cluster host1\n";
+/* clang-format on */
+
+static const struct tree_command subcommands[] = {
+    { "list", .run = mounts_list },
+    { "evict",
+      .required = { "the id or host of a mount, as gabion mounts lists it" },
+      .n_optional = TREE_ANY_NUMBER, .run = mounts_evict },
+    { 0 },
+};
+
+const struct tree_group mounts_group = {
+    .name = "mounts",
+    .summary = "list the mounts and S3 gateways with their load, or evict one",
+    .help = help,
+    .command = { .run = mounts_list },
+    .subcommands = subcommands,
+};

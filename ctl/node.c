@@ -4,17 +4,23 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/local_cluster.h"
 #include "ctl/join.h"
-#include "ctl/local_cluster.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
 #include "proto/cluster_space.h"
 
-static void print_json(uint32_t node, FILE *file)
+static void print_changed(const struct tree_call *call,
+                          uint32_t node,
+                          const char *text)
 {
-    json_print(json_pack("{s:o}", "node", json_uint(node)), file);
+    if (call->json) {
+        json_print(json_pack("{s:o}", "node", json_uint(node)), call->file);
+    } else {
+        (void)fprintf(call->file, "node %" PRIu32 " %s.\n", node, text);
+    }
 }
 
 static int query_space(struct rpc_client *rpc,
@@ -127,14 +133,15 @@ int node_add_one(struct rpc_client *rpc,
 }
 
 /* `token` is NULL if the authority is elsewhere. */
-static void print_next_steps(const struct invocation *invocation,
+static void print_next_steps(const struct tree_call *call,
                              uint32_t first,
                              uint32_t n,
                              const char *token)
 {
-    FILE *file = invocation->file;
+    const struct node_request *wanted = call->request;
+    FILE *file = call->file;
     const struct cluster_node *issuer =
-        cluster_map_node(invocation->map, local_cluster_find_issuer());
+        cluster_map_node(call->map, local_cluster_find_issuer());
     char ids[32];
 
     (void)snprintf(ids, sizeof ids, "%" PRIu32, first);
@@ -152,9 +159,8 @@ static void print_next_steps(const struct invocation *invocation,
                       ids);
     }
     (void)fprintf(file, "%s, on %s, run:\n\n",
-                  token != NULL ? "Within a day" : "Then",
-                  invocation->arguments->address);
-    issuer = issuer != NULL ? issuer : &invocation->map->nodes[0];
+                  token != NULL ? "Within a day" : "Then", wanted->address);
+    issuer = issuer != NULL ? issuer : &call->map->nodes[0];
     join_print_command(token != NULL ? token : "TOKEN", issuer->address, n,
                        true, NULL, file);
     (void)fputs("\nAdd --metadata DIR to keep the metadata on a faster disk.",
@@ -164,57 +170,54 @@ static void print_next_steps(const struct invocation *invocation,
                 file);
 }
 
-static int print_added(const struct invocation *invocation,
+static int print_added(const struct tree_call *call,
                        uint32_t first,
                        uint32_t n,
                        struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
     char token[JOIN_TOKEN_SIZE] = "";
     int rc = 0;
 
-    if (arguments->authority != NULL) {
-        cluster_time_try(arguments->identity, arguments->seeds,
-                         arguments->n_seeds);
-        rc = join_make_token(arguments->authority, first, n, JOIN_VALID_S,
-                             token, msg);
+    if (call->authority != NULL) {
+        cluster_time_try(call->identity, call->seeds, call->n_seeds);
+        rc = join_make_token(call->authority, first, n, JOIN_VALID_S, token,
+                             msg);
     }
-    if (rc == 0 && arguments->json) {
+    if (rc == 0 && call->json) {
         json_t *object = json_pack("{s:o, s:o}", "node", json_uint(first),
                                    "disks", json_uint(n));
 
-        if (arguments->authority != NULL) {
+        if (call->authority != NULL) {
             json_put(&object, "token", json_text(token));
         }
-        json_print(object, invocation->file);
+        json_print(object, call->file);
     } else if (rc == 0) {
-        print_next_steps(invocation, first, n,
-                         arguments->authority != NULL ? token : NULL);
+        print_next_steps(call, first, n,
+                         call->authority != NULL ? token : NULL);
     }
     return rc;
 }
 
-int node_add(const struct invocation *invocation, struct errmsg *msg)
+int node_add(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
-    uint32_t n = arguments->n_disks != 0 ? arguments->n_disks : 1;
-    uint32_t port = rpc_address_port(arguments->address);
+    const struct node_request *wanted = call->request;
+    uint32_t n = wanted->n_disks != 0 ? wanted->n_disks : 1;
+    uint32_t port = rpc_address_port(wanted->address);
     char address[RPC_TARGET_SIZE_MAX];
-    struct node_new node = { .address = address, .zone = arguments->zone };
+    struct node_new node = { .address = address, .zone = wanted->zone };
     uint32_t first = 0;
-    int rc = node_address_at(arguments->address, port + n - 1, address, msg);
+    int rc = node_address_at(wanted->address, port + n - 1, address, msg);
 
     if (rc == 0) {
-        rc = resolve_weight(invocation->rpc, invocation->map,
-                            &arguments->weight, &node.weight, msg);
+        rc = resolve_weight(call->rpc, call->map, &wanted->weight, &node.weight,
+                            msg);
     }
     for (uint32_t i = 0; i < n && rc == 0; i++) {
         uint32_t id = 0;
 
-        rc = node_address_at(arguments->address, port + i, address, msg);
+        rc = node_address_at(wanted->address, port + i, address, msg);
         if (rc == 0) {
-            rc =
-                node_add_one(invocation->rpc, invocation->map, &node, &id, msg);
+            rc = node_add_one(call->rpc, call->map, &node, &id, msg);
         }
         first = i == 0 ? id : first;
         if (rc == 0 && id != first + i) {
@@ -224,40 +227,30 @@ int node_add(const struct invocation *invocation, struct errmsg *msg)
             rc = -EAGAIN;
         }
     }
-    return rc == 0 ? print_added(invocation, first, n, msg) : rc;
+    return rc == 0 ? print_added(call, first, n, msg) : rc;
 }
 
-int node_dead(struct rpc_client *rpc,
-              const struct cluster_map *map,
-              uint32_t node,
-              bool json,
-              FILE *file,
-              struct errmsg *msg)
+int node_dead(const struct tree_call *call, struct errmsg *msg)
 {
+    const struct node_request *wanted = call->request;
     Gabion__DeclareDeadRequest request = GABION__DECLARE_DEAD_REQUEST__INIT;
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                .method = "/gabion.Cluster/DeclareDead",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__declare_dead_reply__descriptor };
+    struct leader_call leader = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .method = "/gabion.Cluster/DeclareDead",
+                                  .request = &request.base,
+                                  .reply_type =
+                                      &gabion__declare_dead_reply__descriptor };
     ProtobufCMessage *reply = NULL;
     int rc;
 
-    request.cluster = map->id;
-    request.node = node;
-    rc = map_change(&call, &reply, msg);
+    request.cluster = call->map->id;
+    request.node = wanted->node;
+    rc = map_change(&leader, &reply, msg);
     if (rc == 0) {
-        if (json) {
-            print_json(node, file);
-        } else {
-            (void)fprintf(file,
-                          "node %" PRIu32
-                          " is declared dead. Its data is rebuilt on other "
-                          "nodes, if there are\nenough. If it starts again, it "
-                          "rejoins the cluster.\n",
-                          node);
-        }
+        print_changed(call, wanted->node,
+                      "is declared dead. Its data is rebuilt on other nodes, "
+                      "if there are\nenough. If it starts again, it rejoins "
+                      "the cluster");
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;
@@ -287,40 +280,6 @@ static int check_room(struct rpc_client *rpc,
     return rc;
 }
 
-static const char *changed_text(Gabion__NodeChange change)
-{
-    switch (change) {
-    case GABION__NODE_CHANGE__NODE_DRAIN:
-        return "is draining: it keeps serving while its data and metadata move "
-               "away.\nRemove it when 'gabion node list' shows it as empty";
-    case GABION__NODE_CHANGE__NODE_UNDRAIN:
-        return "is no longer draining: data moves back to it";
-    case GABION__NODE_CHANGE__NODE_WEIGHT:
-        return "has a new weight: data is rebalanced in the background";
-    default:
-        return "is removed from the cluster: stop its service";
-    }
-}
-
-static void print_changed(const struct node_change_request *wanted,
-                          bool json,
-                          FILE *file)
-{
-    if (wanted->change == GABION__NODE_CHANGE__NODE_SPREAD && json) {
-        json_print(json_pack("{s:b}", "spread", true), file);
-    } else if (wanted->change == GABION__NODE_CHANGE__NODE_SPREAD) {
-        (void)fputs("Blocks and metadata replicas are assigned by host, and "
-                    "move in the background.\n'gabion rebalance' waits until "
-                    "all blocks have moved.\n",
-                    file);
-    } else if (json) {
-        print_json(wanted->node, file);
-    } else {
-        (void)fprintf(file, "node %" PRIu32 " %s.\n", wanted->node,
-                      changed_text(wanted->change));
-    }
-}
-
 static int send_change(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        Gabion__ChangeNodeRequest *request,
@@ -343,71 +302,121 @@ static int send_change(struct rpc_client *rpc,
     return rc;
 }
 
-int node_change(struct rpc_client *rpc,
-                const struct cluster_map *map,
-                const struct node_change_request *wanted,
-                bool json,
-                FILE *file,
-                struct errmsg *msg)
+/* Change the node of the call, and print `text` about it. */
+static int change_node(const struct tree_call *call,
+                       Gabion__NodeChange change,
+                       uint32_t weight,
+                       const char *text,
+                       struct errmsg *msg)
 {
+    const struct node_request *wanted = call->request;
     Gabion__ChangeNodeRequest request;
-    int rc = 0;
+    int rc;
 
     gabion__change_node_request__init(&request);
     request.node = wanted->node;
-    request.change = wanted->change;
-    if (wanted->change == GABION__NODE_CHANGE__NODE_DRAIN) {
-        rc = check_room(rpc, map, wanted->node, msg);
-    } else if (wanted->change == GABION__NODE_CHANGE__NODE_WEIGHT) {
-        rc = resolve_weight(rpc, map, &wanted->weight, &request.weight, msg);
-        if (request.weight == 0) {
-            request.change = GABION__NODE_CHANGE__NODE_WEIGH_DISK;
-        }
-    }
+    request.change = change;
+    request.weight = weight;
+    rc = send_change(call->rpc, call->map, &request, msg);
     if (rc == 0) {
-        rc = send_change(rpc, map, &request, msg);
+        print_changed(call, wanted->node, text);
     }
-    if (rc == 0) {
-        print_changed(wanted, json, file);
+    return rc;
+}
+
+int node_drain(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct node_request *wanted = call->request;
+    int rc;
+
+    if (tree_call_has(call, "cancel")) {
+        return change_node(call, GABION__NODE_CHANGE__NODE_UNDRAIN, 0,
+                           "is no longer draining: data moves back to it", msg);
+    }
+    rc = check_room(call->rpc, call->map, wanted->node, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    return change_node(
+        call, GABION__NODE_CHANGE__NODE_DRAIN, 0,
+        "is draining: it keeps serving while its data and metadata move "
+        "away.\nRemove it when 'gabion node list' shows it as empty",
+        msg);
+}
+
+int node_weight(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct node_request *wanted = call->request;
+    uint32_t weight;
+    int rc =
+        resolve_weight(call->rpc, call->map, &wanted->weight, &weight, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    return change_node(
+        call,
+        weight != 0 ? GABION__NODE_CHANGE__NODE_WEIGHT
+                    : GABION__NODE_CHANGE__NODE_WEIGH_DISK,
+        weight, "has a new weight: data is rebalanced in the background", msg);
+}
+
+int node_remove(const struct tree_call *call, struct errmsg *msg)
+{
+    return change_node(call, GABION__NODE_CHANGE__NODE_REMOVE, 0,
+                       "is removed from the cluster: stop its service", msg);
+}
+
+int node_spread(const struct tree_call *call, struct errmsg *msg)
+{
+    Gabion__ChangeNodeRequest request;
+    int rc;
+
+    gabion__change_node_request__init(&request);
+    request.change = GABION__NODE_CHANGE__NODE_SPREAD;
+    rc = send_change(call->rpc, call->map, &request, msg);
+    if (rc == 0 && call->json) {
+        json_print(json_pack("{s:b}", "spread", true), call->file);
+    } else if (rc == 0) {
+        (void)fputs("Blocks and metadata replicas are assigned by host, and "
+                    "move in the background.\n'gabion rebalance' waits until "
+                    "all blocks have moved.\n",
+                    call->file);
     }
     return rc;
 }
 
 /* -------------------------------------------------------------------- zone */
 
-static void print_zone(const struct invocation *invocation,
-                       const struct zone *zone)
+static void print_zone(const struct tree_call *call, const struct zone *zone)
 {
-    const struct arguments *arguments = invocation->arguments;
     char text[ZONE_NAME_SIZE];
 
     (void)zone_print(zone->number, zone->name, text);
-    if (arguments->json) {
-        json_print(json_pack("{s:s}", "zone", text), invocation->file);
+    if (call->json) {
+        json_print(json_pack("{s:s}", "zone", text), call->file);
         return;
     }
-    for (size_t i = 0; i + 1 < arguments->n_words; i++) {
-        (void)fprintf(invocation->file, "%s%s", i > 0 ? ", " : "",
-                      arguments->words[i]);
+    for (size_t i = 0; i + 1 < call->n_operands; i++) {
+        (void)fprintf(call->file, "%s%s", i > 0 ? ", " : "", call->operands[i]);
     }
-    (void)fprintf(invocation->file,
+    (void)fprintf(call->file,
                   ": now in %s%s. Data moves in the background, and\n"
                   "'gabion rebalance' waits for it.\n",
                   zone->number != 0 ? "zone " : "no zone", text);
 }
 
-int node_zone(const struct invocation *invocation, struct errmsg *msg)
+int node_zone(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
-    const struct cluster_map *map = invocation->map;
+    const struct cluster_map *map = call->map;
     bool is_chosen[PLACEMENT_NODES_MAX] = { false };
     uint32_t nodes[PLACEMENT_NODES_MAX];
     Gabion__ChangeNodeRequest request;
     struct zone zone;
-    int rc = zone_parse(arguments->words[arguments->n_words - 1], &zone, msg);
+    int rc = zone_parse(call->operands[call->n_operands - 1], &zone, msg);
 
-    for (size_t i = 0; i + 1 < arguments->n_words && rc == 0; i++) {
-        rc = node_name_mark(map, arguments->words[i], is_chosen, msg);
+    for (size_t i = 0; i + 1 < call->n_operands && rc == 0; i++) {
+        rc = node_name_mark(map, call->operands[i], is_chosen, msg);
     }
     if (rc != 0) {
         return rc;
@@ -422,9 +431,9 @@ int node_zone(const struct invocation *invocation, struct errmsg *msg)
     request.zoned = nodes;
     request.zone = zone.number;
     request.zone_name = zone.name;
-    rc = send_change(invocation->rpc, map, &request, msg);
+    rc = send_change(call->rpc, map, &request, msg);
     if (rc == 0) {
-        print_zone(invocation, &zone);
+        print_zone(call, &zone);
     }
     return rc;
 }

@@ -5,10 +5,11 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/tree_command.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
-#include "ctl/invocation.h"
+#include "ctl/host_setup.h"
 #include "ctl/status/status.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
@@ -36,41 +37,40 @@ MUST_CHECK int node_add_one(struct rpc_client *rpc,
                             uint32_t *ret_id,
                             struct errmsg *msg);
 
-/* The functions below print the change, as text or as one JSON object with the
- * node's id. */
+/* The tree_call.request of `gabion node`. What was not given is 0. */
+struct node_request {
+    uint32_t node;
+    uint32_t n_disks;        /* add, token */
+    uint32_t duration_s;     /* token, maintenance */
+    char *address;           /* add; owned by the call */
+    struct zone zone;        /* add */
+    struct weight weight;    /* add, weight */
+    const char *token;       /* join; owned by the call */
+    struct host_disks disks; /* join */
+    struct host_setup setup; /* join */
+};
+
+/* The functions below are a tree_command.run. They print the change, as text or
+ * as one JSON object. */
 
 /* Add the nodes of a host and print how to start them, with a join token if the
  * authority is at hand. Errors: those of node_add_one() and join_make_token()
  */
-MUST_CHECK int node_add(const struct invocation *invocation,
-                        struct errmsg *msg);
+MUST_CHECK int node_add(const struct tree_call *call, struct errmsg *msg);
 
 /* Put hosts into a zone. Errors: those of node_add_one(); -EINVAL the operands
  * are wrong */
-MUST_CHECK int node_zone(const struct invocation *invocation,
-                         struct errmsg *msg);
+MUST_CHECK int node_zone(const struct tree_call *call, struct errmsg *msg);
 
 /* Declare a node dead. Errors: those of node_add() */
-MUST_CHECK int node_dead(struct rpc_client *rpc,
-                         const struct cluster_map *map,
-                         uint32_t node,
-                         bool json,
-                         FILE *file,
-                         struct errmsg *msg);
+MUST_CHECK int node_dead(const struct tree_call *call, struct errmsg *msg);
 
-/* A requested change of a node. */
-struct node_change_request {
-    uint32_t node;
-    Gabion__NodeChange change;
-    struct weight weight; /* for NODE_WEIGHT */
-};
+/* Drain a node, or with --cancel stop that. Errors: those of node_add_one();
+ * -ENOSPC the other nodes are too few or too full */
+MUST_CHECK int node_drain(const struct tree_call *call, struct errmsg *msg);
 
-/* Drain a node, change its weight or remove it; or, with NODE_SPREAD, spread
- * the data of all nodes over the hosts. Errors: those of node_add(); -ENOSPC
- * the other nodes are too few or too full */
-MUST_CHECK int node_change(struct rpc_client *rpc,
-                           const struct cluster_map *map,
-                           const struct node_change_request *wanted,
-                           bool json,
-                           FILE *file,
-                           struct errmsg *msg);
+/* Change a node's weight; remove a node; spread the data of all nodes over the
+ * hosts. Errors: those of node_add_one() */
+MUST_CHECK int node_weight(const struct tree_call *call, struct errmsg *msg);
+MUST_CHECK int node_remove(const struct tree_call *call, struct errmsg *msg);
+MUST_CHECK int node_spread(const struct tree_call *call, struct errmsg *msg);

@@ -1,5 +1,4 @@
-#include "ctl/path_policy.h"
-
+/* `gabion policy`: how the files of a mount are stored. */
 #include <errno.h>
 #include <fts.h>
 #include <inttypes.h>
@@ -9,6 +8,9 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "cli/argument_values.h"
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
@@ -58,10 +60,14 @@ static void explain(const char *path, int error, struct errmsg *msg)
     }
 }
 
-int path_policy_show(const char *path,
-                     bool json,
-                     FILE *file,
-                     struct errmsg *msg)
+/* Print the policy of a file or directory on a mount.
+ *
+ * Errors, described in `msg`: -EOPNOTSUPP `path` is not on a Gabion mount;
+ * others of getxattr(2) */
+static int path_policy_show(const char *path,
+                            bool json,
+                            FILE *file,
+                            struct errmsg *msg)
 {
     char text[64] = "";
     ssize_t length = getxattr(path, NAME, text, sizeof text - 1);
@@ -240,12 +246,20 @@ static void set_trash(const char *path,
     }
 }
 
-int path_policy_set(const char *path,
-                    const char *policy,
-                    bool recursive,
-                    const char *identity,
-                    FILE *errors,
-                    struct errmsg *msg)
+/* Set the policy of `path` to `policy`, which is "default" or text that
+ * policy_parse() reads. With `recursive`, also set it on everything in the
+ * directory. Entries that cannot be changed are reported to `errors`, and the
+ * others are still changed. The directory's trash is included if `identity`, a
+ * file or NULL, gives access to it.
+ *
+ * Errors, described in `msg`: those of path_policy_show(); the setxattr(2)
+ * error of one of the entries; those of trash_follow_policy() */
+static int path_policy_set(const char *path,
+                           const char *policy,
+                           bool recursive,
+                           const char *identity,
+                           FILE *errors,
+                           struct errmsg *msg)
 {
     char copy[PATH_MAX];
     int rc = set_one(path, policy, msg);
@@ -270,3 +284,80 @@ int path_policy_set(const char *path,
     }
     return rc;
 }
+
+/* Policies are read and set through a mount. Only -R needs an identity, for the
+ * trash. */
+static int check(struct tree_call *call, struct errmsg *msg)
+{
+    const char *policy = call->operands[1];
+    bool is_recursive = tree_call_has(call, "R");
+
+    call->flags |= is_recursive ? TREE_SEEDS_OPTIONAL : TREE_LOCAL;
+    if (policy != NULL) {
+        return argument_check_policy(call, policy, msg);
+    }
+    return is_recursive ? argument_refuse("-R needs a policy to set", msg) : 0;
+}
+
+static int run(const struct tree_call *call, struct errmsg *msg)
+{
+    const char *path = call->operands[0];
+    const char *policy = call->operands[1];
+    int rc = 0;
+
+    if (policy != NULL) {
+        rc = path_policy_set(path, policy, tree_call_has(call, "R"),
+                             call->identity, stderr, msg);
+    }
+    if (rc == 0 && (policy == NULL || call->json)) {
+        rc = path_policy_show(path, call->json, call->file, msg);
+    }
+    return rc;
+}
+
+/* clang-format off */
+static const char help[] =
+    "gabion policy PATH [--json]\n"
+    "gabion policy PATH POLICY [-R]\n"
+    "\n"
+    "Show or set the storage policy of a file or directory on a mount. New files\n"
+    "inherit the policy of their directory. When a file's policy changes, its data is\n"
+    "converted in the background. A policy is refused if the cluster has too few\n"
+    "nodes for it. Files of up to 16 KiB are stored with the metadata at first, and\n"
+    "by their policy once they have been idle for the setting rewrite_after.\n"
+    "\n"
+    "Policies:\n"
+    "  ec:K+M    erasure coding with K data and M parity blocks on K+M nodes;\n"
+    "            survives M failures and uses (K+M)/K times the file size\n"
+    "  copies:N  replication on N nodes; survives N-1 failures\n"
+    "  default   the cluster's policy: see gabion config\n"
+    "\n"
+    "Append \",zstd\" to compress file contents. Data that does not compress is\n"
+    "stored as it is. Mounts of release 0.1 cannot read compressed files.\n"
+    "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
+    "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
+    "\n"
+    "Options:\n"
+    "  -R               also set the policy of everything below the directory; with\n"
+    "                   an administrator's identity, also in its trash\n" JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion policy /mnt/gabion/db copies:3\n"
+    "  gabion policy /mnt/gabion/src default,zstd\n"
+    "  gabion policy /mnt/gabion/letters default,encrypted -R\n";
+/* clang-format on */
+
+const struct tree_group policy_group = {
+    .name = "policy",
+    .summary =
+        "show or set erasure coding, replication and encryption of a path",
+    .help = help,
+    .flags = TREE_PRECHECKED,
+    .command = { .required = { "a path on a Gabion mount" },
+                 .n_optional = 1,
+                 .options = { "R" },
+                 .check = check,
+                 .run = run },
+};

@@ -1,13 +1,19 @@
-#include "ctl/s3_user.h"
-
+/* `gabion s3 user`: managing the access keys of S3 users.
+ *
+ * The functions that print a user print the secret key as well, except for
+ * s3_user_list(). All errors are described in `msg`, and include those of
+ * map_change() and shard_call(). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
+#include "ctl/client_command.h"
 #include "ctl/util/json.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
@@ -26,14 +32,14 @@ static bool is_user(const struct cluster_client_entry *client)
     return !client->is_removed && client->s3.access_key[0] != '\0';
 }
 
-static int find_user(const struct s3_user_command *command,
+static int find_user(const struct tree_call *call,
                      const struct cluster_client_entry **ret_client,
                      struct errmsg *msg)
 {
-    if (client_find(command->map, command->name, ret_client, NULL) != 0 ||
+    if (client_find(call->map, call->operands[0], ret_client, NULL) != 0 ||
         !is_user(*ret_client)) {
         errmsg_set(msg, "S3 user '%s' does not exist: see gabion s3 user list",
-                   command->name);
+                   call->operands[0]);
         return -ENOENT;
     }
     return 0;
@@ -41,7 +47,7 @@ static int find_user(const struct s3_user_command *command,
 
 /* Read an inode. On success the caller frees `*ret_reply`, whose only entry
  * reports no error. */
-static int inspect(const struct s3_user_command *command,
+static int inspect(const struct tree_call *call,
                    uint64_t ino,
                    Gabion__InspectReply **ret_reply,
                    struct errmsg *msg)
@@ -50,7 +56,7 @@ static int inspect(const struct s3_user_command *command,
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *queries[] = { &query };
     const struct call_spec spec = {
-        .shard = command->map->slot_shard[ino_slot(ino)],
+        .shard = call->map->slot_shard[ino_slot(ino)],
         .method = "/gabion.Meta/Inspect",
         .request = &request.base,
         .reply_type = &gabion__inspect_reply__descriptor,
@@ -59,11 +65,11 @@ static int inspect(const struct s3_user_command *command,
     int rc;
 
     query.ino = ino;
-    request.cluster = command->map->id;
+    request.cluster = call->map->id;
     request.shard = spec.shard;
     request.query = queries;
     request.n_query = 1;
-    rc = shard_call(command->rpc, command->map, &spec, &message, msg);
+    rc = shard_call(call->rpc, call->map, &spec, &message, msg);
     if (rc != 0) {
         return rc;
     }
@@ -81,12 +87,12 @@ static int inspect(const struct s3_user_command *command,
 /* ------------------------------------------------------- the master secret */
 
 /* Errors: -ENOKEY the cluster has none yet */
-static int read_master(const struct s3_user_command *command,
+static int read_master(const struct tree_call *call,
                        struct access_key_master *ret_master,
                        struct errmsg *msg)
 {
     Gabion__InspectReply *reply;
-    int rc = inspect(command, ROOT_INO, &reply, msg);
+    int rc = inspect(call, ROOT_INO, &reply, msg);
 
     if (rc == -EACCES) {
         errmsg_set(msg,
@@ -107,11 +113,10 @@ static int read_master(const struct s3_user_command *command,
 }
 
 /* Errors: -EUCLEAN the cluster has one already */
-static int create_master(const struct s3_user_command *command,
-                         struct errmsg *msg)
+static int create_master(const struct tree_call *call, struct errmsg *msg)
 {
-    struct shard_session session = { .rpc = command->rpc,
-                                     .map = command->map,
+    struct shard_session session = { .rpc = call->rpc,
+                                     .map = call->map,
                                      .purpose = "store the master secret" };
     Gabion__Annotate body = GABION__ANNOTATE__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -137,7 +142,7 @@ static int create_master(const struct s3_user_command *command,
 
 /* Wait until the cluster supports S3 users, and read its master secret, which
  * the first caller creates. */
-static int prepare_cluster(struct s3_user_command *command,
+static int prepare_cluster(struct tree_call *call,
                            struct access_key_master *ret_master,
                            struct errmsg *msg)
 {
@@ -147,24 +152,24 @@ static int prepare_cluster(struct s3_user_command *command,
     while (true) {
         int rc = -EOPNOTSUPP;
 
-        if (command->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
-            rc = read_master(command, ret_master, msg);
+        if (call->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
+            rc = read_master(call, ret_master, msg);
         }
         if (rc == -ENOKEY) {
-            rc = create_master(command, msg);
+            rc = create_master(call, msg);
             if (rc == 0 || rc == -EUCLEAN) {
-                rc = read_master(command, ret_master, msg);
+                rc = read_master(call, ret_master, msg);
             }
         }
         if (rc != -EOPNOTSUPP) {
             return rc;
         }
         if (backoff_wait(&backoff) != 0 ||
-            newest_map(command->rpc, &command->map) != 0) {
+            newest_map(call->rpc, &call->map) != 0) {
             errmsg_set(msg,
                        "S3 users need feature level %u, but the cluster is at "
                        "level %" PRIu32 ": upgrade and start all nodes",
-                       FEATURE_LEVEL_WHOLE_FILES, command->map->feature_level);
+                       FEATURE_LEVEL_WHOLE_FILES, call->map->feature_level);
             return rc;
         }
     }
@@ -182,7 +187,7 @@ static json_t *user_json(const struct cluster_client_entry *client)
     return object;
 }
 
-static int print_keys(const struct s3_user_command *command,
+static int print_keys(const struct tree_call *call,
                       const struct cluster_client_entry *client,
                       const struct access_key_master *master,
                       struct errmsg *msg)
@@ -192,29 +197,30 @@ static int print_keys(const struct s3_user_command *command,
 
     if (rc != 0) {
         errmsg_set(msg, "cannot derive the secret key: %s", err_text(rc));
-    } else if (command->json) {
+    } else if (call->json) {
         json_t *object = user_json(client);
 
         json_put(&object, "secret_key", json_text(secret));
-        json_print(object, command->file);
+        json_print(object, call->file);
     } else {
-        (void)fprintf(command->file,
+        (void)fprintf(call->file,
                       "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
                       client->s3.access_key, secret);
     }
     return rc;
 }
 
-int s3_user_show(struct s3_user_command *command, struct errmsg *msg)
+/* Print the user. Errors: -ENOENT */
+static int s3_user_show(const struct tree_call *call, struct errmsg *msg)
 {
     const struct cluster_client_entry *client;
     struct access_key_master master;
-    int rc = find_user(command, &client, msg);
+    int rc = find_user(call, &client, msg);
 
     if (rc == 0) {
-        rc = read_master(command, &master, msg);
+        rc = read_master(call, &master, msg);
     }
-    return rc == 0 ? print_keys(command, client, &master, msg) : rc;
+    return rc == 0 ? print_keys(call, client, &master, msg) : rc;
 }
 
 static int compare_names(const void *a, const void *b)
@@ -232,9 +238,10 @@ static void print_user(const struct cluster_client_entry *client, FILE *file)
     client_print_settings(client, file);
 }
 
-int s3_user_list(const struct s3_user_command *command, struct errmsg *msg)
+/* Print all users in the order of their names. Errors: -ENOMEM */
+static int s3_user_list(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct cluster_map *map = command->map;
+    const struct cluster_map *map = call->map;
     struct cluster_client_entry *users =
         calloc(map->n_clients + 1, sizeof *users);
     json_t *array;
@@ -250,16 +257,16 @@ int s3_user_list(const struct s3_user_command *command, struct errmsg *msg)
         }
     }
     qsort(users, n, sizeof *users, compare_names);
-    array = command->json ? json_array() : NULL;
+    array = call->json ? json_array() : NULL;
     for (size_t i = 0; i < n; i++) {
-        if (command->json) {
+        if (call->json) {
             json_append(&array, user_json(&users[i]));
         } else {
-            print_user(&users[i], command->file);
+            print_user(&users[i], call->file);
         }
     }
-    if (command->json) {
-        json_print(json_pack("{s:o}", "users", array), command->file);
+    if (call->json) {
+        json_print(json_pack("{s:o}", "users", array), call->file);
     }
     free(users);
     return 0;
@@ -268,7 +275,7 @@ int s3_user_list(const struct s3_user_command *command, struct errmsg *msg)
 /* ----------------------------------------------------------------- changes */
 
 /* Give the client a new key with the owner in `user`, and print it. */
-static int issue_key(const struct s3_user_command *command,
+static int issue_key(const struct tree_call *call,
                      const struct cluster_client_entry *client,
                      const struct cluster_s3_user *user,
                      const struct access_key_master *master,
@@ -283,8 +290,8 @@ static int issue_key(const struct s3_user_command *command,
         errmsg_set(msg, "cannot generate an access key: %s", err_text(rc));
         return rc;
     }
-    rc = client_set_s3(command->rpc, command->map, client, &changed.s3, msg);
-    return rc == 0 ? print_keys(command, &changed, master, msg) : rc;
+    rc = client_set_s3(call->rpc, call->map, client, &changed.s3, msg);
+    return rc == 0 ? print_keys(call, &changed, master, msg) : rc;
 }
 
 /* Check that an existing client can become the user that `wanted` describes. */
@@ -315,7 +322,7 @@ static int check_client(const struct cluster_client_entry *client,
 }
 
 /* Take the owner of the client's directory, unless that is root. */
-static int inherit_owner(const struct s3_user_command *command,
+static int inherit_owner(const struct tree_call *call,
                          const struct cluster_client_entry *client,
                          struct cluster_s3_user *user,
                          struct errmsg *msg)
@@ -326,7 +333,7 @@ static int inherit_owner(const struct s3_user_command *command,
     if (client->confines.root == 0) {
         return 0;
     }
-    rc = inspect(command, client->confines.root, &reply, msg);
+    rc = inspect(call, client->confines.root, &reply, msg);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
@@ -339,7 +346,7 @@ static int inherit_owner(const struct s3_user_command *command,
 }
 
 /* Add a client whose new directory, if any, belongs to `user`. */
-static int add_client(struct s3_user_command *command,
+static int add_client(struct tree_call *call,
                       const struct client_new *wanted,
                       const struct cluster_s3_user *user,
                       const struct cluster_client_entry **ret_client,
@@ -351,24 +358,32 @@ static int add_client(struct s3_user_command *command,
     client.has_owner = true;
     client.uid = user->uid;
     client.gid = user->gid;
-    rc = client_add_without_identity(command->rpc, command->map, &client, msg);
+    rc = client_add_without_identity(call->rpc, call->map, &client, msg);
     if (rc != 0) {
         return rc;
     }
-    if (newest_map(command->rpc, &command->map) != 0 ||
-        client_find(command->map, command->name, ret_client, NULL) != 0) {
+    if (newest_map(call->rpc, &call->map) != 0 ||
+        client_find(call->map, call->operands[0], ret_client, NULL) != 0) {
         errmsg_set(msg,
                    "client '%s' was added but has no key yet: repeat the "
                    "command",
-                   command->name);
+                   call->operands[0]);
         return -EHOSTUNREACH;
     }
     return 0;
 }
 
-int s3_user_add(struct s3_user_command *command,
-                const struct client_new *client,
-                struct errmsg *msg)
+/* Give a client an access key and print the user. If no client has the name,
+ * add one as `client` describes it, without an identity. The owner in `client`
+ * becomes the owner of the user's files. Its default is the owner of the
+ * client's directory, or nobody if there is none or it belongs to root.
+ *
+ * Errors: -EEXIST      The user exists, or the client exists with restrictions
+ *                      other than the requested ones.
+ *         -EOPNOTSUPP  The cluster's feature level is too low. */
+static int s3_user_add(struct tree_call *call,
+                       const struct client_new *client,
+                       struct errmsg *msg)
 {
     struct cluster_s3_user user = {
         .uid = client->has_owner ? client->uid : NOBODY,
@@ -376,42 +391,128 @@ int s3_user_add(struct s3_user_command *command,
     };
     const struct cluster_client_entry *entry;
     struct access_key_master master;
-    int rc = prepare_cluster(command, &master, msg);
+    int rc = prepare_cluster(call, &master, msg);
 
     if (rc != 0) {
         return rc;
     }
     user.owns_client =
-        client_find(command->map, command->name, &entry, NULL) != 0;
-    rc = user.owns_client ? add_client(command, client, &user, &entry, msg)
+        client_find(call->map, call->operands[0], &entry, NULL) != 0;
+    rc = user.owns_client ? add_client(call, client, &user, &entry, msg)
                           : check_client(entry, client, msg);
     if (rc == 0 && !client->has_owner) {
-        rc = inherit_owner(command, entry, &user, msg);
+        rc = inherit_owner(call, entry, &user, msg);
     }
-    return rc == 0 ? issue_key(command, entry, &user, &master, msg) : rc;
+    return rc == 0 ? issue_key(call, entry, &user, &master, msg) : rc;
 }
 
-int s3_user_rotate(struct s3_user_command *command, struct errmsg *msg)
+/* Replace the user's key pair and print the user. Errors: -ENOENT */
+static int s3_user_rotate(const struct tree_call *call, struct errmsg *msg)
 {
     const struct cluster_client_entry *client;
     struct access_key_master master;
-    int rc = find_user(command, &client, msg);
+    int rc = find_user(call, &client, msg);
 
     if (rc == 0) {
-        rc = read_master(command, &master, msg);
+        rc = read_master(call, &master, msg);
     }
-    return rc == 0 ? issue_key(command, client, &client->s3, &master, msg) : rc;
+    return rc == 0 ? issue_key(call, client, &client->s3, &master, msg) : rc;
 }
 
-int s3_user_remove(struct s3_user_command *command, struct errmsg *msg)
+/* Revoke the user's key, and remove the client if s3_user_add() has added it.
+ * Errors: -ENOENT */
+static int s3_user_remove(const struct tree_call *call, struct errmsg *msg)
 {
     const struct cluster_client_entry *client;
-    int rc = find_user(command, &client, msg);
+    int rc = find_user(call, &client, msg);
 
     if (rc != 0) {
         return rc;
     }
     return client->s3.owns_client
-               ? client_remove(command->rpc, command->map, client->name, msg)
-               : client_set_s3(command->rpc, command->map, client, NULL, msg);
+               ? client_remove(call->rpc, call->map, client->name, msg)
+               : client_set_s3(call->rpc, call->map, client, NULL, msg);
 }
+
+/* s3_user_add() replaces the map of its call by newer ones. */
+static int run_add(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct client_request *request = call->request;
+    struct tree_call copy = *call;
+    int rc;
+
+    copy.map = cluster_map_ref(call->map);
+    rc = s3_user_add(&copy, &request->client, msg);
+    cluster_map_unref(copy.map);
+    return rc;
+}
+
+/* clang-format off */
+static const char help[] =
+    "gabion s3 user list [--json]\n"
+    "gabion s3 user add NAME [--owner USER] [--path DIR] [--mode ro|rw]\n"
+    "                   [--squash root|all] [--json]\n"
+    "gabion s3 user show NAME [--json]\n"
+    "gabion s3 user rotate NAME [--json]\n"
+    "gabion s3 user remove NAME\n"
+    "\n"
+    "Manage the users of the S3 gateway, gabion-s3. A user is a client that has an\n"
+    "access key. The client's restrictions and rate limits apply to its S3 requests\n"
+    "as to its mounts, and gabion client remove revokes both. Changes reach all\n"
+    "gateways within seconds.\n"
+    "\n"
+    "Commands:\n"
+    "  list    list the users with their access keys and restrictions\n"
+    "  add     give the client NAME a key pair, and print it. If there is no such\n"
+    "          client, add one\n"
+    "  show    print a user's access key and secret key\n"
+    "  rotate  replace a user's key pair, and print the new one. The old one and its\n"
+    "          presigned URLs stop working\n"
+    "  remove  revoke a user's keys, and remove the client if s3 user add created it.\n"
+    "          Its buckets stay; a new client of the same name does not own them\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Options of add:\n"
+    "  --owner USER[:GROUP]\n"
+    "                   owner of the user's files on a mount: numeric ids, or names\n"
+    "                   on this machine (default: the owner of the client's own\n"
+    "                   directory unless that is root, otherwise nobody)\n"
+    "  --path DIR       restrict a new client to the buckets and keys at or below\n"
+    "                   DIR, such as /buckets/www. DIR is created if it is missing\n"
+    "  --mode ro|rw     allow read-only or read-write access (default: rw)\n"
+    "  --squash root|all\n"
+    "                   map the owner root, or any owner, to nobody (65534)\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples, with GABION_CLUSTER set:\n"
+    "  export $(gabion s3 user add ann --owner 1000)\n"
+    "  gabion s3 user add web --path /buckets/www --mode ro\n"
+    "  gabion client limit web --ops 500 --bytes 20M\n";
+/* clang-format on */
+
+static const struct tree_command subcommands[] = {
+    { "list", .run = s3_user_list },
+    { "add", .required = { "the user name" },
+      .options = { "path=", "owner=", "mode=", "squash=" },
+      .parse_operand = client_parse_name, .run = run_add },
+    { "show", .required = { "the user name" },
+      .parse_operand = client_parse_name, .run = s3_user_show },
+    { "rotate", .required = { "the user name" },
+      .parse_operand = client_parse_name, .run = s3_user_rotate },
+    { "remove", .required = { "the user name" },
+      .parse_operand = client_parse_name, .run = s3_user_remove },
+    { 0 },
+};
+
+const struct tree_group s3_group = {
+    .name = "s3",
+    .summary = "list, add, rotate and remove the users of the S3 gateway",
+    .help = help,
+    .flags = TREE_PRECHECKED,
+    .subcommands = subcommands,
+    .infix = "user",
+    .parsers = client_parsers,
+    .request_size = sizeof(struct client_request),
+};

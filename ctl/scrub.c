@@ -1,11 +1,13 @@
-#include "ctl/scrub.h"
-
+/* `gabion scrub`: showing and starting the nodes' verification of their
+ * blocks. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
 #include "ctl/util/json.h"
@@ -13,6 +15,11 @@
 #include "proto/block.pb-c.h"
 
 #define POLL_NS 500000000
+
+struct scrub_options {
+    bool now;            /* begin a pass and wait for its end */
+    bool allow_deletion; /* end the nodes' mass-deletion alarms */
+};
 
 /* The result from one node. */
 struct report {
@@ -238,46 +245,81 @@ static void print_json(const struct cluster_map *map,
     json_print(json_pack("{s:o}", "nodes", nodes), file);
 }
 
-enum scrub_result scrub_nodes(struct rpc_client *rpc,
-                              const struct cluster_map *map,
-                              const struct scrub_options *options,
-                              FILE *progress,
-                              FILE *file)
+static int run(const struct tree_call *call, struct errmsg *msg)
 {
+    const struct scrub_options options = {
+        tree_call_has(call, "now"), tree_call_has(call, "allow-deletion")
+    };
+    const struct cluster_map *map = call->map;
     struct report *reports = calloc(map->n_nodes, sizeof *reports);
-    enum scrub_result result = SCRUB_CLEAN;
+    int result = TREE_EXIT_SUCCESS;
     struct progress shown;
 
     if (reports == NULL) {
-        return SCRUB_INCOMPLETE;
+        errmsg_set(msg, "%s", err_text(ENOMEM));
+        return -EHOSTUNREACH;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        query_node(rpc, map, &map->nodes[i], options, &reports[i]);
+        query_node(call->rpc, map, &map->nodes[i], &options, &reports[i]);
     }
-    if (options->now) {
-        progress_init(&shown, progress);
-        wait_for_end(rpc, map, reports, &shown);
-        if (compare_replicas(rpc, map, reports) != 0) {
-            result = SCRUB_INCOMPLETE;
+    if (options.now) {
+        progress_init(&shown, call->progress);
+        wait_for_end(call->rpc, map, reports, &shown);
+        if (compare_replicas(call->rpc, map, reports) != 0) {
+            result = TREE_EXIT_CRITICAL;
         }
     }
-    if (options->json) {
-        print_json(map, reports, file);
+    if (call->json) {
+        print_json(map, reports, call->file);
     } else {
-        print(map, reports, file);
-        print_alarms(map, reports, options->allow_deletion, file);
+        print(map, reports, call->file);
+        print_alarms(map, reports, options.allow_deletion, call->file);
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         const Gabion__ScrubReply *reply = reports[i].reply;
 
         if (reply == NULL) {
-            result = is_expected(&map->nodes[i]) ? SCRUB_INCOMPLETE : result;
+            result = is_expected(&map->nodes[i]) ? TREE_EXIT_CRITICAL : result;
         } else if ((reply->n_damaged > 0 || reports[i].differing != 0) &&
-                   result == SCRUB_CLEAN) {
-            result = SCRUB_DAMAGED;
+                   result == TREE_EXIT_SUCCESS) {
+            result = TREE_EXIT_FAILURE;
         }
         gabion__scrub_reply__free_unpacked(reports[i].reply, NULL);
     }
     free(reports);
     return result;
 }
+
+/* clang-format off */
+static const char help[] =
+    "gabion scrub [--now] [--allow-deletion] [--json]\n"
+    "\n"
+    "Show the progress and results of each node's scrub. Nodes verify the checksums\n"
+    "of all their blocks automatically, once per `scrub_period` (gabion config).\n"
+    "\n"
+    "Columns:\n"
+    "  damaged  corrupt blocks, which the cluster rebuilds\n"
+    "  orphans  deleted blocks that no file has ever used\n"
+    "  surplus  deleted copies of blocks that have moved to another node\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS
+    "  --now            scrub at full speed, compare the replicas of each metadata\n"
+    "                   shard, and wait; progress is shown on standard error\n"
+    "  --allow-deletion\n"
+    "                   clear a mass-deletion alarm. A node keeps its orphans if they\n"
+    "                   exceed 5 % of its blocks, in case metadata was lost. Check\n"
+    "                   that no files are missing before you use this option\n" JSON_OPTION
+    "\n"
+    "Exit status: 0 clean; 1 damage found and being repaired; 2 a node is\n"
+    "unreachable; 3 usage error.\n"
+    "\n"
+    "Example:\n"
+    "  gabion scrub --now --cluster host1 || gabion repair --cluster host1\n";
+/* clang-format on */
+
+const struct tree_group scrub_group = {
+    .name = "scrub",
+    .summary = "show or start the nodes' checksum verification",
+    .help = help,
+    .command = { .options = { "now", "allow-deletion" }, .run = run },
+};

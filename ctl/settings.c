@@ -1,10 +1,11 @@
-#include "ctl/settings.h"
-
+/* `gabion config`: the settings of the running cluster. */
 #include <errno.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/consent.h"
+#include "cli/help_options.h"
 #include "common/object/policy.h"
-#include "ctl/util/consent.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/cluster_settings.h"
@@ -29,53 +30,55 @@ static void print_line(Gabion__Setting setting, uint64_t value, FILE *file)
                   cluster_setting_print(setting, value).text);
 }
 
-int settings_get(const struct invocation *invocation, struct errmsg *msg)
+/* Print the settings that the operands name, or all, as "name = value" lines.
+ * Of a single setting only the value is printed. Errors: -EINVAL no such
+ * setting, described in `msg` */
+static int settings_get(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
     bool is_named[CLUSTER_SETTING_LAST + 1] = { false };
     json_t *object;
 
-    for (size_t i = 0; i < arguments->n_words; i++) {
+    for (size_t i = 0; i < call->n_operands; i++) {
         Gabion__Setting setting;
-        int rc = cluster_setting_find(arguments->words[i], &setting, msg);
+        int rc = cluster_setting_find(call->operands[i], &setting, msg);
 
         if (rc != 0) {
             return rc;
         }
         is_named[setting] = true;
     }
-    object = arguments->json ? json_object() : NULL;
+    object = call->json ? json_object() : NULL;
     for (int i = CLUSTER_SETTING_FIRST; i <= CLUSTER_SETTING_LAST; i++) {
         Gabion__Setting setting = (Gabion__Setting)i;
-        uint64_t value = cluster_setting_get(invocation->map, setting);
+        uint64_t value = cluster_setting_get(call->map, setting);
 
-        if (arguments->n_words > 0 && !is_named[i]) {
+        if (call->n_operands > 0 && !is_named[i]) {
             continue;
         }
-        if (arguments->json) {
+        if (call->json) {
             put_json(&object, setting, value);
-        } else if (arguments->n_words == 1) {
-            (void)fprintf(invocation->file, "%s\n",
+        } else if (call->n_operands == 1) {
+            (void)fprintf(call->file, "%s\n",
                           cluster_setting_print(setting, value).text);
         } else {
-            print_line(setting, value, invocation->file);
+            print_line(setting, value, call->file);
         }
     }
-    if (arguments->json) {
-        json_print(object, invocation->file);
+    if (call->json) {
+        json_print(object, call->file);
     }
     return 0;
 }
 
-static int join_words(const struct arguments *arguments,
+static int join_words(const struct tree_call *call,
                       char line[LINE_SIZE],
                       struct errmsg *msg)
 {
     size_t length = 0;
 
-    for (size_t i = 0; i < arguments->n_words; i++) {
+    for (size_t i = 0; i < call->n_operands; i++) {
         length += (size_t)snprintf(line + length, LINE_SIZE - length, "%s%s",
-                                   i > 0 ? " " : "", arguments->words[i]);
+                                   i > 0 ? " " : "", call->operands[i]);
         if (length >= LINE_SIZE) {
             errmsg_set(msg, "the setting is longer than %u characters",
                        LINE_SIZE - 1);
@@ -140,12 +143,15 @@ static int confirm(const Gabion__SetSetting *change,
     return consent_ask(warning.text, yes, msg);
 }
 
-int settings_set(const struct invocation *invocation, struct errmsg *msg)
+/* Change a setting and print it. The operands are "NAME VALUE" or
+ * "NAME = VALUE", split into words in any way.
+ * Errors, described in `msg`: -EINVAL; those of map_change_administer() */
+static int settings_set(const struct tree_call *call, struct errmsg *msg)
 {
     Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetSetting change = GABION__SET_SETTING__INIT;
     char line[LINE_SIZE] = "";
-    int rc = join_words(invocation->arguments, line, msg);
+    int rc = join_words(call, line, msg);
 
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
     request.setting = &change;
@@ -153,19 +159,82 @@ int settings_set(const struct invocation *invocation, struct errmsg *msg)
         rc = parse_line(line, &change, msg);
     }
     if (rc == 0) {
-        rc = confirm(&change, invocation->arguments->yes, msg);
+        rc = confirm(&change, tree_call_has(call, "yes"), msg);
     }
     if (rc == 0) {
-        rc = map_change_administer(invocation->rpc, invocation->map, &request,
-                                   msg);
+        rc = map_change_administer(call->rpc, call->map, &request, msg);
     }
-    if (rc == 0 && invocation->arguments->json) {
+    if (rc == 0 && call->json) {
         json_t *object = json_object();
 
         put_json(&object, change.setting, change.value);
-        json_print(object, invocation->file);
+        json_print(object, call->file);
     } else if (rc == 0) {
-        print_line(change.setting, change.value, invocation->file);
+        print_line(change.setting, change.value, call->file);
     }
     return rc;
 }
+
+/* clang-format off */
+static const char help[] =
+    "gabion config get [NAME...] [--json]\n"
+    "gabion config set NAME VALUE [--json] [--yes]\n"
+    "\n"
+    "Show or change the settings of the running cluster. A change reaches all nodes\n"
+    "and mounts within seconds, and survives restarts. cluster.conf gives only the\n"
+    "first values: later edits of the file have no effect.\n"
+    "\n"
+    "Settings:\n";
+
+static const char help_settings[] =
+    "  policy         how new data is stored unless its file has a policy: ec:K+M or\n"
+    "                 copies:N. Existing data stays as it is: gabion policy -R\n"
+    "                 converts it\n"
+    "  dead_after     how long a node may be down before its data is rebuilt\n"
+    "  scrub_period   the time in which each node verifies all its blocks\n"
+    "  repair_limit   how fast each node may receive blocks in a repair or rebalance:\n"
+    "                 at least 1MiB/s, or unlimited\n"
+    "  orphan_after   the age at which blocks that were never committed are deleted\n"
+    "  rewrite_after  the idle time after which a small file is packed, and a\n"
+    "                 fragmented one is rewritten\n";
+
+static const char help_end[] =
+    "\n"
+    "A time is written as 90s, 10min, 2h or 14d, or as never.\n"
+    "\n"
+    "A policy without redundancy, or a dead_after below 2min, gets a warning and, on\n"
+    "a terminal, a question.\n"
+    "\n"
+    "Options:\n"
+    "  --yes            do not ask\n"
+    CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion config get --cluster host1\n"
+    "  gabion config set dead_after 30min --cluster host1\n"
+    "  gabion config set repair_limit 100MiB/s --cluster host1\n";
+/* clang-format on */
+
+static void print_help(FILE *file)
+{
+    (void)fputs(help_settings, file);
+    (void)fputs(help_end, file);
+}
+
+static const struct tree_command subcommands[] = {
+    { "get", .n_optional = TREE_ANY_NUMBER, .run = settings_get },
+    { "set", .required = { "a setting and its value" },
+      .n_optional = TREE_ANY_NUMBER, .options = { "yes" },
+      .run = settings_set },
+    { 0 },
+};
+
+const struct tree_group config_group = {
+    .name = "config",
+    .summary = "show or change the cluster's settings",
+    .help = help,
+    .print_help = print_help,
+    .subcommands = subcommands,
+};

@@ -1,11 +1,16 @@
-#include "ctl/shards.h"
-
+/* `gabion shards`: list the metadata shards, add some, and move slots between
+ * them. The commands set a target, which the cluster reaches on its own.
+ *
+ * Errors, described in `msg`: -EINVAL an operand is invalid; -ENOMEM; those of
+ * shard_call() and map_change_administer() */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/slot_balance.h"
@@ -50,20 +55,19 @@ static int query_stats(struct rpc_client *rpc,
     return rc;
 }
 
-static int count_shard(const struct invocation *invocation,
+static int count_shard(const struct tree_call *call,
                        uint32_t shard,
                        uint64_t inodes[METADATA_SLOTS],
                        struct errmsg *msg)
 {
     Gabion__ShardStatsReply *stats;
-    int rc =
-        query_stats(invocation->rpc, invocation->map, shard, true, &stats, msg);
+    int rc = query_stats(call->rpc, call->map, shard, true, &stats, msg);
 
     if (rc != 0) {
         return rc;
     }
     for (size_t i = 0; i < stats->n_slot_inodes && i < METADATA_SLOTS; i++) {
-        if (invocation->map->slot_shard[i] == shard) {
+        if (call->map->slot_shard[i] == shard) {
             inodes[i] = stats->slot_inodes[i];
         }
     }
@@ -82,15 +86,15 @@ static size_t count_slots(const struct cluster_map *map, size_t shard)
 }
 
 /* Add the inodes of each slot to the zeroed `inodes`. */
-static int count_inodes(const struct invocation *invocation,
+static int count_inodes(const struct tree_call *call,
                         uint64_t inodes[METADATA_SLOTS],
                         struct errmsg *msg)
 {
-    int rc = map_change_check_level(invocation->map, msg);
+    int rc = map_change_check_level(call->map, msg);
 
-    for (uint32_t i = 0; i < invocation->map->n_shards && rc == 0; i++) {
-        if (count_slots(invocation->map, i) > 0) {
-            rc = count_shard(invocation, i, inodes, msg);
+    for (uint32_t i = 0; i < call->map->n_shards && rc == 0; i++) {
+        if (count_slots(call->map, i) > 0) {
+            rc = count_shard(call, i, inodes, msg);
         }
     }
     return rc;
@@ -161,15 +165,16 @@ static json_t *list_json(const struct cluster_map *map, const uint64_t *inodes)
         json_uint(cluster_slots_count_pending(map)), "slots", slots);
 }
 
-int shards_list(const struct invocation *invocation, struct errmsg *msg)
+/* Print the slots and inodes of each shard, and what is yet to move. */
+static int shards_list(const struct tree_call *call, struct errmsg *msg)
 {
     uint64_t inodes[METADATA_SLOTS] = { 0 };
-    int rc = count_inodes(invocation, inodes, msg);
+    int rc = count_inodes(call, inodes, msg);
 
-    if (rc == 0 && invocation->arguments->json) {
-        json_print(list_json(invocation->map, inodes), invocation->file);
+    if (rc == 0 && call->json) {
+        json_print(list_json(call->map, inodes), call->file);
     } else if (rc == 0) {
-        print_list(invocation->map, inodes, invocation->file);
+        print_list(call->map, inodes, call->file);
     }
     return rc;
 }
@@ -195,19 +200,19 @@ static bool is_purging(struct rpc_client *rpc, const struct cluster_map *map)
 
 /* Follow the map, to `version` at least, until no slot is to move. `file` gets
  * the progress; may be NULL. Errors: -ENOMEM */
-static int await_moves(const struct invocation *invocation,
+static int await_moves(const struct tree_call *call,
                        uint64_t version,
                        FILE *file)
 {
-    struct cluster_map *map = cluster_map_ref(invocation->map);
+    struct cluster_map *map = cluster_map_ref(call->map);
     int64_t hint_ms = INT64_MAX;
     size_t n_printed = 0;
     size_t n;
     int rc;
 
-    while ((rc = newest_map(invocation->rpc, &map)) == 0 &&
+    while ((rc = newest_map(call->rpc, &map)) == 0 &&
            ((n = cluster_slots_count_pending(map)) > 0 ||
-            map->version < version || is_purging(invocation->rpc, map))) {
+            map->version < version || is_purging(call->rpc, map))) {
         if (file != NULL && n != n_printed) {
             slot_balance_print_moves(map, file);
             n_printed = n;
@@ -229,14 +234,15 @@ static int await_moves(const struct invocation *invocation,
     return rc;
 }
 
-int shards_wait(const struct invocation *invocation, struct errmsg *msg)
+/* Wait until all slots have moved, and print the progress. */
+static int shards_wait(const struct tree_call *call, struct errmsg *msg)
 {
-    bool json = invocation->arguments->json;
-    int rc = await_moves(invocation, 0, json ? NULL : invocation->file);
+    bool json = call->json;
+    int rc = await_moves(call, 0, json ? NULL : call->file);
 
     (void)msg;
     if (rc == 0 && json) {
-        json_print(json_pack("{s:i}", "slots_to_move", 0), invocation->file);
+        json_print(json_pack("{s:i}", "slots_to_move", 0), call->file);
     }
     return rc;
 }
@@ -322,13 +328,12 @@ static int plan_move(const char *slots,
 
 /* `move` adds to the current target. The other commands replace it, and start
  * from the assignment that the move in progress leads to. */
-static int plan(const struct invocation *invocation,
+static int plan(const struct tree_call *call,
                 struct target *target,
                 struct errmsg *msg)
 {
-    const struct cluster_map *map = invocation->map;
-    const char *const *words = invocation->arguments->words;
-    enum command command = invocation->arguments->command;
+    const struct cluster_map *map = call->map;
+    const char *const *words = call->operands;
     int rc = 0;
 
     target->n_shards = map->n_shards;
@@ -337,26 +342,26 @@ static int plan(const struct invocation *invocation,
             map->n_moves > 0 && slot_set_has(&map->moves[0].slots, slot);
 
         target->shards[slot] =
-            (uint8_t)(command == COMMAND_SHARDS_MOVE ? map->slot_target[slot]
-                      : is_moving                    ? map->moves[0].to
-                                                     : map->slot_shard[slot]);
+            (uint8_t)(tree_call_is(call, "move") ? map->slot_target[slot]
+                      : is_moving                ? map->moves[0].to
+                                                 : map->slot_shard[slot]);
     }
-    if (command == COMMAND_SHARDS_GROW) {
+    if (tree_call_is(call, "grow")) {
         rc = plan_growth(words[0], target, msg);
-    } else if (command == COMMAND_SHARDS_MOVE) {
+    } else if (tree_call_is(call, "move")) {
         rc = plan_move(words[0], words[1], target, msg);
     }
-    if (rc == 0 && command != COMMAND_SHARDS_CANCEL) {
-        rc = count_inodes(invocation, target->inodes, msg);
+    if (rc == 0 && !tree_call_is(call, "cancel")) {
+        rc = count_inodes(call, target->inodes, msg);
     }
-    if (rc == 0 && (command == COMMAND_SHARDS_GROW ||
-                    command == COMMAND_SHARDS_REBALANCE)) {
+    if (rc == 0 &&
+        (tree_call_is(call, "grow") || tree_call_is(call, "rebalance"))) {
         slot_balance_plan(target->inodes, target->n_shards, target->shards);
     }
     return rc;
 }
 
-static int submit(const struct invocation *invocation,
+static int submit(const struct tree_call *call,
                   struct target *target,
                   struct errmsg *msg)
 {
@@ -367,8 +372,7 @@ static int submit(const struct invocation *invocation,
     body.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target->shards };
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_SHARDS;
     request.shards = &body;
-    return map_change_administer(invocation->rpc, invocation->map, &request,
-                                 msg);
+    return map_change_administer(call->rpc, call->map, &request, msg);
 }
 
 /* The effect of a target. */
@@ -408,14 +412,14 @@ static struct summary summarize(const struct cluster_map *map,
     return summary;
 }
 
-static void print_summary(const struct invocation *invocation,
+static void print_summary(const struct tree_call *call,
                           const struct target *target,
                           const struct summary *summary)
 {
     uint64_t n_largest = target->inodes[summary->largest_slot];
-    FILE *file = invocation->file;
+    FILE *file = call->file;
 
-    if (invocation->arguments->command == COMMAND_SHARDS_CANCEL) {
+    if (tree_call_is(call, "cancel")) {
         (void)fputs("no further move will begin.\n", file);
         return;
     }
@@ -423,7 +427,7 @@ static void print_summary(const struct invocation *invocation,
                   "%zu shards: %zu slots with %" PRIu64 " inodes %s. The "
                   "largest shard then has %" PRIu64 " inodes.\n",
                   target->n_shards, summary->n_slots, summary->n_inodes,
-                  invocation->arguments->dry_run ? "would move" : "move",
+                  tree_call_has(call, "dry-run") ? "would move" : "move",
                   summary->largest);
     if (target->n_shards > 1 && n_largest > SLOT_BALANCE_EXCESS &&
         n_largest > summary->largest / 10 * 9) {
@@ -434,40 +438,96 @@ static void print_summary(const struct invocation *invocation,
     }
 }
 
-int shards_change(const struct invocation *invocation, struct errmsg *msg)
+/* Run grow, rebalance, move or cancel. Unless the arguments say otherwise, wait
+ * until all slots have moved. */
+static int shards_change(const struct tree_call *call, struct errmsg *msg)
 {
-    const struct arguments *arguments = invocation->arguments;
     struct target target = { .n_shards = 0 };
     struct summary summary;
-    int rc = plan(invocation, &target, msg);
+    int rc = plan(call, &target, msg);
 
-    if (rc == 0 && !arguments->dry_run) {
-        rc = submit(invocation, &target, msg);
+    if (rc == 0 && !tree_call_has(call, "dry-run")) {
+        rc = submit(call, &target, msg);
     }
     if (rc != 0) {
         return rc;
     }
-    summary = summarize(invocation->map, &target);
-    if (!arguments->json) {
-        print_summary(invocation, &target, &summary);
+    summary = summarize(call->map, &target);
+    if (!call->json) {
+        print_summary(call, &target, &summary);
     }
-    if (!arguments->json && !summary.admits_legacy) {
-        (void)fprintf(invocation->file,
+    if (!call->json && !summary.admits_legacy) {
+        (void)fprintf(call->file,
                       "Older mounts and commands will be refused: %s.\n",
                       summary.refusal.text);
     }
-    if (!arguments->dry_run && !arguments->no_wait) {
-        rc = await_moves(invocation,
-                         invocation->map->version + summary.is_change,
-                         arguments->json ? NULL : invocation->file);
+    if (!tree_call_has(call, "dry-run") && !tree_call_has(call, "no-wait")) {
+        rc = await_moves(call, call->map->version + summary.is_change,
+                         call->json ? NULL : call->file);
     }
-    if (rc == 0 && arguments->json) {
+    if (rc == 0 && call->json) {
         json_print(json_pack("{s:o, s:o, s:o, s:b}", "shards",
                              json_uint(target.n_shards), "moved_slots",
                              json_uint(summary.n_slots), "moved_inodes",
                              json_uint(summary.n_inodes), "admits_92a8e1c",
                              summary.admits_legacy),
-                   invocation->file);
+                   call->file);
     }
     return rc;
 }
+
+/* clang-format off */
+static const char help[] =
+    "gabion shards [--json]\n"
+    "gabion shards grow N [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards rebalance [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards move SLOTS SHARD [--dry-run] [--no-wait] [--json]\n"
+    "gabion shards wait [--json]\n"
+    "gabion shards cancel [--no-wait] [--json]\n"
+    "\n"
+    "Metadata is divided into 1024 slots, each served by one shard. Slots move while\n"
+    "the cluster is in use, and the moves go on if this command or a node is stopped.\n"
+    "Mounts of release 0.1 must be unmounted meanwhile. That release needs at\n"
+    "most 64 shards with one range of slots each; grow and rebalance create ranges.\n"
+    "\n"
+    "Commands:\n"
+    "  list       list the shards with their inodes and slots, which is the default\n"
+    "  grow       add shards until there are N, at most 128, and rebalance. Shards\n"
+    "             cannot be removed\n"
+    "  rebalance  move slots until all shards have about equally many inodes\n"
+    "  move       move the SLOTS, such as 7,32-47, to SHARD. Slot 0 cannot move\n"
+    "  wait       show the progress until all slots have moved\n"
+    "  cancel     begin no further moves. The one in progress is completed\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "  --dry-run        only print what would move\n"
+    "  --no-wait        return at once; the slots move in the background\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion shards grow 32 --cluster host1\n"
+    "  gabion shards rebalance --dry-run --cluster host1\n";
+/* clang-format on */
+
+static const struct tree_command subcommands[] = {
+    { "list", .run = shards_list },
+    { "grow", .required = { "the number of shards" },
+      .options = { "dry-run", "no-wait" }, .run = shards_change },
+    { "rebalance", .options = { "dry-run", "no-wait" }, .run = shards_change },
+    { "move",
+      .required = { "the slots, such as 7,32-47",
+                    "the shard to which the slots are to move" },
+      .options = { "dry-run", "no-wait" }, .run = shards_change },
+    { "wait", .run = shards_wait },
+    { "cancel", .options = { "no-wait" }, .run = shards_change },
+    { 0 },
+};
+
+const struct tree_group shards_group = {
+    .name = "shards",
+    .summary = "list the metadata shards, add some, or rebalance them",
+    .help = help,
+    .command = { .run = shards_list },
+    .subcommands = subcommands,
+};

@@ -10,7 +10,7 @@ int command_connect_store(const struct command_run *run,
                           bool creates,
                           struct store **ret_store)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     const struct store_config config = {
         .location = location,
         .endpoint = tree_call_option(call, "endpoint"),

@@ -8,7 +8,6 @@
  * verify. */
 MUST_CHECK int command_send_to(const struct command_run *run);
 MUST_CHECK int command_receive_from(const struct command_run *run);
-MUST_CHECK int command_verify(const struct command_run *run);
 
 /* store_connect() with the command's options. */
 MUST_CHECK int command_connect_store(const struct command_run *run,

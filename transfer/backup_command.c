@@ -44,13 +44,13 @@ struct backup_run {
 
 static const char *option(const struct backup_run *work, const char *name)
 {
-    return tree_call_option(&work->run->arguments->tree, name);
+    return tree_call_option(work->run->call, name);
 }
 
 static int read_options(const struct command_run *run,
                         struct archive_send_config *config)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     const char *keep = tree_call_option(call, "keep");
     const char *size = tree_call_option(call, "part-size");
     uint64_t part_size = PART_SIZE_DEFAULT;
@@ -120,7 +120,7 @@ static void print_text(const struct archive_send_config *config,
 static int read_operand(struct backup_run *work)
 {
     const struct command_run *run = work->run;
-    const char *operand = run->arguments->tree.operands[0];
+    const char *operand = run->call->operands[0];
     const char *at = strrchr(operand, '@');
     char *path;
     int rc;
@@ -301,8 +301,7 @@ static int store(struct backup_run *work)
         record->stored.backup = manifest_rank(result->id);
     }
     if (rc == 0) {
-        (run->arguments->tree.json ? print_json : print_text)(&work->config,
-                                                              result);
+        (run->call->json ? print_json : print_text)(&work->config, result);
         rc = check_result(work);
     }
     return rc;
@@ -348,7 +347,7 @@ static int forget(struct backup_run *work)
         return -ENOENT;
     }
     rc = rc != 0 ? rc : backup_record_forget(record);
-    if (rc == 0 && run->arguments->tree.json) {
+    if (rc == 0 && run->call->json) {
         json_t *object = json_object();
 
         json_put(&object, "path", json_text(record->job.path));
@@ -372,7 +371,7 @@ int command_send_to(const struct command_run *run)
     int rc = read_options(run, &work.config);
 
     rc = rc != 0 ? rc
-                 : snapshot_option_seconds(&run->arguments->tree, "max-age",
+                 : snapshot_option_seconds(run->call, "max-age",
                                            SNAPSHOT_EVERY_S_MAX,
                                            &work.max_age_s, run->msg);
     rc = rc != 0 ? rc : command_init_send(run, &work.sending);

@@ -5,15 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
 #include "common/feature.h"
 #include "common/mix64.h"
-#include "proto/cluster_client.h"
 #include "proto/snapshot/backup_job.h"
 
 #define STORED_MAX_AGE_S   (36u * 3600u)
 #define VERIFIED_MAX_AGE_S (14u * 86400u)
-#define MAP_TIMEOUT_MS     4000
 
 static uint64_t add_text(uint64_t hash, const char *text)
 {
@@ -165,24 +162,15 @@ void backup_record_verification(const struct command_run *run,
                                 struct backup_findings findings,
                                 uint32_t max_age_s)
 {
-    const struct arguments *arguments = run->arguments;
-    struct cluster_query query = {
-        .seeds = (const char *const *)arguments->seeds,
-        .n_seeds = arguments->n_seeds,
-        .deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS,
-    };
     struct snapshot_client cluster = { 0 };
     struct cluster_map *map = NULL;
     struct errmsg why = { "" };
     int rc;
 
-    if (query.n_seeds == 0) {
+    if (run->call->n_seeds == 0) {
         return;
     }
-    rc = cluster_client_new(arguments->identity, &cluster.rpc, &why);
-    if (rc == 0) {
-        rc = cluster_client_get_map(cluster.rpc, &query, &map, &why);
-    }
+    rc = tree_call_connect(run->call, &cluster.rpc, &map, &why);
     if (rc == 0) {
         cluster.map = map;
         rc = report_verification(&cluster, store_address(store), *newest,

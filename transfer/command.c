@@ -111,10 +111,10 @@ int command_connect(const struct command_run *run,
                     bool is_read_only,
                     struct client **ret_client)
 {
-    const struct client_config config = { .seeds = run->arguments->seeds,
-                                          .n_seeds = run->arguments->n_seeds,
+    const struct client_config config = { .seeds = run->call->seeds,
+                                          .n_seeds = run->call->n_seeds,
                                           .subdir = "",
-                                          .identity = run->arguments->identity,
+                                          .identity = run->call->identity,
                                           .timeout_ms = COMMAND_TIMEOUT_MS,
                                           .writeback_ms = WRITEBACK_MS,
                                           .cache_size = CACHE_SIZE,

@@ -1,9 +1,9 @@
 /* The commands of gabion-transfer, and what they share. All errors are
- * described in `msg`, and select the exit status as in ctl/tree/tree_command.h.
+ * described in `msg`, and select the exit status as in cli/tree_command.h.
  */
 #pragma once
 
-#include "ctl/arguments.h"
+#include "cli/command_list.h"
 #include "ctl/tree/tree_path.h"
 #include "proto/snapshot/snapshot_client.h"
 
@@ -15,7 +15,7 @@
 
 /* One run of a command. All pointers are borrowed. */
 struct command_run {
-    const struct arguments *arguments;
+    const struct tree_call *call;
     struct snapshot_client cluster;
     struct meta_client *meta; /* has no session */
     bool (*is_interrupted)(void);
@@ -23,10 +23,9 @@ struct command_run {
     struct errmsg *msg;
 };
 
-MUST_CHECK int command_convert(const struct command_run *run);
-MUST_CHECK int command_diff(const struct command_run *run);
-MUST_CHECK int command_restore(const struct command_run *run);
-MUST_CHECK int command_rollback(const struct command_run *run);
+#define COMMAND_PROTOTYPE(group, word, function) \
+    MUST_CHECK int function(const struct command_run *run);
+COMMAND_TRANSFERS(COMMAND_PROTOTYPE)
 
 /* An operand PATH@NAME. */
 struct command_version {

@@ -9,11 +9,11 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/consent.h"
 #include "common/checksum.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/consent.h"
 #include "ctl/util/json.h"
 #include "proto/ino.h"
 #include "proto/wire.h"
@@ -341,7 +341,7 @@ static void print(const struct conversion *work)
 
 int command_convert(const struct command_run *run)
 {
-    struct conversion work = { .call = run->arguments->tree, .msg = run->msg };
+    struct conversion work = { .call = *run->call, .msg = run->msg };
     struct fs_mutex *mutex = NULL;
     int rc;
 

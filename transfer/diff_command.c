@@ -58,7 +58,7 @@ static int compare_with_live(const struct command_run *run,
 
 int command_diff(const struct command_run *run)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     size_t last = call->operands[1] != NULL;
     struct command_version versions[DIFF_SIDES];
     const char *paths[] = { versions[0].live.path, versions[last].live.path };

@@ -40,7 +40,7 @@ struct retrieval {
 
 static const char *option(const struct retrieval *work, const char *name)
 {
-    return tree_call_option(&work->run->arguments->tree, name);
+    return tree_call_option(work->run->call, name);
 }
 
 /* A missing part costs only its own files, and a missing manifest none. */
@@ -121,8 +121,8 @@ static int extract(struct retrieval *work)
                  : extract_open_stream(&extraction, work->stream);
 
     if (rc == 0 && option(work, "local") != NULL) {
-        rc = local_target_write(&extraction, run->arguments->tree.operands[0],
-                                stderr, &work->n_problems);
+        rc = local_target_write(&extraction, run->call->operands[0], stderr,
+                                &work->n_problems);
     } else if (rc == 0) {
         rc = cluster_target_write(&extraction, &work->receiving.directory,
                                   work->receiving.config, &totals);
@@ -291,7 +291,7 @@ static int receive_chain(struct retrieval *work)
 
 static void print_result(const struct retrieval *work)
 {
-    const struct tree_call *call = &work->run->arguments->tree;
+    const struct tree_call *call = work->run->call;
     const char *path = option(work, "local") != NULL
                            ? call->operands[0]
                            : work->receiving.directory.path;

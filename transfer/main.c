@@ -4,29 +4,15 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "cli/tree_arguments.h"
 #include "common/buf.h"
-#include "common/clock.h"
+#include "common/command_line.h"
 #include "common/log.h"
-#include "ctl/tree/tree_arguments.h"
 #include "ctl/util/newest_map.h"
-#include "proto/cluster_client.h"
 
 #include "client/cluster/map_watch.h"
-#include "transfer/archive_command.h"
 #include "transfer/command.h"
-#include "transfer/mirror_command.h"
-#include "transfer/stream_command.h"
-
-#define MAP_TIMEOUT_MS 4000
-
-enum {
-    EXIT_DONE = 0,
-    EXIT_FAILED = 1,
-    EXIT_UNREACHABLE = 2,
-    EXIT_USAGE = 3,
-};
 
 typedef int command_fn(const struct command_run *run);
 
@@ -54,32 +40,20 @@ static void catch_signals(void)
     (void)sigaction(SIGTERM, &action, NULL);
 }
 
-static command_fn *find_command(const struct arguments *arguments)
+#define ROW(name, word, function)   { &name##_group, word, function },
+#define GROUP(name, word, function) &name##_group,
+
+static command_fn *find_command(const struct tree_call *call)
 {
     static const struct {
-        const char *group;
+        const struct tree_group *group;
         const char *word;
         command_fn *run;
-    } commands[] = {
-        { "snapshot", "diff", command_diff },
-        { "snapshot", "restore", command_restore },
-        { "snapshot", "rollback", command_rollback },
-        { "volume", "convert", command_convert },
-        { "send", "", command_send },
-        { "receive", "", command_receive },
-        { "verify", "", command_verify },
-        { "mirror", "add", command_mirror_add },
-        { "mirror", "run", command_mirror_run },
-        { "mirror", "promote", command_mirror_promote },
-        { "mirror", "switch", command_mirror_switch },
-        { "mirror", "check", command_mirror_check },
-        { "mirror", "remove", command_mirror_remove },
-    };
+    } commands[] = { COMMAND_TRANSFERS(ROW) };
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
-        if (arguments->command == COMMAND_TREE &&
-            strcmp(commands[i].group, arguments->tree.group->name) == 0 &&
-            strcmp(commands[i].word, arguments->tree.command->word) == 0) {
+        if (call->command ==
+            tree_command_find(commands[i].group, commands[i].word, NULL)) {
             return commands[i].run;
         }
     }
@@ -105,8 +79,8 @@ static int run_with_map(command_fn *command,
 
     run->cluster.map = map;
     if (rc == 0) {
-        rc = map_watch_new(config.rpc, map, run->arguments->identity,
-                           follow_map, run->meta, &watch);
+        rc = map_watch_new(config.rpc, map, run->call->identity, follow_map,
+                           run->meta, &watch);
     }
     if (rc == 0) {
         catch_signals();
@@ -119,19 +93,9 @@ static int run_with_map(command_fn *command,
 
 static int run_on_cluster(command_fn *command, struct command_run *run)
 {
-    const struct arguments *arguments = run->arguments;
-    struct cluster_query query = {
-        .seeds = (const char *const *)arguments->seeds,
-        .n_seeds = arguments->n_seeds,
-        .deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS,
-    };
     struct cluster_map *map = NULL;
-    int rc =
-        cluster_client_new(arguments->identity, &run->cluster.rpc, run->msg);
+    int rc = tree_call_connect(run->call, &run->cluster.rpc, &map, run->msg);
 
-    if (rc == 0) {
-        rc = cluster_client_get_map(run->cluster.rpc, &query, &map, run->msg);
-    }
     if (rc == 0) {
         rc = newest_map_await_level(run->cluster.rpc, &map);
     }
@@ -142,40 +106,32 @@ static int run_on_cluster(command_fn *command, struct command_run *run)
 }
 
 static int run_command(command_fn *command,
-                       const struct arguments *arguments,
+                       const struct tree_call *call,
                        struct errmsg *msg)
 {
     struct progress progress;
-    struct command_run run = { .arguments = arguments,
+    struct command_run run = { .call = call,
                                .is_interrupted = is_interrupted,
                                .progress = &progress,
                                .msg = msg };
 
-    progress_init(&progress, isatty(STDERR_FILENO) == 1 || !arguments->tree.json
-                                 ? stderr
-                                 : NULL);
-    if (tree_arguments_need_cluster(&arguments->tree)) {
+    progress_init(&progress, tree_call_progress_file(call));
+    if ((call->flags & TREE_UNCONNECTED) == 0) {
         return run_on_cluster(command, &run);
     }
     catch_signals();
     return command(&run);
 }
 
-static int dispatch(const struct arguments *arguments, struct errmsg *msg)
+static int dispatch(const struct tree_call *call, struct errmsg *msg)
 {
-    command_fn *command = find_command(arguments);
+    command_fn *command = find_command(call);
 
     if (command != NULL) {
-        return run_command(command, arguments, msg);
+        return run_command(command, call, msg);
     }
-    if (arguments->command == COMMAND_VERSION) {
+    if (call->group == &version_group) {
         (void)puts("gabion-transfer " GABION_VERSION);
-        return 0;
-    }
-    if (arguments->command == COMMAND_HELP) {
-        (void)puts("usage: gabion-transfer COMMAND ...\n"
-                   "\n"
-                   "gabion runs this program: see gabion --help.");
         return 0;
     }
     errmsg_set(msg, "gabion-transfer does not have this command: use gabion");
@@ -184,28 +140,29 @@ static int dispatch(const struct arguments *arguments, struct errmsg *msg)
 
 int main(int argc, char **argv)
 {
-    struct arguments arguments;
+    static const struct tree_group *const groups[] = { &version_group,
+                                                       COMMAND_TRANSFERS(GROUP)
+                                                           NULL };
+    struct tree_call call = { 0 };
     struct errmsg msg = { "" };
-    int rc;
+    int rc = 0;
 
     buf_tune_malloc();
     log_set_level(LOG_ERROR);
-    rc = arguments_parse(argc, argv, &arguments, &msg);
-    if (rc == 0) {
-        rc = dispatch(&arguments, &msg);
+    if (command_line_has_help(argc, argv) ||
+        (argc > 1 && strcmp(argv[1], "help") == 0)) {
+        (void)puts("usage: gabion-transfer COMMAND ...\n"
+                   "\n"
+                   "gabion runs this program: see gabion --help.");
+    } else {
+        rc = tree_arguments_parse(groups, argc, argv, &call, &msg);
+        rc = rc == 0 ? dispatch(&call, &msg) : rc;
     }
-    arguments_clear(&arguments);
     if (fflush(stdout) != 0 || ferror(stdout) != 0) {
         errmsg_set(&msg, "cannot write to standard output");
         rc = -EIO;
     }
-    if (rc == 0) {
-        return EXIT_DONE;
-    }
-    (void)fprintf(stderr, "gabion: %s\n",
-                  msg.text[0] != '\0' ? msg.text : err_text(rc));
-    if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
-        return EXIT_UNREACHABLE;
-    }
-    return rc == -EINVAL ? EXIT_USAGE : EXIT_FAILED;
+    rc = rc < 0 ? tree_call_fail(&call, rc, &msg) : rc;
+    tree_call_close(&call);
+    return rc;
 }

@@ -11,7 +11,6 @@
 #include "ctl/util/size_text.h"
 #include "proto/usage/usage_client.h"
 
-#include "transfer/mirror_command.h"
 #include "transfer/mirror_work.h"
 
 /* The free space that work needs after a failover: a part of the directory's
@@ -41,7 +40,7 @@ static void add(struct check *check, const char *kind, const char *format, ...)
     json_append(&check->findings,
                 json_pack("{s:o,s:s,s:o}", "path", json_text(check->path),
                           "kind", kind, "detail", json_text(text)));
-    if (!check->work->run->arguments->tree.json) {
+    if (!check->work->run->call->json) {
         (void)printf("%s: %s: %s\n", check->path, kind, text);
     }
 }
@@ -275,7 +274,7 @@ static int check_mirror(struct check *check)
 
 static int check_all(struct mirror_work *work)
 {
-    const struct tree_call *call = &work->run->arguments->tree;
+    const struct tree_call *call = work->run->call;
     struct check check = { .work = work, .findings = json_array() };
     struct statvfs space = { 0 };
     size_t n_mirrors = 0;
@@ -313,5 +312,5 @@ static int check_all(struct mirror_work *work)
 
 int command_mirror_check(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[0], check_all);
+    return mirror_work_run(run, run->call->operands[0], check_all);
 }

@@ -1,5 +1,5 @@
-#include "transfer/mirror_command.h"
-
+/* `gabion mirror add` and `run`. Like all commands on mirrors, they can be
+ * repeated after an interruption. */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -62,7 +62,7 @@ static int parse(const struct mirror_work *work,
                  struct settings *settings,
                  struct errmsg *msg)
 {
-    const struct tree_call *call = &work->run->arguments->tree;
+    const struct tree_call *call = work->run->call;
     const char *rate = tree_call_option(call, "bandwidth");
     Gabion__SnapshotSchedule *schedule = &settings->schedule;
     Gabion__Mirror *mirror = &settings->mirror;
@@ -218,7 +218,7 @@ static int prepare_target(struct mirror_work *work)
 {
     const Gabion__Mirror *old =
         work->existing != NULL ? work->existing->mirror : NULL;
-    struct tree_call call = work->run->arguments->tree;
+    struct tree_call call = *work->run->call;
     const Gabion__Snapshot *common;
     Gabion__Attr attr;
     int rc;
@@ -294,7 +294,7 @@ static int store(struct mirror_work *work, struct settings *settings)
 
 static void print_added(const struct mirror_work *work, bool is_read_only)
 {
-    const struct tree_call *call = &work->run->arguments->tree;
+    const struct tree_call *call = work->run->call;
     const char *path = work->directory.path;
 
     if (!is_read_only) {
@@ -319,7 +319,7 @@ static void print_added(const struct mirror_work *work, bool is_read_only)
 static int confirm_retention(const struct mirror_work *work,
                              Gabion__SnapshotSchedule schedule)
 {
-    struct tree_call call = work->run->arguments->tree;
+    struct tree_call call = *work->run->call;
 
     call.rpc = work->target.cluster.rpc;
     call.map = work->target.map;
@@ -376,14 +376,14 @@ static int add(struct mirror_work *work)
 
 int command_mirror_add(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[1], add);
+    return mirror_work_run(run, run->call->operands[1], add);
 }
 
 /* ---------------------------------------------------------------------- run */
 
 static int serve(struct mirror_work *work)
 {
-    const struct tree_call *call = &work->run->arguments->tree;
+    const struct tree_call *call = work->run->call;
     const struct mirror_service service = { work->target.address,
                                             work->existing != NULL
                                                 ? work->existing->directory
@@ -404,5 +404,5 @@ static int serve(struct mirror_work *work)
 
 int command_mirror_run(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[0], serve);
+    return mirror_work_run(run, run->call->operands[0], serve);
 }

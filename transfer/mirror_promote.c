@@ -8,7 +8,6 @@
 #include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/carry/carry_locks.h"
-#include "transfer/mirror_command.h"
 #include "transfer/mirror_work.h"
 #include "transfer/stream_command.h"
 
@@ -200,7 +199,7 @@ static void print_ended(const struct mirror_work *work,
     const char *missing = find_missing(work);
     const char *path = work->directory.path;
 
-    if (work->run->arguments->tree.json) {
+    if (work->run->call->json) {
         json_print(
             json_pack("{s:o,s:o,s:o,s:b}", "path", json_text(path),
                       "recovery_point",
@@ -226,8 +225,7 @@ static int end(struct mirror_work *work, bool keeps_hold)
 {
     struct mirror_ending ending = {
         .keeps_hold = keeps_hold,
-        .is_forced =
-            tree_call_option(&work->run->arguments->tree, "force") != NULL,
+        .is_forced = tree_call_option(work->run->call, "force") != NULL,
     };
     int rc = mirror_promote_end(work, &ending);
 
@@ -277,7 +275,7 @@ static int promote(struct mirror_work *work)
 
 int command_mirror_promote(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[0], promote);
+    return mirror_work_run(run, run->call->operands[0], promote);
 }
 
 static int remove_mirror(struct mirror_work *work)
@@ -306,6 +304,5 @@ static int remove_mirror(struct mirror_work *work)
 
 int command_mirror_remove(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[0],
-                           remove_mirror);
+    return mirror_work_run(run, run->call->operands[0], remove_mirror);
 }

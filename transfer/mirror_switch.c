@@ -15,7 +15,6 @@
 
 #include "transfer/mirror/mirror_freeze.h"
 #include "transfer/mirror/mirror_service.h"
-#include "transfer/mirror_command.h"
 #include "transfer/mirror_work.h"
 #include "transfer/stream_command.h"
 
@@ -35,7 +34,7 @@ struct exchange {
 
 static const char *option(const struct mirror_work *work, const char *name)
 {
-    return tree_call_option(&work->run->arguments->tree, name);
+    return tree_call_option(work->run->call, name);
 }
 
 static int check_options(const struct mirror_work *work)
@@ -270,7 +269,7 @@ static int run_steps(struct exchange *exchange)
     int rc = check_options(exchange->own);
 
     if (rc == 0) {
-        rc = command_parse_lock_cap(&exchange->own->run->arguments->tree,
+        rc = command_parse_lock_cap(exchange->own->run->call,
                                     &exchange->lock_cap, exchange->msg);
     }
     if (rc == 0) {
@@ -318,7 +317,7 @@ static int switch_sites(struct mirror_work *work)
     }
     gabion__snapshot__free_unpacked(exchange.snapshot, NULL);
     mirror_work_close(&exchange.other);
-    if (rc == 0 && work->run->arguments->tree.json) {
+    if (rc == 0 && work->run->call->json) {
         json_print(json_pack("{s:o,s:b}", "path", json_text(path), "switched",
                              work->existing != NULL),
                    stdout);
@@ -335,5 +334,5 @@ static int switch_sites(struct mirror_work *work)
 
 int command_mirror_switch(const struct command_run *run)
 {
-    return mirror_work_run(run, run->arguments->tree.operands[0], switch_sites);
+    return mirror_work_run(run, run->call->operands[0], switch_sites);
 }

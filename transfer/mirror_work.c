@@ -55,9 +55,8 @@ int mirror_work_run(const struct command_run *run,
                     const char *operand,
                     int (*body)(struct mirror_work *work))
 {
-    const struct site_address address = { run->arguments->seeds,
-                                          run->arguments->n_seeds,
-                                          run->arguments->identity,
+    const struct site_address address = { run->call->seeds, run->call->n_seeds,
+                                          run->call->identity,
                                           run->is_interrupted };
     struct mirror_work work = { .run = run };
     int rc = operand != NULL

@@ -40,7 +40,7 @@ int command_parse_lock_cap(const struct tree_call *call,
 int command_prepare_receive(const struct command_run *run,
                             struct command_receiving *ret_receiving)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     struct receive_config *config = &ret_receiving->config;
     struct tree_path *directory = &ret_receiving->directory;
     int rc;
@@ -212,8 +212,8 @@ static int receive_input(const struct command_run *run,
     }
     command_print_notes(&totals);
     if (rc == 0) {
-        (run->arguments->tree.json ? print_json : print_text)(
-            receiving->config.path, reader, &totals);
+        (run->call->json ? print_json : print_text)(receiving->config.path,
+                                                    reader, &totals);
     }
     if (rc == 0 && totals.n_lost > 0) {
         *run->msg = totals.loss;
@@ -253,7 +253,7 @@ static int show_or_abort(const struct command_run *run,
     if (rc != 0) {
         return rc;
     }
-    if (run->arguments->tree.json) {
+    if (run->call->json) {
         json_print(aborts ? json_pack("{s:b}", "aborted", is_unfinished)
                           : json_pack("{s:s?}", "token",
                                       is_unfinished ? text.text : NULL),
@@ -269,7 +269,7 @@ static int show_or_abort(const struct command_run *run,
 
 int command_receive(const struct command_run *run)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     bool shows = tree_call_option(call, "token") != NULL;
     bool aborts = tree_call_option(call, "abort") != NULL;
     struct command_receiving receiving;

@@ -138,7 +138,7 @@ static int compare_and_apply(struct restoration *work, struct client *client)
 {
     struct diff_root roots[DIFF_SIDES] = { [DIFF_GOAL] = work->version.root };
     const struct tree_path *target = &work->target;
-    struct tree_call call = work->run->arguments->tree;
+    struct tree_call call = *work->run->call;
     struct errmsg why = { "" };
     struct diff diff;
     const struct apply_config config = {
@@ -225,7 +225,7 @@ static int restore(struct restoration *work)
     if (rc != 0) {
         return rc == -EINVAL ? -EIO : rc;
     }
-    (run->arguments->tree.json ? print_json : print_text)(work);
+    (run->call->json ? print_json : print_text)(work);
     if (work->totals.n_problems > 0) {
         describe_failure(work, "some changes were refused");
         return -EPERM;
@@ -268,7 +268,7 @@ static int check_target(const struct restoration *work)
 
 int command_restore(const struct command_run *run)
 {
-    const char *const *operands = run->arguments->tree.operands;
+    const char *const *operands = run->call->operands;
     struct restoration work = { .run = run };
     int rc = command_find_version(run, operands[0], &work.version);
 
@@ -285,8 +285,7 @@ int command_restore(const struct command_run *run)
 int command_rollback(const struct command_run *run)
 {
     struct restoration work = { .run = run, .is_rollback = true };
-    int rc = command_find_version(run, run->arguments->tree.operands[0],
-                                  &work.version);
+    int rc = command_find_version(run, run->call->operands[0], &work.version);
 
     if (rc == 0) {
         rc = command_check_directory(run, &work.version, true);

@@ -22,7 +22,7 @@ int command_read_key(const struct command_run *run,
                      struct stream_key *storage,
                      const struct stream_key **ret_key)
 {
-    const char *path = tree_call_option(&run->arguments->tree, "key-file");
+    const char *path = tree_call_option(run->call, "key-file");
 
     *ret_key = path != NULL ? storage : NULL;
     return path != NULL ? stream_file_read_key(path, storage, run->msg) : 0;
@@ -67,7 +67,7 @@ static int find_base(const struct command_run *run,
     }
     if (rc == 0 && is_same_path &&
         ino_realm(found.attr.ino) != ino_realm(sending->config.root) &&
-        tree_call_option(&run->arguments->tree, "to") == NULL) {
+        tree_call_option(run->call, "to") == NULL) {
         sending->config.base_root = found.attr.ino;
     } else if (rc == 0 && found.attr.ino != sending->config.root) {
         errmsg_set(run->msg,
@@ -86,7 +86,7 @@ static int find_base(const struct command_run *run,
 static int take_token(const struct command_run *run,
                       struct command_sending *sending)
 {
-    const char *text = tree_call_option(&run->arguments->tree, "resume");
+    const char *text = tree_call_option(run->call, "resume");
     struct send_config *config = &sending->config;
 
     if (text == NULL || text[0] == '\0') {
@@ -114,7 +114,7 @@ int command_find_snapshots(const struct command_run *run,
                            const char *operand,
                            struct command_sending *sending)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     const char *since = tree_call_option(call, "since");
     struct command_version *version = &sending->version;
     int rc = command_find_version(run, operand, version);
@@ -151,7 +151,7 @@ static int prepare(void *context, size_t step)
     struct command_run run = *work->run;
 
     if (step == 0) {
-        return command_find_snapshots(&run, run.arguments->tree.operands[0],
+        return command_find_snapshots(&run, run.call->operands[0],
                                       work->sending);
     }
     run.msg = &work->connect_msg;
@@ -167,8 +167,7 @@ int command_init_send(const struct command_run *run,
 
     *ret_sending = (struct command_sending){ 0 };
     config->path = ret_sending->version.live.path;
-    config->allows_plaintext =
-        tree_call_option(&run->arguments->tree, "plaintext") != NULL;
+    config->allows_plaintext = tree_call_option(run->call, "plaintext") != NULL;
     config->progress = run->progress;
     return command_read_key(run, &ret_sending->key, &config->key);
 }
@@ -271,7 +270,7 @@ static int write_output(const struct command_run *run,
     if (rc == 0) {
         rc = close_output(run->msg);
     }
-    if (rc == 0 && run->arguments->tree.json) {
+    if (rc == 0 && run->call->json) {
         print_json(&config, &totals);
     }
     if (rc == 0 && totals.n_unreadable > 0) {
@@ -292,7 +291,7 @@ int command_send(const struct command_run *run)
     struct command_sending sending;
     int rc;
 
-    if (tree_call_option(&run->arguments->tree, "to") != NULL) {
+    if (tree_call_option(run->call, "to") != NULL) {
         return command_send_to(run);
     }
     if (isatty(STDOUT_FILENO) == 1) {

@@ -6,9 +6,6 @@
 #include "transfer/receive/receive.h"
 #include "transfer/send/send.h"
 
-MUST_CHECK int command_send(const struct command_run *run);
-MUST_CHECK int command_receive(const struct command_run *run);
-
 /* Read --key-file. `*ret_key` is `storage` or, without the option, NULL. */
 MUST_CHECK int command_read_key(const struct command_run *run,
                                 struct stream_key *storage,

@@ -167,7 +167,7 @@ static int examine(struct verification *work,
                    struct errmsg *msg)
 {
     enum verdict *verdict = verdict_of(work, backup);
-    bool reads = tree_call_option(&work->run->arguments->tree, "list") == NULL;
+    bool reads = tree_call_option(work->run->call, "list") == NULL;
     /* Reading also finds missing parts, and names their files. */
     int rc = reads && backup->chain_length > 0
                  ? 0
@@ -297,7 +297,7 @@ static int verify_backup(struct verification *work, struct backup *backup)
     if (*verdict == VERDICT_DAMAGED || *verdict == VERDICT_SALVAGEABLE) {
         work->findings.damaged = manifest_rank(backup->manifest.id);
     }
-    if (work->run->arguments->tree.json) {
+    if (work->run->call->json) {
         json_t *object = backup_json(backup, *verdict, problem);
         json_t *lost = json_array();
 
@@ -339,7 +339,7 @@ static void select_backups(struct verification *work, const struct backup *only)
 static int verify_selected(struct verification *work)
 {
     const struct archive *archive = &work->source.archive;
-    bool is_json = work->run->arguments->tree.json;
+    bool is_json = work->run->call->json;
     int rc = 0;
 
     if (!is_json) {
@@ -378,7 +378,7 @@ static void report(const struct verification *work,
                    uint32_t max_age_s)
 {
     const struct command_run *run = work->run;
-    bool is_whole = tree_call_option(&run->arguments->tree, "snapshot") == NULL;
+    bool is_whole = tree_call_option(run->call, "snapshot") == NULL;
 
     if (work->n_failed > 0 ||
         (is_whole && *verdict_of(work, newest) == VERDICT_OK)) {
@@ -390,7 +390,7 @@ static void report(const struct verification *work,
 
 int command_verify(const struct command_run *run)
 {
-    const struct tree_call *call = &run->arguments->tree;
+    const struct tree_call *call = run->call;
     const char *name = tree_call_option(call, "snapshot");
     struct verification work = { .run = run, .backups = json_array() };
     struct backup *newest = NULL;

@@ -1,6 +1,7 @@
 ctl_sources += files(
   'advice.c',
   'dashboard.c',
+  'dashboard_command.c',
   'events.c',
   'history.c',
   'login.c',

@@ -4,6 +4,7 @@ ctl_sources += files(
   'damaged_files.c',
   'find_files.c',
   'fsck.c',
+  'fsck_command.c',
   'fsck_data.c',
   'loan_check.c',
   'object_check.c',

@@ -13,6 +13,7 @@ ctl_sources += files(
   'status.c',
   'status_certificates.c',
   'status_clocks.c',
+  'status_command.c',
   'status_links.c',
   'status_print.c',
   'status_repair.c',

@@ -1,14 +1,14 @@
-#include "ctl/tree/du.h"
-
+/* `gabion du`. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/help_options.h"
 #include "ctl/util/size_text.h"
 #include "ctl/util/usage_text.h"
 #include "proto/ino.h"
@@ -247,11 +247,12 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
     return usage_describe_error(rc, msg);
 }
 
-static const struct tree_command command = {
-    .word = "",
-    .n_optional = 1,
-    .options = { "depth=", "users", "groups" },
-    .run = run_du,
+const struct tree_group du_group = {
+    .name = "du",
+    .summary = "show the size of a directory tree, also by user",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .command = { .n_optional = 1,
+                 .options = { "depth=", "users", "groups", "h" },
+                 .run = run_du },
 };
-
-const struct tree_group du_group = { "du", help, &command, 1 };

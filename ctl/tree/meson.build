@@ -1,6 +1,5 @@
 ctl_sources += files(
   'du.c',
-  'local_path.c',
   'mirror.c',
   'quota.c',
   'realm.c',
@@ -11,8 +10,6 @@ ctl_sources += files(
   'snapshot_schedule.c',
   'snapshot_show.c',
   'transfer_exec.c',
-  'tree_arguments.c',
-  'tree_command.c',
   'tree_path.c',
   'verify.c',
   'volume.c',

@@ -1,8 +1,9 @@
 #include "ctl/tree/mirror.h"
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/help_options.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
 #include "ctl/util/size_text.h"
@@ -221,26 +222,29 @@ static int run_status(const struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
-static const struct tree_command commands[] = {
+static const struct tree_command subcommands[] = {
     { "add",
-      { "the source, HOST:DIR", "the directory of the mirror" },
-      0,
-      { "source-identity=", "bandwidth=", "max-age=", "max-lock=", "last=",
-        "hourly=", "daily=", "weekly=", "monthly=", "plaintext", "force",
-        "yes" },
-      NULL },
-    { "run", { NULL }, 1, { "once" }, NULL },
-    { "status", { NULL }, 1, { NULL }, run_status },
-    { "check", { NULL }, 1, { NULL }, NULL },
-    { "switch",
-      { "the directory of the mirror" },
-      0,
-      { "source-admin=", "reverse-identity=", "max-lock=", "plaintext",
-        "force" },
-      NULL },
-    { "promote", { "the directory of the mirror" }, 0, { "force" }, NULL },
-    { "remove", { "the directory of the mirror" }, 0, { "force" }, NULL },
+      .required = { "the source, HOST:DIR", "the directory of the mirror" },
+      .options = { "source-identity=", "bandwidth=", "max-age=", "max-lock=",
+                   "last=", "hourly=", "daily=", "weekly=", "monthly=",
+                   "plaintext", "force", "yes" } },
+    { "run", .n_optional = 1, .options = { "once" } },
+    { "status", .n_optional = 1, .run = run_status },
+    { "check", .n_optional = 1 },
+    { "switch", .required = { "the directory of the mirror" },
+      .options = { "source-admin=", "reverse-identity=", "max-lock=",
+                   "plaintext", "force" } },
+    { "promote", .required = { "the directory of the mirror" },
+      .options = { "force" } },
+    { "remove", .required = { "the directory of the mirror" },
+      .options = { "force" } },
+    { 0 },
 };
 
-const struct tree_group mirror_group = { "mirror", help, commands,
-                                         sizeof commands / sizeof *commands };
+const struct tree_group mirror_group = {
+    .name = "mirror",
+    .summary = "follow a directory of another cluster; fail over and back",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .subcommands = subcommands,
+};

@@ -1,5 +1,4 @@
-#include "ctl/tree/quota.h"
-
+/* `gabion quota`. */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -7,10 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/help_options.h"
 #include "ctl/util/size_text.h"
 #include "ctl/util/usage_text.h"
 #include "proto/wire.h"
@@ -334,7 +334,7 @@ static int run_quota(const struct tree_call *call, struct errmsg *msg)
                        .client = { .rpc = call->rpc,
                                    .map = call->map,
                                    .timeout_ms = USAGE_TIMEOUT_MS } };
-    bool is_list = strcmp(call->command->word, "list") == 0;
+    bool is_list = tree_call_is(call, "list");
     int rc = parse_subject(&run, msg);
 
     if (rc == 0) {
@@ -343,22 +343,27 @@ static int run_quota(const struct tree_call *call, struct errmsg *msg)
     if (rc == 0 && is_list) {
         show(&run, false);
     } else if (rc == 0) {
-        rc = strcmp(call->command->word, "set") == 0 ? set_quota(&run, msg)
-                                                     : remove_quota(&run, msg);
+        rc = tree_call_is(call, "set") ? set_quota(&run, msg)
+                                       : remove_quota(&run, msg);
     }
     gabion__list_quotas_reply__free_unpacked(run.list, NULL);
     return rc;
 }
 
-static const struct tree_command commands[] = {
-    { "set",
-      { NULL },
-      1,
-      { "user=", "group=", "bytes=", "files=" },
-      run_quota },
-    { "remove", { NULL }, 1, { "user=", "group=" }, run_quota },
-    { "list", { NULL }, 1, { "user=", "group=" }, run_quota },
+static const struct tree_command subcommands[] = {
+    { "set", .n_optional = 1,
+      .options = { "user=", "group=", "bytes=", "files=" }, .run = run_quota },
+    { "remove", .n_optional = 1, .options = { "user=", "group=" },
+      .run = run_quota },
+    { "list", .n_optional = 1, .options = { "user=", "group=" },
+      .run = run_quota },
+    { 0 },
 };
 
-const struct tree_group quota_group = { "quota", help, commands,
-                                        sizeof commands / sizeof *commands };
+const struct tree_group quota_group = {
+    .name = "quota",
+    .summary = "limit the space and files of a directory, user or group",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .subcommands = subcommands,
+};

@@ -1,9 +1,9 @@
-#include "ctl/tree/send.h"
-
+/* gabion send and gabion receive, which gabion-transfer runs. */
 #include <errno.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "ctl/tree/verify.h"
-#include "ctl/util/help_options.h"
 
 /* clang-format off */
 static const char send_help[] =
@@ -89,26 +89,6 @@ static const char receive_help[] =
     "  gabion receive /home/ann.old --from /backup/home --path ann\n";
 /* clang-format on */
 
-static const struct tree_command send_command = {
-    .word = "",
-    .required = { "the snapshot to send, as DIR@NAME" },
-    .options = { "since=", "resume=", "key-file=", "plaintext", "to=", "full",
-                 "keep=", "part-size=", "max-age=", "adopt", "forget",
-                 STORE_OPTION_NAMES },
-};
-
-static const struct tree_command receive_command = {
-    .word = "",
-    .required = { "the directory to receive into" },
-    .options = { "force", "key-file=", "plaintext", "token", "abort",
-                 "max-lock=", "from=", "snapshot=", "path=", "local",
-                 STORE_OPTION_NAMES },
-};
-
-const struct tree_group send_group = { "send", send_help, &send_command, 1 };
-const struct tree_group receive_group = { "receive", receive_help,
-                                          &receive_command, 1 };
-
 static const struct option_rule {
     const struct tree_group *group;
     const char *option;
@@ -130,7 +110,9 @@ static const struct option_rule {
     { &receive_group, "local", { NULL }, { "token", "abort", "force" } },
 };
 
-int send_check_options(const struct tree_call *call, struct errmsg *msg)
+/* Check how a call of these two groups combines its options.
+ * Errors: -EINVAL, described in `msg` */
+static int check_options(struct tree_call *call, struct errmsg *msg)
 {
     for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
         const struct option_rule *rule = &rules[i];
@@ -146,5 +128,32 @@ int send_check_options(const struct tree_call *call, struct errmsg *msg)
             }
         }
     }
+    if (tree_call_has(call, "local")) {
+        call->flags |= TREE_SEEDS_OPTIONAL;
+    }
     return 0;
 }
+
+const struct tree_group send_group = {
+    .name = "send",
+    .summary = "write a snapshot, or its changes, as a stream or a backup",
+    .help = send_help,
+    .flags = TREE_ON_PATHS,
+    .command = { .required = { "the snapshot to send, as DIR@NAME" },
+                 .options = { "since=", "resume=", "key-file=", "plaintext",
+                              "to=", "full", "keep=", "part-size=", "max-age=",
+                              "adopt", "forget", STORE_OPTION_NAMES },
+                 .check = check_options },
+};
+
+const struct tree_group receive_group = {
+    .name = "receive",
+    .summary = "restore such a stream or backup, into any cluster or locally",
+    .help = receive_help,
+    .flags = TREE_ON_PATHS,
+    .command = { .required = { "the directory to receive into" },
+                 .options = { "force", "key-file=", "plaintext", "token",
+                              "abort", "max-lock=", "from=", "snapshot=",
+                              "path=", "local", STORE_OPTION_NAMES },
+                 .check = check_options },
+};

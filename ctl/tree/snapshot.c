@@ -1,6 +1,7 @@
 #include "ctl/tree/snapshot.h"
 
-#include "ctl/util/help_options.h"
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 
 #define SNAPSHOT "the snapshot, as DIR@NAME"
 #define TAG      "the name of the hold"
@@ -67,39 +68,35 @@ static const char help[] =
     "  gabion snapshot delete /home@before-upgrade --dry-run\n";
 /* clang-format on */
 
-static const struct tree_command commands[] = {
-    { "create",
-      { "the directory" },
-      1,
-      { "lock=", "yes" },
-      snapshot_run_create },
-    { "list", { NULL }, 1, { NULL }, snapshot_run_list },
-    { "delete",
-      { SNAPSHOT },
-      0,
-      { "dry-run", "number=" },
-      snapshot_run_delete },
-    { "schedule",
-      { NULL },
-      1,
-      { "every=", "last=", "hourly=", "daily=", "weekly=", "monthly=", "lock=",
-        "off", "yes" },
-      snapshot_run_schedule },
-    { "hold", { SNAPSHOT, TAG }, 0, { "number=" }, snapshot_run_hold },
-    { "release", { SNAPSHOT, TAG }, 0, { "number=" }, snapshot_run_release },
-    { "lock",
-      { SNAPSHOT },
-      0,
-      { "for=", "until=", "number=", "yes" },
-      snapshot_run_lock },
-    { "diff", { SNAPSHOT }, 1, { NULL }, NULL },
+static const struct tree_command subcommands[] = {
+    { "create", .required = { "the directory" }, .n_optional = 1,
+      .options = { "lock=", "yes" }, .run = snapshot_run_create },
+    { "list", .n_optional = 1, .run = snapshot_run_list },
+    { "delete", .required = { SNAPSHOT }, .options = { "dry-run", "number=" },
+      .run = snapshot_run_delete },
+    { "schedule", .n_optional = 1,
+      .options = { "every=", "last=", "hourly=", "daily=", "weekly=",
+                   "monthly=", "lock=", "off", "yes" },
+      .run = snapshot_run_schedule },
+    { "hold", .required = { SNAPSHOT, TAG }, .options = { "number=" },
+      .run = snapshot_run_hold },
+    { "release", .required = { SNAPSHOT, TAG }, .options = { "number=" },
+      .run = snapshot_run_release },
+    { "lock", .required = { SNAPSHOT },
+      .options = { "for=", "until=", "number=", "yes" },
+      .run = snapshot_run_lock },
+    { "diff", .required = { SNAPSHOT }, .n_optional = 1 },
     { "restore",
-      { "the source, as PATH@NAME", "the destination" },
-      0,
-      { NULL },
-      NULL },
-    { "rollback", { SNAPSHOT }, 0, { NULL }, NULL },
+      .required = { "the source, as PATH@NAME", "the destination" } },
+    { "rollback", .required = { SNAPSHOT } },
+    { 0 },
 };
 
-const struct tree_group snapshot_group = { "snapshot", help, commands,
-                                           sizeof commands / sizeof *commands };
+const struct tree_group snapshot_group = {
+    .name = "snapshot",
+    .summary =
+        "take, schedule and delete snapshots, and get files back from them",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .subcommands = subcommands,
+};

@@ -1,12 +1,10 @@
 /* `gabion snapshot`. The functions are those of struct tree_command. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
+#include "cli/tree_command.h"
 #include "ctl/util/json.h"
 #include "proto/snapshot/shard_calls.h"
 #include "proto/snapshot/snapshot_client.h"
-
-extern const struct tree_group snapshot_group;
 
 /* snapshot_edit.c */
 int snapshot_run_create(const struct tree_call *call, struct errmsg *msg);
@@ -25,7 +23,7 @@ MUST_CHECK int snapshot_option_seconds(const struct tree_call *call,
 
 /* snapshot_consent.c: warn if the schedule will delete snapshots earlier than
  * the directory's present one, or does not fit the cluster. The first needs
- * consent (ctl/util/consent.h), which the option "yes" gives. Errors, described
+ * consent (cli/consent.h), which the option "yes" gives. Errors, described
  * in `msg`: -ECANCELED; those of snapshot_client_list() */
 MUST_CHECK int snapshot_confirm_schedule(
     const struct tree_call *call,

@@ -1,10 +1,10 @@
 /* The warnings before a command loses history, or keeps more than was meant. */
 #include <inttypes.h>
 
+#include "cli/consent.h"
 #include "common/feature.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/consent.h"
 #include "proto/grace.h"
 #include "proto/snapshot/snapshot_series.h"
 

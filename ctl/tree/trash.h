@@ -1,12 +1,10 @@
 /* `gabion trash`, which is implemented in trash/. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
+#include "cli/tree_command.h"
 #include "proto/metadata.pb-c.h"
 
 struct trash_view;
-
-extern const struct tree_group trash_group;
 
 /* The tree_command.run of `set` and of `restore`. */
 MUST_CHECK int trash_set(const struct tree_call *call, struct errmsg *msg);

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/local_path.h"
 #include "common/clock.h"
 #include "common/config.h"
-#include "ctl/tree/local_path.h"
 #include "ctl/util/shard_call.h"
 #include "proto/cluster_client.h"
 #include "proto/ino.h"

@@ -1,6 +1,7 @@
 #include "ctl/tree/verify.h"
 
-#include "ctl/util/help_options.h"
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 
 /* clang-format off */
 static const char help[] =
@@ -23,11 +24,12 @@ static const char help[] =
     "2 server unreachable, or a backup cannot be read now; 3 usage error.\n";
 /* clang-format on */
 
-static const struct tree_command command = {
-    .word = "",
-    .required = { "the folder, or s3://BUCKET/PREFIX" },
-    .options = { "list",
-                 "snapshot=", "key-file=", "max-age=", STORE_OPTION_NAMES },
+const struct tree_group verify_group = {
+    .name = "verify",
+    .summary = "list or check the backups that send has stored",
+    .help = help,
+    .flags = TREE_ON_PATHS | TREE_SEEDS_OPTIONAL,
+    .command = { .required = { "the folder, or s3://BUCKET/PREFIX" },
+                 .options = { "list", "snapshot=", "key-file=", "max-age=",
+                              STORE_OPTION_NAMES } },
 };
-
-const struct tree_group verify_group = { "verify", help, &command, 1 };

@@ -2,9 +2,7 @@
  * with the other commands on stored backups. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
-
-extern const struct tree_group verify_group;
+#include "cli/tree_command.h"
 
 #define STORE_OPTION_NAMES "endpoint=", "region=", "credentials="
 

@@ -8,9 +8,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/help_options.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
@@ -241,11 +242,19 @@ static int run_list(const struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
-static const struct tree_command commands[] = {
-    { "create", { "the directory to create" }, 0, { NULL }, run_create },
-    { "convert", { "the directory" }, 0, { "abort", "yes" }, NULL },
-    { "list", { NULL }, 0, { NULL }, run_list },
+static const struct tree_command subcommands[] = {
+    { "create", .required = { "the directory to create" }, .run = run_create },
+    { "convert", .required = { "the directory" },
+      .options = { "abort", "yes" } },
+    { "list", .run = run_list },
+    { 0 },
 };
 
-const struct tree_group volume_group = { "volume", help, commands,
-                                         sizeof commands / sizeof *commands };
+const struct tree_group volume_group = {
+    .name = "volume",
+    .summary =
+        "create a directory whose snapshots are separate from all others",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .subcommands = subcommands,
+};

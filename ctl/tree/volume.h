@@ -1,14 +1,12 @@
 /* `gabion volume`. A volume is a realm (proto/ino.h). */
 #pragma once
 
+#include "cli/tree_command.h"
 #include "ctl/tree/realm.h"
-#include "ctl/tree/tree_command.h"
 #include "ctl/tree/tree_path.h"
 
 /* Of the copy and the original beside a directory that is converted. */
 #define CONVERT_PREFIX ".gabion-volume-"
-
-extern const struct tree_group volume_group;
 
 /* Whether the directory is the root of the filesystem or of a volume. */
 bool volume_is_root(const struct cluster_map *map, uint64_t directory);

@@ -1,7 +1,6 @@
 ctl_sources += files(
   'backup_figures.c',
   'cluster_time.c',
-  'consent.c',
   'json.c',
   'map_change.c',
   'mirror_figures.c',

@@ -8,13 +8,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ctl/arguments.h"
+#include "cli/command_list.h"
+#include "cli/tree_arguments.h"
+#include "ctl/client_command.h"
+#include "ctl/node.h"
 #include "storaged/daemon_options.h"
 #include "tests/fuzz/fuzz.h"
 
 #define N_WORDS_MAX 9u
 #define ARGC_MAX    24u
 #define WORD_SIZE   64u
+
+static const struct tree_group *const groups[] = { COMMAND_LIST };
 
 static const char *const words[] = {
     "status",
@@ -137,45 +142,49 @@ static bool is_weight_valid(struct weight weight)
 }
 
 /* Whether the command has what it works on. */
-static bool is_complete(const struct arguments *arguments)
+static bool is_complete(const struct tree_call *call)
 {
-    switch (arguments->command) {
-    case COMMAND_NODE_DEAD:
-    case COMMAND_NODE_DRAIN:
-    case COMMAND_NODE_REMOVE:
-        return arguments->node > 0 && arguments->node <= UINT16_MAX;
-    case COMMAND_NODE_WEIGHT:
-        return arguments->node > 0 && is_weight_valid(arguments->weight);
-    case COMMAND_NODE_ADD:
-        return arguments->address != NULL && is_weight_valid(arguments->weight);
-    case COMMAND_BACKUP:
-        return (arguments->path != NULL) != arguments->release;
-    case COMMAND_POLICY:
-    case COMMAND_CLUSTER_CREATE:
-        return arguments->path != NULL;
-    case COMMAND_CLIENT_ADD:
-        return arguments->client != NULL && arguments->authority != NULL;
-    case COMMAND_CLIENT_LIMIT:
-    case COMMAND_CLIENT_REMOVE:
-        return arguments->client != NULL;
-    case COMMAND_IDENTITY:
-        return arguments->path != NULL && arguments->role.kind != ROLE_CLIENT;
-    default:
+    const struct node_request *node = call->request;
+    const struct client_request *client = call->request;
+    const struct role *role = call->request;
+
+    if (call->command == NULL || tree_call_is(call, "list")) {
         return true;
     }
+    for (size_t i = call->n_operands; i < TREE_OPERANDS_MAX; i++) {
+        if (call->command->required[i] != NULL) {
+            return false;
+        }
+    }
+    if (call->group == &node_group && call->command->n_optional == 0) {
+        return is_weight_valid(node->weight) &&
+               (tree_call_is(call, "add")
+                    ? node->address != NULL
+                    : node->node > 0 && node->node <= UINT16_MAX);
+    }
+    if (call->group == &client_group) {
+        return client->client.name != NULL &&
+               (!tree_call_is(call, "add") || client->client.authority != NULL);
+    }
+    if (call->group == &backup_group) {
+        return (call->n_operands > 0) != tree_call_has(call, "release");
+    }
+    return call->command != &identity_group.command ||
+           role->kind != ROLE_CLIENT;
 }
 
 static bool check_ctl(int argc, bool is_sound)
 {
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg = { "" };
-    int rc = arguments_parse(argc, argv_made, &arguments, &msg);
+    int rc = tree_arguments_parse(groups, argc, argv_made, &arguments, &msg);
     bool is_good = is_line(rc, &msg, is_sound);
 
     if (is_good && rc == 0 && !is_complete(&arguments)) {
-        is_good = fuzz_fail("command %d lacks something", arguments.command);
+        is_good =
+            fuzz_fail("command %s lacks something", arguments.group->name);
     }
-    arguments_clear(&arguments);
+    tree_call_close(&arguments);
     return is_good;
 }
 

@@ -89,6 +89,7 @@ unit_tests = {
   'common/tls/test_identity.c': ['lib/identity_files.c'],
   'common/tls/test_join_token.c': ['lib/identity_files.c'],
   'ctl/test_arguments.c': [],
+  'ctl/test_command_list.c': [],
   'ctl/dashboard/test_dashboard.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
   'ctl/test_scrub.c': ['lib/block_fixture.c'],

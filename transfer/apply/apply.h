@@ -7,7 +7,7 @@
  * one in one step. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
+#include "cli/tree_command.h"
 #include "proto/property_table.h"
 
 #include "client/fs.h"

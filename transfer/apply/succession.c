@@ -349,7 +349,7 @@ int succession_run(const struct apply_config *applied,
     if (!has_new_directory(applied->diff)) {
         return 0;
     }
-    call.operands[0] = NULL; /* for trash_view_open() */
+    call.n_operands = 0; /* for trash_view_open() */
     do {
         msg->text[0] = '\0';
         call.map = map_watch_newest(applied->client->watch);

@@ -3,7 +3,7 @@
  * which takes them over. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
+#include "cli/tree_command.h"
 
 #include "transfer/apply/apply.h"
 

@@ -7,8 +7,8 @@
  * usage_client.h and trash_view.h */
 #pragma once
 
+#include "cli/tree_command.h"
 #include "common/memory/arena.h"
-#include "ctl/tree/tree_command.h"
 #include "proto/carried.pb-c.h"
 
 #include "client/fs.h"

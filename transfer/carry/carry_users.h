@@ -2,8 +2,8 @@
  * target's map then resolves (proto/cluster_aliases.h). */
 #pragma once
 
+#include "cli/tree_command.h"
 #include "common/memory/arena.h"
-#include "ctl/tree/tree_command.h"
 #include "proto/carried.pb-c.h"
 
 /* Set `carried->user`, with memory of the arena. */

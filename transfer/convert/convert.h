@@ -2,7 +2,7 @@
  * describe some of their errors in `msg`. */
 #pragma once
 
-#include "ctl/tree/tree_command.h"
+#include "cli/tree_command.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/tree/volume.h"
 

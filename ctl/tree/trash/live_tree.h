@@ -2,9 +2,9 @@
  * functions may fail with the errors of inode_call(), described in `msg`. */
 #pragma once
 
+#include "cli/tree_command.h"
 #include "common/hash_table.h"
 #include "common/memory/arena.h"
-#include "ctl/tree/tree_command.h"
 #include "proto/metadata.pb-c.h"
 
 struct live_node {

@@ -4,10 +4,11 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
+#include "cli/command_list.h"
+#include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/trash/trash_view.h"
-#include "ctl/util/help_options.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/ino.h"
@@ -235,16 +236,23 @@ static int empty(const struct tree_call *call, struct errmsg *msg)
     return rc;
 }
 
-static const struct tree_command commands[] = {
-    { "set", { "directory" }, 0, { "keep=", "off", "yes" }, trash_set },
-    { "list", { NULL }, 1, { "since=", "before=", "rules" }, list },
-    { "restore",
-      { "path" },
-      0,
-      { "to=", "since=", "before=", "inode=", "all", "merge", "dry-run" },
-      trash_restore },
-    { "empty", { "path" }, 0, { "before=" }, empty },
+static const struct tree_command subcommands[] = {
+    { "set", .required = { "directory" }, .options = { "keep=", "off", "yes" },
+      .run = trash_set },
+    { "list", .n_optional = 1, .options = { "since=", "before=", "rules" },
+      .run = list },
+    { "restore", .required = { "path" },
+      .options = { "to=", "since=", "before=", "inode=", "all", "merge",
+                   "dry-run" },
+      .run = trash_restore },
+    { "empty", .required = { "path" }, .options = { "before=" }, .run = empty },
+    { 0 },
 };
 
-const struct tree_group trash_group = { "trash", help, commands,
-                                        sizeof commands / sizeof commands[0] };
+const struct tree_group trash_group = {
+    .name = "trash",
+    .summary = "keep removed files, and bring them back",
+    .help = help,
+    .flags = TREE_ON_PATHS,
+    .subcommands = subcommands,
+};

@@ -4,15 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "cli/tree_arguments.h"
 #include "common/feature.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/live_tree.h"
 #include "ctl/tree/trash/trash_ops.h"
-#include "ctl/tree/tree_arguments.h"
-#include "proto/cluster_client.h"
-
-#define MAP_MS 4000
 
 /* As on a mount, users change only their own files. One that still has a name
  * is not the trash's to change. */
@@ -76,30 +72,23 @@ int trash_follow_policy(const char *path,
                         const char *identity,
                         struct errmsg *msg)
 {
-    static const struct tree_command without_options = { .word = "" };
+    static const struct tree_command without_options = { 0 };
     char real[PATH_MAX];
-    struct tree_call call = {
-        .command = &without_options,
-        .operands = { realpath(path, real) != NULL ? real : path }
-    };
-    struct cluster_query query = { .deadline_ms = clock_mono_ms() + MAP_MS };
-    char **seeds = NULL;
+    const char *operand = realpath(path, real) != NULL ? real : path;
+    struct tree_call call = { .command = &without_options,
+                              .operands = &operand,
+                              .n_operands = 1,
+                              .identity = identity };
     int rc = -EACCES;
 
-    if (tree_arguments_find_seeds(&call, &seeds, &query.n_seeds) &&
-        cluster_client_new(identity, &call.rpc, msg) == 0) {
-        query.seeds = (const char *const *)seeds;
-        if (cluster_client_get_map(call.rpc, &query, &call.map, msg) == 0) {
-            rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
-                     ? change_tree(&call, msg)
-                     : 0;
-        }
-        cluster_map_unref(call.map);
-        rpc_client_free(call.rpc);
+    if (tree_arguments_find_seeds(&call) &&
+        tree_call_connect(&call, &call.rpc, &call.map, msg) == 0) {
+        rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
+                 ? change_tree(&call, msg)
+                 : 0;
     }
-    for (size_t i = 0; i < query.n_seeds; i++) {
-        free(seeds[i]);
-    }
-    free(seeds);
+    cluster_map_unref(call.map);
+    rpc_client_free(call.rpc);
+    tree_call_close(&call);
     return rc;
 }

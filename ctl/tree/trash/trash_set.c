@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "cli/consent.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
@@ -16,7 +17,6 @@
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_view.h"
 #include "ctl/util/cluster_time.h"
-#include "ctl/util/consent.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/grace.h"

@@ -461,7 +461,7 @@ int trash_view_open(struct trash_view *view,
     rc = cluster_pause_flush(call->rpc, call->map, msg);
     if (rc == 0) {
         rc = tree_path_find(call->rpc, call->map,
-                            call->operands[0] != NULL ? call->operands[0] : "/",
+                            call->n_operands > 0 ? call->operands[0] : "/",
                             &view->top, msg);
     }
     if (rc == 0) {

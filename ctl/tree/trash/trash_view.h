@@ -2,8 +2,8 @@
  * `msg` that the view was opened with. */
 #pragma once
 
+#include "cli/tree_command.h"
 #include "common/terminal/progress.h"
-#include "ctl/tree/tree_command.h"
 #include "ctl/tree/tree_path.h"
 #include "proto/trash/trash_rules.h"
 

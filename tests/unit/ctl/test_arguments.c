@@ -7,14 +7,35 @@
 
 #include <check.h>
 
-#include "ctl/argument_values.h"
-#include "ctl/arguments.h"
+#include "cli/argument_values.h"
+#include "cli/command_list.h"
+#include "cli/tree_arguments.h"
+#include "ctl/client_command.h"
+#include "ctl/create.h"
 #include "tests/run_suite.h"
 
 #define ARGS_MAX 12
 
+static const struct tree_group *const groups[] = { COMMAND_LIST };
+
+static const char *name_of(struct tree_call *call)
+{
+    if (call->command == NULL) {
+        return "help";
+    }
+    return call->command->word == NULL
+               ? call->group->name
+               : arena_printf(&call->arena, "%s %s", call->group->name,
+                              call->command->word);
+}
+
+static const struct client_request *request_of(const struct tree_call *call)
+{
+    return call->request;
+}
+
 static int parse(const char *const *words,
-                 struct arguments *arguments,
+                 struct tree_call *arguments,
                  struct errmsg *msg)
 {
     char *argv[ARGS_MAX] = { (char *)(uintptr_t) "gabion" };
@@ -25,187 +46,163 @@ static int parse(const char *const *words,
         argc++;
     }
     msg->text[0] = '\0';
-    return arguments_parse(argc, argv, arguments, msg);
+    return tree_arguments_parse(groups, argc, argv, arguments, msg);
 }
 
 static const struct {
     const char *words[ARGS_MAX];
-    enum command command;
+    const char *command;
     const char *seeds; /* joined by spaces */
     bool json;
 } good[] = {
-    { { "status", "--cluster", "a:1" }, COMMAND_STATUS, "a:1", false },
+    { { "status", "--cluster", "a:1" }, "status", "a:1", false },
     { { "status", "--cluster=a:1,b:2,[::1]:3", "--json" },
-      COMMAND_STATUS,
+      "status",
       "a:1 b:2 [::1]:3",
       true },
     { { "status", "--json", "--cluster", "a:1", "--cluster", "b:2" },
-      COMMAND_STATUS,
+      "status",
       "a:1 b:2",
       true },
     { { "status", "--cluster", "host,10.0.0.2,[::1],a:1" },
-      COMMAND_STATUS,
+      "status",
       "host:7700 10.0.0.2:7700 [::1]:7700 a:1",
       false },
-    { { "fsck", "--cluster", "a:1", "--quick" }, COMMAND_FSCK, "a:1", false },
-    { { "repair", "--now", "--cluster=a:1" }, COMMAND_REPAIR, "a:1", false },
-    { { "rebalance", "--json", "--cluster=a:1" },
-      COMMAND_REBALANCE,
-      "a:1",
-      true },
-    { { "extract", "--to", "x", "dir" }, COMMAND_EXTRACT, "", false },
-    { { "restore", "--config", "f", "dir" }, COMMAND_RESTORE, "", false },
-    { { "backup", "dir", "--cluster=a:1" }, COMMAND_BACKUP, "a:1", false },
-    { { "backup", "--release", "--cluster=a:1" },
-      COMMAND_BACKUP,
-      "a:1",
-      false },
-    { { "df", "-h", "--cluster=a:1" }, COMMAND_DF, "a:1", false },
-    { { "du", "-h", "/", "--cluster=a:1" }, COMMAND_TREE, "a:1", false },
-    { { "df", "--help" }, COMMAND_HELP, "", false },
-    { { "help", "node" }, COMMAND_HELP, "", false },
-    { { "fsck", "--metadata", "--cluster", "a:1" },
-      COMMAND_FSCK,
-      "a:1",
-      false },
+    { { "fsck", "--cluster", "a:1", "--quick" }, "fsck", "a:1", false },
+    { { "repair", "--now", "--cluster=a:1" }, "repair", "a:1", false },
+    { { "rebalance", "--json", "--cluster=a:1" }, "rebalance", "a:1", true },
+    { { "extract", "--to", "x", "dir" }, "extract", "", false },
+    { { "restore", "--config", "f", "dir" }, "restore", "", false },
+    { { "backup", "dir", "--cluster=a:1" }, "backup", "a:1", false },
+    { { "backup", "--release", "--cluster=a:1" }, "backup", "a:1", false },
+    { { "df", "-h", "--cluster=a:1" }, "df", "a:1", false },
+    { { "du", "-h", "/", "--cluster=a:1" }, "du", "a:1", false },
+    { { "df", "--help" }, "help", "", false },
+    { { "help", "node" }, "help", "", false },
+    { { "fsck", "--metadata", "--cluster", "a:1" }, "fsck", "a:1", false },
     { { "fsck", "--json", "--cluster=a:1", "--metadata" },
-      COMMAND_FSCK,
+      "fsck",
       "a:1",
       true },
-    { { "scrub", "--now", "--cluster=a:1" }, COMMAND_SCRUB, "a:1", false },
+    { { "scrub", "--now", "--cluster=a:1" }, "scrub", "a:1", false },
     { { "node", "list", "--cluster", "a:1", "--json" },
-      COMMAND_NODE_LIST,
+      "node list",
       "a:1",
       true },
     { { "node", "add", "b:2", "--zone=0", "--weight", "7", "--cluster=a" },
-      COMMAND_NODE_ADD,
+      "node add",
       "a:7700",
       false },
-    { { "node", "dead", "4", "--cluster=a:1" },
-      COMMAND_NODE_DEAD,
-      "a:1",
-      false },
+    { { "node", "dead", "4", "--cluster=a:1" }, "node dead", "a:1", false },
     { { "node", "drain", "4", "--cluster=a:1", "--cancel" },
-      COMMAND_NODE_DRAIN,
+      "node drain",
       "a:1",
       false },
     { { "node", "weight", "4", "50", "--cluster=a:1" },
-      COMMAND_NODE_WEIGHT,
+      "node weight",
       "a:1",
       false },
-    { { "node", "remove", "4", "--cluster=a:1" },
-      COMMAND_NODE_REMOVE,
-      "a:1",
-      false },
+    { { "node", "remove", "4", "--cluster=a:1" }, "node remove", "a:1", false },
     { { "client", "list", "--identity", "f", "--cluster=a" },
-      COMMAND_CLIENT_LIST,
+      "client list",
       "a:7700",
       false },
     { { "client", "add", "pc", "f", "--authority", "g", "--cluster=a:1" },
-      COMMAND_CLIENT_ADD,
+      "client add",
       "a:1",
       false },
     { { "client", "renew", "pc", "f", "--authority=g", "--cluster=a:1" },
-      COMMAND_CLIENT_RENEW,
+      "client renew",
       "a:1",
       false },
     { { "node", "token", "3", "--authority=g", "--valid", "60" },
-      COMMAND_NODE_TOKEN,
+      "node token",
       "",
       false },
     { { "client", "remove", "pc", "--cluster=a:1" },
-      COMMAND_CLIENT_REMOVE,
+      "client remove",
       "a:1",
       false },
     { { "client", "limit", "pc", "--cluster=a:1", "--json" },
-      COMMAND_CLIENT_LIMIT,
+      "client limit",
       "a:1",
       true },
     { { "cluster", "create", "d", "a", "b:2" },
-      COMMAND_CLUSTER_CREATE,
+      "cluster create",
       "a:7700 b:2",
       false },
-    { { "identity", "node/7", "f", "--authority=g" },
-      COMMAND_IDENTITY,
-      "",
-      false },
+    { { "identity", "node/7", "f", "--authority=g" }, "identity", "", false },
     { { "cluster", "create", "d", "--cluster=a" },
-      COMMAND_CLUSTER_CREATE,
+      "cluster create",
       "a:7700",
       false },
-    { { "status", "--verbose", "--cluster=a:1" },
-      COMMAND_STATUS,
-      "a:1",
-      false },
-    { { "node", "--help" }, COMMAND_HELP, "", false },
-    { { "df", "--cluster=a:1", "--json" }, COMMAND_DF, "a:1", true },
-    { { "policy", "/mnt" }, COMMAND_POLICY, "", false },
-    { { "policy", "/mnt", "ec:8+3", "-R" }, COMMAND_POLICY, "", false },
-    { { "policy", "/mnt", "default" }, COMMAND_POLICY, "", false },
-    { { "recover", "--config", "f", "--shards=0" },
-      COMMAND_RECOVER,
-      "",
-      false },
-    { { "--help" }, COMMAND_HELP, "", false },
-    { { "help" }, COMMAND_HELP, "", false },
-    { { "-h" }, COMMAND_HELP, "", false },
-    { { "status", "--help" }, COMMAND_HELP, "", false },
+    { { "status", "--verbose", "--cluster=a:1" }, "status", "a:1", false },
+    { { "node", "--help" }, "help", "", false },
+    { { "df", "--cluster=a:1", "--json" }, "df", "a:1", true },
+    { { "policy", "/mnt" }, "policy", "", false },
+    { { "policy", "/mnt", "ec:8+3", "-R" }, "policy", "", false },
+    { { "policy", "/mnt", "default" }, "policy", "", false },
+    { { "recover", "--config", "f", "--shards=0" }, "recover", "", false },
+    { { "--help" }, "help", "", false },
+    { { "help" }, "help", "", false },
+    { { "-h" }, "help", "", false },
+    { { "status", "--help" }, "help", "", false },
     { { "s3", "user", "list", "--json", "--cluster=a:1" },
-      COMMAND_S3_USER_LIST,
+      "s3 list",
       "a:1",
       true },
     { { "s3", "user", "add", "ann", "--owner=1", "--cluster=a:1" },
-      COMMAND_S3_USER_ADD,
+      "s3 add",
       "a:1",
       false },
     { { "s3", "user", "remove", "ann", "--cluster=a:1" },
-      COMMAND_S3_USER_REMOVE,
+      "s3 remove",
       "a:1",
       false },
     { { "mounts", "--cluster", " a, b c\n" },
-      COMMAND_MOUNTS_LIST,
+      "mounts",
       "a:7700 b:7700 c:7700",
       false },
     { { "mounts", "evict", "4", "web1", "--cluster=a:1" },
-      COMMAND_MOUNTS_EVICT,
+      "mounts evict",
       "a:1",
       false },
     { { "config", "get", "--json", "--cluster=a:1" },
-      COMMAND_CONFIG_GET,
+      "config get",
       "a:1",
       true },
     { { "node", "maintenance", "a", "--for", "1h 30m", "--cluster=a:1" },
-      COMMAND_NODE_MAINTENANCE,
+      "node maintenance",
       "a:1",
       false },
     { { "node", "token", "3", "--authority=g", "--valid", "2d" },
-      COMMAND_NODE_TOKEN,
+      "node token",
       "",
       false },
     { { "client", "add", "pc", "f", "--authority=g", "--squash=none",
         "--cluster=a:1" },
-      COMMAND_CLIENT_ADD,
+      "client add",
       "a:1",
       false },
-    { { "--version" }, COMMAND_VERSION, "", false },
-    { { "version" }, COMMAND_VERSION, "", false },
+    { { "--version" }, "version", "", false },
+    { { "version" }, "version", "", false },
 };
 
 START_TEST(good_command_lines_are_understood)
 {
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
     char seeds[128] = "";
 
     ck_assert_msg(parse(good[_i].words, &arguments, &msg) == 0, "%s", msg.text);
-    ck_assert_int_eq(arguments.command, good[_i].command);
+    ck_assert_str_eq(name_of(&arguments), good[_i].command);
     ck_assert_int_eq(arguments.json, good[_i].json);
     for (size_t i = 0; i < arguments.n_seeds; i++) {
         (void)strcat(seeds, i > 0 ? " " : "");
         (void)strcat(seeds, arguments.seeds[i]);
     }
     ck_assert_str_eq(seeds, good[_i].seeds);
-    arguments_clear(&arguments);
+    tree_call_close(&arguments);
 }
 END_TEST
 
@@ -327,51 +324,51 @@ static const struct {
 /* What help is given about. */
 static const struct {
     const char *words[ARGS_MAX];
-    enum command help_topic;
+    const struct tree_group *help_topic;
 } topics[] = {
-    { { "help" }, COMMAND_HELP },
-    { { "--help" }, COMMAND_HELP },
-    { { "help", "fsck" }, COMMAND_FSCK },
-    { { "fsck", "--quick", "--help" }, COMMAND_FSCK },
-    { { "rebalance", "-h" }, COMMAND_REBALANCE },
-    { { "help", "node" }, COMMAND_NODE_LIST },
-    { { "node", "--help" }, COMMAND_NODE_LIST },
-    { { "node", "drain", "--help" }, COMMAND_NODE_LIST },
-    { { "help", "extract" }, COMMAND_EXTRACT },
-    { { "recover", "--help" }, COMMAND_RECOVER },
-    { { "client", "add", "--help" }, COMMAND_CLIENT_LIST },
-    { { "s3", "user", "add", "--help" }, COMMAND_S3_USER_LIST },
-    { { "help", "identity" }, COMMAND_IDENTITY },
+    { { "help" }, NULL },
+    { { "--help" }, NULL },
+    { { "help", "fsck" }, &fsck_group },
+    { { "fsck", "--quick", "--help" }, &fsck_group },
+    { { "rebalance", "-h" }, &rebalance_group },
+    { { "help", "node" }, &node_group },
+    { { "node", "--help" }, &node_group },
+    { { "node", "drain", "--help" }, &node_group },
+    { { "help", "extract" }, &extract_group },
+    { { "recover", "--help" }, &recover_group },
+    { { "client", "add", "--help" }, &client_group },
+    { { "s3", "user", "add", "--help" }, &s3_group },
+    { { "help", "identity" }, &identity_group },
 };
 
 START_TEST(help_is_about_what_was_asked)
 {
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_msg(parse(topics[_i].words, &arguments, &msg) == 0, "%s",
                   msg.text);
-    ck_assert_int_eq(arguments.command, COMMAND_HELP);
-    ck_assert_int_eq(arguments.help_topic, topics[_i].help_topic);
-    arguments_clear(&arguments);
+    ck_assert_ptr_null(arguments.command);
+    ck_assert_ptr_eq(arguments.group, topics[_i].help_topic);
+    tree_call_close(&arguments);
 }
 END_TEST
 
 START_TEST(bad_command_lines_are_refused)
 {
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_int_eq(parse(bad[_i].words, &arguments, &msg), -EINVAL);
     ck_assert_msg(strstr(msg.text, bad[_i].says) != NULL, "%s", msg.text);
-    arguments_clear(&arguments);
+    tree_call_close(&arguments);
 }
 END_TEST
 
 START_TEST(cluster_is_that_of_the_environment)
 {
     const char *const words[] = { "status", NULL };
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_int_eq(setenv("GABION_CLUSTER", "a:1,b", 1), 0);
@@ -379,18 +376,18 @@ START_TEST(cluster_is_that_of_the_environment)
     ck_assert_int_eq(unsetenv("GABION_CLUSTER"), 0);
     ck_assert_uint_eq(arguments.n_seeds, 2);
     ck_assert_str_eq(arguments.seeds[1], "b:7700");
-    arguments_clear(&arguments);
+    tree_call_close(&arguments);
 }
 END_TEST
 
 START_TEST(a_pasted_token_is_trimmed)
 {
-    char *token = NULL;
+    struct arena arena = { 0 };
 
-    ck_assert_int_eq(
-        argument_clean_token(" \"Ab-c\r\n  d_9\"\xc2\xa0\n", &token), 0);
-    ck_assert_str_eq(token, "Ab-cd_9");
-    free(token);
+    ck_assert_str_eq(
+        argument_clean_token(&arena, " \"Ab-c\r\n  d_9\"\xc2\xa0\n"),
+        "Ab-cd_9");
+    arena_close(&arena);
 }
 END_TEST
 
@@ -409,13 +406,13 @@ static void check_defaults(const char *cluster,
                            const char *identity)
 {
     const char *const words[] = { "status", cluster, NULL };
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
     ck_assert_str_eq(arguments.seeds[arguments.n_seeds - 1], seed);
     ck_assert_pstr_eq(arguments.identity, identity);
-    arguments_clear(&arguments);
+    tree_call_close(&arguments);
 }
 
 START_TEST(the_files_of_a_node_are_the_defaults_for_its_cluster)
@@ -448,15 +445,16 @@ START_TEST(clients_are_confined)
         { "client", "add", "a", "f", "--authority=g", "--cluster=a", "--path=/",
           "--mode", "rw", "--squash", "root" },
     };
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     for (uint32_t i = 0; i < 2; i++) {
         ck_assert_msg(parse(words[i], &arguments, &msg) == 0, "%s", msg.text);
-        ck_assert_str_eq(arguments.subtree, i == 0 ? "/home/ann" : "");
-        ck_assert_int_eq(arguments.read_only, i == 0);
-        ck_assert_uint_eq(arguments.squash, 2 - i);
-        arguments_clear(&arguments);
+        ck_assert_str_eq(request_of(&arguments)->client.path,
+                         i == 0 ? "/home/ann" : "");
+        ck_assert_int_eq(request_of(&arguments)->client.is_read_only, i == 0);
+        ck_assert_uint_eq(request_of(&arguments)->client.squash, 2 - i);
+        tree_call_close(&arguments);
     }
 }
 END_TEST
@@ -475,14 +473,14 @@ START_TEST(owners_are_names_or_numbers)
                                   "f",         "--authority=g", "--cluster=a",
                                   "--path=/a", "--owner",       owners[_i].text,
                                   NULL };
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
-    ck_assert(arguments.has_owner);
-    ck_assert_uint_eq(arguments.uid, owners[_i].uid);
-    ck_assert_uint_eq(arguments.gid, owners[_i].gid);
-    arguments_clear(&arguments);
+    ck_assert(request_of(&arguments)->client.has_owner);
+    ck_assert_uint_eq(request_of(&arguments)->client.uid, owners[_i].uid);
+    ck_assert_uint_eq(request_of(&arguments)->client.gid, owners[_i].gid);
+    tree_call_close(&arguments);
 }
 END_TEST
 
@@ -493,16 +491,17 @@ START_TEST(limits_that_are_not_given_are_not_set)
         { "client", "limit", "a", "--cluster=a", "--bytes", "20M" },
         { "client", "limit", "a", "--cluster=a", "--bytes=0", "--ops=0" },
     };
-    struct arguments arguments;
+    struct tree_call arguments;
     struct errmsg msg;
 
     for (uint32_t i = 0; i < 3; i++) {
         ck_assert_msg(parse(words[i], &arguments, &msg) == 0, "%s", msg.text);
-        ck_assert_int_eq(arguments.sets_ops, i != 1);
-        ck_assert_int_eq(arguments.sets_bytes, i != 0);
-        ck_assert_uint_eq(arguments.ops, i == 0 ? 500 : 0);
-        ck_assert_uint_eq(arguments.bytes, i == 1 ? 20 << 20 : 0);
-        arguments_clear(&arguments);
+        ck_assert_int_eq(request_of(&arguments)->limits.sets_ops, i != 1);
+        ck_assert_int_eq(request_of(&arguments)->limits.sets_bytes, i != 0);
+        ck_assert_uint_eq(request_of(&arguments)->limits.ops, i == 0 ? 500 : 0);
+        ck_assert_uint_eq(request_of(&arguments)->limits.bytes,
+                          i == 1 ? 20 << 20 : 0);
+        tree_call_close(&arguments);
     }
 }
 END_TEST
@@ -514,18 +513,20 @@ START_TEST(hosts_have_as_many_disks_as_the_first_unless_they_say_otherwise)
         "e",       "--data=x,y", NULL
     };
     static const uint32_t n_disks[] = { 2, 5, 5, 2 };
-    struct arguments arguments;
+    const struct create_plan *plan;
+    struct tree_call arguments;
     struct errmsg msg;
 
     ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
-    ck_assert_uint_eq(arguments.n_hosts, 4);
+    plan = arguments.request;
+    ck_assert_uint_eq(plan->n_hosts, 4);
     for (size_t i = 0; i < 4; i++) {
-        ck_assert_uint_eq(arguments.hosts[i].n_disks, n_disks[i]);
-        ck_assert_str_eq(arguments.hosts[i].zone.name,
+        ck_assert_uint_eq(plan->hosts[i].n_disks, n_disks[i]);
+        ck_assert_str_eq(plan->hosts[i].zone.name,
                          n_disks[i] == 5 ? "top" : "");
     }
-    ck_assert_str_eq(arguments.hosts[2].address, "c:9");
-    arguments_clear(&arguments);
+    ck_assert_str_eq(plan->hosts[2].address, "c:9");
+    tree_call_close(&arguments);
 }
 END_TEST
 

@@ -7,6 +7,7 @@
 
 #include <check.h>
 
+#include "cli/command_list.h"
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/path/relay.h"
@@ -14,7 +15,6 @@
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/client.h"
-#include "ctl/identities.h"
 #include "proto/cluster_client.h"
 #include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
@@ -667,13 +667,18 @@ static void check_forwarded_revocation(const struct rpc_server *relay)
         connect_through(relay, identity_issue("ours", "admin/ann", DAY_S));
     const char *path = identity_issue("ours", "admin/ann", DAY_S);
     struct rpc_client *lost = connect_through(relay, path);
-    const struct arguments arguments = { .words = &path, .yes = true };
-    const struct invocation revoke = { kept, fetch_map(kept), &arguments,
-                                       stderr };
+    const struct tree_call revoke = {
+        .command = tree_command_find(&identity_group, "revoke", NULL),
+        .operands = &path,
+        .values = { "" }, /* --yes */
+        .rpc = kept,
+        .map = fetch_map(kept),
+        .file = stderr,
+    };
     int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
     struct errmsg msg = { "" };
 
-    while (identities_revoke(&revoke, &msg) != 0 ||
+    while (revoke.command->run(&revoke, &msg) != 0 ||
            !is_refused(lost, "/gabion.Meta/Lookup")) {
         ck_assert_msg(clock_mono_ms() < end_ms, "not refused: %s", msg.text);
     }

@@ -1,4 +1,4 @@
-#include "ctl/util/consent.h"
+#include "cli/consent.h"
 
 #include <errno.h>
 #include <stdio.h>

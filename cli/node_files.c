@@ -1,4 +1,4 @@
-#include "ctl/node_files.h"
+#include "cli/node_files.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "ctl/local_cluster.h"
+#include "cli/local_cluster.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -10,10 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/argument_values.h"
+#include "cli/node_files.h"
 #include "common/config.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
-#include "ctl/node_files.h"
 
 /* The addresses in cluster.conf. */
 struct addresses {
@@ -28,20 +29,12 @@ static const char *config_dir(void)
     return dir != NULL && *dir != '\0' ? dir : NODE_FILES_DIR;
 }
 
-/* Return the path of a readable file in the directory, which the caller frees,
- * or NULL. */
-static char *find_file(const char *name)
+/* The path of a readable file in the directory, or NULL. */
+static char *find_file(struct arena *arena, const char *name)
 {
-    char *path;
+    char *path = arena_printf(arena, "%s/%s", config_dir(), name);
 
-    if (asprintf(&path, "%s/%s", config_dir(), name) < 0) {
-        return NULL;
-    }
-    if (access(path, R_OK) != 0) {
-        free(path);
-        return NULL;
-    }
-    return path;
+    return access(path, R_OK) == 0 ? path : NULL;
 }
 
 /* The readable file that was written last. Valid identities come first. */
@@ -93,7 +86,7 @@ static void offer_renewed(struct newest *newest)
 /* Like find_file(), for the node identity that was issued or renewed last: an
  * older one may belong to a node that has been removed. Data disks may hang, so
  * they are searched only if a renewal is due. */
-static char *find_node_identity(void)
+static char *find_node_identity(struct arena *arena)
 {
     DIR *dir = opendir(config_dir());
     struct newest newest = { 0 };
@@ -112,6 +105,7 @@ static char *find_node_identity(void)
         time(NULL) - newest.time > AUTHORITY_RENEWABLE_VALID_S / 2) {
         offer_renewed(&newest);
     }
+    arena_defer(arena, free, newest.path);
     return newest.path;
 }
 
@@ -147,12 +141,12 @@ static int read_addresses(struct addresses *addresses, struct errmsg *msg)
     return rc == 0 || rc == -ENOMEM ? rc : -EINVAL;
 }
 
-static bool has_seed(const struct arguments *arguments,
+static bool has_seed(const struct tree_call *call,
                      const struct addresses *addresses)
 {
-    for (size_t i = 0; i < arguments->n_seeds; i++) {
+    for (size_t i = 0; i < call->n_seeds; i++) {
         for (size_t j = 0; j < addresses->n; j++) {
-            if (strcasecmp(arguments->seeds[i], addresses->list[j]) == 0) {
+            if (strcasecmp(call->seeds[i], addresses->list[j]) == 0) {
                 return true;
             }
         }
@@ -160,23 +154,22 @@ static bool has_seed(const struct arguments *arguments,
     return false;
 }
 
-int local_cluster_complete(struct arguments *arguments, struct errmsg *msg)
+static int complete_from_files(struct tree_call *call, struct errmsg *msg)
 {
     struct addresses addresses = { 0 };
-    bool has_seeds = arguments->n_seeds > 0;
+    bool has_seeds = call->n_seeds > 0;
     int rc = read_addresses(&addresses, has_seeds ? NULL : msg);
 
-    if (rc == 0 && arguments->identity == NULL &&
-        (!has_seeds || has_seed(arguments, &addresses))) {
-        arguments->local_identity = find_file("admin.pem");
-        if (arguments->local_identity == NULL) {
-            arguments->local_identity = find_node_identity();
+    if (rc == 0 && call->identity == NULL &&
+        (!has_seeds || has_seed(call, &addresses))) {
+        call->identity = find_file(&call->arena, "admin.pem");
+        if (call->identity == NULL) {
+            call->identity = find_node_identity(&call->arena);
         }
-        arguments->identity = arguments->local_identity;
     }
     if (!has_seeds) {
-        arguments->seeds = addresses.list;
-        arguments->n_seeds = addresses.n;
+        call->seeds = addresses.list;
+        call->n_seeds = addresses.n;
         return rc;
     }
     for (size_t i = 0; i < addresses.n; i++) {
@@ -186,12 +179,37 @@ int local_cluster_complete(struct arguments *arguments, struct errmsg *msg)
     return 0;
 }
 
-void local_cluster_find_authority(struct arguments *arguments)
+int local_cluster_complete(struct tree_call *call, struct errmsg *msg)
 {
-    if (arguments->authority == NULL) {
-        arguments->local_authority = find_file("authority.pem");
-        arguments->authority = arguments->local_authority;
+    const char *cluster = getenv("GABION_CLUSTER");   /* NOLINT: one thread */
+    const char *identity = getenv("GABION_IDENTITY"); /* NOLINT: one thread */
+    int rc = 0;
+
+    if (call->identity == NULL && identity != NULL && *identity != '\0') {
+        call->identity = identity;
     }
+    if (call->n_seeds == 0 && cluster != NULL && *cluster != '\0') {
+        rc = argument_add_seeds(call, "GABION_CLUSTER", cluster, msg);
+    }
+    return rc != 0 ? rc : complete_from_files(call, msg);
+}
+
+void local_cluster_find_authority(struct tree_call *call)
+{
+    call->authority = tree_call_option(call, "authority");
+    if (call->authority == NULL) {
+        call->authority = find_file(&call->arena, "authority.pem");
+    }
+}
+
+int local_cluster_require_authority(struct tree_call *call, struct errmsg *msg)
+{
+    local_cluster_find_authority(call);
+    if (call->authority == NULL) {
+        return argument_refuse(
+            "missing --authority FILE: give the cluster's authority.pem", msg);
+    }
+    return 0;
 }
 
 uint32_t local_cluster_find_issuer(void)

@@ -1,4 +1,4 @@
-#include "ctl/tree/local_path.h"
+#include "cli/local_path.h"
 
 #include <errno.h>
 #include <stdbool.h>

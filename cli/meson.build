@@ -1,0 +1,12 @@
+cli_sources = files(
+  'argument_values.c',
+  'consent.c',
+  'local_cluster.c',
+  'local_path.c',
+  'node_files.c',
+  'tree_arguments.c',
+  'tree_command.c',
+)
+
+cli_lib = static_library('cli', cli_sources, dependencies: proto)
+cli = declare_dependency(link_with: cli_lib, dependencies: proto)

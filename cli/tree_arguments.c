@@ -1,0 +1,315 @@
+#include "cli/tree_arguments.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "cli/argument_values.h"
+#include "cli/command_list.h"
+#include "cli/local_cluster.h"
+#include "cli/local_path.h"
+#include "common/command_line.h"
+#include "common/config.h"
+#include "common/suggestion.h"
+
+#define N_COMMON  3u
+#define FIRST_KEY 256 /* of the long options; a short one has its letter */
+
+const struct tree_group version_group = { "version", .flags = TREE_LOCAL };
+
+/* ----------------------------------------------------------------- commands */
+
+/* Suggest subcommands too, as "node drain" for "drain". */
+static void offer_subcommands(const struct tree_group *group,
+                              struct suggestion *near)
+{
+    const struct tree_command *command = group->subcommands;
+    bool has_infix = group->infix != NULL;
+
+    for (; command != NULL && command->word != NULL; command++) {
+        char name[64];
+
+        (void)snprintf(name, sizeof name, "%s %s%s%s", group->name,
+                       has_infix ? group->infix : "", has_infix ? " " : "",
+                       command->word);
+        suggestion_offer_as(near, command->word, name);
+    }
+}
+
+/* Returns NULL after an error. */
+static const struct tree_group *find_group(
+    const struct tree_group *const *groups,
+    const char *word,
+    struct errmsg *msg)
+{
+    struct suggestion near = { .word = word };
+
+    if (strcmp(word, "--version") == 0) {
+        return &version_group;
+    }
+    for (size_t i = 0; groups[i] != NULL; i++) {
+        if (strcmp(groups[i]->name, word) == 0) {
+            return groups[i];
+        }
+        suggestion_offer(&near, groups[i]->name);
+    }
+    suggestion_offer(&near, "--version");
+    for (size_t i = 0; groups[i] != NULL; i++) {
+        offer_subcommands(groups[i], &near);
+    }
+    errmsg_set(msg, "unknown command '%s'%s: see gabion --help", word,
+               near.text);
+    return NULL;
+}
+
+/* Set the command of the call's group. Returns the index of its last word in
+ * `argv`, or -EINVAL. */
+static int find_command(struct tree_call *call,
+                        int argc,
+                        char *const *argv,
+                        struct errmsg *msg)
+{
+    const struct tree_group *group = call->group;
+    int index = group->infix != NULL ? 3 : 2;
+
+    if (group->infix != NULL && argc > 2 &&
+        strcmp(argv[2], group->infix) != 0) {
+        errmsg_set(msg, "unknown subcommand '%s': use gabion %s %s", argv[2],
+                   group->name, group->infix);
+        return -EINVAL;
+    }
+    call->command =
+        tree_command_find(group, index < argc ? argv[index] : NULL, msg);
+    if (call->command == NULL) {
+        return -EINVAL;
+    }
+    call->flags = group->flags | call->command->flags;
+    return call->command->word != NULL ? index : index - 1;
+}
+
+/* The topic of "help [COMMAND]" or "[COMMAND] --help", or else NULL. `group`
+ * may be NULL. A command can have its own -h, as df(1) and du(1) do. */
+static const char *find_help_topic(const struct tree_group *group,
+                                   int argc,
+                                   char *const *argv)
+{
+    bool has_own_h =
+        group != NULL && tree_command_option_index(&group->command, "h") >= 0;
+
+    if (strcmp(argv[1], "help") == 0) {
+        return argc > 2 ? argv[2] : "";
+    }
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--help") == 0 ||
+            (strcmp(argv[i], "-h") == 0 && !has_own_h)) {
+            return argv[1];
+        }
+    }
+    return NULL;
+}
+
+/* ----------------------------------------------------- options and operands */
+
+struct option_list {
+    struct option options[N_COMMON + TREE_OPTIONS_MAX + 1];
+    int n_options;
+    char letters[TREE_OPTIONS_MAX + 1];
+};
+
+static void add_option(struct option_list *list,
+                       const char *name,
+                       struct arena *arena)
+{
+    size_t length = strcspn(name, "=");
+
+    if (name[1] == '\0') {
+        list->letters[strlen(list->letters)] = name[0];
+        return;
+    }
+    list->options[list->n_options] = (struct option){
+        .name = arena_copy(arena, name, length),
+        .has_arg = name[length] == '=' ? required_argument : no_argument,
+        .val = FIRST_KEY + list->n_options,
+    };
+    list->n_options++;
+}
+
+static struct option_list list_options(struct tree_call *call)
+{
+    const char *const *names = call->command->options;
+    struct option_list list = { 0 };
+
+    if ((call->flags & TREE_NO_CLUSTER_OPTIONS) == 0) {
+        add_option(&list, "cluster=", &call->arena);
+        add_option(&list, "identity=", &call->arena);
+    }
+    if ((call->flags & TREE_NO_JSON) == 0) {
+        add_option(&list, "json", &call->arena);
+    }
+    for (size_t i = 0; i < TREE_OPTIONS_MAX && names[i] != NULL; i++) {
+        add_option(&list, names[i], &call->arena);
+    }
+    return list;
+}
+
+static int take_option(struct tree_call *call,
+                       const char *name,
+                       const char *value,
+                       struct errmsg *msg)
+{
+    const struct tree_parser *parser = call->group->parsers;
+    int index = tree_command_option_index(call->command, name);
+
+    if (index >= 0) {
+        call->values[index] = value != NULL ? value : "";
+    } else if (strcmp(name, "identity") == 0) {
+        call->identity = value;
+    } else if (strcmp(name, "json") == 0) {
+        call->json = true;
+    } else {
+        return argument_add_seeds(call, "--cluster", value, msg);
+    }
+    for (; parser != NULL && parser->option != NULL; parser++) {
+        if (strcmp(parser->option, name) == 0) {
+            return parser->parse(call, value, msg);
+        }
+    }
+    return 0;
+}
+
+static size_t count_required(const struct tree_command *command)
+{
+    size_t n = 0;
+
+    while (n < TREE_OPERANDS_MAX && command->required[n] != NULL) {
+        n++;
+    }
+    return n;
+}
+
+static int parse_operand(struct tree_call *call,
+                         const char *word,
+                         struct errmsg *msg)
+{
+    const struct tree_command *command = call->command;
+    size_t n = count_required(command);
+
+    /* "-" does not stand for standard output here, so do not create it. */
+    if ((call->n_operands >= n &&
+         call->n_operands - n >= command->n_optional) ||
+        (strcmp(word, "-") == 0 && (call->flags & TREE_ON_PATHS) == 0)) {
+        errmsg_set(msg, "unexpected argument '%s': see --help", word);
+        return -EINVAL;
+    }
+    return command->parse_operand != NULL
+               ? command->parse_operand(call, word, msg)
+               : 0;
+}
+
+/* Parse what follows the command, whose last word is argv[0]. */
+static int parse_words(struct tree_call *call,
+                       int argc,
+                       char *const *argv,
+                       struct errmsg *msg)
+{
+    const struct tree_command *command = call->command;
+    const struct option_list list = list_options(call);
+    const char **operands =
+        ARENA_NEW(&call->arena, const char *, (size_t)argc + TREE_OPERANDS_MAX);
+    struct command_line line;
+    int key;
+    int rc = 0;
+
+    call->operands = operands;
+    call->request = arena_alloc(&call->arena, call->group->request_size);
+    command_line_init(&line, argc, argv, list.letters, list.options);
+    while (rc == 0 && (key = command_line_next(&line, msg)) != 0) {
+        if (key < 0) {
+            rc = key;
+        } else if (key == COMMAND_LINE_OPERAND) {
+            rc = parse_operand(call, line.value, msg);
+            operands[call->n_operands++] = line.value;
+        } else if (key < FIRST_KEY) {
+            rc = take_option(call, (char[]){ (char)key, '\0' }, "", msg);
+        } else {
+            rc = take_option(call, list.options[key - FIRST_KEY].name,
+                             line.value, msg);
+        }
+    }
+    if (rc == 0 && call->n_operands < count_required(command)) {
+        rc = argument_missing(command->required[call->n_operands], msg);
+    }
+    return rc == 0 && command->check != NULL ? command->check(call, msg) : rc;
+}
+
+/* -------------------------------------------------------------- the cluster */
+
+static bool is_on_mount(const char *path, struct local_path *ret_local)
+{
+    return local_path_translate(path, ret_local, NULL) == 0 &&
+           ret_local->hosts[0] != '\0';
+}
+
+bool tree_arguments_find_seeds(struct tree_call *call)
+{
+    const char *operand = call->operands[0] != NULL ? call->operands[0] : ".";
+    const char *at = strrchr(operand, '@');
+    struct local_path local;
+    char before_at[PATH_MAX];
+
+    (void)snprintf(before_at, sizeof before_at, "%.*s",
+                   at != NULL ? (int)(at - operand) : 0, operand);
+    return (is_on_mount(operand, &local) || is_on_mount(before_at, &local)) &&
+           config_parse_addresses(local.hosts, &call->seeds, &call->n_seeds,
+                                  NULL) == 0;
+}
+
+static int find_cluster(struct tree_call *call, struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    int rc = (call->flags & TREE_LOCAL) == 0
+                 ? local_cluster_complete(call, &why)
+                 : 0;
+
+    if (rc == 0 || (call->flags & TREE_SEEDS_OPTIONAL) != 0 ||
+        (rc == -EINVAL && (call->flags & TREE_ON_PATHS) != 0 &&
+         call->n_seeds == 0 && tree_arguments_find_seeds(call))) {
+        return 0;
+    }
+    errmsg_set(msg, "%s", why.text);
+    return rc;
+}
+
+int tree_arguments_parse(const struct tree_group *const *groups,
+                         int argc,
+                         char *const *argv,
+                         struct tree_call *ret_call,
+                         struct errmsg *msg)
+{
+    const char *topic;
+    int last;
+    int rc;
+
+    *ret_call = (struct tree_call){ 0 };
+    if (argc < 2) {
+        return argument_refuse("missing command: see gabion --help", msg);
+    }
+    topic = find_help_topic(find_group(groups, argv[1], NULL), argc, argv);
+    if (topic != NULL && (topic[0] == '-' || topic[0] == '\0')) {
+        return 0;
+    }
+    ret_call->group = find_group(groups, topic != NULL ? topic : argv[1], msg);
+    if (ret_call->group == NULL || topic != NULL) {
+        return ret_call->group != NULL ? 0 : -EINVAL;
+    }
+    last = find_command(ret_call, argc, argv, msg);
+    if (last < 0) {
+        return last;
+    }
+    if ((ret_call->flags & TREE_UNPARSED) != 0) {
+        ret_call->operands = (const char *const *)argv + last + 1;
+        ret_call->n_operands = (size_t)(argc - last - 1);
+        return 0;
+    }
+    rc = parse_words(ret_call, argc - last, argv + last, msg);
+    return rc == 0 ? find_cluster(ret_call, msg) : rc;
+}

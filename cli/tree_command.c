@@ -1,0 +1,125 @@
+#include "cli/tree_command.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/suggestion.h"
+#include "proto/cluster_client.h"
+
+#define MAP_TIMEOUT_MS 4000
+
+const struct tree_command *tree_command_find(const struct tree_group *group,
+                                             const char *word,
+                                             struct errmsg *msg)
+{
+    const struct tree_command *command = group->subcommands;
+    struct suggestion near = { .word = word };
+
+    /* A word with a slash is an operand, as in `gabion identity admin/ann`. */
+    if (command == NULL ||
+        (group->command.run != NULL &&
+         (word == NULL || word[0] == '-' || strchr(word, '/') != NULL))) {
+        return &group->command;
+    }
+    if (word == NULL) {
+        errmsg_set(msg, "missing subcommand: see gabion %s --help",
+                   group->name);
+        return NULL;
+    }
+    for (; command->word != NULL; command++) {
+        if (strcmp(command->word, word) == 0) {
+            return command;
+        }
+        suggestion_offer(&near, command->word);
+    }
+    errmsg_set(msg, "unknown subcommand '%s'%s: see gabion %s --help", word,
+               near.text, group->name);
+    return NULL;
+}
+
+int tree_command_option_index(const struct tree_command *command,
+                              const char *name)
+{
+    const char *const *options = command->options;
+    size_t length = strlen(name);
+
+    for (size_t i = 0; i < TREE_OPTIONS_MAX && options[i] != NULL; i++) {
+        if (strcspn(options[i], "=") == length &&
+            strncmp(options[i], name, length) == 0) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+const char *tree_call_option(const struct tree_call *call, const char *name)
+{
+    int index = tree_command_option_index(call->command, name);
+
+    return index >= 0 ? call->values[index] : NULL;
+}
+
+bool tree_call_has(const struct tree_call *call, const char *name)
+{
+    return tree_call_option(call, name) != NULL;
+}
+
+bool tree_call_is(const struct tree_call *call, const char *word)
+{
+    return call->command->word != NULL &&
+           strcmp(call->command->word, word) == 0;
+}
+
+FILE *tree_call_progress_file(const struct tree_call *call)
+{
+    return isatty(STDERR_FILENO) == 1 || !call->json ? stderr : NULL;
+}
+
+int tree_call_connect(const struct tree_call *call,
+                      struct rpc_client **ret_rpc,
+                      struct cluster_map **ret_map,
+                      struct errmsg *msg)
+{
+    struct cluster_query query = { .seeds = (const char *const *)call->seeds,
+                                   .n_seeds = call->n_seeds };
+    struct errmsg why = { "" };
+    int rc = cluster_client_new(call->identity, ret_rpc, &why);
+
+    if (rc == 0) {
+        query.deadline_ms = clock_mono_ms() + MAP_TIMEOUT_MS;
+        rc = cluster_client_get_map(*ret_rpc, &query, ret_map, &why);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "%s", why.text[0] != '\0' ? why.text : err_text(rc));
+        return -EHOSTUNREACH;
+    }
+    return 0;
+}
+
+int tree_call_fail(const struct tree_call *call,
+                   int rc,
+                   const struct errmsg *msg)
+{
+    assert(rc < 0);
+    (void)fprintf(stderr, "gabion: %s\n",
+                  msg->text[0] != '\0' ? msg->text : err_text(rc));
+    if (call == NULL ||
+        (rc == -EINVAL && (call->flags & TREE_PRECHECKED) == 0)) {
+        return TREE_EXIT_USAGE;
+    }
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT ? TREE_EXIT_CRITICAL
+                                                   : TREE_EXIT_FAILURE;
+}
+
+void tree_call_close(struct tree_call *call)
+{
+    for (size_t i = 0; i < call->n_seeds; i++) {
+        free(call->seeds[i]);
+    }
+    free(call->seeds);
+    arena_close(&call->arena);
+}

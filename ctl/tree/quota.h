@@ -1,6 +1,0 @@
-/* `gabion quota`. */
-#pragma once
-
-#include "ctl/tree/tree_command.h"
-
-extern const struct tree_group quota_group;
