@@ -1,5 +1,6 @@
 #include "cli/tree_arguments.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -71,6 +72,7 @@ static int find_command(struct tree_call *call,
     const struct tree_group *group = call->group;
     int index = group->infix != NULL ? 3 : 2;
 
+    assert(argc == 2 || argv[2] != NULL);
     if (group->infix != NULL && argc > 2 &&
         strcmp(argv[2], group->infix) != 0) {
         errmsg_set(msg, "unknown subcommand '%s': use gabion %s %s", argv[2],
@@ -159,6 +161,7 @@ static int take_option(struct tree_call *call,
     const struct tree_parser *parser = call->group->parsers;
     int index = tree_command_option_index(call->command, name);
 
+    assert(name != NULL);
     if (index >= 0) {
         call->values[index] = value != NULL ? value : "";
     } else if (strcmp(name, "identity") == 0) {
