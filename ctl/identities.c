@@ -61,7 +61,7 @@ static const struct cluster_admin *find_own(const struct view *view)
                                view->own.certificate.serial);
 }
 
-/* A new cluster reaches its feature level, and an identity is listed after its
+/* An upgraded cluster reaches its level, and an identity is listed after its
  * first use, with a short delay. */
 static bool is_complete(const struct view *view)
 {

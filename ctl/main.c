@@ -57,6 +57,14 @@ static int show_help(struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
+/* Until a cluster has formed, its nodes serve the map of cluster.conf, which
+ * has level 0. Status reports on that state at once. */
+static bool awaits_level(const struct tree_call *call)
+{
+    return (call->flags & TREE_ON_PATHS) != 0 ||
+           (call->map->version == 1 && call->group != &status_group);
+}
+
 static int run_command(struct tree_call *call, struct errmsg *msg)
 {
     int rc = 0;
@@ -65,7 +73,7 @@ static int run_command(struct tree_call *call, struct errmsg *msg)
     call->progress = tree_call_progress_file(call);
     if ((call->flags & TREE_UNCONNECTED) == 0) {
         rc = tree_call_connect(call, &call->rpc, &call->map, msg);
-        if (rc == 0 && (call->flags & TREE_ON_PATHS) != 0) {
+        if (rc == 0 && awaits_level(call)) {
             rc = newest_map_await_level(call->rpc, &call->map);
         }
     }

@@ -25,7 +25,7 @@
 #define S3_RESERVED "/.gabion-s3"
 #define S3_HISTORY  "/versions"
 
-/* The shards of a new cluster reach its feature level within this time. */
+/* The shards of an upgraded cluster reach its level within this time. */
 #define LEVEL_WAIT_MS  5000
 #define LEVEL_PAUSE_MS 200
 

@@ -23,7 +23,7 @@
 #define ROOT_INO UINT64_C(1)
 #define NOBODY   65534u
 
-/* A new cluster reaches its feature level shortly after its nodes start. */
+/* An upgraded cluster reaches its level shortly after its nodes start. */
 #define LEVEL_WAIT_MS 10000
 #define PAUSE_MS      100
 

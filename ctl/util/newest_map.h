@@ -10,7 +10,7 @@
  * unchanged. Errors: -ENOMEM */
 MUST_CHECK int newest_map(struct rpc_client *rpc, struct cluster_map **map);
 
-/* A new cluster raises its feature level just after it has formed. If the map's
- * level has no snapshots, wait a few seconds for that. Errors: -ENOMEM */
+/* If the map's level has no snapshots, wait a few seconds for a cluster that is
+ * forming, or whose last node has just been upgraded. Errors: -ENOMEM */
 MUST_CHECK int newest_map_await_level(struct rpc_client *rpc,
                                       struct cluster_map **map);
