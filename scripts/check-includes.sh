@@ -57,7 +57,7 @@ layers "${shared[@]}" "${library[@]}" "${gateway[@]}"
 layers "${shared[@]}" "${node[@]}"
 layers "${shared[@]}" "${tool[@]}"
 layers "${shared[@]}" "${library[@]}" "${tool[@]}" "${transfer[@]}"
-complain "$(sources | grep -v '^tests/' | xargs dirname | sort -u |
+complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
         "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}")" || true)" \
     "add this folder to the order in $0"
