@@ -12,7 +12,7 @@
 
 #include "cli/argument_values.h"
 #include "cli/node_files.h"
-#include "common/config.h"
+#include "common/config/setting.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
 
@@ -109,29 +109,28 @@ static char *find_node_identity(struct arena *arena)
     return newest.path;
 }
 
-/* config_key.set */
-static int add_address(void *target,
-                       const char *suffix,
-                       const char *value,
-                       struct errmsg *msg)
+static int add_address(const struct setting_input *input)
 {
-    struct addresses *addresses = target;
+    struct addresses *addresses = input->target;
 
-    (void)suffix;
-    return config_parse_addresses(value, &addresses->list, &addresses->n, msg);
+    return config_parse_addresses(input->text, &addresses->list, &addresses->n,
+                                  input->msg);
 }
 
 static int read_addresses(struct addresses *addresses, struct errmsg *msg)
 {
-    static const struct config_key key = { "node ", "address", add_address };
-    static const struct config_format format = { .keys = &key,
-                                                 .n_keys = 1,
+    static const struct setting rows[] = {
+        SETTING_OTHER("address", add_address, "HOST[:PORT]", NULL, NULL),
+    };
+    static const struct setting_table table =
+        SETTING_TABLE("node ", SETTING_STYLE_KEY, rows);
+    static const struct config_format format = { .tables = { &table },
                                                  .ignores_unknown = true };
     char path[NODE_FILES_PATH_SIZE];
     int rc = node_files_path(config_dir(), "cluster.conf", path, msg);
 
     if (rc == 0) {
-        rc = config_read_format(path, &format, addresses, msg);
+        rc = config_read(path, &format, addresses, msg);
     }
     if (rc == -ENOENT || (rc == 0 && addresses->n == 0)) {
         errmsg_set(msg, "no cluster specified: give --cluster HOST[:PORT], set "

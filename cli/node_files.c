@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
-#include "common/config.h"
+#include "common/config/setting.h"
 #include "common/fd_io.h"
 #include "proto/cluster_map.h"
 
@@ -258,62 +258,30 @@ int node_files_add_node(const char *dir,
 
 /* ------------------------------------------------------------------ reading */
 
-/* config_key.set */
-static int set_data(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
+static int set_authority(const struct setting_input *input)
 {
-    struct node_files_conf *conf = target;
+    struct node_files_conf *conf = input->target;
 
-    (void)suffix;
-    (void)msg;
-    conf->data = strdup(value);
-    return conf->data != NULL ? 0 : -ENOMEM;
-}
-
-/* config_key.set */
-static int set_metadata(void *target,
-                        const char *suffix,
-                        const char *value,
-                        struct errmsg *msg)
-{
-    struct node_files_conf *conf = target;
-
-    (void)suffix;
-    (void)msg;
-    conf->metadata = strdup(value);
-    return conf->metadata != NULL ? 0 : -ENOMEM;
-}
-
-/* config_key.set */
-static int set_authority(void *target,
-                         const char *suffix,
-                         const char *value,
-                         struct errmsg *msg)
-{
-    struct node_files_conf *conf = target;
-
-    (void)suffix;
-    (void)value;
-    (void)msg;
     conf->has_authority = true;
     return 0;
 }
+
+#define SETTING_TARGET struct node_files_conf
 
 static int read_conf(const char *dir,
                      const char *name,
                      struct node_files_conf *ret_conf,
                      struct errmsg *msg)
 {
-    static const struct config_key keys[] = {
-        { "node", "data", set_data },
-        { "node", "metadata", set_metadata },
-        { "node", "authority", set_authority },
+    static const struct setting rows[] = {
+        SETTING_TEXT("data", data, setting_set_text, "DIR", setting_required,
+                     NULL),
+        SETTING_TEXT("metadata", metadata, setting_set_text, "DIR", NULL, NULL),
+        SETTING_OTHER("authority", set_authority, "FILE", NULL, NULL),
     };
-    static const struct config_format format = { .keys = keys,
-                                                 .n_keys =
-                                                     sizeof keys / sizeof *keys,
+    static const struct setting_table table =
+        SETTING_TABLE("node", SETTING_STYLE_KEY, rows);
+    static const struct config_format format = { .tables = { &table },
                                                  .ignores_unknown = true };
     char path[NODE_FILES_PATH_SIZE];
     int rc = node_files_path(dir, name, path, msg);
@@ -321,14 +289,7 @@ static int read_conf(const char *dir,
     *ret_conf = (struct node_files_conf){
         .id = (uint32_t)strtoul(name + strlen(CONF_PREFIX), NULL, 10)
     };
-    if (rc == 0) {
-        rc = config_read_format(path, &format, ret_conf, msg);
-    }
-    if (rc == 0 && ret_conf->data == NULL) {
-        errmsg_set(msg, "%s: section [node] has no data", path);
-        rc = -EINVAL;
-    }
-    return rc;
+    return rc != 0 ? rc : config_read(path, &format, ret_conf, msg);
 }
 
 static int is_conf(const struct dirent *entry)

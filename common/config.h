@@ -12,48 +12,28 @@
 
 #include "common/err.h"
 
-/* One known key. A table of these describes a section. */
-struct config_key {
-    const char *section; /* exact name, or a prefix ending in ' ' for numbered
-                            sections such as "node " for [node 3] */
-    const char *name;
-    /* Parse and store the value. `suffix` is what follows the prefix in a
-     * numbered section, otherwise "". Returns 0, or -EINVAL with the reason in
-     * `msg`. */
-    int (*set)(void *target,
-               const char *suffix,
-               const char *value,
-               struct errmsg *msg);
-};
+struct setting_table; /* common/config/setting.h */
 
-/* Read `path` into `target`, calling the setter of each key in file order. On
- * failure `msg` has the form `path:line: reason`.
- *
- * Errors: -ENOENT, -EACCES and others if the file cannot be read; -EINVAL for a
- * syntax error, an unknown section or key, a rejected value, or a duplicate key
- * in one section */
-MUST_CHECK int config_read(const char *path,
-                           const struct config_key *keys,
-                           size_t n_keys,
-                           void *target,
-                           struct errmsg *msg);
+#define CONFIG_TABLES_MAX 3
 
-/* A kind of file. All pointers are borrowed. */
+/* A kind of file. */
 struct config_format {
-    const struct config_key *keys;
-    size_t n_keys;
-    /* The keys that may stand alone, which means "yes". The list ends with
-     * NULL. May be NULL. */
-    const char *const *flags;
+    /* Borrowed; ends with NULL. Several tables may have the same section. */
+    const struct setting_table *tables[CONFIG_TABLES_MAX + 1];
     bool ignores_unknown; /* skip other keys and sections */
     bool has_long_values; /* only the size of the file limits them */
 };
 
-/* As config_read(). */
-MUST_CHECK int config_read_format(const char *path,
-                                  const struct config_format *format,
-                                  void *target,
-                                  struct errmsg *msg);
+/* Read `path` into `target`, calling the setter of each key in file order. On
+ * failure `msg` has the form `path:line: reason` or `path: reason`.
+ *
+ * Errors: -ENOENT, -EACCES and others if the file cannot be read; -EINVAL for a
+ * syntax error, an unknown section or key, a rejected value, a duplicate key in
+ * one section, or a missing required key of a section without a number */
+MUST_CHECK int config_read(const char *path,
+                           const struct config_format *format,
+                           void *target,
+                           struct errmsg *msg);
 
 /* The functions below parse the values of files, mount options and flags. They
  * ignore case and surrounding white space. A number may have up to six decimal

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config.h"
 #include "common/log.h"
 #include "common/rpc_address.h"
 
@@ -115,29 +114,6 @@ static void log_http(void *context, const char *format, va_list args)
     (void)vsnprintf(line, sizeof line, format, args); /* NOLINT */
     line[strcspn(line, "\n")] = '\0';
     log_debug("metrics: %s", line);
-}
-
-int metrics_http_parse(const char *value,
-                       char **ret_address,
-                       struct errmsg *msg)
-{
-    int rc;
-
-    *ret_address = NULL;
-    if (config_is_off(value)) {
-        return 0;
-    }
-    /* "1" means "yes" rather than that port. */
-    rc = config_is_word(value, "1")
-             ? -EINVAL
-             : config_parse_listen(value, 0, ret_address, NULL);
-    if (rc == -EINVAL) {
-        errmsg_set(msg,
-                   "invalid address '%s': expected host:port, such as "
-                   "127.0.0.1:9700, or 'no'",
-                   value);
-    }
-    return rc;
 }
 
 int metrics_http_start(const struct metrics_http_config *config,

@@ -26,14 +26,6 @@ struct metrics_http_config {
     unsigned idle_s; /* for tests; 0: METRICS_HTTP_IDLE_S */
 };
 
-/* Parse a setting: "no", or a "host:port" address. `*ret_address` is always
- * set, to NULL for "no", and the caller frees it.
- *
- * Errors: -EINVAL, described in `msg`; -ENOMEM */
-MUST_CHECK int metrics_http_parse(const char *value,
-                                  char **ret_address,
-                                  struct errmsg *msg);
-
 /* Start the server. Errors, described in `msg`: -EINVAL invalid address;
  * -EADDRINUSE and others of bind(2); -ENOMEM */
 MUST_CHECK int metrics_http_start(const struct metrics_http_config *config,

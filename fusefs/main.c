@@ -74,7 +74,8 @@ static int remount(const struct options *options)
     struct errmsg msg = { "out of memory" };
     char *flags;
 
-    if (asprintf(&flags, "remount,%s%s%s", options->read_only ? "ro" : "rw",
+    if (asprintf(&flags, "remount,%s%s%s",
+                 options->client.read_only ? "ro" : "rw",
                  options->mount_flags[0] != '\0' ? "," : "",
                  options->mount_flags) >= 0) {
         /* libmount repeats the current options, such as user_id. FUSE ignores
@@ -97,7 +98,7 @@ static int run(const struct options *options)
     int code = EXIT_SUCCESS;
 
     if (options->wants_help) {
-        (void)fputs(options_usage(), stdout);
+        options_print_usage(stdout);
         return EXIT_SUCCESS;
     }
     if (options->wants_version) {

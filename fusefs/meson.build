@@ -7,7 +7,6 @@ fusefs_sources = files(
   'mountpoint.c',
   'option_list.c',
   'options.c',
-  'options_usage.c',
   'respawn.c',
 )
 subdir('ops')

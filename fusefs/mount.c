@@ -110,7 +110,8 @@ static int add_options(const struct mount *mount,
     if (ok && options->allow_other) {
         ok = fuse_opt_add_opt(list, "allow_other") == 0;
     }
-    if (ok && (options->read_only || fs_is_read_only(mount->ops.client))) {
+    if (ok &&
+        (options->client.read_only || fs_is_read_only(mount->ops.client))) {
         ok = fuse_opt_add_opt(list, "ro") == 0;
     }
     if (ok && options->mount_flags[0] != '\0') {
@@ -243,7 +244,7 @@ static int watch_callers(struct mount *mount)
     const struct inflight_config config = {
         .killed_ms = KILLED_CALLER_MS,
         .unknown_ms = UNKNOWN_CALLER_MS,
-        .exiting_ms = mount->options->timeout_ms,
+        .exiting_ms = mount->options->client.timeout_ms,
         .caller_state = caller_state,
         .reply = reply_early,
         .context = mount,

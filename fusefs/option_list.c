@@ -1,227 +1,17 @@
 #include "fusefs/option_list.h"
 
 #include <errno.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/config.h"
-#include "common/metrics_http.h"
+#include "common/config/setting.h"
 #include "common/suggestion.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
 
-#define MINUTE_MS        60000
-#define TIMEOUT_MIN_MS   1000
-#define WRITEBACK_MIN_MS 100
-#define WRITEBACK_MAX_MS 60000
-#define CACHE_MIN        (32ull << 20)
-
-/* ------------------------------------------------------------------ setters */
-
-/* Set the field of an option. `value` is NULL when it was given without "=". */
-typedef int option_setter(void *field, const char *value, struct errmsg *msg);
-
-static int set_text(void *field, const char *value, struct errmsg *msg)
-{
-    char **text = field;
-    char *copy = strdup(value);
-
-    (void)msg;
-    if (copy == NULL) {
-        return -ENOMEM;
-    }
-    free(*text);
-    *text = copy;
-    return 0;
-}
-
-/* Store an absolute path, because the file is reopened after the daemon has
- * changed directory. */
-static int set_path(void *field, const char *value, struct errmsg *msg)
-{
-    char *dir;
-    char *path;
-    int rc = -ENOMEM;
-
-    if (value[0] == '/') {
-        return set_text(field, value, msg);
-    }
-    dir = getcwd(NULL, 0);
-    if (dir == NULL) {
-        errmsg_set(msg, "cannot resolve the relative path '%s': %s", value,
-                   err_text(errno));
-        return -EINVAL;
-    }
-    if (asprintf(&path, "%s/%s", dir, value) >= 0) {
-        rc = set_text(field, path, msg);
-        free(path);
-    }
-    free(dir);
-    return rc;
-}
-
-static int set_name(void *field, const char *value, struct errmsg *msg)
-{
-    const ProtobufCBinaryData name = wire_text(value);
-
-    if (validate_name(&name, NULL) != 0) {
-        errmsg_set(msg, "'%s' is not a valid name of a directory", value);
-        return -EINVAL;
-    }
-    return set_text(field, value, msg);
-}
-
-static int set_duration(void *field, const char *value, struct errmsg *msg)
-{
-    int64_t *ms = field;
-
-    if (config_parse_duration(value, ms) != 0) {
-        errmsg_set(msg, "'%s' is not a time such as 30s or 500ms", value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_timeout(void *field, const char *value, struct errmsg *msg)
-{
-    const int64_t *ms = field;
-    int rc = set_duration(field, value, msg);
-
-    if (rc == 0 && *ms < TIMEOUT_MIN_MS) {
-        errmsg_set(msg, "'%s' is too short; the minimum is 1s", value);
-        rc = -EINVAL;
-    }
-    return rc;
-}
-
-/* A bare number counts minutes, as in nfs(5). */
-static int set_retry(void *field, const char *value, struct errmsg *msg)
-{
-    int64_t *ms = field;
-    uint64_t minutes;
-
-    if (config_is_word(value, "infinity")) {
-        *ms = INT64_MAX;
-    } else if (config_parse_uint(value, 0, CONFIG_DURATION_MS_MAX / MINUTE_MS,
-                                 &minutes) == 0) {
-        *ms = (int64_t)minutes * MINUTE_MS;
-    } else if (value[strspn(value, "0123456789.")] == '\0' ||
-               config_parse_duration(value, ms) != 0) {
-        errmsg_set(msg,
-                   "'%s' is not a number of minutes, a time such as 30s, or "
-                   "'infinity'",
-                   value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_writeback_time(void *field,
-                              const char *value,
-                              struct errmsg *msg)
-{
-    const int64_t *ms = field;
-    int rc = set_duration(field, value, msg);
-
-    if (rc == 0 && (*ms < WRITEBACK_MIN_MS || *ms > WRITEBACK_MAX_MS)) {
-        errmsg_set(msg, "'%s' is not between 100ms and 60s", value);
-        rc = -EINVAL;
-    }
-    return rc;
-}
-
-/* An option whose value may be omitted. */
-static int set_bool(void *field, const char *value, struct errmsg *msg)
-{
-    bool parsed = true;
-
-    if (value != NULL && config_parse_bool(value, &parsed) != 0) {
-        errmsg_set(msg, "'%s' is not a boolean; use yes or no", value);
-        return -EINVAL;
-    }
-    *(bool *)field = parsed;
-    return 0;
-}
-
-static int set_true(void *field, const char *value, struct errmsg *msg)
-{
-    (void)value;
-    (void)msg;
-    *(bool *)field = true;
-    return 0;
-}
-
-static int set_false(void *field, const char *value, struct errmsg *msg)
-{
-    (void)value;
-    (void)msg;
-    *(bool *)field = false;
-    return 0;
-}
-
-static int set_cache_size(void *field, const char *value, struct errmsg *msg)
-{
-    uint64_t *bytes = field;
-
-    if (config_parse_size(value, bytes) != 0 || *bytes < CACHE_MIN) {
-        errmsg_set(msg, "'%s' is not a size of at least 32M", value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_log_level(void *field, const char *value, struct errmsg *msg)
-{
-    if (log_level_parse(value, field) != 0) {
-        errmsg_set(msg,
-                   "'%s' is not a log level; use error, warn, info or debug",
-                   value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_dir_placement(void *field, const char *value, struct errmsg *msg)
-{
-    enum option_dir_placement *placement = field;
-
-    if (strcmp(value, "auto") == 0) {
-        *placement = DIR_PLACEMENT_AUTO;
-    } else if (strcmp(value, "spread") == 0) {
-        *placement = DIR_PLACEMENT_SPREAD;
-    } else {
-        errmsg_set(msg, "'%s' is not a placement; use auto or spread", value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_syncfs(void *field, const char *value, struct errmsg *msg)
-{
-    enum option_syncfs *syncfs = field;
-    bool is_on = true;
-
-    if (value != NULL && config_is_word(value, "auto")) {
-        *syncfs = SYNCFS_AUTO;
-    } else if (value == NULL || config_parse_bool(value, &is_on) == 0) {
-        *syncfs = is_on ? SYNCFS_YES : SYNCFS_NO;
-    } else {
-        errmsg_set(msg, "'%s' is not valid; use yes, no or auto", value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_metrics(void *field, const char *value, struct errmsg *msg)
-{
-    char **address = field;
-
-    free(*address);
-    return metrics_http_parse(value, address, msg);
-}
+#define MINUTE_MS 60000
 
 int option_list_append(char **list, const char *text)
 {
@@ -236,216 +26,249 @@ int option_list_append(char **list, const char *text)
     return 0;
 }
 
-static int set_relatime(void *field, const char *value, struct errmsg *msg)
+/* ------------------------------------------------------------------- values */
+
+/* Store an absolute path, because the file is reopened after the daemon has
+ * changed directory. */
+static int set_identity(const struct setting_input *input)
 {
-    (void)value;
-    (void)msg;
-    *(enum option_atime *)field = ATIME_RELATIVE;
-    return 0;
-}
+    char *dir;
+    int rc;
 
-static int set_strictatime(void *field, const char *value, struct errmsg *msg)
-{
-    (void)value;
-    (void)msg;
-    *(enum option_atime *)field = ATIME_STRICT;
-    return 0;
-}
-
-/* FUSE leaves access times to the filesystem. The flag is passed to the kernel
- * only so that findmnt(8) shows it, and only for root, because newer versions
- * of fusermount3 reject it. */
-static int set_noatime(void *field, const char *value, struct errmsg *msg)
-{
-    struct options *options = field;
-
-    (void)value;
-    (void)msg;
-    options->atime = ATIME_NONE;
-    return geteuid() == 0 ? option_list_append(&options->mount_flags, "noatime")
-                          : 0;
-}
-
-/* -------------------------------------------------------------------- table */
-
-enum option_form {
-    FORM_FLAG,         /* "name" */
-    FORM_VALUE,        /* "name=value" */
-    FORM_EITHER,       /* both */
-    FORM_IGNORE,       /* either, accepted for mount(8)'s sake */
-    FORM_KERNEL_FLAG,  /* "name", handed to the kernel */
-    FORM_KERNEL_VALUE, /* "name=value", handed to the kernel */
-};
-
-#define FIELD(name) offsetof(struct options, name)
-
-static const struct option_spec {
-    const char *name; /* a trailing '*' stands for anything */
-    enum option_form form;
-    option_setter *set; /* for the first three forms, as is `field` */
-    size_t field;       /* offset in struct options */
-} specs[] = {
-    { "timeout", FORM_VALUE, set_timeout, FIELD(timeout_ms) },
-    { "hard", FORM_EITHER, set_bool, FIELD(hard) },
-    { "soft", FORM_FLAG, set_false, FIELD(hard) },
-    { "retry", FORM_VALUE, set_retry, FIELD(retry_ms) },
-    { "leases", FORM_EITHER, set_bool, FIELD(leases) },
-    { "syncfs", FORM_EITHER, set_syncfs, FIELD(syncfs) },
-    { "dir_placement", FORM_VALUE, set_dir_placement, FIELD(dir_placement) },
-    { "identity", FORM_VALUE, set_path, FIELD(identity) },
-    { "cache_size", FORM_VALUE, set_cache_size, FIELD(cache_size) },
-    { "writeback_time", FORM_VALUE, set_writeback_time, FIELD(writeback_ms) },
-    { "attr_timeout", FORM_VALUE, set_duration, FIELD(attr_ms) },
-    { "entry_timeout", FORM_VALUE, set_duration, FIELD(entry_ms) },
-    { "negative_timeout", FORM_VALUE, set_duration, FIELD(negative_ms) },
-    { "legacy_inode_numbers", FORM_EITHER, set_bool,
-      FIELD(legacy_inode_numbers) },
-    { "snapshot", FORM_VALUE, set_name, FIELD(snapshot) },
-    { "snapdir", FORM_VALUE, set_name, FIELD(snapdir) },
-    { "log_level", FORM_VALUE, set_log_level, FIELD(log_level) },
-    { "log_file", FORM_VALUE, set_text, FIELD(log_file) },
-    { "pid_file", FORM_VALUE, set_text, FIELD(pid_file) },
-    { "metrics", FORM_VALUE, set_metrics, FIELD(metrics) },
-    { "conf", FORM_VALUE, set_text, FIELD(conf) },
-    { "nonempty", FORM_FLAG, set_true, FIELD(nonempty) },
-    { "respawn", FORM_FLAG, set_true, FIELD(respawn) },
-    { "allow_other", FORM_FLAG, set_true, FIELD(allow_other) },
-    { "remount", FORM_FLAG, set_true, FIELD(remount) },
-    { "ro", FORM_FLAG, set_true, FIELD(read_only) },
-    { "rw", FORM_FLAG, set_false, FIELD(read_only) },
-    { "sync", FORM_FLAG, set_true, FIELD(sync_data) },
-    { "async", FORM_FLAG, set_false, FIELD(sync_data) },
-    { "dirsync", FORM_FLAG, set_false, FIELD(leases) },
-    { "noatime", FORM_FLAG, set_noatime, 0 }, /* of several fields */
-    { "atime", FORM_FLAG, set_relatime, FIELD(atime) },
-    { "relatime", FORM_FLAG, set_relatime, FIELD(atime) },
-    { "norelatime", FORM_FLAG, set_relatime, FIELD(atime) },
-    { "strictatime", FORM_FLAG, set_strictatime, FIELD(atime) },
-    { "nostrictatime", FORM_FLAG, set_relatime, FIELD(atime) },
-    { "diratime", FORM_FLAG, set_false, FIELD(nodiratime) },
-    { "nodiratime", FORM_FLAG, set_true, FIELD(nodiratime) },
-    { "suid", FORM_KERNEL_FLAG, NULL, 0 },
-    { "nosuid", FORM_KERNEL_FLAG, NULL, 0 },
-    { "dev", FORM_KERNEL_FLAG, NULL, 0 },
-    { "nodev", FORM_KERNEL_FLAG, NULL, 0 },
-    { "exec", FORM_KERNEL_FLAG, NULL, 0 },
-    { "noexec", FORM_KERNEL_FLAG, NULL, 0 },
-    { "auto_unmount", FORM_KERNEL_FLAG, NULL, 0 },
-    { "context", FORM_KERNEL_VALUE, NULL, 0 },
-    { "fscontext", FORM_KERNEL_VALUE, NULL, 0 },
-    { "defcontext", FORM_KERNEL_VALUE, NULL, 0 },
-    { "rootcontext", FORM_KERNEL_VALUE, NULL, 0 },
-    /* Fixed here, or meaningless for a network filesystem. */
-    { "default_permissions", FORM_IGNORE, NULL, 0 },
-    { "fsname", FORM_IGNORE, NULL, 0 },
-    { "subtype", FORM_IGNORE, NULL, 0 },
-    { "max_read", FORM_IGNORE, NULL, 0 },
-    { "user_id", FORM_IGNORE, NULL, 0 },
-    { "group_id", FORM_IGNORE, NULL, 0 },
-    { "defaults", FORM_IGNORE, NULL, 0 },
-    { "_netdev", FORM_IGNORE, NULL, 0 },
-    { "nofail", FORM_IGNORE, NULL, 0 },
-    { "auto", FORM_IGNORE, NULL, 0 },
-    { "noauto", FORM_IGNORE, NULL, 0 },
-    { "user", FORM_IGNORE, NULL, 0 },
-    { "nouser", FORM_IGNORE, NULL, 0 },
-    { "users", FORM_IGNORE, NULL, 0 },
-    { "nousers", FORM_IGNORE, NULL, 0 },
-    { "owner", FORM_IGNORE, NULL, 0 },
-    { "noowner", FORM_IGNORE, NULL, 0 },
-    { "group", FORM_IGNORE, NULL, 0 },
-    { "nogroup", FORM_IGNORE, NULL, 0 },
-    { "comment", FORM_IGNORE, NULL, 0 },
-    { "x-*", FORM_IGNORE, NULL, 0 },
-    { "X-*", FORM_IGNORE, NULL, 0 },
-    { "lazytime", FORM_IGNORE, NULL, 0 },
-    { "nolazytime", FORM_IGNORE, NULL, 0 },
-    { "mand", FORM_IGNORE, NULL, 0 },
-    { "nomand", FORM_IGNORE, NULL, 0 },
-    { "iversion", FORM_IGNORE, NULL, 0 },
-    { "noiversion", FORM_IGNORE, NULL, 0 },
-    { "silent", FORM_IGNORE, NULL, 0 },
-    { "loud", FORM_IGNORE, NULL, 0 },
-};
-
-static bool spec_matches(const struct option_spec *spec, const char *name)
-{
-    size_t n = strlen(spec->name);
-
-    return spec->name[n - 1] == '*' ? strncmp(spec->name, name, n - 1) == 0
-                                    : config_is_same_key(spec->name, name);
-}
-
-static const struct option_spec *find_spec(const char *name)
-{
-    for (size_t i = 0; i < sizeof specs / sizeof *specs; i++) {
-        if (spec_matches(&specs[i], name)) {
-            return &specs[i];
-        }
+    if (input->text[0] == '/') {
+        return setting_set_text(input);
     }
-    return NULL;
-}
-
-static int refuse_unknown(const char *name, struct errmsg *msg)
-{
-    struct suggestion near = { .word = name };
-
-    for (size_t i = 0; i < sizeof specs / sizeof *specs; i++) {
-        if (specs[i].form != FORM_IGNORE) {
-            suggestion_offer(&near, specs[i].name);
-        }
-    }
-    errmsg_set(msg, "unknown mount option '%s'%s", name, near.text);
-    return -EINVAL;
-}
-
-static int check_form(const struct option_spec *spec,
-                      const char *value,
-                      struct errmsg *msg)
-{
-    bool wants = spec->form == FORM_VALUE || spec->form == FORM_KERNEL_VALUE;
-    bool refuses = spec->form == FORM_FLAG || spec->form == FORM_KERNEL_FLAG;
-
-    if (wants && (value == NULL || *value == '\0')) {
-        errmsg_set(msg, "mount option '%s' needs a value: %s=...", spec->name,
-                   spec->name);
+    dir = getcwd(NULL, 0);
+    if (dir == NULL) {
+        errmsg_set(input->msg, "cannot resolve the relative path '%s': %s",
+                   input->text, err_text(errno));
         return -EINVAL;
     }
-    if (refuses && value != NULL) {
-        errmsg_set(msg, "mount option '%s' takes no value", spec->name);
-        return -EINVAL;
+    rc = setting_set_below(input, dir);
+    free(dir);
+    return rc;
+}
+
+static int set_name(const struct setting_input *input)
+{
+    const ProtobufCBinaryData name = wire_text(input->text);
+
+    return validate_name(&name, NULL) == 0
+               ? setting_set_text(input)
+               : setting_refuse(input, "a valid name of a directory");
+}
+
+static int set_snapdir(const struct setting_input *input)
+{
+    (void)setting_reset_text(input);
+    return strcmp(input->text, "none") == 0 ? 0 : set_name(input);
+}
+
+/* A bare number counts minutes, as in nfs(5). */
+static int set_retry(const struct setting_input *input)
+{
+    struct options *options = input->target;
+    const char *text = input->text;
+    uint64_t minutes;
+
+    if (config_is_word(text, "infinity")) {
+        options->retry_ms = INT64_MAX;
+    } else if (config_parse_uint(text, 0, CONFIG_DURATION_MS_MAX / MINUTE_MS,
+                                 &minutes) == 0) {
+        options->retry_ms = (int64_t)minutes * MINUTE_MS;
+    } else if (text[strspn(text, "0123456789.")] == '\0' ||
+               config_parse_duration(text, &options->retry_ms) != 0) {
+        return setting_refuse(
+            input, "a number of minutes, a time such as 30s, or 'infinity'");
     }
     return 0;
 }
 
-int option_set(struct options *options,
-               const char *name,
-               const char *value,
-               struct errmsg *msg)
+static int parse_placement(const char *text, uint64_t *ret_value)
 {
-    const struct option_spec *spec = find_spec(name);
+    bool is_auto = strcmp(text, "auto") == 0;
 
-    if (spec == NULL || spec->set == NULL) {
-        return refuse_unknown(name, msg);
-    }
-    return spec->set((char *)options + spec->field, value, msg);
+    *ret_value = is_auto ? DIR_PLACEMENT_AUTO : DIR_PLACEMENT_SPREAD;
+    return is_auto || strcmp(text, "spread") == 0 ? 0 : -EINVAL;
 }
+
+static const struct setting_type placement = {
+    .syntax = "auto|spread",
+    .noun = "placement",
+    .hint = "; use auto or spread",
+    .parse = parse_placement,
+};
+
+static int parse_syncfs(const char *text, uint64_t *ret_value)
+{
+    bool is_on;
+
+    if (config_parse_bool(text, &is_on) == 0) {
+        *ret_value = is_on ? SYNCFS_YES : SYNCFS_NO;
+        return 0;
+    }
+    *ret_value = SYNCFS_AUTO;
+    return config_is_word(text, "auto") ? 0 : -EINVAL;
+}
+
+static const struct setting_type syncfs_mode = {
+    .syntax = "yes|no|auto",
+    .noun = "mode",
+    .hint = "; use yes, no or auto",
+    .parse = parse_syncfs,
+    .is_flag = true,
+};
 
 /* The kernel needs the exact name, and interprets quotes itself. */
-static int pass_to_kernel(struct options *options,
-                          const struct option_spec *spec,
-                          const char *value)
+static int pass_to_kernel(const struct setting_input *input)
 {
+    struct options *options = input->target;
+    const char *value = input->text;
     char *text;
     int rc;
 
-    if (asprintf(&text, "%s%s%s", spec->name, value != NULL ? "=" : "",
-                 value != NULL ? value : "") < 0) {
+    if (asprintf(&text, "%s%s%s", input->setting->name,
+                 value != NULL ? "=" : "", value != NULL ? value : "") < 0) {
         return -ENOMEM;
     }
     rc = option_list_append(&options->mount_flags, text);
     free(text);
     return rc;
+}
+
+/* FUSE leaves access times to the filesystem. The flag is passed to the kernel
+ * only so that findmnt(8) shows it, and only for root, because newer versions
+ * of fusermount3 reject it. */
+static int set_noatime(const struct setting_input *input)
+{
+    struct options *options = input->target;
+
+    options->client.atime = ATIME_NONE;
+    return geteuid() == 0 ? pass_to_kernel(input) : 0;
+}
+
+/* ------------------------------------------------------------------- tables */
+
+/* clang-format off */
+#define SETTING_TARGET struct options
+static const struct setting conf_rows[] = {
+    SETTING_TEXT("identity", client.identity, set_identity, "FILE", NULL,
+        "client key and certificate, from 'gabion client add'; without one, "
+        "only nodes on loopback that do not use TLS can be reached"),
+    SETTING_NUMBER("timeout", client.timeout_ms, setting_time,
+        1000, SETTING_TIME_MAX, "30s",
+        "fail a call if the cluster is unreachable for this long"),
+    SETTING_CHOICE("hard", client.hard, setting_bool, "no",
+        "retry calls without a time limit"),
+    SETTING_OTHER("retry", set_retry, "TIME", "0",
+        "retry mounting while the cluster is unreachable: minutes, a time such "
+        "as 30s, or 'infinity'"),
+    SETTING_CHOICE("leases", client.leases, setting_bool, "yes",
+        "apply changes locally in directories and files that no other mount "
+        "uses; they are durable after a second, or by fsync"),
+    SETTING_CHOICE("syncfs", syncfs, syncfs_mode, "auto",
+        "whether sync(1) saves this mount: 'auto' if that keeps its type, "
+        "'yes' also as fuseblk.gabion, which needs root and Linux 6.18"),
+    SETTING_CHOICE("dir_placement", client.dir_placement, placement, "auto",
+        "shard of a new directory: its parent's unless that is much larger or "
+        "busier than the others; 'spread' always spreads the top three levels"),
+    SETTING_NUMBER("cache_size", client.cache_size, setting_size,
+        32 << 20, UINT64_MAX, "256M",
+        "memory for file data"),
+    SETTING_NUMBER("writeback_time", client.writeback_ms, setting_time,
+        100, MINUTE_MS, "1s",
+        "maximum age of dirty data before writeback"),
+    SETTING_NUMBER("attr_timeout", client.attr_ms, setting_time,
+        0, SETTING_TIME_MAX, "1s",
+        "kernel cache timeout for attributes"),
+    SETTING_NUMBER("entry_timeout", client.entry_ms, setting_time,
+        0, SETTING_TIME_MAX, "0",
+        "kernel cache timeout for names, ignoring changes by other mounts"),
+    SETTING_NUMBER("negative_timeout", client.negative_ms, setting_time,
+        0, SETTING_TIME_MAX, "0",
+        "like entry_timeout, for failed lookups"),
+    SETTING_CHOICE("legacy_inode_numbers", client.legacy_inode_numbers,
+        setting_bool, "no",
+        "report the stored 63-bit inode numbers, not numbers below 2^53"),
+    SETTING_TEXT("snapdir", client.snapdir, set_snapdir, "NAME", ".snapshots",
+        "name of the hidden directory that leads to the snapshots of each "
+        "directory, or 'none'"),
+    SETTING_TEXT("metrics", metrics, setting_set_metrics, "ADDRESS:PORT", "no",
+        "serve Prometheus metrics"),
+    SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
+        "error, warn, info or debug"),
+    SETTING_TEXT("log_file", log_file, setting_set_text, "FILE", NULL,
+        "log to FILE instead of syslog"),
+};
+
+#define KERNEL(key, form) SETTING_OTHER(key, pass_to_kernel, form, NULL, NULL)
+
+static const struct setting mount_rows[] = {
+    SETTING_TEXT("pid_file", pid_file, setting_set_text, "FILE", NULL,
+        "write the process id to FILE"),
+    SETTING_TEXT("conf", conf, setting_set_text, "FILE", NULL,
+        "read default options from FILE instead of " OPTIONS_DEFAULT_CONF),
+    SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", NULL,
+        "mount SUBDIR as it is in this snapshot, read-only"),
+    SETTING_WORD("respawn", respawn, true,
+        "mount again if the client process crashes"),
+    SETTING_WORD("sync", client.sync_data, true,
+        "make every write and namespace change durable before it returns"),
+    SETTING_WORD("dirsync", client.leases, false,
+        "make every namespace change durable before it returns; same as "
+        "leases=no"),
+    SETTING_WORD("nonempty", nonempty, true,
+        "allow a mount point that is not empty"),
+
+    /* These have their usual meaning. */
+    SETTING_WORD("soft", client.hard, false, NULL),
+    SETTING_WORD("allow_other", allow_other, true, NULL),
+    SETTING_WORD("remount", remount, true, NULL),
+    SETTING_WORD("ro", client.read_only, true, NULL),
+    SETTING_WORD("rw", client.read_only, false, NULL),
+    SETTING_WORD("async", client.sync_data, false, NULL),
+    SETTING_OTHER("noatime", set_noatime, NULL, NULL, NULL),
+    SETTING_WORD("atime", client.atime, ATIME_RELATIVE, NULL),
+    SETTING_WORD("relatime", client.atime, ATIME_RELATIVE, NULL),
+    SETTING_WORD("norelatime", client.atime, ATIME_RELATIVE, NULL),
+    SETTING_WORD("strictatime", client.atime, ATIME_STRICT, NULL),
+    SETTING_WORD("nostrictatime", client.atime, ATIME_RELATIVE, NULL),
+    SETTING_WORD("diratime", client.nodiratime, false, NULL),
+    SETTING_WORD("nodiratime", client.nodiratime, true, NULL),
+    KERNEL("suid", NULL), KERNEL("nosuid", NULL),
+    KERNEL("dev", NULL), KERNEL("nodev", NULL),
+    KERNEL("exec", NULL), KERNEL("noexec", NULL),
+    KERNEL("auto_unmount", NULL),
+    KERNEL("context", "LABEL"), KERNEL("fscontext", "LABEL"),
+    KERNEL("defcontext", "LABEL"), KERNEL("rootcontext", "LABEL"),
+};
+
+/* Accepted for mount(8)'s sake, like "x-*": fixed here, or meaningless for a
+ * network filesystem. */
+static const char *const ignored[] = {
+    "default_permissions", "fsname", "subtype", "max_read", "user_id",
+    "group_id", "defaults", "_netdev", "nofail", "auto", "noauto", "user",
+    "nouser", "users", "nousers", "owner", "noowner", "group", "nogroup",
+    "comment", "lazytime", "nolazytime", "mand", "nomand", "iversion",
+    "noiversion", "silent", "loud",
+};
+/* clang-format on */
+
+const struct setting_table option_list_conf =
+    SETTING_TABLE("client", SETTING_STYLE_MOUNT, conf_rows);
+const struct setting_table option_list_mount =
+    SETTING_TABLE(NULL, SETTING_STYLE_MOUNT, mount_rows);
+
+/* -------------------------------------------------------------------- lists */
+
+static bool is_ignored(const char *name)
+{
+    for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++) {
+        if (config_is_same_key(ignored[i], name)) {
+            return true;
+        }
+    }
+    return strncasecmp(name, "x-", 2) == 0;
 }
 
 /* Remove the double quotes that protect the commas of a value. */
@@ -460,6 +283,34 @@ static char *unquote(char *value)
     return value + 1;
 }
 
+/* `value` is NULL for an option without "=", and is modified. */
+static int set_option(struct options *options,
+                      const struct setting *setting,
+                      char *value,
+                      struct errmsg *msg)
+{
+    const char *text = setting->set == pass_to_kernel ? value : unquote(value);
+    bool takes_value = setting_syntax(setting) != NULL;
+    struct errmsg why = { "" };
+    int rc;
+
+    if (setting_is_flag(setting)) {
+        text = text != NULL ? text : "yes";
+    } else if (takes_value && (text == NULL || *text == '\0')) {
+        errmsg_set(msg, "mount option '%s' needs a value: %s=...",
+                   setting->name, setting->name);
+        return -EINVAL;
+    } else if (!takes_value && text != NULL) {
+        errmsg_set(msg, "mount option '%s' takes no value", setting->name);
+        return -EINVAL;
+    }
+    rc = setting_set(setting, SETTING_STYLE_MOUNT, options, text, &why);
+    if (rc != 0 && why.text[0] != '\0') {
+        errmsg_set(msg, "mount option %s: %s", setting->name, why.text);
+    }
+    return rc;
+}
+
 /* Apply "name" or "name=value", unless `only` is another name. `text` is
  * modified. */
 static int apply_option(struct options *options,
@@ -469,9 +320,8 @@ static int apply_option(struct options *options,
 {
     char *value = text;
     const char *name = config_trim_in_place(strsep(&value, "="));
-    const struct option_spec *spec = find_spec(name);
-    struct errmsg why = { "" };
-    int rc;
+    struct suggestion near = { .word = name };
+    const struct setting *setting;
 
     if (only != NULL && !config_is_same_key(name, only)) {
         return 0;
@@ -479,22 +329,18 @@ static int apply_option(struct options *options,
     if (*name == '\0' && value == NULL) {
         return 0; /* nothing between two commas */
     }
-    if (spec == NULL) {
-        return options->sloppy ? 0 : refuse_unknown(name, msg);
+    setting = setting_find(&option_list_conf, name, &near);
+    if (setting == NULL) {
+        setting = setting_find(&option_list_mount, name, &near);
     }
-    rc = check_form(spec, value, msg);
-    if (rc != 0) {
-        return rc;
+    if (setting != NULL) {
+        return set_option(options, setting, value, msg);
     }
-    if (spec->set == NULL) {
-        return spec->form == FORM_IGNORE ? 0
-                                         : pass_to_kernel(options, spec, value);
+    if (options->sloppy || is_ignored(name)) {
+        return 0;
     }
-    rc = spec->set((char *)options + spec->field, unquote(value), &why);
-    if (rc != 0 && why.text[0] != '\0') {
-        errmsg_set(msg, "mount option %s: %s", spec->name, why.text);
-    }
-    return rc;
+    errmsg_set(msg, "unknown mount option '%s'%s", name, near.text);
+    return -EINVAL;
 }
 
 /* End of the option at `text`: a comma outside of double quotes, or the end. */

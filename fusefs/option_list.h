@@ -3,6 +3,11 @@
 
 #include "fusefs/options.h"
 
+/* The options that are also keys of client.conf, and all others. Their target
+ * is a struct options. */
+extern const struct setting_table option_list_conf;
+extern const struct setting_table option_list_mount;
+
 /* Apply a comma-separated list of "name" and "name=value" items. Commas between
  * double quotes are not separators. If `only` is not NULL, apply only the
  * options of that name.
@@ -17,11 +22,3 @@ MUST_CHECK int option_list_apply(struct options *options,
 /* Append `text` to a comma-separated list on the heap, which may be NULL.
  * Errors: -ENOMEM */
 MUST_CHECK int option_list_append(char **list, const char *text);
-
-/* Set an option that takes a value. `name` must be a known option.
- * Errors: -EINVAL  invalid value: see `msg`, which omits the option's name
- *         -ENOMEM */
-MUST_CHECK int option_set(struct options *options,
-                          const char *name,
-                          const char *value,
-                          struct errmsg *msg);

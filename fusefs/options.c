@@ -7,15 +7,10 @@
 #include <unistd.h>
 
 #include "common/command_line.h"
-#include "common/config.h"
+#include "common/config/setting.h"
 #include "fusefs/option_list.h"
 
 #include "client/cluster/mount_source.h"
-
-#define TIMEOUT_DEFAULT_MS   30000
-#define CACHE_DEFAULT        (256ull << 20)
-#define TTL_DEFAULT_MS       1000
-#define WRITEBACK_DEFAULT_MS 1000
 
 /* The short options, and those that only mount(8) passes to its helpers. */
 #define LETTERS        "dfho:rVw"
@@ -23,67 +18,12 @@
 
 /* ------------------------------------------------------------- client.conf */
 
-/* A key of [client] is the option of the same name. */
-#define CLIENT_OPTION(option)                                      \
-    static int set_##option(void *target, const char *suffix,      \
-                            const char *value, struct errmsg *msg) \
-    {                                                              \
-        (void)suffix;                                              \
-        return option_set(target, #option, value, msg);            \
-    }
-
-CLIENT_OPTION(timeout)
-CLIENT_OPTION(hard)
-CLIENT_OPTION(retry)
-CLIENT_OPTION(leases)
-CLIENT_OPTION(syncfs)
-CLIENT_OPTION(dir_placement)
-CLIENT_OPTION(identity)
-CLIENT_OPTION(cache_size)
-CLIENT_OPTION(writeback_time)
-CLIENT_OPTION(attr_timeout)
-CLIENT_OPTION(entry_timeout)
-CLIENT_OPTION(negative_timeout)
-CLIENT_OPTION(legacy_inode_numbers)
-CLIENT_OPTION(snapdir)
-CLIENT_OPTION(log_level)
-CLIENT_OPTION(log_file)
-CLIENT_OPTION(metrics)
-
-static const struct config_key config_keys[] = {
-    { "client", "timeout", set_timeout },
-    { "client", "hard", set_hard },
-    { "client", "retry", set_retry },
-    { "client", "leases", set_leases },
-    { "client", "syncfs", set_syncfs },
-    { "client", "dir_placement", set_dir_placement },
-    { "client", "identity", set_identity },
-    { "client", "cache_size", set_cache_size },
-    { "client", "writeback_time", set_writeback_time },
-    { "client", "attr_timeout", set_attr_timeout },
-    { "client", "entry_timeout", set_entry_timeout },
-    { "client", "negative_timeout", set_negative_timeout },
-    { "client", "legacy_inode_numbers", set_legacy_inode_numbers },
-    { "client", "snapdir", set_snapdir },
-    { "client", "log_level", set_log_level },
-    { "client", "log_file", set_log_file },
-    { "client", "metrics", set_metrics },
-};
-
-static const char *const config_flags[] = { "hard", "leases", "syncfs",
-                                            "legacy_inode_numbers", NULL };
-
-static const struct config_format config_format = {
-    .keys = config_keys,
-    .n_keys = sizeof config_keys / sizeof *config_keys,
-    .flags = config_flags,
-};
-
 static int read_conf(struct options *options, struct errmsg *msg)
 {
     const char *path =
         options->conf != NULL ? options->conf : OPTIONS_DEFAULT_CONF;
-    int rc = config_read_format(path, &config_format, options, msg);
+    const struct config_format format = { .tables = { &option_list_conf } };
+    int rc = config_read(path, &format, options, msg);
 
     if (rc == -ENOENT && options->conf == NULL) {
         return 0;
@@ -204,16 +144,13 @@ static int take_positional(struct options *options,
 
 static int set_defaults(struct options *options)
 {
-    memset(options, 0, sizeof *options);
-    options->timeout_ms = TIMEOUT_DEFAULT_MS;
-    options->cache_size = CACHE_DEFAULT;
-    options->leases = true;
-    options->writeback_ms = WRITEBACK_DEFAULT_MS;
-    options->attr_ms = TTL_DEFAULT_MS;
-    options->log_level = LOG_INFO;
-    options->allow_other = geteuid() == 0;
-    options->mount_flags = strdup("");
-    return options->mount_flags != NULL ? 0 : -ENOMEM;
+    *options = (struct options){ .allow_other = geteuid() == 0,
+                                 .mount_flags = strdup("") };
+    if (options->mount_flags == NULL ||
+        setting_init(&option_list_conf, options) != 0) {
+        return -ENOMEM;
+    }
+    return setting_init(&option_list_mount, options);
 }
 
 static int interpret(struct options *options,
@@ -263,42 +200,42 @@ void options_clear(struct options *options)
     mount_source_free_seeds(options->seeds, options->n_seeds);
     free(options->subdir);
     free(options->mountpoint);
-    free(options->conf);
-    free(options->log_file);
-    free(options->pid_file);
-    free(options->identity);
-    free(options->metrics);
-    free(options->snapshot);
-    free(options->snapdir);
+    setting_close(&option_list_conf, options);
+    setting_close(&option_list_mount, options);
     free(options->mount_flags);
     memset(options, 0, sizeof *options);
 }
 
 struct client_config options_client_config(const struct options *options)
 {
-    const char *snapdir =
-        options->snapdir != NULL ? options->snapdir : ".snapshots";
+    struct client_config config = options->client;
 
-    return (struct client_config){
-        .seeds = options->seeds,
-        .n_seeds = options->n_seeds,
-        .subdir = options->subdir,
-        .identity = options->identity,
-        .snapshot = options->snapshot,
-        .snapdir = strcmp(snapdir, "none") != 0 ? snapdir : NULL,
-        .timeout_ms = options->timeout_ms,
-        .hard = options->hard,
-        .leases = options->leases,
-        .dir_placement = options->dir_placement,
-        .writeback_ms = options->writeback_ms,
-        .cache_size = options->cache_size,
-        .attr_ms = options->attr_ms,
-        .entry_ms = options->entry_ms,
-        .negative_ms = options->negative_ms,
-        .legacy_inode_numbers = options->legacy_inode_numbers,
-        .atime = options->atime,
-        .nodiratime = options->nodiratime,
-        .read_only = options->read_only,
-        .sync_data = options->sync_data,
-    };
+    config.seeds = options->seeds;
+    config.n_seeds = options->n_seeds;
+    config.subdir = options->subdir;
+    return config;
 }
+
+/* clang-format off */
+void options_print_usage(FILE *file)
+{
+    (void)fputs(
+"usage: gabion-fusefs SOURCE MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d]\n"
+"\n"
+"SOURCE is HOST[:PORT][,HOST[:PORT]...]:/[SUBDIR]: nodes of the cluster\n"
+"(default port 7700, IPv6 addresses in brackets) and the directory to\n"
+"mount.\n"
+"\n"
+"  -f, --foreground  stay in the foreground and log to stderr\n"
+"  -d, --debug       like -f, with debug messages\n"
+"  -h, --help        print this help\n"
+"  -V, --version     print the version\n"
+"\n"
+"Options:\n", file);
+    setting_print_help(&option_list_conf, file);
+    setting_print_help(&option_list_mount, file);
+    (void)fputs(
+"and those of mount(8): ro, nosuid, nodev, noexec, allow_other, _netdev,\n"
+"nofail, x-*, ... \"=yes\" may be left out.\n", file);
+}
+/* clang-format on */

@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "common/err.h"
 #include "common/log.h"
@@ -27,6 +28,8 @@ enum option_syncfs {
 };
 
 struct options {
+    struct client_config client; /* without the source; owns its strings */
+
     char *source; /* owned: as given, shown by findmnt(8) */
     char **seeds; /* owned: addresses, "host:port" */
     size_t n_seeds;
@@ -36,32 +39,15 @@ struct options {
     char *conf;        /* owned: the configuration file, or NULL */
     char *log_file;    /* owned: where messages go, or NULL */
     char *pid_file;    /* owned: where the process id goes, or NULL */
-    char *identity;    /* owned: absolute path of the identity file, or NULL */
     char *metrics;     /* owned: address to serve metrics on, or NULL */
-    char *snapshot;    /* owned: the one to mount, or NULL */
-    char *snapdir;     /* owned: where snapshots appear; NULL: the default */
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
 
-    int64_t timeout_ms;   /* after which a call fails */
-    bool hard;            /* calls wait until interrupted */
-    int64_t retry_ms;     /* how long to retry mounting; INT64_MAX: no limit */
-    bool leases;          /* directories are leased: see leases.h */
-    int64_t writeback_ms; /* maximum age of dirty data */
-    uint64_t cache_size;  /* bytes of memory for file data */
-    int64_t attr_ms;      /* kernel attribute cache timeout */
-    int64_t entry_ms;     /* name cache timeout, even without a lease */
-    int64_t negative_ms;  /* cache timeout for failed lookups */
-    bool legacy_inode_numbers; /* st_ino is the stored number */
+    int64_t retry_ms; /* how long to retry mounting; INT64_MAX: no limit */
     enum log_level log_level;
-    enum option_dir_placement dir_placement;
     enum option_syncfs syncfs;
-    enum option_atime atime;
-    bool nodiratime; /* no access times for directories */
 
     bool foreground;  /* -f */
-    bool read_only;   /* ro */
-    bool sync_data;   /* sync: writes are durable */
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
     bool respawn;     /* mount again after a crash */
@@ -87,5 +73,5 @@ void options_clear(struct options *options);
 /* The settings of the client library. They borrow the strings of `options`. */
 struct client_config options_client_config(const struct options *options);
 
-/* The text of --help. Static. */
-const char *options_usage(void);
+/* Print the text of --help, which mount.gabion(8) includes. */
+void options_print_usage(FILE *file);

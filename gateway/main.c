@@ -201,7 +201,7 @@ static int run(const struct gateway_options *options)
     struct errmsg msg = { "cannot start a thread" };
 
     if (options->wants_help) {
-        (void)fputs(gateway_usage(), stdout);
+        gateway_print_usage(stdout);
         return EXIT_STOPPED;
     }
     if (options->wants_version) {

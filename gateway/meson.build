@@ -7,7 +7,6 @@ gateway_sources = files(
   'quota.c',
   'request_metrics.c',
   'service.c',
-  'usage.c',
 )
 subdir('http')
 subdir('protocol')

@@ -7,8 +7,7 @@
 #include <unistd.h>
 
 #include "common/command_line.h"
-#include "common/config.h"
-#include "common/metrics_http.h"
+#include "common/config/setting.h"
 
 #include "client/cluster/mount_source.h"
 #include "gateway/memory.h"
@@ -18,221 +17,144 @@
 #define NAME_CHARS \
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
 
-static const struct gateway_options defaults = {
-    .buckets = "/buckets",
-    .listen = "127.0.0.1:9000",
-    .memory = UINT64_C(512) << 20,
-    .timeout_ms = 30000,
-    .idle_timeout_ms = 60000,
-    .shutdown_timeout_ms = 30000,
-    .upload_expiry_ms = INT64_C(7) * 86400 * 1000,
-    .lifecycle_day_ms = INT64_C(86400) * 1000,
-    .log_level = LOG_INFO,
-};
-
-/* ------------------------------------------------------------------- values */
-
-/* The text of a setting. */
-struct value {
-    const char *text;    /* in `arena` */
-    struct arena *arena; /* borrowed */
-    struct errmsg *msg;  /* borrowed: describes why the text is invalid */
-};
-
-static int expect(bool is_valid, struct value value, const char *what)
-{
-    if (!is_valid) {
-        errmsg_set(value.msg, "invalid value '%s': expected %s", value.text,
-                   what);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int parse_file(struct value value, const char **ret_path)
-{
-    *ret_path = value.text;
-    return expect(value.text[0] != '\0', value, "the name of a file");
-}
-
-static int parse_absolute_file(struct value value, const char **ret_path)
-{
-    char *directory = get_current_dir_name();
-    int rc = parse_file(value, ret_path);
-
-    if (directory != NULL && value.text[0] != '/') {
-        *ret_path = arena_printf(value.arena, "%s/%s", directory, value.text);
-    }
-    free(directory);
-    return rc;
-}
-
-static int parse_log_file(struct value value, const char **ret_path)
-{
-    *ret_path = NULL;
-    /* Another word for "no" is a file's name if that file exists. */
-    if (strcmp(value.text, "no") == 0 ||
-        (config_is_off(value.text) && access(value.text, F_OK) != 0)) {
-        return 0;
-    }
-    return parse_file(value, ret_path);
-}
-
-static int parse_directory(struct value value, const char **ret_path)
-{
-    *ret_path = value.text;
-    return expect(value.text[0] == '/', value,
-                  "an absolute path, such as /buckets");
-}
-
-static int parse_name(struct value value, const char **ret_name)
-{
-    size_t size = strspn(value.text, NAME_CHARS);
-
-    *ret_name = value.text;
-    return expect(size > 0 && value.text[size] == '\0' && value.text[0] != '.',
-                  value, "a name of letters, digits, '-' and '.'");
-}
-
-/* Move an address, which may be NULL, to the arena. */
-static const char *keep_address(struct value value, char *address)
-{
-    const char *kept =
-        address != NULL ? arena_strdup(value.arena, address) : NULL;
-
-    free(address);
-    return kept;
-}
-
-static int parse_address(struct value value, const char **ret_address)
-{
-    char *address = NULL;
-    int rc = config_parse_listen(value.text, DEFAULT_PORT, &address, NULL);
-
-    *ret_address = keep_address(value, address);
-    return expect(rc == 0, value, "ADDRESS:PORT, such as 127.0.0.1:9000");
-}
-
-static int parse_optional_address(struct value value, const char **ret_address)
-{
-    char *address;
-    int rc = metrics_http_parse(value.text, &address, value.msg);
-
-    *ret_address = keep_address(value, address);
-    return rc;
-}
-
-static int parse_memory(struct value value, uint64_t *ret_size)
-{
-    return expect(config_parse_size(value.text, ret_size) == 0 &&
-                      *ret_size >= MEMORY_MIN && *ret_size <= MEMORY_MAX,
-                  value, "a size from 128M to 64G");
-}
-
-static int parse_count(struct value value, unsigned *ret_n)
-{
-    uint64_t n = 0;
-    int rc = config_parse_uint(value.text, 1, UINT32_MAX, &n);
-
-    *ret_n = (unsigned)n;
-    return expect(rc == 0, value, "a positive number");
-}
-
-static int parse_time(struct value value, int64_t *ret_ms)
-{
-    return expect(config_parse_duration(value.text, ret_ms) == 0 && *ret_ms > 0,
-                  value, "a positive time, such as 30s, 10min or 7d");
-}
-
-static int parse_level(struct value value, enum log_level *ret_level)
-{
-    return expect(log_level_parse(value.text, ret_level) == 0, value,
-                  "error, warn, info or debug");
-}
-
 /* ----------------------------------------------------------------- settings */
-
-/* Define the setter of a config_key, which parses into a member. */
-#define SETTER(member, parse)                                                 \
-    static int set_##member(void *target, const char *suffix,                 \
-                            const char *text, struct errmsg *msg)             \
-    {                                                                         \
-        struct gateway_options *options = target;                             \
-        struct arena *arena = &options->arena;                                \
-                                                                              \
-        (void)suffix;                                                         \
-        return parse((struct value){ arena_strdup(arena, text), arena, msg }, \
-                     &options->member);                                       \
-    }
-
-SETTER(identity, parse_absolute_file)
-SETTER(buckets, parse_directory)
-SETTER(listen, parse_address)
-SETTER(domain, parse_name)
-SETTER(region, parse_name)
-SETTER(tls_certificate, parse_file)
-SETTER(tls_key, parse_file)
-SETTER(metrics, parse_optional_address)
-SETTER(access_log, parse_log_file)
-SETTER(memory, parse_memory)
-SETTER(max_connections, parse_count)
-SETTER(timeout_ms, parse_time)
-SETTER(idle_timeout_ms, parse_time)
-SETTER(shutdown_timeout_ms, parse_time)
-SETTER(upload_expiry_ms, parse_time)
-SETTER(lifecycle_day_ms, parse_time)
-SETTER(log_level, parse_level)
 
 /* The nodes are written as in the source of a mount, whose ":/" may be left
  * out. */
-static int set_cluster(void *target,
-                       const char *suffix,
-                       const char *text,
-                       struct errmsg *msg)
+static int set_cluster(const struct setting_input *input)
 {
-    struct gateway_options *options = target;
-    const char *source = strstr(text, ":/") != NULL
-                             ? text
-                             : arena_printf(&options->arena, "%s:/", text);
+    struct gateway_options *options = input->target;
+    const char *text = input->text;
     char *subdir = NULL;
+    char *source;
     int rc;
 
-    (void)suffix;
+    if (asprintf(&source, "%s%s", text,
+                 strstr(text, ":/") != NULL ? "" : ":/") < 0) {
+        return -ENOMEM;
+    }
     mount_source_free_seeds(options->seeds, options->n_seeds);
     options->seeds = NULL;
     options->n_seeds = 0;
     rc = mount_source_parse(source, &options->seeds, &options->n_seeds, &subdir,
-                            msg);
+                            input->msg);
     if (rc == 0 && subdir[0] != '\0') {
-        errmsg_set(msg, "'%s' names a directory: set 'buckets' instead", text);
+        errmsg_set(input->msg, "'%s' names a directory: set 'buckets' instead",
+                   text);
         rc = -EINVAL;
     }
     free(subdir);
+    free(source);
     return rc;
 }
 
-static const struct config_key keys[] = {
-    { "s3", "cluster", set_cluster },
-    { "s3", "identity", set_identity },
-    { "s3", "buckets", set_buckets },
-    { "s3", "listen", set_listen },
-    { "s3", "domain", set_domain },
-    { "s3", "region", set_region },
-    { "s3", "tls_certificate", set_tls_certificate },
-    { "s3", "tls_key", set_tls_key },
-    { "s3", "metrics", set_metrics },
-    { "s3", "access_log", set_access_log },
-    { "s3", "memory", set_memory },
-    { "s3", "max_connections", set_max_connections },
-    { "s3", "timeout", set_timeout_ms },
-    { "s3", "idle_timeout", set_idle_timeout_ms },
-    { "s3", "shutdown_timeout", set_shutdown_timeout_ms },
-    { "s3", "upload_expiry", set_upload_expiry_ms },
-    { "s3", "lifecycle_day", set_lifecycle_day_ms },
-    { "s3", "log_level", set_log_level },
-};
+static int set_identity(const struct setting_input *input)
+{
+    char *dir = get_current_dir_name();
+    int rc = setting_set_file(input);
 
-#define N_KEYS (sizeof keys / sizeof *keys)
+    if (rc == 0 && dir != NULL && input->text[0] != '/') {
+        rc = setting_set_below(input, dir);
+    }
+    free(dir);
+    return rc;
+}
+
+static int set_buckets(const struct setting_input *input)
+{
+    return input->text[0] == '/'
+               ? setting_set_text(input)
+               : setting_refuse(input, "an absolute path, such as /buckets");
+}
+
+static int set_listen(const struct setting_input *input)
+{
+    int rc = config_parse_listen(input->text, DEFAULT_PORT,
+                                 setting_reset_text(input), NULL);
+
+    return rc == -EINVAL
+               ? setting_refuse(input, "ADDRESS:PORT, such as 127.0.0.1:9000")
+               : rc;
+}
+
+static int set_name(const struct setting_input *input)
+{
+    size_t size = strspn(input->text, NAME_CHARS);
+
+    if (size == 0 || input->text[size] != '\0' || input->text[0] == '.') {
+        return setting_refuse(input, "a name of letters, digits, '-' and '.'");
+    }
+    return setting_set_text(input);
+}
+
+static int set_log(const struct setting_input *input)
+{
+    /* Another word for "no" is a file's name if that file exists. */
+    if (strcmp(input->text, "no") == 0 ||
+        (config_is_off(input->text) && access(input->text, F_OK) != 0)) {
+        (void)setting_reset_text(input);
+        return 0;
+    }
+    return setting_set_file(input);
+}
+
+/* clang-format off */
+#define SETTING_TARGET struct gateway_options
+static const struct setting rows[] = {
+    SETTING_OTHER("cluster", set_cluster, "NODES", NULL,
+        "nodes of the cluster (default port 7700)"),
+    SETTING_TEXT("identity", identity, set_identity, "FILE", NULL,
+        "an administrator's key and certificate; without one, loopback "
+        "addresses only"),
+    SETTING_TEXT("buckets", buckets, set_buckets, "PATH", "/buckets",
+        "the directory of the buckets in the filesystem"),
+    SETTING_TEXT("listen", listen, set_listen, "ADDRESS:PORT", "127.0.0.1:9000",
+        "where to serve S3; port 0 picks a free one"),
+    SETTING_TEXT("domain", domain, set_name, "NAME", NULL,
+        "also address buckets as BUCKET.NAME"),
+    SETTING_TEXT("region", region, set_name, "NAME", NULL,
+        "require this region in signatures; by default accept any, and report "
+        "us-east-1"),
+    SETTING_TEXT("tls_certificate", tls_certificate, setting_set_file,
+        "FILE", NULL,
+        "serve HTTPS with this PEM certificate chain"),
+    SETTING_TEXT("tls_key", tls_key, setting_set_file, "FILE", NULL,
+        "the private key of that certificate"),
+    SETTING_TEXT("metrics", metrics, setting_set_metrics, "ADDRESS:PORT", "no",
+        "serve Prometheus metrics"),
+    SETTING_TEXT("access_log", access_log, set_log, "FILE", "no",
+        "log each request to FILE, or to stdout with '-'; SIGHUP reopens FILE"),
+    SETTING_NUMBER("memory", memory, setting_size,
+        MEMORY_MIN, MEMORY_MAX, "512M",
+        "bound on memory"),
+    SETTING_NUMBER("max_connections", max_connections, setting_count,
+        1, UINT32_MAX, NULL,
+        "limit on connections; by default as many as the memory allows, 512 "
+        "with 512M"),
+    SETTING_NUMBER("timeout", timeout_ms, setting_time,
+        1, SETTING_TIME_MAX, "30s",
+        "fail a request if the cluster is unreachable for this long"),
+    SETTING_NUMBER("idle_timeout", idle_timeout_ms, setting_time,
+        1, SETTING_TIME_MAX, "60s",
+        "close a connection whose client makes no progress for this long"),
+    SETTING_NUMBER("shutdown_timeout", shutdown_timeout_ms, setting_time,
+        1, SETTING_TIME_MAX, "30s",
+        "how long requests may continue after SIGTERM"),
+    SETTING_NUMBER("upload_expiry", upload_expiry_ms, setting_time,
+        1, SETTING_TIME_MAX, "7d",
+        "remove multipart uploads that receive no part for this long"),
+    SETTING_NUMBER("lifecycle_day", lifecycle_day_ms, setting_time,
+        1, SETTING_TIME_MAX, "1d",
+        "for tests: the length of a day in the lifecycle rules of all buckets"),
+    SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
+        "error, warn, info or debug"),
+};
+/* clang-format on */
+
+#define N_KEYS (sizeof rows / sizeof *rows)
+
+static const struct setting_table settings =
+    SETTING_TABLE("s3", SETTING_STYLE_OPTION, rows);
 
 /* ------------------------------------------------------------- command line */
 
@@ -246,16 +168,6 @@ struct arguments {
     const char *values[N_KEYS];
 };
 
-static const char *option_name(struct arena *arena, size_t key_index)
-{
-    char *name = arena_strdup(arena, keys[key_index].name);
-
-    for (char *c = strchr(name, '_'); c != NULL; c = strchr(c, '_')) {
-        *c = '-';
-    }
-    return name;
-}
-
 static int parse_arguments(struct gateway_options *options,
                            int argc,
                            char *const *argv,
@@ -266,13 +178,14 @@ static int parse_arguments(struct gateway_options *options,
         [N_KEYS] = { "config", required_argument, NULL, OPTION_CONFIG },
         { "version", no_argument, NULL, 'V' },
     };
+    struct config_text names[N_KEYS];
     struct command_line line;
     int key;
 
     for (size_t i = 0; i < N_KEYS; i++) {
-        long_options[i] =
-            (struct option){ option_name(&options->arena, i), required_argument,
-                             NULL, OPTION_FIRST_KEY + (int)i };
+        names[i] = setting_option_name(&rows[i]);
+        long_options[i] = (struct option){ names[i].text, required_argument,
+                                           NULL, OPTION_FIRST_KEY + (int)i };
     }
     command_line_init(&line, argc, argv, "V", long_options);
     while ((key = command_line_next(&line, msg)) > 0) {
@@ -298,10 +211,12 @@ static int apply_arguments(struct gateway_options *options,
     for (size_t i = 0; i < N_KEYS; i++) {
         struct errmsg reason = { "out of memory" };
         const char *text = arguments->values[i];
-        int rc = text != NULL ? keys[i].set(options, "", text, &reason) : 0;
+        int rc = text != NULL ? setting_set(&rows[i], settings.style, options,
+                                            text, &reason)
+                              : 0;
 
         if (rc != 0) {
-            errmsg_set(msg, "--%s: %s", option_name(&options->arena, i),
+            errmsg_set(msg, "--%s: %s", setting_option_name(&rows[i]).text,
                        reason.text);
             return rc;
         }
@@ -339,10 +254,11 @@ int gateway_options_parse(struct gateway_options *options,
                           char *const *argv,
                           struct errmsg *msg)
 {
+    const struct config_format format = { .tables = { &settings } };
     struct arguments arguments = { 0 };
     int rc;
 
-    *options = defaults;
+    *options = (struct gateway_options){ 0 };
     options->wants_help = command_line_has_help(argc, argv);
     if (options->wants_help) {
         return 0;
@@ -351,8 +267,12 @@ int gateway_options_parse(struct gateway_options *options,
     if (rc != 0 || options->wants_version) {
         return rc;
     }
+    if (setting_init(&settings, options) != 0) {
+        errmsg_set(msg, "out of memory");
+        return -ENOMEM;
+    }
     if (arguments.config != NULL) {
-        rc = config_read(arguments.config, keys, N_KEYS, options, msg);
+        rc = config_read(arguments.config, &format, options, msg);
     }
     if (rc == 0) {
         rc = apply_arguments(options, &arguments, msg);
@@ -363,6 +283,27 @@ int gateway_options_parse(struct gateway_options *options,
 void gateway_options_clear(struct gateway_options *options)
 {
     mount_source_free_seeds(options->seeds, options->n_seeds);
-    arena_close(&options->arena);
+    setting_close(&settings, options);
     *options = (struct gateway_options){ 0 };
 }
+
+/* clang-format off */
+void gateway_print_usage(FILE *file)
+{
+    (void)fputs(
+"usage: gabion-s3 --cluster HOST[:PORT][,HOST[:PORT]...] [OPTION...]\n"
+"       gabion-s3 --config FILE [OPTION...]\n"
+"\n"
+"Serve the directories of a Gabion cluster as S3 buckets. The gateway stays\n"
+"in the foreground, logs to stderr, and waits for a cluster that is down.\n"
+"\n", file);
+    setting_print_help(&settings, file);
+    (void)fputs(
+"  --config FILE            read options from the section [s3] of FILE\n"
+"  -h, --help               print this help\n"
+"  -V, --version            print the version\n"
+"\n"
+"Exit status: 0 stopped by a signal; 1 usage or configuration error;\n"
+"2 cannot start.\n", file);
+}
+/* clang-format on */

@@ -5,14 +5,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "common/err.h"
 #include "common/log.h"
-#include "common/memory/arena.h"
 
-/* Strings are in `arena`, and NULL if they are not set and have no default. */
+/* Strings are owned, and NULL if they are not set and have no default. */
 struct gateway_options {
-    struct arena arena;
     char **seeds; /* owned: the nodes, as "host:port" */
     size_t n_seeds;
     const char *identity; /* an absolute path */
@@ -45,5 +44,5 @@ MUST_CHECK int gateway_options_parse(struct gateway_options *options,
                                      struct errmsg *msg);
 void gateway_options_clear(struct gateway_options *options);
 
-/* The text of --help, which gabion-s3(8) includes. */
-const char *gateway_usage(void);
+/* Print the text of --help, which gabion-s3(8) includes. */
+void gateway_print_usage(FILE *file);

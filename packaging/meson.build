@@ -30,19 +30,20 @@ install_subdir(meson.project_source_root() / 'docs', install_dir: get_option('da
 
 # Pages that repeat what the programs say of themselves.
 if meson.can_run_host_binaries()
-  foreach page : ['gabion.1', 'gabion-storaged.8', 'gabion-s3.8', 'mount.gabion.8']
+  list_settings = executable('list-settings', 'man/list_settings.c', dependencies: [fusefs, storaged])
+  foreach page : ['gabion.1', 'gabion-storaged.8', 'gabion-s3.8', 'mount.gabion.8',
+                  'gabion-client.conf.5', 'gabion-cluster.conf.5', 'gabion-storaged.conf.5']
     custom_target(page, input: 'man' / page + '.in', output: page,
       command: [python, files('man/make-page'), '@INPUT@', '@OUTPUT@', meson.project_version(),
                 'gabion=' + ctl_program.full_path(), 'gabion-storaged=' + storaged_program.full_path(),
                 'gabion-fusefs=' + fusefs_program.full_path(),
-                'gabion-s3=' + gateway_program.full_path()],
+                'gabion-s3=' + gateway_program.full_path(), 'list-settings=' + list_settings.full_path()],
       env: {'ASAN_OPTIONS': 'detect_leaks=0'},
-      depends: [ctl_program, storaged_program, fusefs_program, gateway_program], install: true,
+      depends: [ctl_program, storaged_program, fusefs_program, gateway_program, list_settings], install: true,
       install_dir: get_option('mandir') / 'man' + page.split('.')[-1])
   endforeach
 endif
-install_man('man/gabion.7', 'man/gabion-cluster.conf.5', 'man/gabion-storaged.conf.5',
-  'man/gabion-client.conf.5')
+install_man('man/gabion.7')
 foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
   install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
 endforeach

@@ -8,6 +8,7 @@
 #include "common/mix64.h"
 #include "proto/cluster_admins.h"
 #include "proto/cluster_aliases.h"
+#include "proto/cluster_settings.h"
 #include "proto/cluster_slots.h"
 #include "proto/failure_domain.h"
 #include "proto/validate.h"
@@ -225,12 +226,8 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->version = message->version;
     map->feature_level = message->feature_level;
     map->n_replicas = message->replicas;
-    map->dead_after_s = message->dead_after_s;
     map->last_node = message->last_node;
-    map->scrub_period_s = message->scrub_period_s;
-    map->orphan_after_s = message->orphan_after_s;
-    map->rewrite_after_s = message->rewrite_after_s;
-    map->repair_bytes_per_s = message->repair_bytes_per_s;
+    cluster_settings_decode(message, map);
     for (size_t i = 0; i < message->n_evicted; i++) {
         map->evicted[map->n_evicted++] = message->evicted[i];
     }
@@ -560,13 +557,9 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->version = map->version;
     message->feature_level = map->feature_level;
     message->replicas = map->n_replicas;
-    message->dead_after_s = map->dead_after_s;
     message->last_node = map->last_node;
-    message->scrub_period_s = map->scrub_period_s;
-    message->orphan_after_s = map->orphan_after_s;
     message->homes = map->n_assigned;
-    message->rewrite_after_s = map->rewrite_after_s;
-    message->repair_bytes_per_s = map->repair_bytes_per_s;
+    cluster_settings_encode(map, message);
     message->policy = new_message(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||

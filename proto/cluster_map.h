@@ -140,17 +140,14 @@ struct cluster_map {
     /* Target number of replicas per shard, if there are enough nodes; 0: keep
      * the current number. */
     uint32_t n_replicas;
-    /* Time after which an unresponsive node is declared dead; 0: never. */
+
+    /* The table in cluster_settings.c describes these. 0: never, unlimited. */
     uint32_t dead_after_s;
-    /* Period in which a node verifies all its blocks; 0: never. */
     uint32_t scrub_period_s;
-    /* Age at which uncommitted blocks are deleted; 0: never. */
     uint32_t orphan_after_s;
-    /* Idle time after which a fragmented file is rewritten; 0 disables all
-     * rewriting. */
     uint32_t rewrite_after_s;
-    /* Bytes of blocks that each node may restore per second; 0: unlimited. */
     uint64_t repair_bytes_per_s;
+
     uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */
     size_t n_evicted;
     uint32_t last_node; /* highest id of a removed node; 0: none */
@@ -181,10 +178,8 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map);
 /* Set the zone name of a node of an encoded map. Errors: -ENOMEM */
 MUST_CHECK int cluster_map_name_zone(Gabion__Node *node, const char *name);
 
-/* Load a map from a cluster.conf file: [cluster] id= policy= unit= min_write=
- * shards= replicas= dead_after= scrub_period= orphan_after= rewrite_after=,
- * [node N] address= zone= weight=; see cluster_map_load.c. The map has version
- * 1 and a newly computed placement.
+/* Load a map from a cluster.conf file. The map has version 1 and a newly
+ * computed placement.
  *
  * Errors, described in `msg`: those of config_read(), -EINVAL, -ENOMEM */
 MUST_CHECK int cluster_map_load(const char *path,

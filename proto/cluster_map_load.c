@@ -1,39 +1,17 @@
 /* cluster.conf: the initial cluster map, written by the administrator.
  *
- *   [cluster]
- *   id = 0123456789abcdef       16 hex digits, random, never changed
- *   policy = ec:4+2             or copies:N; ec:4+2 by default
- *   unit = 256K                 bytes of a full block
- *   min_write = 5               k+1 by default
- *   shards = 16                 metadata shards, 1..128, at first
- *   replicas = 5                per shard, odd; 2m+1 by default, if there are
- *                               enough nodes
- *   dead_after = 10min          this key, the next ones and `policy` can change
- *   scrub_period = 14d          later (proto/cluster_settings.h)
- *   repair_limit = unlimited
- *   orphan_after = 1h
- *   rewrite_after = 10min
- *
- *   [node 1]                    one section for each node
- *   replaces = 2                a removed node whose address this one may have
- *   address = host[:port]
- *   zone = rack1                failure domain above the host (proto/zone.h)
- *   weight = 100                a number, a size such as 4T, or auto: the size
- *                               of the disk. The default is auto, or 100 if
- *                               another node has a number
- *
  * The placement and the nodes of the shards are computed; every node of the
  * cluster computes the same. This computation ignores hosts and must not
  * change: nodes of all releases compare checksums of its result. Hosts are
  * taken into account when the cluster forms (storaged/join/formation.h). */
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "common/config.h"
+#include "common/config/setting.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "proto/cluster_map.h"
@@ -42,30 +20,14 @@
 #include "proto/validate.h"
 #include "proto/weight.h"
 
-#define UNIT_DEFAULT   (256u << 10)
-#define ID_DIGITS      16u
-#define SHARDS_DEFAULT 16u
-
-/* Seconds. */
-#define DEAD_AFTER_DEFAULT    600u
-#define SCRUB_PERIOD_DEFAULT  1209600u
-#define ORPHAN_AFTER_DEFAULT  3600u
-#define REWRITE_AFTER_DEFAULT 600u
+#define ID_DIGITS 16u
 
 /* The contents of the file. */
 struct cluster_conf {
-    uint64_t id;        /* 0: not given */
-    uint32_t k, m;      /* of the policy */
-    uint32_t unit;      /* bytes of a full block */
-    uint32_t min_write; /* 0: not given */
+    /* First, so that this struct is a target of cluster_settings too. */
+    struct cluster_map draft;
     uint32_t n_shards;
-    uint32_t n_replicas; /* of each shard; 0: not given */
-    uint32_t n_wanted;   /* the target if there are enough nodes */
-    uint32_t dead_after_s;
-    uint32_t scrub_period_s;
-    uint32_t orphan_after_s;
-    uint32_t rewrite_after_s;
-    uint64_t repair_bytes_per_s;
+    uint32_t n_replicas;    /* of each shard at first; 0: not given */
     bool has_weight_number; /* some node has a weight that is not a size */
     size_t n_nodes;
     struct cluster_node nodes[PLACEMENT_NODES_MAX]; /* addresses owned */
@@ -75,55 +37,30 @@ struct cluster_conf {
 
 /* -------------------------------------------------------- [cluster] setters */
 
-static int set_id(void *target,
-                  const char *suffix,
-                  const char *value,
-                  struct errmsg *msg)
+static int set_id(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
-    size_t n_digits = 0;
+    struct cluster_conf *conf = input->target;
+    size_t n_digits = strspn(input->text, "0123456789abcdefABCDEF");
 
-    (void)suffix;
-    while (isxdigit((unsigned char)value[n_digits])) {
-        n_digits++;
+    if (n_digits == ID_DIGITS && input->text[n_digits] == '\0') {
+        conf->draft.id = strtoull(input->text, NULL, 16);
     }
-    if (n_digits == ID_DIGITS && value[n_digits] == '\0') {
-        conf->id = strtoull(value, NULL, 16);
-    }
-    if (conf->id == 0) {
-        errmsg_set(msg, "'%s' is not a nonzero number of %u hex digits", value,
-                   ID_DIGITS);
-        return -EINVAL;
+    if (conf->draft.id == 0) {
+        return setting_refuse(input, "a nonzero number of 16 hex digits");
     }
     return 0;
 }
 
-static int set_policy(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
+static int set_unit(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return policy_parse(value, &conf->k, &conf->m, msg);
-}
-
-static int set_unit(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
+    struct cluster_conf *conf = input->target;
     uint64_t unit = 0;
-    int rc = config_parse_size(value, &unit);
+    int rc = config_parse_size(input->text, &unit);
 
-    (void)suffix;
     if (rc != 0 || unit == 0 || unit > BLOCK_LENGTH_MAX || unit % 4096 != 0) {
-        errmsg_set(msg, "'%s' is not a multiple of 4K up to 1M", value);
-        return -EINVAL;
+        return setting_refuse(input, "a multiple of 4K up to 1M");
     }
-    conf->unit = (uint32_t)unit;
+    conf->draft.policy.unit = (uint32_t)unit;
     return 0;
 }
 
@@ -142,118 +79,21 @@ static int parse_u32(const char *value,
     return 0;
 }
 
-static int set_min_write(void *target,
-                         const char *suffix,
-                         const char *value,
-                         struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_u32(value, EC_BLOCKS_MAX, &conf->min_write, msg);
-}
-
-static int set_shards(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_u32(value, SHARDS_MAX, &conf->n_shards, msg);
-}
-
 /* An even number of replicas tolerates no more failures than one fewer. */
-static int set_replicas(void *target,
-                        const char *suffix,
-                        const char *value,
-                        struct errmsg *msg)
+static int set_replicas(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
-    int rc = parse_u32(value, REPLICAS_MAX, &conf->n_replicas, msg);
+    struct cluster_conf *conf = input->target;
+    int rc =
+        parse_u32(input->text, REPLICAS_MAX, &conf->n_replicas, input->msg);
 
-    (void)suffix;
     if (rc == 0 && conf->n_replicas % 2 == 0) {
-        errmsg_set(msg,
+        errmsg_set(input->msg,
                    "%s is even: it tolerates no more failures than %" PRIu32
                    "; use an odd number",
-                   value, conf->n_replicas - 1);
+                   input->text, conf->n_replicas - 1);
         rc = -EINVAL;
     }
     return rc;
-}
-
-static int parse_seconds(Gabion__Setting setting,
-                         const char *value,
-                         uint32_t *ret_seconds,
-                         struct errmsg *msg)
-{
-    uint64_t seconds = 0;
-    int rc = cluster_setting_parse(setting, value, &seconds, msg);
-
-    *ret_seconds = (uint32_t)seconds;
-    return rc;
-}
-
-static int set_repair_limit(void *target,
-                            const char *suffix,
-                            const char *value,
-                            struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return cluster_setting_parse(GABION__SETTING__SETTING_REPAIR_LIMIT, value,
-                                 &conf->repair_bytes_per_s, msg);
-}
-
-static int set_dead_after(void *target,
-                          const char *suffix,
-                          const char *value,
-                          struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_seconds(GABION__SETTING__SETTING_DEAD_AFTER, value,
-                         &conf->dead_after_s, msg);
-}
-
-static int set_scrub_period(void *target,
-                            const char *suffix,
-                            const char *value,
-                            struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_seconds(GABION__SETTING__SETTING_SCRUB_PERIOD, value,
-                         &conf->scrub_period_s, msg);
-}
-
-static int set_orphan_after(void *target,
-                            const char *suffix,
-                            const char *value,
-                            struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_seconds(GABION__SETTING__SETTING_ORPHAN_AFTER, value,
-                         &conf->orphan_after_s, msg);
-}
-
-static int set_rewrite_after(void *target,
-                             const char *suffix,
-                             const char *value,
-                             struct errmsg *msg)
-{
-    struct cluster_conf *conf = target;
-
-    (void)suffix;
-    return parse_seconds(GABION__SETTING__SETTING_REWRITE_AFTER, value,
-                         &conf->rewrite_after_s, msg);
 }
 
 /* --------------------------------------------------------- [node N] setters */
@@ -289,25 +129,23 @@ static int find_node(struct cluster_conf *conf,
     return 0;
 }
 
-static int set_address(void *target,
-                       const char *suffix,
-                       const char *value,
-                       struct errmsg *msg)
+static int set_address(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
+    struct cluster_conf *conf = input->target;
     struct cluster_node *node;
-    int rc = find_node(conf, suffix, &node, msg);
+    int rc = find_node(conf, input->suffix, &node, input->msg);
 
     if (rc == 0) {
-        rc = config_parse_address(value, &node->address, msg);
+        rc = config_parse_address(input->text, &node->address, input->msg);
     }
     for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
         const struct cluster_node *other = &conf->nodes[i];
 
         if (other != node && other->address != NULL && !conf->is_replaced[i] &&
             strcmp(other->address, node->address) == 0) {
-            errmsg_set(msg, "node %" PRIu32 " already has the address %s",
-                       other->id, other->address);
+            errmsg_set(input->msg,
+                       "node %" PRIu32 " already has the address %s", other->id,
+                       other->address);
             rc = -EINVAL;
         }
     }
@@ -315,33 +153,26 @@ static int set_address(void *target,
 }
 
 /* The node stays in the file, from which the first map is computed. */
-static int set_replaces(void *target,
-                        const char *suffix,
-                        const char *value,
-                        struct errmsg *msg)
+static int set_replaces(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
+    struct cluster_conf *conf = input->target;
     struct cluster_node *old;
-    int rc = find_node(conf, value, &old, msg);
+    int rc = find_node(conf, input->text, &old, input->msg);
 
-    (void)suffix;
     if (rc == 0) {
         conf->is_replaced[old - conf->nodes] = true;
     }
     return rc;
 }
 
-static int set_zone(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
+static int set_zone(const struct setting_input *input)
 {
     struct cluster_node *node;
     struct zone zone;
-    int rc = find_node(target, suffix, &node, msg);
+    int rc = find_node(input->target, input->suffix, &node, input->msg);
 
     if (rc == 0) {
-        rc = zone_parse(value, &zone, msg);
+        rc = zone_parse(input->text, &zone, input->msg);
     }
     if (rc == 0) {
         node->zone = zone.number;
@@ -350,18 +181,15 @@ static int set_zone(void *target,
     return rc;
 }
 
-static int set_weight(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
+static int set_weight(const struct setting_input *input)
 {
-    struct cluster_conf *conf = target;
+    struct cluster_conf *conf = input->target;
     struct cluster_node *node;
     struct weight weight;
-    int rc = find_node(conf, suffix, &node, msg);
+    int rc = find_node(conf, input->suffix, &node, input->msg);
 
     if (rc == 0) {
-        rc = weight_parse(value, &weight, msg);
+        rc = weight_parse(input->text, &weight, input->msg);
     }
     if (rc == 0) {
         conf->has_weight_number |= weight.number != 0;
@@ -374,36 +202,59 @@ static int set_weight(void *target,
 
 /* ---------------------------------------------------------------- the whole */
 
-static const struct config_key keys[] = {
-    { "cluster", "id", set_id },
-    { "cluster", "policy", set_policy },
-    { "cluster", "unit", set_unit },
-    { "cluster", "min_write", set_min_write },
-    { "cluster", "shards", set_shards },
-    { "cluster", "replicas", set_replicas },
-    { "cluster", "dead_after", set_dead_after },
-    { "cluster", "scrub_period", set_scrub_period },
-    { "cluster", "repair_limit", set_repair_limit },
-    { "cluster", "orphan_after", set_orphan_after },
-    { "cluster", "rewrite_after", set_rewrite_after },
-    { "node ", "address", set_address },
-    { "node ", "replaces", set_replaces },
-    { "node ", "zone", set_zone },
-    { "node ", "weight", set_weight },
+/* clang-format off */
+#define SETTING_TARGET struct cluster_conf
+static const struct setting fixed_rows[] = {
+    SETTING_OTHER("id", set_id, "HEX", setting_required,
+        "16 random hexadecimal digits that never change, for example from "
+        "od -An -N8 -tx8 /dev/urandom"),
+    SETTING_OTHER("unit", set_unit, "SIZE", "256K",
+        "the size of a full block: a multiple of 4K, up to 1M"),
+    SETTING_NUMBER("min_write", draft.policy.min_write, setting_count,
+        1, EC_BLOCKS_MAX, NULL,
+        "how many blocks of a stripe must be stored for a write to succeed; "
+        "by default K+1"),
+    SETTING_NUMBER("shards", n_shards, setting_count, 1, SHARDS_MAX, "16",
+        "the number of metadata shards; gabion shards grow adds more later"),
+    SETTING_OTHER("replicas", set_replicas, "N", NULL,
+        "the number of replicas of each shard, which must be odd; by default "
+        "2M+1, if there are enough nodes"),
 };
 
-/* With 2m+1 replicas, metadata tolerates as many failures as data. */
-static uint32_t wanted_replicas(const struct cluster_conf *conf)
-{
-    uint32_t n = 2 * conf->m + 1;
+static const struct setting node_rows[] = {
+    SETTING_OTHER("address", set_address, "HOST[:PORT]", setting_required,
+        "where other nodes and mounts reach the node; the default port is "
+        "7700"),
+    SETTING_OTHER("replaces", set_replaces, "ID", NULL,
+        "a removed node whose address this node has; gabion node join writes "
+        "this key before the address"),
+    SETTING_OTHER("zone", set_zone, "ZONE", NULL,
+        "the node's failure domain above its host, such as a rack: a name or a "
+        "number. The blocks of a stripe are spread over the zones, and over "
+        "the hosts of each zone. With 'none' or 0, and by default, the host is "
+        "the only failure domain"),
+    SETTING_OTHER("weight", set_weight, "WEIGHT", NULL,
+        "the node's share of the data, relative to the other weights. A size "
+        "such as 4T counts as its number of GiB, and 'auto' follows the size "
+        "of the disk. The default is 100 if any node has a plain number, "
+        "otherwise 'auto'"),
+};
+/* clang-format on */
 
-    return n < REPLICAS_MAX ? n : REPLICAS_MAX;
-}
+const struct setting_table cluster_fixed_settings =
+    SETTING_TABLE("cluster", SETTING_STYLE_KEY, fixed_rows);
+const struct setting_table cluster_node_settings =
+    SETTING_TABLE("node ", SETTING_STYLE_KEY, node_rows);
+
+static const struct config_format format = {
+    .tables = { &cluster_fixed_settings, &cluster_settings,
+                &cluster_node_settings }
+};
 
 /* The largest odd number that exceeds neither the target nor the nodes. */
 static uint32_t default_replicas(const struct cluster_conf *conf)
 {
-    size_t n = conf->n_wanted < conf->n_nodes ? conf->n_wanted : conf->n_nodes;
+    size_t n = MIN(conf->draft.n_replicas, conf->n_nodes);
 
     return (uint32_t)(n - (n % 2 == 0));
 }
@@ -434,10 +285,8 @@ static int complete(struct cluster_conf *conf,
                     const char *path,
                     struct errmsg *msg)
 {
-    if (conf->id == 0) {
-        errmsg_set(msg, "%s: section [cluster] has no id", path);
-        return -EINVAL;
-    }
+    struct objio_policy *policy = &conf->draft.policy;
+
     if (conf->n_nodes == 0) {
         errmsg_set(msg, "%s: no nodes are defined: add a section [node 1]",
                    path);
@@ -451,11 +300,13 @@ static int complete(struct cluster_conf *conf,
         }
     }
     complete_weights(conf);
-    if (conf->min_write == 0) {
-        conf->min_write = conf->m > 0 ? conf->k + 1 : conf->k;
+    if (policy->min_write == 0) {
+        policy->min_write = policy->m > 0 ? policy->k + 1 : policy->k;
     }
-    conf->n_wanted =
-        conf->n_replicas != 0 ? conf->n_replicas : wanted_replicas(conf);
+    /* With 2m+1 replicas, metadata tolerates as many failures as data. */
+    conf->draft.n_replicas = conf->n_replicas != 0
+                                 ? conf->n_replicas
+                                 : MIN(2 * policy->m + 1, REPLICAS_MAX);
     if (conf->n_replicas == 0) {
         conf->n_replicas = default_replicas(conf);
     }
@@ -495,23 +346,15 @@ static int make_map(struct cluster_conf *conf,
                     struct cluster_map **ret_map,
                     struct errmsg *msg)
 {
-    struct cluster_map draft = { .id = conf->id,
-                                 .version = 1,
-                                 .policy = { conf->k, conf->m, conf->unit,
-                                             conf->min_write },
-                                 .n_replicas = conf->n_wanted,
-                                 .dead_after_s = conf->dead_after_s,
-                                 .scrub_period_s = conf->scrub_period_s,
-                                 .orphan_after_s = conf->orphan_after_s,
-                                 .rewrite_after_s = conf->rewrite_after_s,
-                                 .repair_bytes_per_s = conf->repair_bytes_per_s,
-                                 .nodes = conf->nodes,
-                                 .n_nodes = conf->n_nodes };
+    struct cluster_map *draft = &conf->draft;
     Gabion__ClusterMap *message = NULL;
-    int rc = place(conf, &draft);
+    int rc = place(conf, draft);
 
+    draft->version = 1;
+    draft->nodes = conf->nodes;
+    draft->n_nodes = conf->n_nodes;
     if (rc == 0) {
-        message = cluster_map_encode(&draft);
+        message = cluster_map_encode(draft);
         rc = message != NULL ? cluster_map_decode(message, ret_map, msg)
                              : -ENOMEM;
     }
@@ -525,8 +368,8 @@ static int make_map(struct cluster_conf *conf,
     if (message != NULL) {
         gabion__cluster_map__free_unpacked(message, NULL);
     }
-    placement_unref(draft.placement);
-    free(draft.shards);
+    placement_unref(draft->placement);
+    free(draft->shards);
     return rc;
 }
 
@@ -542,15 +385,13 @@ int cluster_map_load(const char *path,
         errmsg_set(msg, "%s: %s", path, err_text(ENOMEM));
         return -ENOMEM;
     }
-    conf->k = 4;
-    conf->m = 2;
-    conf->unit = UNIT_DEFAULT;
-    conf->n_shards = SHARDS_DEFAULT;
-    conf->dead_after_s = DEAD_AFTER_DEFAULT;
-    conf->scrub_period_s = SCRUB_PERIOD_DEFAULT;
-    conf->orphan_after_s = ORPHAN_AFTER_DEFAULT;
-    conf->rewrite_after_s = REWRITE_AFTER_DEFAULT;
-    rc = config_read(path, keys, sizeof keys / sizeof *keys, conf, msg);
+    rc = setting_init(&cluster_fixed_settings, conf);
+    if (rc == 0) {
+        rc = setting_init(&cluster_settings, &conf->draft);
+    }
+    if (rc == 0) {
+        rc = config_read(path, &format, conf, msg);
+    }
     if (rc == 0) {
         rc = complete(conf, path, msg);
     }

@@ -1,105 +1,112 @@
 #include "proto/cluster_settings.h"
 
+#include <assert.h>
 #include <errno.h>
-#include <stdio.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/suggestion.h"
 
-#define SECONDS_MAX 100000000u
+/* The only setting that is not one integer of the map. */
+#define POLICY GABION__SETTING__SETTING_POLICY
 
-/* A lower limit would not let one block through in a repair request's time. */
-#define REPAIR_LIMIT_MIN (UINT64_C(1) << 20)
-#define REPAIR_LIMIT_MAX (UINT64_C(1) << 40)
-
-static const char *const names[] = {
-    [GABION__SETTING__SETTING_POLICY] = "policy",
-    [GABION__SETTING__SETTING_DEAD_AFTER] = "dead_after",
-    [GABION__SETTING__SETTING_SCRUB_PERIOD] = "scrub_period",
-    [GABION__SETTING__SETTING_REPAIR_LIMIT] = "repair_limit",
-    [GABION__SETTING__SETTING_ORPHAN_AFTER] = "orphan_after",
-    [GABION__SETTING__SETTING_REWRITE_AFTER] = "rewrite_after",
+struct row {
+    struct setting setting;
+    uint32_t level;                /* the feature level that a change needs */
+    struct setting_member encoded; /* in Gabion__ClusterMap */
 };
+
+static int set_policy(const struct setting_input *input)
+{
+    struct cluster_map *map = input->target;
+
+    return policy_parse(input->text, &map->policy.k, &map->policy.m,
+                        input->msg);
+}
+
+/* clang-format off */
+#define SETTING_TARGET struct cluster_map
+
+/* `id` is a value of the schema's enum Setting. `field` has the same name in
+ * the map and in its message. */
+#define ROW(id, level, key, field, kind, low, high, preset, text)              \
+    [GABION__SETTING__##id - CLUSTER_SETTING_FIRST] = {                        \
+        SETTING_NUMBER(key, field, kind, low, high, preset, text), (level),    \
+        SETTING_INTEGER(Gabion__ClusterMap, field, high) }
+
+/* The default of a new setting must be stored as 0. Existing maps have that
+ * value, and all releases must compute the same map from a cluster.conf. */
+static const struct row rows[] = {
+    { SETTING_OTHER("policy", set_policy, "POLICY", "ec:4+2",
+        "how new data is stored unless its file has a policy: ec:K+M for K "
+        "data and M parity blocks, or copies:N. Existing data stays as it is: "
+        "gabion policy -R converts it"),
+      .level = FEATURE_LEVEL_ADMINISTRATION },
+    ROW(SETTING_DEAD_AFTER, FEATURE_LEVEL_ADMINISTRATION, "dead_after",
+        dead_after_s, setting_period, 0, SETTING_PERIOD_MAX, "10min",
+        "how long a node may be unreachable before it is declared dead and "
+        "its data is rebuilt on other nodes"),
+    ROW(SETTING_SCRUB_PERIOD, FEATURE_LEVEL_ADMINISTRATION, "scrub_period",
+        scrub_period_s, setting_period, 0, SETTING_PERIOD_MAX, "14d",
+        "the time in which each node verifies all its blocks and databases"),
+    /* A lower limit would not let one block through in a request's time. */
+    ROW(SETTING_REPAIR_LIMIT, FEATURE_LEVEL_ADMINISTRATION, "repair_limit",
+        repair_bytes_per_s, setting_rate, 1 << 20, 1ULL << 40, "unlimited",
+        "how fast each node may receive blocks in a repair or rebalance"),
+    ROW(SETTING_ORPHAN_AFTER, FEATURE_LEVEL_ADMINISTRATION, "orphan_after",
+        orphan_after_s, setting_period, 0, SETTING_PERIOD_MAX, "1h",
+        "the age at which blocks that were never committed are deleted"),
+    ROW(SETTING_REWRITE_AFTER, FEATURE_LEVEL_ADMINISTRATION, "rewrite_after",
+        rewrite_after_s, setting_period, 0, SETTING_PERIOD_MAX, "10min",
+        "the idle time after which a small file is packed and a fragmented one "
+        "is rewritten. A busy file is defragmented this often. 'never' also "
+        "stops the compaction of mostly overwritten objects, but not the "
+        "conversion to a new policy"),
+};
+/* clang-format on */
+
+static_assert(sizeof rows / sizeof *rows == CLUSTER_SETTING_LAST,
+              "each value of enum Setting needs a row");
+
+const struct setting_table cluster_settings =
+    SETTING_TABLE("cluster", SETTING_STYLE_KEY, rows);
+
+static bool is_known(Gabion__Setting setting)
+{
+    return setting >= CLUSTER_SETTING_FIRST && setting <= CLUSTER_SETTING_LAST;
+}
+
+static const struct row *row_of(Gabion__Setting setting)
+{
+    assert(is_known(setting));
+    return &rows[setting - CLUSTER_SETTING_FIRST];
+}
 
 const char *cluster_setting_name(Gabion__Setting setting)
 {
-    return names[setting];
+    return row_of(setting)->setting.name;
 }
 
 int cluster_setting_find(const char *name,
                          Gabion__Setting *ret_setting,
                          struct errmsg *msg)
 {
-    static const char *const fixed[] = { "id", "unit", "min_write", "shards",
-                                         "replicas" };
     struct suggestion near = { .word = name };
+    const struct row *row =
+        (const struct row *)setting_find(&cluster_settings, name, &near);
 
-    for (int i = CLUSTER_SETTING_FIRST; i <= CLUSTER_SETTING_LAST; i++) {
-        if (config_is_same_key(name, names[i])) {
-            *ret_setting = (Gabion__Setting)i;
-            return 0;
-        }
-        suggestion_offer(&near, names[i]);
+    if (row != NULL) {
+        *ret_setting = (Gabion__Setting)(row - rows + CLUSTER_SETTING_FIRST);
+        return 0;
     }
-    for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++) {
-        if (config_is_same_key(name, fixed[i])) {
-            errmsg_set(msg,
-                       "'%s' can be set only before the cluster is created",
-                       name);
-            return -EINVAL;
-        }
+    if (setting_find(&cluster_fixed_settings, name, NULL) != NULL) {
+        errmsg_set(msg, "'%s' can be set only before the cluster is created",
+                   name);
+    } else {
+        errmsg_set(msg, "unknown setting '%s'%s: see gabion config --help",
+                   name, near.text);
     }
-    errmsg_set(msg, "unknown setting '%s'%s: see gabion config --help", name,
-               near.text);
     return -EINVAL;
-}
-
-static int parse_policy(const char *text,
-                        uint64_t *ret_value,
-                        struct errmsg *msg)
-{
-    uint32_t k;
-    uint32_t m;
-    int rc = policy_parse(text, &k, &m, msg);
-
-    if (rc == 0) {
-        *ret_value = policy_pack(k, m);
-    }
-    return rc;
-}
-
-static int parse_limit(const char *text,
-                       uint64_t *ret_value,
-                       struct errmsg *msg)
-{
-    if (config_parse_rate(text, ret_value) != 0 ||
-        !cluster_setting_is_valid(GABION__SETTING__SETTING_REPAIR_LIMIT,
-                                  *ret_value)) {
-        errmsg_set(msg,
-                   "'%s' is not a rate in bytes from 1MiB/s to 1TiB/s, or "
-                   "'unlimited'",
-                   text);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int parse_period(const char *text,
-                        uint64_t *ret_value,
-                        struct errmsg *msg)
-{
-    uint32_t seconds = 0;
-
-    if (!config_is_off(text) &&
-        config_parse_seconds(text, 0, SECONDS_MAX, &seconds) != 0) {
-        errmsg_set(msg,
-                   "'%s' is not a time such as 600s, 10min or 14d, in whole "
-                   "seconds up to %u, or 'never'",
-                   text, SECONDS_MAX);
-        return -EINVAL;
-    }
-    *ret_value = seconds;
-    return 0;
 }
 
 int cluster_setting_parse(Gabion__Setting setting,
@@ -107,64 +114,78 @@ int cluster_setting_parse(Gabion__Setting setting,
                           uint64_t *ret_value,
                           struct errmsg *msg)
 {
-    switch (setting) {
-    case GABION__SETTING__SETTING_POLICY:
-        return parse_policy(text, ret_value, msg);
-    case GABION__SETTING__SETTING_REPAIR_LIMIT:
-        return parse_limit(text, ret_value, msg);
-    default:
-        return parse_period(text, ret_value, msg);
+    struct cluster_map map = { 0 };
+    int rc = setting_set(&row_of(setting)->setting, SETTING_STYLE_KEY, &map,
+                         text, msg);
+
+    if (rc == 0) {
+        *ret_value = cluster_setting_get(&map, setting);
     }
+    return rc;
 }
 
 struct config_text cluster_setting_print(Gabion__Setting setting,
                                          uint64_t value)
 {
-    struct config_text printed = { "unlimited" };
+    const struct setting_type *type = row_of(setting)->setting.type;
+    struct config_text printed;
 
-    if (setting == GABION__SETTING__SETTING_POLICY) {
+    if (setting == POLICY) {
         policy_print_full((uint32_t)value, printed.text);
-    } else if (setting != GABION__SETTING__SETTING_REPAIR_LIMIT) {
-        printed = value != 0 ? config_print_seconds(value)
-                             : (struct config_text){ "never" };
-    } else if (value != 0) {
-        (void)snprintf(printed.text, sizeof printed.text, "%.32s/s",
-                       config_print_size(value).text);
+    } else if (value == 0 && type->off != NULL) {
+        (void)snprintf(printed.text, sizeof printed.text, "%s", type->off);
+    } else {
+        printed = type->print(value);
     }
     return printed;
 }
 
-bool cluster_setting_is_valid(Gabion__Setting setting, uint64_t value)
+bool cluster_setting_is_valid(Gabion__Setting setting,
+                              uint64_t value,
+                              uint32_t level)
 {
-    switch (setting) {
-    case GABION__SETTING__SETTING_POLICY:
+    if (!is_known(setting) || level < row_of(setting)->level) {
+        return false;
+    }
+    if (setting == POLICY) {
         return value != 0 && value <= UINT32_MAX &&
                policy_is_valid((uint32_t)value) &&
                (value & (POLICY_ENCRYPTED | POLICY_COMPRESSED)) == 0;
-    case GABION__SETTING__SETTING_REPAIR_LIMIT:
-        return value == 0 ||
-               (value >= REPAIR_LIMIT_MIN && value <= REPAIR_LIMIT_MAX);
-    default:
-        return setting >= CLUSTER_SETTING_FIRST &&
-               setting <= CLUSTER_SETTING_LAST && value <= SECONDS_MAX;
     }
+    return setting_is_in_range(&row_of(setting)->setting, value);
 }
 
 uint64_t cluster_setting_get(const struct cluster_map *map,
                              Gabion__Setting setting)
 {
-    switch (setting) {
-    case GABION__SETTING__SETTING_POLICY:
-        return policy_pack(map->policy.k, map->policy.m);
-    case GABION__SETTING__SETTING_DEAD_AFTER:
-        return map->dead_after_s;
-    case GABION__SETTING__SETTING_SCRUB_PERIOD:
-        return map->scrub_period_s;
-    case GABION__SETTING__SETTING_REPAIR_LIMIT:
-        return map->repair_bytes_per_s;
-    case GABION__SETTING__SETTING_ORPHAN_AFTER:
-        return map->orphan_after_s;
-    default:
-        return map->rewrite_after_s;
+    return setting == POLICY
+               ? policy_pack(map->policy.k, map->policy.m)
+               : setting_load(map, row_of(setting)->setting.member);
+}
+
+bool cluster_setting_change(Gabion__ClusterMap *message,
+                            Gabion__Setting setting,
+                            uint64_t value)
+{
+    uint64_t old = setting_load(message, row_of(setting)->encoded);
+
+    setting_store(message, row_of(setting)->encoded, value);
+    return value != old;
+}
+
+void cluster_settings_encode(const struct cluster_map *map,
+                             Gabion__ClusterMap *message)
+{
+    for (Gabion__Setting i = POLICY + 1; i <= CLUSTER_SETTING_LAST; i++) {
+        setting_store(message, row_of(i)->encoded, cluster_setting_get(map, i));
+    }
+}
+
+void cluster_settings_decode(const Gabion__ClusterMap *message,
+                             struct cluster_map *map)
+{
+    for (Gabion__Setting i = POLICY + 1; i <= CLUSTER_SETTING_LAST; i++) {
+        setting_store(map, row_of(i)->setting.member,
+                      setting_load(message, row_of(i)->encoded));
     }
 }

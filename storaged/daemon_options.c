@@ -7,9 +7,7 @@
 #include <unistd.h>
 
 #include "common/command_line.h"
-#include "common/config.h"
-#include "common/metrics_http.h"
-#include "storaged/health/disk_monitor.h"
+#include "common/config/setting.h"
 #include "storaged/memory_budget.h"
 #include "storaged/node.h"
 
@@ -78,32 +76,15 @@ int daemon_command_parse(int argc,
 }
 
 /* clang-format off */
-const char *daemon_usage(void)
+void daemon_print_usage(FILE *file)
 {
-    return
+    (void)fputs(
 "gabion-storaged --config FILE\n"
 "\n"
 "Run one storage node of a Gabion cluster in the foreground, until SIGTERM\n"
 "or SIGINT.\n"
 "\n"
-"  --config FILE  the node's storaged.conf:\n"
-"                   [node]\n"
-"                   id = 3\n"
-"                   data = /var/lib/gabion/3\n"
-"                   metadata = DIR       (default: in the data directory)\n"
-"                   cluster = /etc/gabion/cluster.conf\n"
-"                   identity = /etc/gabion/node-3.pem | none\n"
-"                                        (none: no TLS, on loopback only)\n"
-"                   authority = /etc/gabion/authority.pem\n"
-"                                        (on the node that admits new nodes)\n"
-"                   keys = /etc/gabion/data.key   (data encryption keys)\n"
-"                   listen = HOST:PORT   (default: address in cluster.conf)\n"
-"                   reserve = SIZE | N%  (default: 1G or 1 %, if smaller)\n"
-"                   memory = SIZE        (default: 256M; at least 128M)\n"
-"                   disk_timeout = TIME  (default: 20s; 0: no limit)\n"
-"                   metrics = HOST:PORT | no\n"
-"                                        (default: 127.0.0.1, port + 10000)\n"
-"                   log_level = error | warn | info | debug\n"
+"  --config FILE  the node's storaged.conf\n"
 "  --recover ...  recover metadata shards that have lost their quorum:\n"
 "                 see gabion recover --help\n"
 "  --extract ...  copy files out of data directories:\n"
@@ -113,8 +94,12 @@ const char *daemon_usage(void)
 "  --help         show this help\n"
 "  --version      show the version\n"
 "\n"
+"Keys of the section [node] in storaged.conf:\n", file);
+    setting_print_help(&daemon_settings, file);
+    (void)fputs(
+"\n"
 "Exit status: 0 clean shutdown; 1 usage or configuration error; 2 the node\n"
-"cannot run.\n";
+"cannot run.\n", file);
 }
 
 const char *daemon_recover_usage(void)
@@ -152,206 +137,107 @@ const char *daemon_recover_usage(void)
 
 /* ----------------------------------------------------------- storaged.conf */
 
-static int set_text(char **target,
-                    const char *value,
-                    const char *what,
-                    struct errmsg *msg)
+static int set_directory(const struct setting_input *input)
 {
-    if (*value == '\0') {
-        errmsg_set(msg, "%s is missing", what);
-        return -EINVAL;
-    }
-    *target = strdup(value);
-    return *target != NULL ? 0 : -ENOMEM;
+    return setting_set_path(input, "a directory");
 }
 
-static int set_id(void *target,
-                  const char *suffix,
-                  const char *value,
-                  struct errmsg *msg)
+static int set_cluster(const struct setting_input *input)
 {
-    struct daemon_options *options = target;
-    uint64_t id;
-
-    (void)suffix;
-    if (config_parse_uint(value, 1, UINT16_MAX, &id) != 0) {
-        errmsg_set(msg, "'%s' is not a number in the range 1..%u", value,
-                   UINT16_MAX);
-        return -EINVAL;
-    }
-    options->id = (uint32_t)id;
-    return 0;
+    return setting_set_path(input, "cluster.conf");
 }
 
-static int set_data(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
+static int set_identity(const struct setting_input *input)
 {
-    struct daemon_options *options = target;
+    struct daemon_options *options = input->target;
+    const char *text = input->text;
 
-    (void)suffix;
-    return set_text(&options->data, value, "the path of a directory", msg);
-}
-
-static int set_metadata(void *target,
-                        const char *suffix,
-                        const char *value,
-                        struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    return set_text(&options->metadata, value, "the path of a directory", msg);
-}
-
-static int set_cluster(void *target,
-                       const char *suffix,
-                       const char *value,
-                       struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    return set_text(&options->cluster, value, "the path of cluster.conf", msg);
-}
-
-static int set_identity(void *target,
-                        const char *suffix,
-                        const char *value,
-                        struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
     options->has_identity = true;
-    return strcmp(value, "none") == 0 ||
-                   (config_is_word(value, "none") && access(value, F_OK) != 0)
-               ? 0
-               : set_text(&options->identity, value,
-                          "the path of an identity, or none,", msg);
+    if (strcmp(text, "none") == 0 ||
+        (config_is_word(text, "none") && access(text, F_OK) != 0)) {
+        return 0;
+    }
+    return setting_set_path(input, "an identity, or none,");
 }
 
-static int set_authority(void *target,
-                         const char *suffix,
-                         const char *value,
-                         struct errmsg *msg)
+static int set_listen(const struct setting_input *input)
 {
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    return set_text(&options->authority, value, "the path of authority.pem",
-                    msg);
-}
-
-static int set_keys(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    return set_text(&options->keys, value, "the path of a file", msg);
-}
-
-static int set_listen(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    if (value[strspn(value, "0123456789")] == '\0') {
+    if (input->text[strspn(input->text, "0123456789")] == '\0') {
         errmsg_set(
-            msg, "host:port is missing a host: use 0.0.0.0 for all interfaces");
+            input->msg,
+            "host:port is missing a host: use 0.0.0.0 for all interfaces");
         return -EINVAL;
     }
-    return config_parse_listen(value, CONFIG_NODE_PORT, &options->listen, msg);
+    return config_parse_listen(input->text, CONFIG_NODE_PORT,
+                               setting_reset_text(input), input->msg);
 }
 
-static int set_reserve(void *target,
-                       const char *suffix,
-                       const char *value,
-                       struct errmsg *msg)
+static int set_reserve(const struct setting_input *input)
 {
-    struct daemon_options *options = target;
+    struct daemon_options *options = input->target;
     uint64_t reserve = 0;
 
-    (void)suffix;
-    if (config_parse_percent(value, &options->reserve_ppm) != 0 &&
-        (config_parse_size(value, &reserve) != 0 || reserve > INT64_MAX)) {
-        errmsg_set(msg,
-                   "'%s' is not a size such as 500M or 2G, or a share of the "
-                   "filesystem such as 5%%",
-                   value);
-        return -EINVAL;
+    if (config_parse_percent(input->text, &options->reserve_ppm) != 0 &&
+        (config_parse_size(input->text, &reserve) != 0 ||
+         reserve > INT64_MAX)) {
+        return setting_refuse(input, "a size such as 500M or 2G, or a share of "
+                                     "the filesystem such as 5%");
     }
     options->reserve = reserve;
     return 0;
 }
 
-static int set_memory(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
+static int set_metrics(const struct setting_input *input)
 {
-    struct daemon_options *options = target;
+    struct daemon_options *options = input->target;
 
-    (void)suffix;
-    if (config_parse_size(value, &options->memory) != 0 ||
-        options->memory < MEMORY_BUDGET_MIN ||
-        options->memory > MEMORY_BUDGET_MAX) {
-        errmsg_set(msg, "'%s' is not a size from 128M to 1T, such as 512M",
-                   value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_disk_timeout(void *target,
-                            const char *suffix,
-                            const char *value,
-                            struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    if (config_parse_duration(value, &options->disk_timeout_ms) != 0) {
-        errmsg_set(msg, "'%s' is not a duration such as 20s or 2min", value);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int set_metrics(void *target,
-                       const char *suffix,
-                       const char *value,
-                       struct errmsg *msg)
-{
-    struct daemon_options *options = target;
-
-    (void)suffix;
-    free(options->metrics);
     options->has_metrics = true;
-    return metrics_http_parse(value, &options->metrics, msg);
+    return setting_set_metrics(input);
 }
 
-static int set_log_level(void *target,
-                         const char *suffix,
-                         const char *value,
-                         struct errmsg *msg)
-{
-    struct daemon_options *options = target;
+/* clang-format off */
+#define SETTING_TARGET struct daemon_options
+static const struct setting rows[] = {
+    SETTING_NUMBER("id", id, setting_count, 1, UINT16_MAX, setting_required,
+        "the node's id in cluster.conf"),
+    SETTING_TEXT("data", data, set_directory, "DIR", setting_required,
+        "the node's data directory, preferably on a dedicated filesystem"),
+    SETTING_TEXT("metadata", metadata, set_directory, "DIR", NULL,
+        "a directory for the metadata, on a faster disk; by default it is in "
+        "the data directory"),
+    SETTING_TEXT("cluster", cluster, set_cluster, "FILE", setting_required,
+        "the path of cluster.conf"),
+    /* Recovery works without it, so main.c checks that it is given. */
+    SETTING_TEXT("identity", identity, set_identity, "FILE", NULL,
+        "the node's key and certificate, or 'none' for no TLS, on loopback "
+        "only (required)"),
+    SETTING_TEXT("authority", authority, setting_set_file, "FILE", NULL,
+        "the key of the cluster's certificate authority, on the one node that "
+        "admits machines and renews certificates"),
+    SETTING_TEXT("keys", keys, setting_set_file, "FILE", NULL,
+        "the keys for encryption at rest"),
+    SETTING_TEXT("listen", listen, set_listen, "HOST:PORT", NULL,
+        "where to listen; by default at the node's address in cluster.conf"),
+    SETTING_OTHER("reserve", set_reserve, "SIZE|N%", NULL,
+        "free space that new blocks may not use; by default 1G or 1% of the "
+        "filesystem, whichever is less"),
+    SETTING_NUMBER("memory", memory, setting_size,
+        MEMORY_BUDGET_MIN, MEMORY_BUDGET_MAX, "256M",
+        "the limit of the node's resident size"),
+    SETTING_NUMBER("disk_timeout", disk_timeout_ms, setting_time,
+        0, SETTING_TIME_MAX, "20s",
+        "the node counts as down if I/O on the data directory hangs for this "
+        "long; 0 disables the limit"),
+    SETTING_TEXT("metrics", metrics, set_metrics, "HOST:PORT", NULL,
+        "where to serve Prometheus metrics, or 'no'; by default on loopback, "
+        "at a port 10000 above the node's own"),
+    SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
+        "error, warn, info or debug"),
+};
+/* clang-format on */
 
-    (void)suffix;
-    if (log_level_parse(value, &options->log_level) != 0) {
-        errmsg_set(msg, "'%s' is not error, warn, info or debug", value);
-        return -EINVAL;
-    }
-    return 0;
-}
+const struct setting_table daemon_settings =
+    SETTING_TABLE("node", SETTING_STYLE_KEY, rows);
 
 static int find_mount_record(const char *config, char **ret_path)
 {
@@ -371,40 +257,16 @@ int daemon_options_read(const char *path,
                         struct daemon_options *ret_options,
                         struct errmsg *msg)
 {
-    static const struct config_key keys[] = {
-        { "node", "id", set_id },
-        { "node", "data", set_data },
-        { "node", "metadata", set_metadata },
-        { "node", "cluster", set_cluster },
-        { "node", "identity", set_identity },
-        { "node", "authority", set_authority },
-        { "node", "keys", set_keys },
-        { "node", "listen", set_listen },
-        { "node", "reserve", set_reserve },
-        { "node", "memory", set_memory },
-        { "node", "disk_timeout", set_disk_timeout },
-        { "node", "metrics", set_metrics },
-        { "node", "log_level", set_log_level },
-    };
-    const char *missing;
+    const struct config_format format = { .tables = { &daemon_settings } };
     int rc;
 
-    *ret_options =
-        (struct daemon_options){ .reserve = NODE_RESERVE_DEFAULT,
-                                 .memory = MEMORY_BUDGET_DEFAULT,
-                                 .disk_timeout_ms = DISK_MONITOR_TIMEOUT_MS,
-                                 .log_level = LOG_INFO };
-    rc = config_read(path, keys, sizeof keys / sizeof *keys, ret_options, msg);
+    *ret_options = (struct daemon_options){ .reserve = NODE_RESERVE_DEFAULT };
+    rc = setting_init(&daemon_settings, ret_options);
+    if (rc == 0) {
+        rc = config_read(path, &format, ret_options, msg);
+    }
     if (rc != 0) {
         return rc;
-    }
-    missing = ret_options->id == 0           ? "id"
-              : ret_options->data == NULL    ? "data"
-              : ret_options->cluster == NULL ? "cluster"
-                                             : NULL;
-    if (missing != NULL) {
-        errmsg_set(msg, "%s: section [node] has no %s", path, missing);
-        return -EINVAL;
     }
     if (ret_options->authority != NULL && ret_options->identity == NULL) {
         errmsg_set(msg, "%s: authority requires an identity", path);
@@ -421,16 +283,9 @@ int daemon_options_read(const char *path,
 
 void daemon_options_clear(struct daemon_options *options)
 {
-    free(options->data);
-    free(options->metadata);
-    free(options->metadata_record);
-    free(options->cluster);
-    free(options->identity);
-    free(options->authority);
-    free(options->keys);
-    free(options->listen);
+    setting_close(&daemon_settings, options);
     free(options->mount_record);
-    free(options->metrics);
+    free(options->metadata_record);
     memset(options, 0, sizeof *options);
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "common/err.h"
 #include "common/log.h"
@@ -30,34 +31,16 @@ MUST_CHECK int daemon_command_parse(int argc,
                                     struct daemon_command *ret_command,
                                     struct errmsg *msg);
 
-/* The text of --help; static. */
-const char *daemon_usage(void);
+/* Print the text of --help. */
+void daemon_print_usage(FILE *file);
 
 /* The help text of `gabion recover`, which runs this program with --recover;
  * static. */
 const char *daemon_recover_usage(void);
 
-/* storaged.conf:
- *
- *   [node]
- *   id = 3                          this node's id, as in cluster.conf
- *   data = /var/lib/gabion/data     directory used only by this node
- *   metadata = /srv/ssd             see state/meta_dir.h; default: in `data`
- *   cluster = /etc/gabion/cluster.conf
- *   identity = /etc/gabion/node.pem the node's certificate and key; none: plain
- *                                   text, on loopback only
- *   authority = /etc/gabion/authority.pem
- *                                   the cluster's certificate authority, on the
- *                                   node that admits new nodes
- *   keys = /etc/gabion/data.key     data encryption keys; default: none
- *   listen = 0.0.0.0:7703           default: the node's address in cluster.conf
- *   reserve = 1G                    disk space to keep free, also as 5%
- *   memory = 256M                   limit of the resident size
- *   disk_timeout = 20s              I/O that takes longer fails the node;
- *                                   0: no limit
- *   metrics = 127.0.0.1:17703       for Prometheus; no: disabled; default: see
- *                                   daemon_metrics_address()
- *   log_level = info                error, warn, info or debug */
+/* The keys of storaged.conf, which describe the members below. */
+extern const struct setting_table daemon_settings;
+
 struct daemon_options {
     uint32_t id;
     char *data;        /* owned */
@@ -82,8 +65,7 @@ struct daemon_options {
 
 /* Read the file into `*ret_options`. The result is set even on failure and must
  * be released with daemon_options_clear().
- * Errors, described in `msg`: those of config_read(); -EINVAL a required key is
- * missing */
+ * Errors, described in `msg`: those of config_read() */
 MUST_CHECK int daemon_options_read(const char *path,
                                    struct daemon_options *ret_options,
                                    struct errmsg *msg);

@@ -513,7 +513,7 @@ int main(int argc, char **argv)
     }
     switch (command.action) {
     case DAEMON_HELP:
-        (void)fputs(daemon_usage(), stdout);
+        daemon_print_usage(stdout);
         return EXIT_STOPPED;
     case DAEMON_RECOVER_HELP:
         (void)fputs(daemon_recover_usage(), stdout);

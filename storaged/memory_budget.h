@@ -21,9 +21,8 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
-#define MEMORY_BUDGET_DEFAULT (UINT64_C(256) << 20)
-#define MEMORY_BUDGET_MIN     (UINT64_C(128) << 20)
-#define MEMORY_BUDGET_MAX     (UINT64_C(1) << 40)
+#define MEMORY_BUDGET_MIN (UINT64_C(128) << 20)
+#define MEMORY_BUDGET_MAX (UINT64_C(1) << 40)
 
 /* All fields are private. */
 struct memory_budget {

@@ -7,7 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/config.h"
+#include "common/array.h"
+#include "common/config/setting.h"
 #include "common/suggestion.h"
 
 #define FILE_SIZE_MAX   ((size_t)16 << 20)
@@ -19,17 +20,17 @@
 
 /* A key that has been set, to find duplicates. */
 struct seen_key {
-    struct seen_key *next;        /* owned */
-    const struct config_key *key; /* borrowed */
-    char suffix[SECTION_SIZE];    /* of its section */
+    const struct setting *key; /* borrowed */
+    char suffix[SECTION_SIZE]; /* of its section */
 };
 
 struct reader {
     const struct config_format *format; /* borrowed */
     void *target;                       /* borrowed */
-    struct seen_key *seen;              /* owned list */
-    char section[SECTION_SIZE];         /* the current one; "": none yet */
-    struct errmsg why;                  /* describes the error of a line */
+    struct seen_key *seen;              /* owned */
+    size_t n_seen;
+    char section[SECTION_SIZE]; /* the current one; "": none yet */
+    struct errmsg why;          /* describes the error of a line */
 };
 
 /* -------------------------------------------------------------------- file */
@@ -197,8 +198,8 @@ static void describe_section(struct reader *reader)
 
     (void)snprintf(word, sizeof word, "%.*s",
                    (int)strcspn(reader->section, " "), reader->section);
-    for (size_t i = 0; i < format->n_keys; i++) {
-        const char *section = format->keys[i].section;
+    for (size_t i = 0; format->tables[i] != NULL; i++) {
+        const char *section = format->tables[i]->section;
         char shown[SECTION_SIZE];
 
         (void)snprintf(shown, sizeof shown, "[%s%s]", section,
@@ -212,24 +213,24 @@ static void describe_section(struct reader *reader)
 static void describe_unknown(struct reader *reader, const char *name)
 {
     const struct config_format *format = reader->format;
-    const struct config_key *elsewhere = NULL;
+    const struct setting_table *elsewhere = NULL;
     struct suggestion near = { .word = name };
     bool has_section = false;
     const char *suffix;
 
-    for (size_t i = 0; i < format->n_keys; i++) {
-        const struct config_key *key = &format->keys[i];
+    for (size_t i = 0; format->tables[i] != NULL; i++) {
+        const struct setting_table *table = format->tables[i];
 
-        if (is_section(key->section, reader->section, &suffix)) {
+        if (is_section(table->section, reader->section, &suffix)) {
             has_section = true;
-            suggestion_offer(&near, key->name);
-        } else if (config_is_same_key(key->name, name)) {
-            elsewhere = key;
+            (void)setting_find(table, name, &near);
+        } else if (setting_find(table, name, NULL) != NULL) {
+            elsewhere = table;
         }
     }
     if (*reader->section == '\0') {
         errmsg_set(&reader->why, "key '%s' before any [section]: add [%s]",
-                   name, format->keys[0].section);
+                   name, format->tables[0]->section);
     } else if (!has_section) {
         describe_section(reader);
     } else if (elsewhere != NULL) {
@@ -243,62 +244,63 @@ static void describe_unknown(struct reader *reader, const char *name)
     }
 }
 
-static const struct config_key *find_key(const struct reader *reader,
-                                         const char *name,
-                                         const char **ret_suffix)
+/* Find a key of the current section, and set its style and suffix in `input`.
+ */
+static const struct setting *find_key(const struct reader *reader,
+                                      const char *name,
+                                      struct setting_input *input)
 {
-    for (size_t i = 0; i < reader->format->n_keys; i++) {
-        const struct config_key *key = &reader->format->keys[i];
+    for (size_t i = 0; reader->format->tables[i] != NULL; i++) {
+        const struct setting_table *table = reader->format->tables[i];
+        const struct setting *key = setting_find(table, name, NULL);
 
-        if (config_is_same_key(key->name, name) &&
-            is_section(key->section, reader->section, ret_suffix)) {
+        if (key != NULL &&
+            is_section(table->section, reader->section, &input->suffix)) {
+            input->style = table->style;
             return key;
         }
     }
     return NULL;
 }
 
-/* Remember that the key has been given. Errors: -EEXIST, -ENOMEM */
-static int remember(struct reader *reader,
-                    const struct config_key *key,
-                    const char *suffix)
+static bool has_seen(const struct reader *reader,
+                     const struct setting *key,
+                     const char *suffix)
 {
-    struct seen_key *seen;
-
-    for (seen = reader->seen; seen != NULL; seen = seen->next) {
-        if (seen->key == key && strcmp(seen->suffix, suffix) == 0) {
-            return -EEXIST;
+    for (size_t i = 0; i < reader->n_seen; i++) {
+        if (reader->seen[i].key == key &&
+            strcmp(reader->seen[i].suffix, suffix) == 0) {
+            return true;
         }
     }
-    seen = malloc(sizeof *seen);
-    if (seen == NULL) {
-        return -ENOMEM;
-    }
-    *seen = (struct seen_key){ .next = reader->seen, .key = key };
-    (void)snprintf(seen->suffix, sizeof seen->suffix, "%s", suffix);
-    reader->seen = seen;
-    return 0;
+    return false;
 }
 
 static int take_key(struct reader *reader, const char *name, const char *value)
 {
-    const char *suffix = "";
-    const struct config_key *key = find_key(reader, name, &suffix);
     struct errmsg why = { "" };
+    struct setting_input input = { .text = value,
+                                   .target = reader->target,
+                                   .msg = &why };
+    const struct setting *key = find_key(reader, name, &input);
     int rc;
 
     if (key == NULL) {
         describe_unknown(reader, name);
         return reader->format->ignores_unknown ? 0 : -EINVAL;
     }
-    rc = remember(reader, key, suffix);
-    if (rc == -EEXIST) {
+    if (has_seen(reader, key, input.suffix)) {
         errmsg_set(&reader->why, "key '%s' is given twice in [%s]", name,
                    reader->section);
         return -EINVAL;
     }
+    rc = ARRAY_GROW(&reader->seen, reader->n_seen);
     if (rc == 0) {
-        rc = key->set(reader->target, suffix, value, &why);
+        struct seen_key *seen = &reader->seen[reader->n_seen++];
+
+        (void)snprintf(seen->suffix, sizeof seen->suffix, "%s", input.suffix);
+        seen->key = input.setting = key;
+        rc = key->set(&input);
     }
     if (rc != 0) {
         errmsg_set(&reader->why, "%s: %s", key->name,
@@ -332,12 +334,20 @@ static int take_flag(struct reader *reader, const char *name)
 {
     struct suggestion near = { .word = name };
 
-    for (const char *const *flag = reader->format->flags;
-         flag != NULL && *flag != NULL; flag++) {
-        if (config_is_same_key(*flag, name)) {
-            return take_key(reader, name, "yes");
+    for (size_t i = 0; reader->format->tables[i] != NULL; i++) {
+        const struct setting_table *table = reader->format->tables[i];
+
+        for (size_t j = 0; j < table->n_rows; j++) {
+            const struct setting *key = setting_at(table, j);
+
+            if (!setting_is_flag(key)) {
+                continue;
+            }
+            if (config_is_same_key(key->name, name)) {
+                return take_key(reader, name, "yes");
+            }
+            suggestion_offer(&near, key->name);
         }
-        suggestion_offer(&near, *flag);
     }
     return fail_syntax(reader, near.text);
 }
@@ -399,10 +409,29 @@ static int take_lines(struct reader *reader,
     return rc;
 }
 
-int config_read_format(const char *path,
-                       const struct config_format *format,
-                       void *target,
-                       struct errmsg *msg)
+static int check_required(const struct reader *reader,
+                          const struct setting_table *table,
+                          const char *path,
+                          struct errmsg *msg)
+{
+    bool is_numbered = strchr(table->section, ' ') != NULL;
+
+    for (size_t i = 0; i < table->n_rows && !is_numbered; i++) {
+        const struct setting *key = setting_at(table, i);
+
+        if (key->initial == setting_required && !has_seen(reader, key, "")) {
+            errmsg_set(msg, "%s: section [%s] has no %s", path, table->section,
+                       key->name);
+            return -EINVAL;
+        }
+    }
+    return 0;
+}
+
+int config_read(const char *path,
+                const struct config_format *format,
+                void *target,
+                struct errmsg *msg)
 {
     struct reader reader = { .format = format, .target = target };
     unsigned line;
@@ -419,23 +448,10 @@ int config_read_format(const char *path,
     if (rc != 0) {
         errmsg_set(msg, "%s:%u: %s", path, line, reader.why.text);
     }
-    while (reader.seen != NULL) {
-        struct seen_key *next = reader.seen->next;
-
-        free(reader.seen);
-        reader.seen = next;
+    for (size_t i = 0; rc == 0 && format->tables[i] != NULL; i++) {
+        rc = check_required(&reader, format->tables[i], path, msg);
     }
+    free(reader.seen);
     free(text);
     return rc;
-}
-
-int config_read(const char *path,
-                const struct config_key *keys,
-                size_t n_keys,
-                void *target,
-                struct errmsg *msg)
-{
-    const struct config_format format = { .keys = keys, .n_keys = n_keys };
-
-    return config_read_format(path, &format, target, msg);
 }

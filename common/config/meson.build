@@ -3,4 +3,6 @@ common_sources += files(
   'config_file.c',
   'config_value.c',
   'mountpoint_line.c',
+  'setting.c',
+  'setting_types.c',
 )

@@ -7,8 +7,6 @@
 #include "common/err.h"
 #include "storaged/health/data_watch.h"
 
-#define DISK_MONITOR_TIMEOUT_MS 20000
-
 struct disk_monitor;
 
 struct disk_monitor_config {

@@ -55,40 +55,21 @@ static int set_policy(Gabion__ClusterMap *map,
     return rc == -EALREADY ? 0 : rc;
 }
 
-static int set_seconds(uint32_t *seconds, uint64_t value)
-{
-    bool is_new = *seconds != value;
-
-    *seconds = (uint32_t)value;
-    return is_new ? 0 : -EALREADY;
-}
-
 static int set_setting(Gabion__ClusterMap *map,
                        const Gabion__SetSetting *change,
                        struct errmsg *msg)
 {
-    if (!cluster_setting_is_valid(change->setting, change->value)) {
+    if (!cluster_setting_is_valid(change->setting, change->value,
+                                  map->feature_level)) {
         errmsg_set(msg, "this node does not support the setting or its value");
         return -EINVAL;
     }
-    switch (change->setting) {
-    case GABION__SETTING__SETTING_POLICY:
+    if (change->setting == GABION__SETTING__SETTING_POLICY) {
         return set_policy(map, (uint32_t)change->value, msg);
-    case GABION__SETTING__SETTING_DEAD_AFTER:
-        return set_seconds(&map->dead_after_s, change->value);
-    case GABION__SETTING__SETTING_SCRUB_PERIOD:
-        return set_seconds(&map->scrub_period_s, change->value);
-    case GABION__SETTING__SETTING_ORPHAN_AFTER:
-        return set_seconds(&map->orphan_after_s, change->value);
-    case GABION__SETTING__SETTING_REWRITE_AFTER:
-        return set_seconds(&map->rewrite_after_s, change->value);
-    default:
-        if (map->repair_bytes_per_s == change->value) {
-            return -EALREADY;
-        }
-        map->repair_bytes_per_s = change->value;
-        return 0;
     }
+    return cluster_setting_change(map, change->setting, change->value)
+               ? 0
+               : -EALREADY;
 }
 
 /* -------------------------------------------------------------- maintenance */

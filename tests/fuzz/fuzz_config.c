@@ -193,10 +193,11 @@ static int read_client(struct errmsg *msg, bool *ret_is_within)
 
     (void)snprintf(conf, sizeof conf, "conf=%s", path);
     rc = options_parse(&options, 5, argv, msg);
-    *ret_is_within = options.timeout_ms >= 1000 &&
-                     options.cache_size >= 32u << 20 && options.attr_ms >= 0 &&
-                     options.entry_ms >= 0 && options.negative_ms >= 0 &&
-                     options.log_level <= LOG_DEBUG;
+    *ret_is_within =
+        options.client.timeout_ms >= 1000 &&
+        options.client.cache_size >= 32u << 20 && options.client.attr_ms >= 0 &&
+        options.client.entry_ms >= 0 && options.client.negative_ms >= 0 &&
+        options.log_level <= LOG_DEBUG;
     options_clear(&options);
     return rc;
 }

@@ -20,11 +20,13 @@
 
 static bool are_within(const struct options *options)
 {
-    return options->timeout_ms >= 1000 && options->cache_size >= 32u << 20 &&
-           options->attr_ms >= 0 && options->entry_ms >= 0 &&
-           options->negative_ms >= 0 && options->log_level <= LOG_DEBUG &&
-           options->n_seeds >= 1 && options->source != NULL &&
-           options->mountpoint != NULL && options->mount_flags != NULL;
+    return options->client.timeout_ms >= 1000 &&
+           options->client.cache_size >= 32u << 20 &&
+           options->client.attr_ms >= 0 && options->client.entry_ms >= 0 &&
+           options->client.negative_ms >= 0 &&
+           options->log_level <= LOG_DEBUG && options->n_seeds >= 1 &&
+           options->source != NULL && options->mountpoint != NULL &&
+           options->mount_flags != NULL;
 }
 
 static bool check_options(char *list, bool is_sound)

@@ -23,32 +23,11 @@ for program in gabion gabion-transfer gabion-storaged gabion-fusefs gabion-s3 mo
 done
 mandoc -T lint -W warning /usr/share/man/man?/*gabion* >"$work/said" || fail "$(cat "$work/said")"
 
-# documented FILE SECTION PAGE: each key that the source knows is in the page
-documented() {
-    local key keys
-    keys=$(sed -n "s/^ *{ \"$2\", \"\([a-z_]*\)\", .*/\1/p" "$top/$1")
-    [ -n "$keys" ] || fail "no keys of [$2] in $1"
-    for key in $keys; do
-        grep -Eq "^\.BR .*\b$key\b" "/usr/share/man/man5/$3" || fail "$3 does not explain '$key'"
-    done
-}
-documented proto/cluster_map_load.c cluster gabion-cluster.conf.5
-documented proto/cluster_map_load.c "node " gabion-cluster.conf.5
-documented storaged/daemon_options.c node gabion-storaged.conf.5
-documented fusefs/options.c client gabion-client.conf.5
-
-# Mount options that are Gabion's own, or mean something to it.
-options=$(sed -n 's/^ *{ "\([a-z_]*\)", FORM_\(FLAG\|VALUE\|EITHER\), .*/\1/p' "$top/fusefs/option_list.c")
-[ -n "$options" ] || fail "no mount options in fusefs/option_list.c"
-for option in $options; do
-    case $option in soft | async | *atime | remount | rw) continue ;; esac
-    grep -Eq "(^  |, | )$option\b" <(gabion-fusefs --help) || fail "gabion-fusefs --help does not tell of '$option'"
-done
-
-options=$(sed -n 's/^ *{ "s3", "\([a-z_]*\)", .*/\1/p' "$top/gateway/options.c")
-[ -n "$options" ] || fail "no options in gateway/options.c"
-for option in ${options//_/-}; do
-    grep -q -- "^  --$option " <(gabion-s3 --help) || fail "gabion-s3 --help does not list --$option"
+# One setting of each table.
+for entry in gabion-cluster.conf.5:{unit,dead_after,zone} gabion-storaged.conf.5:reserve \
+    gabion-client.conf.5:cache_size mount.gabion.8:{cache_size,pid_file} gabion-s3.8:buckets gabion.1:orphan_after; do
+    page=${entry%:*} key=${entry#*:}
+    grep -Eq "^.fB[\\-]*$key\b" "/usr/share/man/man${page##*.}/$page" || fail "$page does not explain '$key'"
 done
 
 echo "completion"

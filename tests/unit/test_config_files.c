@@ -58,9 +58,9 @@ static int read_client(struct errmsg *msg)
 
     PRINT("timeout=%" PRId64 " hard=%d leases=%d cache=%" PRIu64
           " log=%s level=%d metrics=%s ",
-          options.timeout_ms, options.hard, options.leases, options.cache_size,
-          or_none(options.log_file), (int)options.log_level,
-          or_none(options.metrics));
+          options.client.timeout_ms, options.client.hard, options.client.leases,
+          options.client.cache_size, or_none(options.log_file),
+          (int)options.log_level, or_none(options.metrics));
     options_clear(&options);
     return rc;
 }

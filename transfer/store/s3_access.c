@@ -6,17 +6,14 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/config.h"
+#include "common/config/setting.h"
 
 #define DEFAULT_REGION "us-east-1"
 
 /* Keep the first value of a setting that is not empty. */
-static int offer(struct s3_access *access,
-                 enum s3_setting setting,
-                 const char *value,
-                 struct errmsg *msg)
+static int offer(char **field, const char *value, struct errmsg *msg)
 {
-    if (access->values[setting] != NULL || value == NULL || *value == '\0') {
+    if (*field != NULL || value == NULL || *value == '\0') {
         return 0;
     }
     for (const char *c = value; *c != '\0'; c++) {
@@ -25,67 +22,69 @@ static int offer(struct s3_access *access,
             return -EINVAL;
         }
     }
-    access->values[setting] = strdup(value);
-    return access->values[setting] != NULL ? 0 : -ENOMEM;
+    *field = strdup(value);
+    return *field != NULL ? 0 : -ENOMEM;
 }
 
-#define SETTER(name, setting)                                            \
-    static int name(void *access, const char *suffix, const char *value, \
-                    struct errmsg *msg)                                  \
-    {                                                                    \
-        (void)suffix;                                                    \
-        return offer(access, setting, value, msg);                       \
-    }
+static int set_first(const struct setting_input *input)
+{
+    return offer(setting_text(input), input->text, input->msg);
+}
 
-SETTER(set_access_key, S3_SETTING_ACCESS_KEY)
-SETTER(set_secret_key, S3_SETTING_SECRET_KEY)
-SETTER(set_token, S3_SETTING_TOKEN)
-SETTER(set_endpoint, S3_SETTING_ENDPOINT)
-SETTER(set_region, S3_SETTING_REGION)
-SETTER(set_ca_file, S3_SETTING_CA_FILE)
+#define SETTING_TARGET struct s3_access
+#define KEY(key, index) \
+    SETTING_TEXT(key, values[index], set_first, "TEXT", NULL, NULL)
 
-/* The keys without a section are also the variables of the environment. */
-static const struct config_key keys[] = {
-    { "", "AWS_ACCESS_KEY_ID", set_access_key },
-    { "", "AWS_SECRET_ACCESS_KEY", set_secret_key },
-    { "", "AWS_SESSION_TOKEN", set_token },
-    { "", "AWS_ENDPOINT_URL_S3", set_endpoint },
-    { "", "AWS_ENDPOINT_URL", set_endpoint },
-    { "", "AWS_REGION", set_region },
-    { "", "AWS_DEFAULT_REGION", set_region },
-    { "", "AWS_CA_BUNDLE", set_ca_file },
-    { "default", "aws_access_key_id", set_access_key },
-    { "default", "aws_secret_access_key", set_secret_key },
-    { "default", "aws_session_token", set_token },
-    { "default", "endpoint_url", set_endpoint },
-    { "default", "region", set_region },
-    { "default", "ca_bundle", set_ca_file },
+/* The variables of the environment are also keys without a section. */
+static const struct setting variables[] = {
+    KEY("AWS_ACCESS_KEY_ID", S3_SETTING_ACCESS_KEY),
+    KEY("AWS_SECRET_ACCESS_KEY", S3_SETTING_SECRET_KEY),
+    KEY("AWS_SESSION_TOKEN", S3_SETTING_TOKEN),
+    KEY("AWS_ENDPOINT_URL_S3", S3_SETTING_ENDPOINT),
+    KEY("AWS_ENDPOINT_URL", S3_SETTING_ENDPOINT),
+    KEY("AWS_REGION", S3_SETTING_REGION),
+    KEY("AWS_DEFAULT_REGION", S3_SETTING_REGION),
+    KEY("AWS_CA_BUNDLE", S3_SETTING_CA_FILE),
 };
 
 #define N_SECRET_KEYS 3u /* the first ones */
+
+static const struct setting profile_keys[] = {
+    KEY("aws_access_key_id", S3_SETTING_ACCESS_KEY),
+    KEY("aws_secret_access_key", S3_SETTING_SECRET_KEY),
+    KEY("aws_session_token", S3_SETTING_TOKEN),
+    KEY("endpoint_url", S3_SETTING_ENDPOINT),
+    KEY("region", S3_SETTING_REGION),
+    KEY("ca_bundle", S3_SETTING_CA_FILE),
+};
+
+static const struct setting_table environment =
+    SETTING_TABLE("", SETTING_STYLE_KEY, variables);
+static const struct setting_table profile =
+    SETTING_TABLE("default", SETTING_STYLE_KEY, profile_keys);
 
 static int gather(struct s3_access *access,
                   const struct store_config *config,
                   struct errmsg *msg)
 {
-    const struct config_format format = { .keys = keys,
-                                          .n_keys = sizeof keys / sizeof *keys,
+    const struct config_format format = { .tables = { &environment, &profile },
                                           .ignores_unknown = true,
                                           .has_long_values = true };
-    const struct config_key *key = keys;
-    int rc = offer(access, S3_SETTING_ENDPOINT, config->endpoint, msg);
+    char **region = &access->values[S3_SETTING_REGION];
+    size_t first = config->credentials != NULL ? N_SECRET_KEYS : 0;
+    int rc = offer(&access->values[S3_SETTING_ENDPOINT], config->endpoint, msg);
 
     if (rc == 0) {
-        rc = offer(access, S3_SETTING_REGION, config->region, msg);
+        rc = offer(region, config->region, msg);
     }
     if (rc == 0 && config->credentials != NULL) {
-        rc = config_read_format(config->credentials, &format, access, msg);
-        key += N_SECRET_KEYS;
+        rc = config_read(config->credentials, &format, access, msg);
     }
-    for (; rc == 0 && *key->section == '\0'; key++) {
-        rc = key->set(access, "", secure_getenv(key->name), msg);
+    for (size_t i = first; rc == 0 && i < environment.n_rows; i++) {
+        rc = setting_set(&variables[i], environment.style, access,
+                         secure_getenv(variables[i].name), msg);
     }
-    return rc != 0 ? rc : offer(access, S3_SETTING_REGION, DEFAULT_REGION, msg);
+    return rc != 0 ? rc : offer(region, DEFAULT_REGION, msg);
 }
 
 int s3_access_init(struct s3_access *access,

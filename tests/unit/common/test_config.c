@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "common/config.h"
+#include "common/config/setting.h"
 #include "tests/run_suite.h"
 
 /* What the setters of the test's keys saw: "suffix:name=value;" each. */
@@ -25,45 +25,45 @@ static void note(struct seen *seen, const char *suffix, const char *pair)
                    pair);
 }
 
-static int set_colour(void *target,
-                      const char *suffix,
-                      const char *value,
-                      struct errmsg *msg)
+static int set_colour(const struct setting_input *input)
 {
     char pair[256];
 
-    if (strcmp(value, "mauve") == 0) {
-        errmsg_set(msg, "'%s' is not a colour", value);
+    if (strcmp(input->text, "mauve") == 0) {
+        errmsg_set(input->msg, "'%s' is not a colour", input->text);
         return -EINVAL;
     }
-    (void)snprintf(pair, sizeof pair, "colour=%s", value);
-    note(target, suffix, pair);
+    (void)snprintf(pair, sizeof pair, "colour=%s", input->text);
+    note(input->target, input->suffix, pair);
     return 0;
 }
 
-static int set_size(void *target,
-                    const char *suffix,
-                    const char *value,
-                    struct errmsg *msg)
+static int set_size(const struct setting_input *input)
 {
     char pair[256];
     uint64_t size;
-    int rc = config_parse_size(value, &size);
+    int rc = config_parse_size(input->text, &size);
 
-    (void)msg;
     if (rc != 0) {
         return rc;
     }
     (void)snprintf(pair, sizeof pair, "size=%llu", (unsigned long long)size);
-    note(target, suffix, pair);
+    note(input->target, input->suffix, pair);
     return 0;
 }
 
-static const struct config_key keys[] = {
-    { "paint", "colour", set_colour },
-    { "paint", "size", set_size },
-    { "node ", "colour", set_colour },
+static const struct setting paint_keys[] = {
+    SETTING_OTHER("colour", set_colour, "NAME", NULL, NULL),
+    SETTING_OTHER("size", set_size, "SIZE", NULL, NULL),
 };
+static const struct setting node_keys[] = {
+    SETTING_OTHER("colour", set_colour, "NAME", NULL, NULL),
+};
+static const struct setting_table paint =
+    SETTING_TABLE("paint", SETTING_STYLE_KEY, paint_keys);
+static const struct setting_table node =
+    SETTING_TABLE("node ", SETTING_STYLE_KEY, node_keys);
+static const struct config_format format = { .tables = { &paint, &node } };
 
 static void write_file(const char *text, size_t size)
 {
@@ -79,7 +79,7 @@ static int read_text(const char *text, struct seen *seen, struct errmsg *msg)
     memset(seen, 0, sizeof *seen);
     msg->text[0] = '\0';
     write_file(text, strlen(text));
-    return config_read(path, keys, sizeof keys / sizeof *keys, seen, msg);
+    return config_read(path, &format, seen, msg);
 }
 
 static const struct {
@@ -154,7 +154,7 @@ START_TEST(bytes_that_are_not_text_are_refused)
     struct errmsg msg;
 
     write_file(text, sizeof text - 1);
-    ck_assert_int_eq(config_read(path, keys, 3, &seen, &msg), -EINVAL);
+    ck_assert_int_eq(config_read(path, &format, &seen, &msg), -EINVAL);
     ck_assert_ptr_nonnull(strstr(msg.text, ":2: "));
     ck_assert_ptr_nonnull(strstr(msg.text, "NUL"));
 }
@@ -180,11 +180,11 @@ START_TEST(a_file_that_cannot_be_read_is_told)
     struct seen seen = { "" };
     struct errmsg msg;
 
-    ck_assert_int_eq(config_read("/nonexistent/x.conf", keys, 3, &seen, &msg),
+    ck_assert_int_eq(config_read("/nonexistent/x.conf", &format, &seen, &msg),
                      -ENOENT);
     ck_assert_ptr_nonnull(strstr(msg.text, "/nonexistent/x.conf"));
-    ck_assert_int_eq(config_read("/", keys, 3, &seen, &msg), -EISDIR);
-    ck_assert_int_eq(config_read("/nonexistent", keys, 3, &seen, NULL),
+    ck_assert_int_eq(config_read("/", &format, &seen, &msg), -EISDIR);
+    ck_assert_int_eq(config_read("/nonexistent", &format, &seen, NULL),
                      -ENOENT);
 }
 END_TEST

@@ -97,14 +97,15 @@ START_TEST(defaults_are_as_documented)
     ck_assert_int_eq(parse("gabion-fusefs a:/ /mnt", &options, &msg), 0);
     ck_assert_str_eq(options.source, "a:/");
     ck_assert_str_eq(options.mountpoint, "/mnt");
-    ck_assert_int_eq(options.timeout_ms, 30000);
-    ck_assert_int_eq(options.attr_ms, 1000);
-    ck_assert_int_eq(options.entry_ms, 0);
-    ck_assert_int_eq(options.negative_ms, 0);
-    ck_assert_uint_eq(options.cache_size, 256u << 20);
+    ck_assert_int_eq(options.client.timeout_ms, 30000);
+    ck_assert_int_eq(options.client.attr_ms, 1000);
+    ck_assert_int_eq(options.client.entry_ms, 0);
+    ck_assert_int_eq(options.client.negative_ms, 0);
+    ck_assert_uint_eq(options.client.cache_size, 256u << 20);
     ck_assert_int_eq(options.log_level, LOG_INFO);
-    ck_assert(!options.hard && !options.foreground && !options.read_only);
-    ck_assert(!options.sync_data && !options.fake);
+    ck_assert(!options.client.hard && !options.foreground &&
+              !options.client.read_only);
+    ck_assert(!options.client.sync_data && !options.fake);
     ck_assert_int_eq(options.allow_other, geteuid() == 0);
     ck_assert_str_eq(options.mount_flags, "");
     ck_assert_ptr_null(options.metrics);
@@ -125,15 +126,15 @@ START_TEST(own_options_are_taken)
               "dir_placement=spread",
               &options, &msg),
         0);
-    ck_assert_int_eq(options.timeout_ms, 5000);
-    ck_assert(options.hard && options.foreground && options.nonempty);
+    ck_assert_int_eq(options.client.timeout_ms, 5000);
+    ck_assert(options.client.hard && options.foreground && options.nonempty);
     ck_assert(options.allow_other);
-    ck_assert_uint_eq(options.cache_size, 64u << 20);
-    ck_assert_int_eq(options.writeback_ms, 5000);
-    ck_assert_int_eq(options.dir_placement, DIR_PLACEMENT_SPREAD);
-    ck_assert_int_eq(options.attr_ms, 250);
-    ck_assert_int_eq(options.entry_ms, 2000);
-    ck_assert_int_eq(options.negative_ms, 1000);
+    ck_assert_uint_eq(options.client.cache_size, 64u << 20);
+    ck_assert_int_eq(options.client.writeback_ms, 5000);
+    ck_assert_int_eq(options.client.dir_placement, DIR_PLACEMENT_SPREAD);
+    ck_assert_int_eq(options.client.attr_ms, 250);
+    ck_assert_int_eq(options.client.entry_ms, 2000);
+    ck_assert_int_eq(options.client.negative_ms, 1000);
     ck_assert_int_eq(options.log_level, LOG_WARN);
     ck_assert_str_eq(options.log_file, "/x/y");
     ck_assert_str_eq(options.metrics, "[::1]:9700");
@@ -162,7 +163,7 @@ START_TEST(retry_is_in_minutes_unless_it_has_a_unit)
                    retries[_i].list);
     ck_assert_int_eq(parse(line, &options, &msg), 0);
     ck_assert_int_eq(options.retry_ms, retries[_i].retry_ms);
-    ck_assert(!options.hard);
+    ck_assert(!options.client.hard);
     options_clear(&options);
 }
 END_TEST
@@ -178,11 +179,11 @@ START_TEST(an_identity_is_found_from_everywhere)
     (void)snprintf(expected, sizeof expected, "%s/me.pem", dir);
     ck_assert_int_eq(
         parse("gabion-fusefs a:/ /mnt -o identity=me.pem", &options, &msg), 0);
-    ck_assert_str_eq(options.identity, expected);
+    ck_assert_str_eq(options.client.identity, expected);
     options_clear(&options);
     ck_assert_int_eq(
         parse("gabion-fusefs a:/ /mnt -o identity=/me.pem", &options, &msg), 0);
-    ck_assert_str_eq(options.identity, "/me.pem");
+    ck_assert_str_eq(options.client.identity, "/me.pem");
     options_clear(&options);
     free(dir);
 }
@@ -194,14 +195,14 @@ START_TEST(the_last_word_on_access_times_counts)
     struct errmsg msg;
 
     ck_assert_int_eq(parse("gabion-fusefs a:/ /m", &options, &msg), 0);
-    ck_assert_int_eq(options.atime, ATIME_RELATIVE);
+    ck_assert_int_eq(options.client.atime, ATIME_RELATIVE);
     options_clear(&options);
     ck_assert_int_eq(
         parse("gabion-fusefs a:/ /m -o noatime,strictatime,nodiratime",
               &options, &msg),
         0);
-    ck_assert_int_eq(options.atime, ATIME_STRICT);
-    ck_assert(options.nodiratime);
+    ck_assert_int_eq(options.client.atime, ATIME_STRICT);
+    ck_assert(options.client.nodiratime);
     options_clear(&options);
 }
 END_TEST
@@ -243,7 +244,7 @@ START_TEST(what_concerns_the_kernel_is_handed_on)
                      0);
     ck_assert_str_eq(options.mount_flags,
                      "nosuid,noexec,context=\"s:o:t:s0,c1\",nodev");
-    ck_assert(options.read_only);
+    ck_assert(options.client.read_only);
     options_clear(&options);
 }
 END_TEST
@@ -255,7 +256,7 @@ START_TEST(sloppy_mount_passes_over_what_is_unknown)
 
     ck_assert_int_eq(
         parse("mount.gabion a:/ /mnt -s -o colour=red,ro", &options, &msg), 0);
-    ck_assert(options.read_only);
+    ck_assert(options.client.read_only);
     options_clear(&options);
     ck_assert_int_eq(
         parse("mount.gabion a:/ /mnt -s -o timeout=soon", &options, &msg),
@@ -271,10 +272,10 @@ START_TEST(names_are_synchronous_when_asked_for)
 
     ck_assert_int_eq(parse("gabion-fusefs a:/ /mnt -o dirsync", &options, &msg),
                      0);
-    ck_assert(!options.leases && !options.sync_data);
+    ck_assert(!options.client.leases && !options.client.sync_data);
     options_clear(&options);
     ck_assert_int_eq(parse("gabion-fusefs a:/ /mnt", &options, &msg), 0);
-    ck_assert(options.leases);
+    ck_assert(options.client.leases);
     options_clear(&options);
 }
 END_TEST
@@ -367,7 +368,7 @@ START_TEST(the_last_of_sync_and_async_counts)
         (void)snprintf(line, sizeof line, "gabion-fusefs a:/ /mnt -o %s",
                        cases[i].list);
         ck_assert_int_eq(parse(line, &options, &msg), 0);
-        ck_assert_int_eq(options.sync_data, cases[i].data);
+        ck_assert_int_eq(options.client.sync_data, cases[i].data);
         options_clear(&options);
     }
 }
@@ -410,10 +411,10 @@ START_TEST(arguments_win_over_the_file)
     write_conf("[client]\ntimeout = 7s\nhard = yes\ncache_size = 1G\n"
                "attr_timeout = 3s\nlog_level = error\n");
     ck_assert_int_eq(parse_with_conf(",timeout=9s", &options, &msg), 0);
-    ck_assert_int_eq(options.timeout_ms, 9000);
-    ck_assert(options.hard);
-    ck_assert_uint_eq(options.cache_size, 1u << 30);
-    ck_assert_int_eq(options.attr_ms, 3000);
+    ck_assert_int_eq(options.client.timeout_ms, 9000);
+    ck_assert(options.client.hard);
+    ck_assert_uint_eq(options.client.cache_size, 1u << 30);
+    ck_assert_int_eq(options.client.attr_ms, 3000);
     ck_assert_int_eq(options.log_level, LOG_ERROR);
     options_clear(&options);
 }

@@ -6,6 +6,7 @@
 #include <check.h>
 
 #include "common/fd_io.h"
+#include "common/memory/arena.h"
 #include "tests/run_suite.h"
 
 #include "gateway/options.h"
