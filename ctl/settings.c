@@ -186,18 +186,6 @@ static const char help[] =
     "\n"
     "Settings:\n";
 
-static const char help_settings[] =
-    "  policy         how new data is stored unless its file has a policy: ec:K+M or\n"
-    "                 copies:N. Existing data stays as it is: gabion policy -R\n"
-    "                 converts it\n"
-    "  dead_after     how long a node may be down before its data is rebuilt\n"
-    "  scrub_period   the time in which each node verifies all its blocks\n"
-    "  repair_limit   how fast each node may receive blocks in a repair or rebalance:\n"
-    "                 at least 1MiB/s, or unlimited\n"
-    "  orphan_after   the age at which blocks that were never committed are deleted\n"
-    "  rewrite_after  the idle time after which a small file is packed, and a\n"
-    "                 fragmented one is rewritten\n";
-
 static const char help_end[] =
     "\n"
     "A time is written as 90s, 10min, 2h or 14d, or as never.\n"
@@ -219,7 +207,7 @@ static const char help_end[] =
 
 static void print_help(FILE *file)
 {
-    (void)fputs(help_settings, file);
+    setting_print_help(&cluster_settings, file);
     (void)fputs(help_end, file);
 }
 
